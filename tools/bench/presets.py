@@ -11,7 +11,8 @@ import subprocess
 import sys
 import tempfile
 
-# The counter `during.RULE` has the operations that succeed during a fault, and this harmless one lasts until the heal.
+# The counter `during.RULE` counts the operations that succeed during a fault. To count all operations before the heal,
+# the scenario adds a harmless fault that lasts from the start until then.
 SCENARIO = """
 extends = {preset}
 expect.sweep."during.main".min = 1
@@ -24,6 +25,7 @@ do.clock = {{ nodes = "client-0", drift_ppm = 1 }}
 
 
 def sweep(dst, preset, flags):
+    """Runs the sweep, and returns its summary."""
     with tempfile.NamedTemporaryFile("w", suffix=".toml") as scenario:
         scenario.write(SCENARIO.format(preset=json.dumps(preset)))
         scenario.flush()
@@ -38,11 +40,14 @@ def main():
     counters = summary["counters"]
     injections = sum(count for name, count in counters.items() if name.startswith("rule.swarm-"))
     faults = injections - counters.get("action", 0)
-    actions = [it for it in summary["scenarios"][0]["obligations"] if it["kind"] == "action"]
+    obligations = summary["scenarios"][0]["obligations"]
+    actions = [obligation for obligation in obligations if obligation["kind"] == "action"]
+    attempted = sum(action["attempts"] for action in actions)
+    completed = sum(action["effects"] for action in actions)
 
     print(f"{summary['runs']} runs in {seconds:.0f} CPU s")
     print(f"per CPU s: {counters['during.main'] / seconds:.1f} operations, {faults / seconds:.2f} faults")
-    print(f"{sum(it['effects'] for it in actions)} of {sum(it['attempts'] for it in actions)} actions completed")
+    print(f"{completed} of {attempted} actions completed")
     for failure in summary["failures"]:
         print(f"{failure['count']} runs with {failure['signature']}, such as seed {failure['seed']}")
     for known in summary["scenarios"][0].get("known_bugs", []):

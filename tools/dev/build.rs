@@ -22,21 +22,36 @@ const SOURCES: [&str; 11] = [
 ];
 
 fn main() {
-    let of_sources = |args: &[&str]| git(&[args, &["--"], &SOURCES].concat());
-    let commit = match (git(&["rev-parse", "HEAD"]), of_sources(&["status", "--porcelain"])) {
-        (Some(commit), Some(changed)) if changed.is_empty() => commit,
-        (Some(commit), _) => format!("{commit}-dirty"),
-        (None, _) => "unknown".to_owned(),
-    };
-    println!("cargo::rustc-env=DST_COMMIT={commit}");
+    println!("cargo::rustc-env=DST_COMMIT={}", commit());
     println!("cargo::rustc-env=DST_TRIPLE={}", std::env::var("TARGET").expect("Cargo sets it"));
+
     // Everything that moves HEAD writes to the reflog. A repository without a reflog still has HEAD.
-    let head = ["logs/HEAD", "HEAD"].map(|file| git(&["rev-parse", "--git-path", file]));
-    for paths in head.into_iter().chain([of_sources(&["ls-files"])]).flatten() {
-        for path in paths.lines().filter(|path| Path::new(path).exists()) {
-            println!("cargo::rerun-if-changed={path}");
+    for file in ["logs/HEAD", "HEAD"] {
+        if let Some(path) = git(&["rev-parse", "--git-path", file]) {
+            rerun_if_changed(&path);
         }
     }
+    for path in git_on_sources(&["ls-files"]).unwrap_or_default().lines() {
+        rerun_if_changed(path);
+    }
+}
+
+fn commit() -> String {
+    let Some(commit) = git(&["rev-parse", "HEAD"]) else { return "unknown".to_owned() };
+    let is_clean = git_on_sources(&["status", "--porcelain"]).is_some_and(|changes| changes.is_empty());
+    if is_clean { commit } else { format!("{commit}-dirty") }
+}
+
+/// Watches a file if it exists. For a missing file, Cargo would run this script in every build.
+fn rerun_if_changed(path: &str) {
+    if Path::new(path).exists() {
+        println!("cargo::rerun-if-changed={path}");
+    }
+}
+
+/// The output of a git command that is limited to the [`SOURCES`].
+fn git_on_sources(args: &[&str]) -> Option<String> {
+    git(&[args, &["--"], &SOURCES].concat())
 }
 
 /// The output of git, if it is installed and succeeds.

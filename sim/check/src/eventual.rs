@@ -7,27 +7,52 @@
 //!
 //! ```
 //! use seedbed_check::models::{CounterOp::*, CounterRet::*};
-//! use seedbed_check::{BUDGET, Findings, Operation, eventual};
+//! use seedbed_check::{BUDGET, Conclusion, Operation, eventual};
 //!
 //! let history = [
 //!     Operation::ok(0, 10..20, Add { by: 3 }, Done),
 //!     Operation::ok(1, 30..40, Read, Value(0)),
 //!     Operation::ok(1, 80..90, Read, Value(3)),
 //! ];
-//! assert_eq!(eventual::counter(&history, &[90], BUDGET), Findings::default());
+//! assert_eq!(eventual::counter(&history, &[90], BUDGET), Conclusion::default());
 //! assert_eq!(eventual::counter(&history, &[40, 90], BUDGET).violations[0].about, "count");
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::completed;
+use crate::history::{completed, not_failed};
 use crate::models::{CounterOp, CounterRet, SetOp, SetRet};
 use crate::sums::Sums;
 use crate::violation::seconds;
-use crate::{Details, Findings, Invocation, Missed, Operation, Outcome, Violation, Violations, sort};
+use crate::{Conclusion, Details, Invocation, Missed, Operation, Violation, Violations, sort};
 
 /// The completion time of an operation with an unknown outcome, which may take effect at any later time.
 const NEVER: u64 = u64::MAX;
+
+/// The time within which an operation has taken effect, if it has at all.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Interval {
+    pub invoked: u64,
+    /// The time of the completion, or [`NEVER`].
+    pub completed: u64,
+}
+
+/// A successful read of a set or a counter.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Read<T> {
+    pub invoked: u64,
+    pub completed: u64,
+    pub found: T,
+}
+
+/// An addition to a counter that has not failed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Addition {
+    pub invoked: u64,
+    /// The time of the completion, or [`NEVER`].
+    pub completed: u64,
+    pub amount: i128,
+}
 
 /// Checks the additions and reads of a set.
 ///
@@ -41,10 +66,11 @@ pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Violations {
 pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: &dyn Fn(u64) -> String) -> Violations {
     let mut added = set_additions(all);
     let mut violations = Violations::default();
-    for (_, at, found) in set_reads(all) {
+    for Read { completed: at, found, .. } in set_reads(all) {
         for element in found {
             match added.get_mut(element) {
-                Some((invoked, known)) if *invoked < at => *known = at.min(*known),
+                // The read proves that the addition has taken effect, even if its outcome is unknown.
+                Some(addition) if addition.invoked < at => addition.completed = addition.completed.min(at),
                 _ => {
                     let text = format!("set: the read at {} contains {element}, which was never added", time(at));
                     violations.add(Violation::about("made-up", text).at(at));
@@ -52,29 +78,41 @@ pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: 
             }
         }
     }
+
     for (read, at, ret) in completed(all).filter(|(_, at, _)| finals.contains(at)) {
         let SetRet::Values(found) = ret else { continue };
-        let lost = added.iter().filter(|(one, (_, known))| *known < read.invoked && !found.contains(one));
-        let lost: BTreeMap<_, _> = lost.collect();
-        if let Some((first, (_, known))) = lost.first_key_value() {
-            let is_lost = |one: &&Operation<SetOp, SetRet>| match (&one.op, &one.outcome) {
-                (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) => {
-                    lost.contains_key(value) && one.invoked < read.invoked
-                }
-                _ => false,
-            };
-            let writes = all.iter().filter(is_lost).map(Invocation::of).collect();
-            let details = Some(Box::new(Details::Lost(Missed { writes, by: Invocation::of(read) })));
-            let read = time(at);
-            let known = time(*known);
-            let count = lost.len();
-            let text = format!(
-                "set: the final read at {read} lacks {first}, which was in the set at {known}; {count} lost in all"
-            );
-            violations.add(Violation { details, ..Violation::about("lost", text).at(at) });
+        let mut lost = BTreeSet::new();
+        for (element, addition) in &added {
+            if addition.completed < read.invoked && !found.contains(element) {
+                lost.insert(*element);
+            }
         }
+        let Some(first) = lost.first() else { continue };
+
+        let text = format!(
+            "set: the final read at {} lacks {first}, which was in the set at {}; {} lost in all",
+            time(at),
+            time(added[first].completed),
+            lost.len()
+        );
+        let details = Details::Lost(missed_additions(all, &lost, read));
+        violations.add(Violation::about("lost", text).at(at).with_details(details));
     }
     violations
+}
+
+/// The additions of the `lost` elements that began before a read.
+fn missed_additions(all: &[Operation<SetOp, SetRet>], lost: &BTreeSet<i64>, read: &Operation<SetOp, SetRet>) -> Missed {
+    let mut writes = Vec::new();
+    for operation in not_failed(all) {
+        if let SetOp::Add { value } = operation.op
+            && lost.contains(&value)
+            && operation.invoked < read.invoked
+        {
+            writes.push(Invocation::from_operation(operation));
+        }
+    }
+    Missed { writes, by: Invocation::from_operation(read) }
 }
 
 /// Checks the additions and reads of a counter.
@@ -85,7 +123,7 @@ pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: 
 ///
 /// If there are too many different sums to list in `budget` steps, a final read is undecided. The other reads then only
 /// have to lie between the least and the greatest sum.
-pub fn counter(all: &[Operation<CounterOp, CounterRet>], finals: &[u64], budget: u64) -> Findings {
+pub fn counter(all: &[Operation<CounterOp, CounterRet>], finals: &[u64], budget: u64) -> Conclusion {
     check_counter(all, finals, budget, &seconds)
 }
 
@@ -95,119 +133,164 @@ pub(crate) fn check_counter(
     finals: &[u64],
     budget: u64,
     time: &dyn Fn(u64) -> String,
-) -> Findings {
+) -> Conclusion {
     let mut additions = Vec::from_iter(counter_additions(all));
     let mut reads = Vec::from_iter(counter_reads(all));
     sort::ascending(&mut additions);
-    sort::by_key(&mut reads, |(_, at, _)| *at);
-    // The sums of the additions that may take effect between two times.
-    let between = |from: u64, to: u64| {
-        let open = additions.iter().filter(|(invoked, done, _)| *done >= from && *invoked < to);
-        Sums::of(&Vec::from_iter(open.map(|(.., by)| *by)), budget)
-    };
+    sort::by_key(&mut reads, |read| read.completed);
+    let check = CounterCheck { additions: &additions, reads: &reads, finals, budget, time };
+
+    // The sums of the additions that began before the current read ended.
     let mut begun = Sums::new(additions.len(), budget);
-    let mut waiting = additions.iter().peekable();
-    let mut findings = Findings::default();
-    for &(invoked, at, found) in &reads {
-        while let Some((.., by)) = waiting.next_if(|(invoked, ..)| *invoked < at) {
-            begun.add(*by);
+    let mut upcoming = additions.iter().peekable();
+    let mut conclusion = Conclusion::default();
+    for read in &reads {
+        while let Some(addition) = upcoming.next_if(|addition| addition.invoked < read.completed) {
+            begun.add(addition.amount);
         }
-        let wrong = |about, read: &str, why: &str| {
-            Violation::about(about, format!("counter: the {read} at {} returned {found}. {why}", time(at))).at(at)
-        };
-        if !finals.contains(&at) {
-            if !begun.contains(found) {
-                findings.violations.add(wrong("count", "read", "That is no sum of the additions that had begun"));
-            }
-            continue;
-        }
-        let certain: i128 = additions.iter().filter(|(_, done, _)| *done < invoked).map(|(.., by)| by).sum();
-        let possible = between(invoked, at);
-        let has_diverged = |&&(since, ended, earlier): &&(u64, u64, i128)| match finals.contains(&ended) {
-            _ if ended >= invoked || earlier == found => false,
-            true => !between(since, at).contains(found - earlier),
-            false => !begun.contains(found - earlier),
-        };
-        if !possible.contains(found - certain) {
-            let why = "and no unknown or concurrent ones explain the difference";
-            findings.violations.add(wrong(
-                "count",
-                "final read",
-                &format!("The earlier additions total {certain}, {why}"),
-            ));
-        } else if let Some((_, ended, earlier)) = reads.iter().find(has_diverged) {
-            let why = format!("The read at {} returned {earlier}, and no addition explains the change", time(*ended));
-            findings.violations.add(wrong("diverged", "final read", &why));
-        } else if !possible.is_exact {
-            findings.undecided = Some(format!("{budget} steps were not enough to decide: raise the budget"));
+        if check.is_final(read) {
+            check.check_final_read(read, &begun, &mut conclusion);
+        } else if !begun.contains(read.found) {
+            conclusion.violations.add(check.violation("count", read, "That is no sum of the additions that had begun"));
         }
     }
-    findings
+    conclusion
+}
+
+/// The history of a counter, with the parameters of [`check_counter`].
+struct CounterCheck<'a> {
+    additions: &'a [Addition],
+    reads: &'a [Read<i128>],
+    finals: &'a [u64],
+    budget: u64,
+    time: &'a dyn Fn(u64) -> String,
+}
+
+impl CounterCheck<'_> {
+    fn is_final(&self, read: &Read<i128>) -> bool {
+        self.finals.contains(&read.completed)
+    }
+
+    fn check_final_read(&self, read: &Read<i128>, begun: &Sums, conclusion: &mut Conclusion) {
+        let certain = total_before(self.additions, read.invoked);
+        let optional = self.sums_between(read.invoked, read.completed);
+        if !optional.contains(read.found - certain) {
+            let why = format!(
+                "The earlier additions total {certain}, and no unknown or concurrent ones explain the difference"
+            );
+            conclusion.violations.add(self.violation("count", read, &why));
+        } else if let Some(earlier) = self.reads.iter().find(|earlier| self.has_diverged(earlier, read, begun)) {
+            let ended = (self.time)(earlier.completed);
+            let why = format!("The read at {ended} returned {}, and no addition explains the change", earlier.found);
+            conclusion.violations.add(self.violation("diverged", read, &why));
+        } else if !optional.is_exact {
+            conclusion.undecided = Some(format!("{} steps were not enough to decide: raise the budget", self.budget));
+        }
+    }
+
+    /// Whether `earlier` precedes a final `read`, and no additions explain the difference between their results.
+    fn has_diverged(&self, earlier: &Read<i128>, read: &Read<i128>, begun: &Sums) -> bool {
+        let difference = read.found - earlier.found;
+        if earlier.completed >= read.invoked || difference == 0 {
+            return false;
+        }
+        if self.is_final(earlier) {
+            !self.sums_between(earlier.invoked, read.completed).contains(difference)
+        } else {
+            // The earlier read may be stale, and so may lack any addition.
+            !begun.contains(difference)
+        }
+    }
+
+    /// The sums of the additions that may take effect between two times.
+    fn sums_between(&self, from: u64, to: u64) -> Sums {
+        let overlapping = self.additions.iter().filter(|addition| addition.completed >= from && addition.invoked < to);
+        let amounts: Vec<i128> = overlapping.map(|addition| addition.amount).collect();
+        Sums::from_amounts(&amounts, self.budget)
+    }
+
+    fn violation(&self, about: &str, read: &Read<i128>, why: &str) -> Violation {
+        let kind = if self.is_final(read) { "final read" } else { "read" };
+        let text = format!("counter: the {kind} at {} returned {}. {why}", (self.time)(read.completed), read.found);
+        Violation::about(about, text).at(read.completed)
+    }
+}
+
+/// The total of the additions that completed before a time.
+fn total_before(additions: &[Addition], time: u64) -> i128 {
+    additions.iter().filter(|addition| addition.completed < time).map(|addition| addition.amount).sum()
 }
 
 /// Returns an upper bound on the number of successful additions that the last read of a counter may lack, because
 /// additions with an unknown outcome make up for them. A count does not show which additions it includes.
 pub fn hidden_losses(all: &[Operation<CounterOp, CounterRet>]) -> usize {
-    let Some((began, at, found)) = counter_reads(all).max() else { return 0 };
-    let additions = || counter_additions(all).filter(|(invoked, ..)| *invoked < at);
-    let certain: i128 = additions().filter(|(_, done, _)| *done < began).map(|(.., by)| by).sum();
+    let Some(read) = counter_reads(all).max() else { return 0 };
+    let additions = Vec::from_iter(counter_additions(all).filter(|addition| addition.invoked < read.completed));
+    let surplus = read.found - total_before(&additions, read.invoked);
+
+    // Only an addition with the same sign can make up for a lost one.
     let mut losses = 0;
     for sign in [1, -1] {
-        let amounts = |is_wanted: &dyn Fn(u64) -> bool| {
-            let wanted = additions().filter(|(_, done, by)| by.signum() == sign && is_wanted(*done));
-            Vec::from_iter(wanted.map(|(.., by)| by.abs()))
-        };
-        let open: i128 = amounts(&|done| done >= began).iter().sum();
-        let unknown: i128 = amounts(&|done| done == NEVER).iter().sum();
-        // The part of the unknown amounts that is not needed to explain the read.
-        let mut spare = unknown.min(open - sign * (found - certain));
-        let mut successful = amounts(&|done| done < began);
+        let mut successful = Vec::new();
+        let mut concurrent = 0;
+        let mut unknown = 0;
+        for addition in additions.iter().filter(|addition| addition.amount.signum() == sign) {
+            let amount = addition.amount.abs();
+            if addition.completed < read.invoked {
+                successful.push(amount);
+            } else if addition.completed == NEVER {
+                unknown += amount;
+            } else {
+                concurrent += amount;
+            }
+        }
+
+        // This part of the unknown amounts is not needed to explain the read. It hides the most losses if it stands in
+        // for the smallest additions.
+        let mut spare = i128::min(unknown, unknown + concurrent - sign * surplus);
         sort::ascending(&mut successful);
         for amount in successful {
-            spare -= amount;
-            losses += usize::from(spare >= 0);
+            if amount <= spare {
+                spare -= amount;
+                losses += 1;
+            }
         }
     }
     losses
 }
 
-/// The completed reads: invocation, completion and result.
-pub(crate) fn set_reads(all: &[Operation<SetOp, SetRet>]) -> impl Iterator<Item = (u64, u64, &BTreeSet<i64>)> {
-    completed(all).filter_map(|(one, at, ret)| match ret {
-        SetRet::Values(found) => Some((one.invoked, at, found)),
+pub(crate) fn set_reads(all: &[Operation<SetOp, SetRet>]) -> impl Iterator<Item = Read<&BTreeSet<i64>>> {
+    completed(all).filter_map(|(read, at, ret)| match ret {
+        SetRet::Values(found) => Some(Read { invoked: read.invoked, completed: at, found }),
         SetRet::WasPresent(_) | SetRet::Done => None,
     })
 }
 
 /// When each element may have entered the set: from the first invocation of an addition to the first completion.
-pub(crate) fn set_additions(all: &[Operation<SetOp, SetRet>]) -> BTreeMap<i64, (u64, u64)> {
+pub(crate) fn set_additions(all: &[Operation<SetOp, SetRet>]) -> BTreeMap<i64, Interval> {
     let mut added = BTreeMap::new();
-    for one in all {
-        let (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) = (&one.op, &one.outcome) else { continue };
-        let at = one.outcome.ok_at().unwrap_or(NEVER);
-        let (from, to) = added.entry(*value).or_insert((one.invoked, at));
-        *from = one.invoked.min(*from);
-        *to = at.min(*to);
+    for operation in not_failed(all) {
+        let SetOp::Add { value } = operation.op else { continue };
+        let interval = Interval { invoked: operation.invoked, completed: operation.outcome.ok_at().unwrap_or(NEVER) };
+        let earliest = added.entry(value).or_insert(interval);
+        earliest.invoked = earliest.invoked.min(interval.invoked);
+        earliest.completed = earliest.completed.min(interval.completed);
     }
     added
 }
 
-/// The additions that may have taken effect: invocation, completion or [`NEVER`], and amount.
-pub(crate) fn counter_additions(all: &[Operation<CounterOp, CounterRet>]) -> impl Iterator<Item = (u64, u64, i128)> {
-    all.iter().filter_map(|one| {
-        let (CounterOp::Add { by } | CounterOp::FetchAdd { by }) = one.op else { return None };
-        match one.outcome {
-            Outcome::Ok { at, .. } => Some((one.invoked, at, by.into())),
-            Outcome::Unknown => Some((one.invoked, NEVER, by.into())),
-            Outcome::Failed { .. } => None,
-        }
+pub(crate) fn counter_additions(all: &[Operation<CounterOp, CounterRet>]) -> impl Iterator<Item = Addition> {
+    not_failed(all).filter_map(|operation| {
+        let (CounterOp::Add { by } | CounterOp::FetchAdd { by }) = operation.op else { return None };
+        let completed = operation.outcome.ok_at().unwrap_or(NEVER);
+        Some(Addition { invoked: operation.invoked, completed, amount: by.into() })
     })
 }
 
-/// The operations that returned a count: invocation, completion and count.
-pub(crate) fn counter_reads(all: &[Operation<CounterOp, CounterRet>]) -> impl Iterator<Item = (u64, u64, i128)> {
-    completed(all).filter_map(|(one, at, ret)| match ret {
-        CounterRet::Value(found) => Some((one.invoked, at, i128::from(*found))),
+/// The operations that have returned a count, including fetch-and-add.
+pub(crate) fn counter_reads(all: &[Operation<CounterOp, CounterRet>]) -> impl Iterator<Item = Read<i128>> {
+    completed(all).filter_map(|(read, at, ret)| match ret {
+        CounterRet::Value(found) => Some(Read { invoked: read.invoked, completed: at, found: i128::from(*found) }),
         CounterRet::Done => None,
     })
 }

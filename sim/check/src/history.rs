@@ -76,3 +76,8 @@ impl<R> Outcome<R> {
 pub(crate) fn completed<O, R>(all: &[Operation<O, R>]) -> impl Iterator<Item = (&Operation<O, R>, u64, &R)> {
     all.iter().filter_map(|one| if let Outcome::Ok { at, ret } = &one.outcome { Some((one, *at, ret)) } else { None })
 }
+
+/// The operations that have taken effect, or may have.
+pub(crate) fn not_failed<O, R>(all: &[Operation<O, R>]) -> impl Iterator<Item = &Operation<O, R>> {
+    all.iter().filter(|operation| !matches!(operation.outcome, Outcome::Failed { .. }))
+}

@@ -28,9 +28,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::history::completed;
+use crate::history::{completed, not_failed};
 use crate::violation::seconds;
-use crate::{Findings, Operation, Outcome, Violation, Violations, sort};
+use crate::{Conclusion, Operation, Violation, Violations, sort};
 
 /// An offset for each key.
 pub type Offsets = BTreeMap<String, i64>;
@@ -82,69 +82,126 @@ type History = [Operation<LogOp, LogRet>];
 
 /// Checks a history. `is_final` says whether the poll that was invoked at a time is final. The history is undecided if
 /// no poll shows whether an acknowledged message is in its log.
-pub fn check(history: &History, is_final: &dyn Fn(u64) -> bool) -> Findings {
+pub fn check(history: &History, is_final: &dyn Fn(u64) -> bool) -> Conclusion {
     check_with(history, is_final, &seconds)
 }
 
 /// As [`check`], with a function that shows times.
-pub(crate) fn check_with(history: &History, is_final: &dyn Fn(u64) -> bool, time: &dyn Fn(u64) -> String) -> Findings {
+pub(crate) fn check_with(
+    history: &History,
+    is_final: &dyn Fn(u64) -> bool,
+    time: &dyn Fn(u64) -> String,
+) -> Conclusion {
     let mut judge = Judge { history, time, violations: Violations::default() };
-    let contents = judge.contents();
-    judge.order_of_sends();
-    batches(history).for_each(|batch| judge.order_of_poll(&batch, &contents));
-    judge.commits();
-    let undecided = judge.losses(is_final);
-    Findings { violations: judge.violations, undecided }
+    let contents = judge.reconstruct_logs();
+    let batches = batches(history);
+
+    judge.check_order_of_sends();
+    for batch in &batches {
+        judge.check_order_of_poll(batch, &contents);
+    }
+    judge.check_commits();
+    let undecided = judge.check_losses(batches, is_final);
+    Conclusion { violations: judge.violations, undecided }
 }
 
 /// What a poll has returned for one key.
 struct Batch<'a> {
     key: &'a str,
+    /// The first offset that the poll has asked for.
     from: i64,
+    /// The offsets with their messages.
     messages: &'a [(i64, u64)],
     invoked: u64,
+    /// When the poll has completed.
     at: u64,
 }
 
-/// An acknowledged send.
-struct Sent<'a> {
+/// A reply that shows a message at an offset: the acknowledgement of a send, or one message of a poll.
+#[derive(Clone, Copy)]
+struct Sighting<'a> {
     key: &'a str,
     offset: i64,
     msg: u64,
     process: u32,
+    /// The time of the reply.
     at: u64,
 }
 
-/// The message at each offset of each key, and the time of the first reply that shows it.
-type Contents<'a> = BTreeMap<(&'a str, i64), (u64, u64)>;
+/// The first sighting of each key and offset.
+type Contents<'a> = BTreeMap<(&'a str, i64), Sighting<'a>>;
 
-fn sends(history: &History) -> impl Iterator<Item = Sent<'_>> {
-    history.iter().filter_map(|one| match (&one.op, &one.outcome) {
-        (LogOp::Send { key, msg }, &Outcome::Ok { at, ret: LogRet::Offset(offset) }) => {
-            Some(Sent { key, offset, msg: *msg, process: one.process, at })
+fn acknowledged_sends(history: &History) -> Vec<Sighting<'_>> {
+    let mut sends = Vec::new();
+    for (operation, at, ret) in completed(history) {
+        if let LogOp::Send { key, msg } = &operation.op
+            && let LogRet::Offset(offset) = *ret
+        {
+            sends.push(Sighting { key, offset, msg: *msg, process: operation.process, at });
         }
-        _ => None,
-    })
+    }
+    sends
 }
 
-fn batches(history: &History) -> impl Iterator<Item = Batch<'_>> {
-    let polls = history.iter().filter_map(|one| match (&one.op, &one.outcome) {
-        (LogOp::Poll { offsets }, Outcome::Ok { at, ret: LogRet::Messages(found) }) => {
-            Some((offsets, found, one.invoked, *at))
+/// All sightings, in order of time. The reply to a poll counts even for the keys that the poll has not asked for.
+fn sightings(history: &History) -> Vec<Sighting<'_>> {
+    let mut sightings = acknowledged_sends(history);
+    for (poll, at, ret) in completed(history) {
+        let LogRet::Messages(found) = ret else { continue };
+        for (key, messages) in found {
+            for &(offset, msg) in messages {
+                sightings.push(Sighting { key, offset, msg, process: poll.process, at });
+            }
         }
-        _ => None,
-    });
-    polls.flat_map(|(offsets, found, invoked, at)| {
-        offsets.iter().map(move |(key, &from)| Batch {
-            key,
-            from,
-            messages: found.get(key).map_or(&[], Vec::as_slice),
-            invoked,
-            at,
-        })
-    })
+    }
+    sort::by_key(&mut sightings, |sighting| sighting.at);
+    sightings
 }
 
+/// One batch for each key that a successful poll has asked for.
+fn batches(history: &History) -> Vec<Batch<'_>> {
+    let mut batches = Vec::new();
+    for (poll, at, ret) in completed(history) {
+        let LogOp::Poll { offsets } = &poll.op else { continue };
+        let LogRet::Messages(found) = ret else { continue };
+        for (key, &from) in offsets {
+            let messages = found.get(key).map(Vec::as_slice).unwrap_or_default();
+            batches.push(Batch { key, from, messages, invoked: poll.invoked, at });
+        }
+    }
+    batches
+}
+
+/// The keys and messages in some batches.
+fn polled_messages<'a>(batches: &[Batch<'a>]) -> BTreeSet<(&'a str, u64)> {
+    batches.iter().flat_map(|batch| batch.messages.iter().map(|(_, msg)| (batch.key, *msg))).collect()
+}
+
+/// For each key and message, when the first send began that has not failed.
+fn first_sends(history: &History) -> BTreeMap<(&str, u64), u64> {
+    let mut first = BTreeMap::new();
+    for send in not_failed(history) {
+        let LogOp::Send { key, msg } = &send.op else { continue };
+        let earliest = first.entry((key.as_str(), *msg)).or_insert(send.invoked);
+        *earliest = send.invoked.min(*earliest);
+    }
+    first
+}
+
+/// For each key and offset, when the first commit began that has not failed.
+fn first_commits(history: &History) -> BTreeMap<(&str, i64), u64> {
+    let mut first = BTreeMap::new();
+    for commit in not_failed(history) {
+        let LogOp::Commit { offsets } = &commit.op else { continue };
+        for (key, offset) in offsets {
+            let earliest = first.entry((key.as_str(), *offset)).or_insert(commit.invoked);
+            *earliest = commit.invoked.min(*earliest);
+        }
+    }
+    first
+}
+
+/// Collects the violations of a history.
 struct Judge<'a> {
     history: &'a History,
     time: &'a dyn Fn(u64) -> String,
@@ -156,117 +213,112 @@ impl<'a> Judge<'a> {
         self.violations.add(Violation::about(name, format!("key {key}: {text}")).at(at));
     }
 
-    /// When each message was first sent to a key or each offset committed, as `of` selects, without a failure.
-    fn attempts<T: Ord>(&self, of: impl Fn(&'a LogOp) -> Vec<T>) -> BTreeMap<T, u64> {
-        let mut first = BTreeMap::new();
-        for one in self.history.iter().filter(|one| !matches!(one.outcome, Outcome::Failed { .. })) {
-            for what in of(&one.op) {
-                first.entry(what).and_modify(|at| *at = one.invoked.min(*at)).or_insert(one.invoked);
-            }
-        }
-        first
-    }
-
-    /// Reconstructs the logs from all replies.
-    fn contents(&mut self) -> Contents<'a> {
-        let Judge { history, time, .. } = *self;
-        let sent = self.attempts(|op| if let LogOp::Send { key, msg } = op { vec![(&**key, *msg)] } else { vec![] });
-        let mut shown = Vec::from_iter(sends(history).map(|it| (it.at, it.key, it.offset, it.msg)));
-        // A reply counts even for the keys that its poll has not asked for.
-        for (_, at, ret) in completed(history) {
-            let LogRet::Messages(found) = ret else { continue };
-            for (key, messages) in found {
-                shown.extend(messages.iter().map(|&(offset, msg)| (at, key.as_str(), offset, msg)));
-            }
-        }
-        sort::by_key(&mut shown, |(at, ..)| *at);
+    /// Reconstructs the logs from all replies, and reports the replies that contradict the sends or each other.
+    fn reconstruct_logs(&mut self) -> Contents<'a> {
+        let time = self.time;
+        let first_sends = first_sends(self.history);
 
         let mut contents = Contents::new();
-        let mut offsets = BTreeMap::new();
-        for (at, key, offset, msg) in shown {
-            let (other, since) = *contents.entry((key, offset)).or_insert((msg, at));
-            let first = *offsets.entry((key, msg)).or_insert(offset);
-            if sent.get(&(key, msg)).is_none_or(|invoked| *invoked > at) {
+        let mut first_offsets = BTreeMap::new();
+        for sighting in sightings(self.history) {
+            let Sighting { key, offset, msg, at, .. } = sighting;
+            let known = *contents.entry((key, offset)).or_insert(sighting);
+            let first_offset = *first_offsets.entry((key, msg)).or_insert(offset);
+            let was_sent = first_sends.get(&(key, msg)).is_some_and(|invoked| *invoked <= at);
+
+            if !was_sent {
                 let text =
                     format!("the poll at {} returned the message {msg}, which had not been sent to this key", time(at));
                 self.report("made-up", key, at, text);
-            } else if other != msg {
+            } else if known.msg != msg {
                 let text = format!(
-                    "the offset {offset} has the message {other} at {}, and {msg} at {}",
-                    time(since),
+                    "the offset {offset} has the message {} at {}, and {msg} at {}",
+                    known.msg,
+                    time(known.at),
                     time(at)
                 );
                 self.report("inconsistent-offsets", key, at, text);
-            } else if first != offset {
-                self.report("duplicate", key, at, format!("the message {msg} has the offsets {first} and {offset}"));
+            } else if first_offset != offset {
+                let text = format!("the message {msg} has the offsets {first_offset} and {offset}");
+                self.report("duplicate", key, at, text);
             }
         }
         contents
     }
 
-    fn order_of_sends(&mut self) {
-        let mut sends = Vec::from_iter(sends(self.history));
+    fn check_order_of_sends(&mut self) {
+        let mut sends = acknowledged_sends(self.history);
+        sort::by_key(&mut sends, |send| send.at);
+
         let mut last_offsets = BTreeMap::new();
-        sort::by_key(&mut sends, |sent| sent.at);
-        for Sent { key, offset, process, at, .. } in sends {
-            if let Some(earlier) = last_offsets.insert((process, key), offset).filter(|earlier| *earlier > offset) {
+        for Sighting { key, offset, process, at, .. } in sends {
+            let Some(earlier) = last_offsets.insert((process, key), offset) else { continue };
+            if earlier > offset {
                 let text = format!("a client received offset {offset} at {}, after offset {earlier}", (self.time)(at));
                 self.report("nonmonotonic-send", key, at, text);
             }
         }
     }
 
-    fn order_of_poll(&mut self, &Batch { key, from, messages, at, .. }: &Batch<'_>, contents: &Contents<'_>) {
-        let mut expected = contents.range((key, from)..=(key, i64::MAX));
-        let time = self.time;
-        let poll = || format!("the poll at {} from offset {from}", time(at));
-        for (offset, _) in messages {
-            match expected.next() {
-                Some(((_, next), _)) if next == offset => {}
-                Some(((_, next), (msg, since))) if next < offset && messages.iter().all(|(other, _)| other != next) => {
-                    let text =
-                        format!("{} returned offset {offset}, but skipped {next} with the message {msg}", poll());
-                    return self.report("poll-skip", key, at.max(*since), text);
-                }
-                _ => {
-                    return self.report(
-                        "nonmonotonic-poll",
-                        key,
-                        at,
-                        format!("{} returned {offset} out of order", poll()),
-                    );
-                }
+    /// Checks that a batch is a prefix of its log from the requested offset on. Only the first deviation is reported.
+    fn check_order_of_poll(&mut self, batch: &Batch<'a>, contents: &Contents<'a>) {
+        let Batch { key, from, messages, at, .. } = *batch;
+        let mut log = contents.range((key, from)..=(key, i64::MAX)).map(|(_, sighting)| sighting);
+        for &(offset, _) in messages {
+            let expected = log.next();
+            if expected.is_some_and(|expected| expected.offset == offset) {
+                continue;
             }
+
+            // If the expected message comes later in the batch, it is out of order rather than skipped.
+            let poll = format!("the poll at {} from offset {from}", (self.time)(at));
+            if let Some(skipped) = expected
+                && skipped.offset < offset
+                && messages.iter().all(|(other, _)| *other != skipped.offset)
+            {
+                let text = format!(
+                    "{poll} returned offset {offset}, but skipped {} with the message {}",
+                    skipped.offset, skipped.msg
+                );
+                self.report("poll-skip", key, at.max(skipped.at), text);
+            } else {
+                self.report("nonmonotonic-poll", key, at, format!("{poll} returned {offset} out of order"));
+            }
+            return;
         }
     }
 
-    /// Many nodes list 0 or -1 for a key without a commit, so only positive offsets count.
-    fn commits(&mut self) {
-        let committed =
-            self.attempts(|op| if let LogOp::Commit { offsets } = op { offsets.iter().collect() } else { vec![] });
+    fn check_commits(&mut self) {
+        let first_commits = first_commits(self.history);
         for (_, at, ret) in completed(self.history) {
             let LogRet::Offsets(listed) = ret else { continue };
-            for (key, offset) in listed.iter().filter(|it| *it.1 > 0 && committed.get(it).is_none_or(|from| *from > at))
-            {
-                let text = format!("the offset {offset} is listed at {}, but had not been committed", (self.time)(at));
-                self.report("uncommitted-offset", key, at, text);
+            for (key, &offset) in listed {
+                let was_committed = first_commits.get(&(key.as_str(), offset)).is_some_and(|invoked| *invoked <= at);
+                // Many nodes list 0 or -1 for a key without a commit, so only positive offsets count.
+                if offset > 0 && !was_committed {
+                    let text =
+                        format!("the offset {offset} is listed at {}, but had not been committed", (self.time)(at));
+                    self.report("uncommitted-offset", key, at, text);
+                }
             }
         }
     }
 
-    /// Returns the reason if it remains open whether a message is lost.
-    fn losses(&mut self, is_final: &dyn Fn(u64) -> bool) -> Option<String> {
-        let polled = |all: &[Batch<'a>]| {
-            BTreeSet::from_iter(all.iter().flat_map(|it| it.messages.iter().map(|(_, msg)| (it.key, *msg))))
-        };
-        let (finals, others): (Vec<_>, Vec<_>) = batches(self.history).partition(|it| is_final(it.invoked));
-        let kept = polled(&finals);
-        let seen = polled(&others);
+    /// Reports the acknowledged messages that are lost. Returns the reason if no poll decides that for some message.
+    fn check_losses(&mut self, batches: Vec<Batch<'a>>, is_final: &dyn Fn(u64) -> bool) -> Option<String> {
+        let (finals, others): (Vec<_>, Vec<_>) = batches.into_iter().partition(|batch| is_final(batch.invoked));
+        let in_final_polls = polled_messages(&finals);
+        let in_other_polls = polled_messages(&others);
+
         let mut undecided = None;
-        for Sent { key, offset, msg, at, .. } in sends(self.history).filter(|it| !kept.contains(&(it.key, it.msg))) {
-            let lacks =
-                |it: &&Batch<'_>| it.key == key && it.from <= offset && it.invoked > at && it.messages.is_empty();
-            if let Some(poll) = finals.iter().find(lacks) {
+        for Sighting { key, offset, msg, at, .. } in acknowledged_sends(self.history) {
+            if in_final_polls.contains(&(key, msg)) {
+                continue;
+            }
+
+            // A poll may stop early, so only an empty one proves that the message is missing.
+            let mut later_polls = finals.iter().filter(|poll| poll.key == key && poll.invoked > at);
+            if let Some(poll) = later_polls.find(|poll| poll.from <= offset && poll.messages.is_empty()) {
                 let sent = (self.time)(at);
                 let end = (self.time)(poll.at);
                 let text = format!(
@@ -274,7 +326,7 @@ impl<'a> Judge<'a> {
                      at {end} was empty"
                 );
                 self.report("lost-write", key, poll.at, text);
-            } else if !seen.contains(&(key, msg)) {
+            } else if !in_other_polls.contains(&(key, msg)) {
                 undecided = Some(format!("no final poll shows whether the message {msg} of the key {key} is lost"));
             }
         }
@@ -295,7 +347,8 @@ mod tests {
         Operation::ok(9, invoked..invoked + 1, op, LogRet::Messages([("k".into(), messages.to_vec())].into()))
     }
 
-    /// The explanation for two sends with sparse offsets, and further operations.
+    /// Checks two sends, which get the offsets 10 and 20, followed by `more`. Polls from the time 100 on are final.
+    /// Returns the first explanation, or `pass`.
     fn verdict(more: &[Operation<LogOp, LogRet>]) -> String {
         let found = check(&[&[send(0, 1, 10), send(0, 2, 20)], more].concat(), &|invoked| invoked >= 100);
         let first = found.violations.into_iter().next().map(|violation| violation.explanation);

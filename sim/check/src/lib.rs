@@ -22,7 +22,7 @@ mod violation;
 
 pub use error::ParseError;
 pub use history::{Operation, Outcome};
-pub use violation::{Details, Findings, Invocation, Mentions, Missed, Violation, Violations};
+pub use violation::{Conclusion, Details, Invocation, Mentions, Missed, Violation, Violations};
 
 /// A step budget that is suitable for most histories. A search that exhausts it takes about ten seconds.
 pub const BUDGET: u64 = 10_000_000;

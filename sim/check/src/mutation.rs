@@ -1,12 +1,25 @@
 //! Compares a checker with its reference, on correct histories that are mutated mechanically.
+//!
+//! A *reference* decides the same property as a checker, but by brute force, so that it is easy to trust. A *mutation*
+//! changes one part of a history, for example by dropping an operation. The result is often, but not always, illegal,
+//! and the checker must agree with the reference either way.
 
-use std::fmt::{Debug, Write};
+use std::fmt::Debug;
 use std::sync::Mutex;
 use std::{env, fs};
 
 use crate::jepsen::Validity;
 
-/// A generator that is the same in every process.
+/// The most mutations that are applied to one history.
+const MAX_MUTATIONS: u64 = 3;
+
+/// One in this many seeds also checks a history without mutations.
+const UNMUTATED_EVERY: u64 = 8;
+
+/// The number of histories from which one cell of a [`table`] is computed.
+const HISTORIES_PER_CELL: u64 = 500;
+
+/// A random number generator (SplitMix64), which gives the same numbers in every process.
 pub(crate) struct Draws(pub u64);
 
 impl Draws {
@@ -15,10 +28,19 @@ impl Draws {
         (crate::hash::mix(self.0.wrapping_mul(0x9e37_79b9_7f4a_7c15)) % n as u64) as usize
     }
 
+    /// Returns `true` with the probability 1/n.
+    pub(crate) fn one_in(&mut self, n: usize) -> bool {
+        self.below(n) == 0
+    }
+
     /// One of the items, unless there is none.
     pub(crate) fn pick<T>(&mut self, items: impl IntoIterator<Item = T>) -> Option<T> {
         let mut items = Vec::from_iter(items);
-        (!items.is_empty()).then(|| items.swap_remove(self.below(items.len())))
+        if items.is_empty() {
+            return None;
+        }
+        let index = self.below(items.len());
+        Some(items.swap_remove(index))
     }
 }
 
@@ -26,7 +48,7 @@ impl Draws {
 pub(crate) type Mutation<E> = (&'static str, fn(&mut Vec<E>, &mut Draws) -> Option<()>);
 
 /// A checker at one level, with its reference.
-pub(crate) trait Subject {
+pub(crate) trait Checker {
     type Event: Clone + Debug + PartialEq + 'static;
 
     const MUTATIONS: &'static [Mutation<Self::Event>];
@@ -54,64 +76,84 @@ pub(crate) trait Subject {
 }
 
 /// Applies the mutations in turn to a correct history. Returns `None` unless that gives another well-formed history.
-fn mutated<S: Subject>(subject: &S, mutations: &[&Mutation<S::Event>], draws: &mut Draws) -> Option<Vec<S::Event>> {
-    let correct = subject.generate(draws);
+fn mutated<C: Checker>(checker: &C, mutations: &[&Mutation<C::Event>], draws: &mut Draws) -> Option<Vec<C::Event>> {
+    let correct = checker.generate(draws);
     let mut history = correct.clone();
-    mutations.iter().try_for_each(|(_, mutate)| mutate(&mut history, draws))?;
-    (history != correct && subject.is_well_formed(&history)).then_some(history)
+    for (_, mutate) in mutations {
+        mutate(&mut history, draws)?;
+    }
+    (history != correct && checker.is_well_formed(&history)).then_some(history)
 }
 
-/// Requires the same verdicts on `few` histories with up to three mutations each, or on `all` in a search.
-pub(crate) fn compare<S: Subject>(subject: &S, few: u64, all: u64) {
-    let name = subject.name();
-    let [mut passed, mut failed, mut undecided] = [0; 3];
+/// Draws a correct history and `count` mutations, until they give a well-formed history.
+fn draw_mutated<C: Checker>(checker: &C, count: u64, draws: &mut Draws) -> Vec<C::Event> {
+    loop {
+        let mut mutations = Vec::new();
+        for _ in 0..count {
+            mutations.push(&C::MUTATIONS[draws.below(C::MUTATIONS.len())]);
+        }
+        if let Some(history) = mutated(checker, &mutations, draws) {
+            return history;
+        }
+    }
+}
+
+/// Asserts that a checker agrees with its reference on `few` mutated histories, or on `all` in a search.
+pub(crate) fn compare<C: Checker>(checker: &C, few: u64, all: u64) {
+    let name = checker.name();
     // The levels of one model get different histories.
     let salt = name.bytes().fold(0, |salt, byte| crate::hash::mix(salt ^ u64::from(byte)));
+
+    let mut passed = 0;
+    let mut failed = 0;
+    let mut undecided = 0;
     for seed in seeds::sample(few, all) {
         let draws = &mut Draws(seed.rotate_left(32) ^ (salt >> 1));
-        if seed % 8 == 0 {
-            let correct = subject.generate(draws);
-            assert!(subject.is_legal(&correct), "{name}: the reference rejects {correct:#?}");
-            assert!(!matches!(subject.check(&correct), Validity::Fail), "{name}: the checker rejects {correct:#?}");
+        if seed.is_multiple_of(UNMUTATED_EVERY) {
+            let correct = checker.generate(draws);
+            assert!(checker.is_legal(&correct), "{name}: the reference rejects {correct:#?}");
+            assert!(!matches!(checker.check(&correct), Validity::Fail), "{name}: the checker rejects {correct:#?}");
         }
-        let history = loop {
-            let mutations = Vec::from_iter((0..=seed % 3).filter_map(|_| draws.pick(S::MUTATIONS)));
-            if let Some(history) = mutated(subject, &mutations, draws) {
-                break history;
-            }
-        };
-        match (subject.check(&history), subject.is_legal(&history)) {
+
+        let history = draw_mutated(checker, 1 + seed % MAX_MUTATIONS, draws);
+        match (checker.check(&history), checker.is_legal(&history)) {
             (Validity::Pass, true) => passed += 1,
             (Validity::Fail, false) => failed += 1,
-            (Validity::Unknown, is_legal) if is_legal || subject.is_beyond_checker(&history) => undecided += 1,
+            (Validity::Unknown, is_legal) if is_legal || checker.is_beyond_checker(&history) => undecided += 1,
             (verdict, _) => panic!("{name}, seed {seed}: the reference disagrees with {verdict:?} on {history:#?}"),
         }
     }
+
     let counts = format!("{name}: {passed} passed, {failed} failed, {undecided} undecided");
     println!("{counts}");
     // A checker that never decides would agree with any reference.
     assert!(passed > 0 && failed > 0 && 2 * undecided < passed + failed, "{counts}");
 }
 
-/// A table that says for each subject and mutation whether the reference never, sometimes or always rejects it.
-pub(crate) fn table<S: Subject>(subjects: &[S]) -> String {
-    let names = Vec::from_iter(S::MUTATIONS.iter().map(|(name, _)| *name));
+/// A Markdown table with a row for each checker and a column for each mutation.
+pub(crate) fn table<C: Checker>(checkers: &[C]) -> String {
+    let names = Vec::from_iter(C::MUTATIONS.iter().map(|(name, _)| *name));
     let mut table = format!("| | {} |\n|---|{}\n", names.join(" | "), ":-:|".repeat(names.len()));
-    for subject in subjects {
-        let cell = |mutation| {
-            let histories = (0..500).filter_map(|seed| mutated(subject, &[mutation], &mut Draws(seed << 32)));
-            let mut verdicts = histories.map(|history| subject.is_legal(&history));
-            match verdicts.next() {
-                None => "",
-                Some(first) if verdicts.any(|other| other != first) => "S",
-                Some(true) => "N",
-                Some(false) => "A",
-            }
-        };
-        let _ =
-            writeln!(table, "| {} | {} |", subject.name(), Vec::from_iter(S::MUTATIONS.iter().map(cell)).join(" | "));
+    for checker in checkers {
+        let cells = Vec::from_iter(C::MUTATIONS.iter().map(|mutation| table_cell(checker, mutation)));
+        table += &format!("| {} | {} |\n", checker.name(), cells.join(" | "));
     }
     table
+}
+
+/// Whether the reference rejects a mutation never (N), sometimes (S) or always (A). The cell is empty if the mutation
+/// never applies.
+fn table_cell<C: Checker>(checker: &C, mutation: &Mutation<C::Event>) -> &'static str {
+    let mut cell = "";
+    for seed in 0..HISTORIES_PER_CELL {
+        let Some(history) = mutated(checker, &[mutation], &mut Draws(seed << 32)) else { continue };
+        let letter = if checker.is_legal(&history) { "N" } else { "A" };
+        if !cell.is_empty() && cell != letter {
+            return "S";
+        }
+        cell = letter;
+    }
+    cell
 }
 
 /// Compares a generated part of the book's page of checkers with the table, or rewrites it if `DST_RECORD` is set.
@@ -121,16 +163,20 @@ pub(crate) fn assert_in_book(part: &str, table: impl FnOnce() -> String) {
     if !is_recording && !seeds::is_search() {
         return;
     }
+
     // These tests are compiled as a part of `seedbed`, whose directory the path starts from.
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/book/reference/checkers.md");
     // Tests of several parts rewrite the same page.
     static PAGE: Mutex<()> = Mutex::new(());
-    let _alone = PAGE.lock();
+    let _guard = PAGE.lock();
     let page = fs::read_to_string(path).unwrap();
+
     let begin = format!("<!-- Generated by sim/check: {part}. Do not edit from here on. -->\n");
     let (before, rest) = page.split_once(&begin).expect("the comment before the generated part");
-    let after = &rest[rest.find("<!-- End of the generated part. -->").expect("the comment after it")..];
+    let end = rest.find("<!-- End of the generated part. -->").expect("the comment after it");
+    let after = &rest[end..];
     let current = format!("{before}{begin}\n{}\n{after}", table());
+
     if is_recording {
         fs::write(path, current).unwrap();
     } else {

@@ -1,4 +1,7 @@
-//! Violations, as text and as data.
+//! The results of checks.
+//!
+//! A check returns [`Violations`], or a [`Conclusion`] if it may remain undecided. Each [`Violation`] has an
+//! explanation as text, and may have the same explanation as [`Details`], from which reports draw diagrams.
 
 use std::ops::Deref;
 use std::panic::Location;
@@ -24,7 +27,7 @@ pub struct Violation {
     /// The place in the code under test that has failed, such as `cache_test.go:17`, if the oracle knows it. It then
     /// distinguishes bugs instead of `site`.
     pub place: Option<Box<str>>,
-    /// What the violation is about. It is ignored by `==`.
+    /// The nodes, keys and operations that the violation involves. This field is ignored by `==`.
     pub mentions: Box<Mentions>,
 }
 
@@ -95,6 +98,10 @@ impl Violation {
         Violation { at_ns: Some(at_ns), ..self }
     }
 
+    pub(crate) fn with_details(self, details: Details) -> Violation {
+        Violation { details: Some(Box::new(details)), ..self }
+    }
+
     /// Names a node that has a part in the violation.
     #[must_use]
     pub fn on_node(mut self, name: &str) -> Violation {
@@ -133,12 +140,15 @@ impl Violation {
 pub struct Violations(Vec<Violation>);
 
 impl Violations {
-    /// Adds a violation, unless one with the same subject is at least as early.
+    /// Adds a violation, unless one with the same subject is at least as early. Differences between dumps are kept
+    /// apart by their [lines](Mentions::lines), by which a scenario recognizes the known ones.
     pub fn add(&mut self, violation: Violation) {
         let time = |one: &Violation| one.at_ns.unwrap_or(u64::MAX);
         let place = self.0.partition_point(|other| time(other) <= time(&violation));
-        if self.0[..place].iter().all(|earlier| earlier.about != violation.about) {
-            self.0.retain(|later| later.about != violation.about);
+        let is_same =
+            |other: &Violation| other.about == violation.about && other.mentions.lines == violation.mentions.lines;
+        if !self.0[..place].iter().any(is_same) {
+            self.0.retain(|later| !is_same(later));
             self.0.insert(place, violation);
         }
     }
@@ -183,7 +193,7 @@ impl IntoIterator for Violations {
 
 /// The result of a check that may remain undecided. The history passes if both fields are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Findings {
+pub struct Conclusion {
     /// The violations.
     pub violations: Violations,
     /// Why there may be a violation that was not found.
@@ -295,7 +305,7 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    pub(crate) fn of<O, R>(operation: &Operation<O, R>) -> Invocation {
+    pub(crate) fn from_operation<O, R>(operation: &Operation<O, R>) -> Invocation {
         Invocation { process: operation.process, invoked_ns: operation.invoked }
     }
 }
@@ -318,6 +328,15 @@ impl Details {
         match self {
             Details::Linearization(Explanation { missed, .. }) | Details::Cycle(Cycle { missed, .. }) => {
                 missed.as_ref()
+            }
+            Details::Lost(missed) => Some(missed),
+        }
+    }
+
+    pub(crate) fn missed_mut(&mut self) -> Option<&mut Missed> {
+        match self {
+            Details::Linearization(Explanation { missed, .. }) | Details::Cycle(Cycle { missed, .. }) => {
+                missed.as_mut()
             }
             Details::Lost(missed) => Some(missed),
         }

@@ -1,6 +1,14 @@
 //! The attribute `#[cluster]`. Use it through the crate `seedbed-test`.
 //!
 //! It only wraps the function, so it needs no parser of Rust, which would be the slowest part of a small test's build.
+//!
+//! ```text
+//! #[test]
+//! fn name() {
+//!     fn name(cluster: Cluster) { .. }   // the function as it was written
+//!     seedbed_test::Test { .. }.run(name)
+//! }
+//! ```
 
 use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
 
@@ -12,10 +20,10 @@ const ON_OTHER_HOSTS: &str = r#"#[cfg_attr(
 #[allow(missing_docs, reason = "it is documented where it is exported")]
 #[proc_macro_attribute]
 pub fn cluster(options: TokenStream, item: TokenStream) -> TokenStream {
-    expand(options, item).unwrap_or_else(|message| code(&format!("::core::compile_error!({message:?});")))
+    expand(options, item).unwrap_or_else(|message| parse(&format!("::core::compile_error!({message:?});")))
 }
 
-fn code(text: &str) -> TokenStream {
+fn parse(text: &str) -> TokenStream {
     text.parse().expect("the text is valid Rust")
 }
 
@@ -23,8 +31,9 @@ fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream, &'stat
     let seeds = seeds(options)?;
     let tokens = Vec::from_iter(item);
 
-    // Attributes such as `#[ignore]` belong to the test that libtest sees.
-    let mut test = code(&format!("#[::core::prelude::v1::test] {ON_OTHER_HOSTS}"));
+    // Attributes such as `#[ignore]` move to the outer function, which libtest sees. Each is two tokens: `#`, and a
+    // group in brackets.
+    let mut test = parse(&format!("#[::core::prelude::v1::test] {ON_OTHER_HOSTS}"));
     let mut function = &tokens[..];
     while let [hash @ TokenTree::Punct(_), attribute @ TokenTree::Group(contents), rest @ ..] = function {
         if contents.stream().to_string().starts_with("should_panic") {
@@ -33,11 +42,20 @@ fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream, &'stat
         test.extend([hash.clone(), attribute.clone()]);
         function = rest;
     }
+
     let name = function.iter().skip_while(|token| token.to_string() != "fn").nth(1);
     let name = name.ok_or("expected a function such as `async fn name(cluster: Cluster)`")?;
 
     let mut body = TokenStream::from_iter(function.iter().cloned());
-    body.extend(code(&format!(
+    body.extend(call_to_run(name, &seeds));
+    test.extend(parse(&format!("fn {name}()")));
+    test.extend([TokenTree::from(Group::new(Delimiter::Brace, body))]);
+    Ok(test)
+}
+
+/// The expression that describes the test, and runs the function `name`.
+fn call_to_run(name: &TokenTree, seeds: &TokenStream) -> TokenStream {
+    parse(&format!(
         r#"::seedbed_test::Test {{
             path: concat!(module_path!(), "::", stringify!({name})),
             package: env!("CARGO_PKG_NAME"),
@@ -47,16 +65,13 @@ fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream, &'stat
             seeds: {seeds},
         }}.run({name})"#,
         features()
-    )));
-    test.extend(code(&format!("fn {name}()")));
-    test.extend([TokenTree::from(Group::new(Delimiter::Brace, body))]);
-    Ok(test)
+    ))
 }
 
 /// The expression of the option `seeds`.
 fn seeds(options: TokenStream) -> Result<TokenStream, &'static str> {
     match &Vec::from_iter(options)[..] {
-        [] => Ok(code("1")),
+        [] => Ok(parse("1")),
         [name, equals, value @ ..] if name.to_string() == "seeds" && equals.to_string() == "=" => {
             Ok(value.iter().cloned().collect())
         }
@@ -65,8 +80,13 @@ fn seeds(options: TokenStream) -> Result<TokenStream, &'static str> {
 }
 
 /// The features of the crate that is being compiled, with commas between them. `dst` needs them to build it again.
-/// Cargo tells them only to the compiler, in which this macro runs.
+/// This macro runs within the compiler, to which Cargo passes each feature as `--cfg feature="NAME"`.
 fn features() -> String {
-    let feature = |argument: &str| Some(argument.strip_prefix("feature=")?.trim_matches('"').to_owned());
-    Vec::from_iter(std::env::args_os().filter_map(|argument| feature(argument.to_str()?))).join(",")
+    let mut features = Vec::new();
+    for argument in std::env::args_os() {
+        if let Some(quoted) = argument.to_str().and_then(|argument| argument.strip_prefix("feature=")) {
+            features.push(quoted.trim_matches('"').to_owned());
+        }
+    }
+    features.join(",")
 }

@@ -12,7 +12,8 @@ pub(crate) const VERSION: u32 = 1;
 const DEVICE: &str = "/dev/seedbed";
 
 thread_local! {
-    // Each thread has its own, so one that waits for a reply blocks no other.
+    // Each thread opens the device itself, so a thread that waits for a reply blocks no other. Outside of the simulator
+    // the device does not exist, and the value is `None`.
     static CHANNEL: Option<RefCell<BufReader<File>>> = open();
 }
 
@@ -33,7 +34,7 @@ fn send(channel: &RefCell<BufReader<File>>, request: &Value) {
 
 /// Sends a request that has no reply. Outside of the simulator it does nothing.
 pub(crate) fn notify(notice: Value) {
-    // A task may be dropped while its thread ends.
+    // An operation sends a notice when it is dropped, which may happen after its thread has destroyed the channel.
     _ = CHANNEL.try_with(|channel| {
         if let Some(channel) = channel {
             send(channel, &json!({ "notice": notice }));

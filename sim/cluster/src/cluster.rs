@@ -20,6 +20,7 @@ use crate::{Fault, Injector, Node, Nodes, Outcome, Swarm, events, faults, node};
 /// thread waits. The test fails if a node exits or panics, unless it is [supervised](Cluster::supervise).
 #[derive(Clone, Debug)]
 pub struct Cluster {
+    /// The name by which libtest knows the running test.
     test: &'static str,
     injector: Injector,
 }
@@ -102,7 +103,13 @@ impl Cluster {
     pub fn command(&self, name: &str, command: &Command) -> Node {
         let text = OsStr::to_string_lossy;
         let args = Vec::from_iter(command.get_args().map(text));
-        let env = BTreeMap::from_iter(command.get_envs().filter_map(|(name, value)| Some((text(name), text(value?)))));
+        let mut env = BTreeMap::new();
+        for (name, value) in command.get_envs() {
+            // A variable without a value is one that the command removes.
+            if let Some(value) = value {
+                env.insert(text(name), text(value));
+            }
+        }
         let directory = command.get_current_dir();
         let command = text(command.get_program());
         add_node(name, json!({ "command": command, "args": args, "env": env, "directory": directory }))

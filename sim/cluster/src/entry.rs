@@ -1,4 +1,8 @@
-//! The start of the executable, which is one of three things: the test on the host, its body, or a node.
+//! The entry point of a cluster test. The same test executable is started in three ways:
+//!
+//! 1. On the host, by `cargo test`. It then only asks `dst` to run it in the simulator.
+//! 2. In the simulator, as the client. It then runs the body of the test.
+//! 3. In the simulator, as a node that the body has added. It then runs the function of that node.
 
 use std::process::{ExitCode, Termination};
 
@@ -15,6 +19,8 @@ pub trait Outcome<Kind> {
     #[doc(hidden)]
     fn finish(self) -> bool;
 }
+
+// These two markers keep the implementations below from overlapping.
 
 /// The kind of an [`Outcome`] that is a value.
 pub enum Returned {}
@@ -37,7 +43,7 @@ impl<F: Future<Output: Termination>> Outcome<Awaited> for F {
     }
 }
 
-/// What the attribute knows about its test.
+/// The description of a test, which the attribute `#[cluster]` generates.
 #[doc(hidden)]
 pub struct Test {
     /// Its path, which begins with the name of its crate.
@@ -45,6 +51,7 @@ pub struct Test {
     pub package: &'static str,
     pub is_binary: bool,
     pub is_integration_test: bool,
+    /// The enabled features of the package, separated by commas.
     pub features: &'static str,
     pub seeds: u64,
 }
@@ -58,14 +65,16 @@ impl Test {
     #[track_caller]
     pub fn run<R: Outcome<Kind>, Kind>(&self, body: fn(Cluster) -> R) {
         if !channel::is_simulated() {
-            return host::run(self);
+            host::run(self);
+            return;
         }
-        node::run_if_started_as_one();
+        node::run_and_exit_if_node();
         channel::call(json!({ "hello": { "version": channel::VERSION } }));
 
         let (_, name) = self.crate_and_name();
         let cluster = Cluster::new(name);
-        assert!(body(cluster.clone()).finish(), "the test has returned an error");
+        let has_succeeded = body(cluster.clone()).finish();
+        assert!(has_succeeded, "the test has returned an error");
         cluster.finish();
     }
 }

@@ -1,4 +1,7 @@
-//! The events of the nodes. The simulator puts them in one order, and a thread of the test fetches them.
+//! The events that nodes emit, and the waits and invariants that consume them.
+//!
+//! The simulator collects the events of all nodes in one order. A background thread of the test copies them into a
+//! local log, passes each to the invariants, and wakes the tasks that wait for one.
 
 use std::any::{Any, type_name};
 use std::panic::{AssertUnwindSafe, Location, catch_unwind};
@@ -17,6 +20,7 @@ use crate::{Cluster, Node, channel};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 static LOG: Mutex<Log> = Mutex::new(Log { events: Vec::new(), invariants: Vec::new() });
+/// Notified whenever events have been added to the log.
 static HAS_GROWN: Notify = Notify::const_new();
 
 struct Log {
@@ -51,52 +55,62 @@ pub fn emit<E: Serialize + DeserializeOwned>(event: E) {
     channel::notify(json!({ "event": { "name": name::<E>(), "value": value } }));
 }
 
+/// The name by which events of this type are identified.
 pub(crate) fn name<E>() -> &'static str {
     type_name::<E>()
 }
 
-fn log() -> MutexGuard<'static, Log> {
+fn lock_log() -> MutexGuard<'static, Log> {
     LOG.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Event {
+    fn from_json(fields: &Value) -> Event {
+        let text = |key: &str| fields[key].as_str().expect("an event has a node and a name");
+        Event {
+            node: Node::named(text("node")),
+            name: text("name").to_owned(),
+            value: fields["value"].clone(),
+            is_taken: false,
+        }
+    }
+
     fn decode<E: DeserializeOwned>(&self) -> E {
         E::deserialize(&self.value).expect("an event must survive a conversion to JSON and back")
     }
 }
 
 impl Invariant {
+    /// Checks an event if it has the type of this invariant, and reports a panic of the check as a violation.
     fn apply(&mut self, event: &Event) {
         if event.name != self.name {
             return;
         }
-        let Err(panic) = catch_unwind(AssertUnwindSafe(|| (self.check)(event))) else { return };
+        let result = catch_unwind(AssertUnwindSafe(|| (self.check)(event)));
+        let Err(panic) = result else { return };
+
         let Event { node, name, value, .. } = event;
         let message =
-            format!("the invariant at {} fails for {name} {value} of {node}: {}", self.place, text_of(&*panic));
+            format!("the invariant at {} fails for {name} {value} of {node}: {}", self.place, panic_message(&*panic));
         channel::notify(json!({ "violation": { "place": self.place.to_string(), "message": message } }));
     }
 }
 
-fn text_of(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let owned = panic.downcast_ref::<String>().map(String::as_str);
     owned.or(panic.downcast_ref::<&str>().copied()).unwrap_or("it panicked")
 }
 
 /// Adds the new events to the log, and passes them to the invariants. With `wait`, there is at least one.
 fn fetch(wait: bool) {
-    let from = log().events.len();
+    let from = lock_log().events.len();
     let fetched = channel::call(json!({ "events": { "from": from, "wait": wait } }));
-    let mut log = log();
+
+    let mut log = lock_log();
     // Another thread may have fetched some of them meanwhile.
-    for fields in fetched.as_array().into_iter().flatten().skip(log.events.len() - from) {
-        let text = |key: &str| fields[key].as_str().expect("an event has a node and a name");
-        let event = Event {
-            node: Node::named(text("node")),
-            name: text("name").to_owned(),
-            value: fields["value"].clone(),
-            is_taken: false,
-        };
+    let already_fetched = log.events.len() - from;
+    for fields in fetched.as_array().into_iter().flatten().skip(already_fetched) {
+        let event = Event::from_json(fields);
         for invariant in &mut log.invariants {
             invariant.apply(&event);
         }
@@ -105,6 +119,7 @@ fn fetch(wait: bool) {
     HAS_GROWN.notify_waiters();
 }
 
+/// Starts the background thread, unless it is running.
 fn start_fetching() {
     static START: Once = Once::new();
     START.call_once(|| {
@@ -118,7 +133,7 @@ fn start_fetching() {
 
 /// Takes the earliest event that is wanted.
 fn take<E: DeserializeOwned>(is_wanted: &mut impl FnMut(Node, &E) -> bool) -> Option<(Node, E)> {
-    for event in log().events.iter_mut().filter(|event| event.name == name::<E>() && !event.is_taken) {
+    for event in lock_log().events.iter_mut().filter(|event| event.name == name::<E>() && !event.is_taken) {
         let decoded = event.decode();
         if is_wanted(event.node, &decoded) {
             event.is_taken = true;
@@ -131,11 +146,11 @@ fn take<E: DeserializeOwned>(is_wanted: &mut impl FnMut(Node, &E) -> bool) -> Op
 /// Checks the last events, and fails the test if an invariant has never had one.
 #[track_caller]
 pub(crate) fn finish() {
-    if log().invariants.is_empty() {
+    if lock_log().invariants.is_empty() {
         return;
     }
     fetch(false);
-    let log = log();
+    let log = lock_log();
     for Invariant { name, place, .. } in &log.invariants {
         let is_evaluated = log.events.iter().any(|event| event.name == *name);
         assert!(is_evaluated, "the invariant at {place} was never evaluated: no node has emitted a `{name}`");
@@ -159,13 +174,14 @@ impl Cluster {
         async move {
             let deadline = tokio::time::Instant::now() + TIMEOUT;
             loop {
+                // Subscribe before searching, so that an event which arrives in between is not missed.
                 let has_grown = HAS_GROWN.notified();
                 if let Some(found) = take(&mut is_wanted) {
                     return found;
                 }
                 if tokio::time::timeout_at(deadline, has_grown).await.is_err() {
                     let name = name::<E>();
-                    let count = log().events.iter().filter(|event| event.name == name).count();
+                    let count = lock_log().events.iter().filter(|event| event.name == name).count();
                     panic!("{place} has waited in vain for {TIMEOUT:?}; the nodes have emitted {count} of `{name}`");
                 }
             }
@@ -193,7 +209,9 @@ impl Cluster {
     pub fn invariant<E: DeserializeOwned>(&self, mut check: impl FnMut(Node, E) + Send + 'static) {
         let check = Box::new(move |event: &Event| check(event.node, event.decode()));
         let mut invariant = Invariant { name: name::<E>(), place: Location::caller(), check };
-        let mut log = log();
+
+        // The invariant also sees the events that preceded its declaration.
+        let mut log = lock_log();
         for event in &log.events {
             invariant.apply(event);
         }

@@ -10,8 +10,8 @@ use crate::channel::call;
 use crate::settings::time;
 use crate::{Disk, DnsAnswer, Link, MessageFault, Nodes, Trigger};
 
-/// The faults that wait for a trigger, and the lines that have asked for them.
-static AIMED: Mutex<Vec<(Fault, &Location<'_>)>> = Mutex::new(Vec::new());
+/// The faults that wait for a trigger or a delay, each with the source line that has asked for it.
+static DEFERRED: Mutex<Vec<(Fault, &Location<'_>)>> = Mutex::new(Vec::new());
 
 /// Faults that a test has asked for. They last until they are healed, also if this value is dropped.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +44,7 @@ impl Fault {
 /// Fails the test if a trigger has never fired, since it has then not tested what it says.
 #[track_caller]
 pub(crate) fn finish() {
-    for (fault, place) in AIMED.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+    for (fault, place) in DEFERRED.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         if let Some(why) = fault.why_not_fired() {
             panic!("the fault at {place} has not happened: {why}");
         }
@@ -295,7 +295,7 @@ impl Injector {
         self.lasting(within).inject(json!({ "swizzle": nodes.names() }))
     }
 
-    /// Asks for a fault that must happen.
+    /// Requests a fault. If it should act at once, this panics unless it has done so.
     #[track_caller]
     fn inject(&self, action: Value) -> Fault {
         let fault = self.request(&[action]);
@@ -307,31 +307,38 @@ impl Injector {
         fault
     }
 
+    /// The entry of `[[fault]]` that performs an action with the timing of this injector.
+    fn rule(&self, name: &str, action: &Value) -> Value {
+        let mut rule = json!({ "name": name, "do": action });
+        if let Some(Trigger(trigger)) = &self.trigger {
+            rule["when"] = trigger.clone();
+            if let Some(delay) = self.delay {
+                rule["delay"] = time(delay);
+            }
+        } else {
+            rule["at"] = time(self.delay.unwrap_or_default());
+        }
+        if let Some(duration) = self.duration {
+            rule["for"] = time(duration);
+        }
+        rule
+    }
+
+    /// Sends the actions to the simulator, as faults that are healed together.
     #[track_caller]
     fn request(&self, actions: &[Value]) -> Fault {
         let place = Location::caller();
         let mut rules = Vec::new();
         for action in actions {
-            // Reports show this name.
+            // Reports show this name. Only `hold` has a second action, for the opposite direction.
             let suffix = if rules.is_empty() { "" } else { "-back" };
-            let mut rule = json!({ "name": format!("line-{}{suffix}", place.line()), "do": action });
-            match (&self.trigger, self.delay) {
-                (Some(trigger), None) => rule["when"] = trigger.0.clone(),
-                (Some(trigger), Some(delay)) => {
-                    rule["when"] = trigger.0.clone();
-                    rule["delay"] = time(delay);
-                }
-                (None, delay) => rule["at"] = time(delay.unwrap_or_default()),
-            }
-            if let Some(duration) = self.duration {
-                rule["for"] = time(duration);
-            }
-            rules.push(rule);
+            let name = format!("line-{}{suffix}", place.line());
+            rules.push(self.rule(&name, action));
         }
 
         let fault = Fault::inject(json!({ "rules": rules }));
         if !self.acts_at_once() {
-            AIMED.lock().unwrap_or_else(PoisonError::into_inner).push((fault, place));
+            DEFERRED.lock().unwrap_or_else(PoisonError::into_inner).push((fault, place));
         }
         fault
     }

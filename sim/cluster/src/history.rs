@@ -128,16 +128,19 @@ pub struct Operation {
 
 impl Operation {
     fn begin(mut event: Value) -> Operation {
-        // A process of a history has one operation at a time, whereas a task may have several.
+        // In a history, a process has only one operation at a time, whereas a task may have several. So each operation
+        // gets a process of its own.
         static PROCESSES: AtomicU64 = AtomicU64::new(0);
         event["process"] = PROCESSES.fetch_add(1, Ordering::Relaxed).into();
         event["type"] = "invoke".into();
         channel::notify(json!({ "operation": event }));
+
+        // `info` means that the outcome is unknown. It stays so unless `ok` or `fail` is called.
         event["type"] = "info".into();
         Operation { event }
     }
 
-    /// It has succeeded with this result.
+    /// Ends the operation as a success with this result.
     pub fn ok(mut self, result: impl Serialize) {
         self.event["type"] = "ok".into();
         let result = json!(result);
@@ -147,12 +150,13 @@ impl Operation {
         }
     }
 
-    /// It has certainly had no effect.
+    /// Ends the operation as one that has certainly had no effect.
     pub fn fail(mut self) {
         self.event["type"] = "fail".into();
     }
 
-    /// It has succeeded, or else its outcome is unknown, since most errors leave open whether a request has arrived.
+    /// Ends the operation with the result of its request. An error counts as an unknown outcome, since most errors
+    /// leave open whether the request has arrived.
     pub fn end(mut self, result: Result<impl Serialize, impl Display>) {
         match result {
             Ok(result) => self.ok(result),

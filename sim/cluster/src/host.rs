@@ -4,15 +4,21 @@ use std::env;
 use std::ops::Range;
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{Test, channel};
 
 const FLAG: &str = "--cluster-test";
 
+// The exit codes of `dst`.
+const EXIT_BUG_FOUND: i32 = 1;
+const EXIT_BAD_INPUT: i32 = 2;
+const EXIT_INCONCLUSIVE: i32 = 4;
+
 const INSTALL: &str =
     concat!("RUSTFLAGS='--cfg madsim' cargo install --locked seedbed-cli@", env!("CARGO_PKG_VERSION"));
 
+/// Runs the test in the simulator and prints the report. Unwinds if the test has not passed.
 pub(crate) fn run(test: &Test) {
     match simulate(test) {
         Ok(output) => print!("{output}"),
@@ -24,14 +30,16 @@ pub(crate) fn run(test: &Test) {
     }
 }
 
-/// Whether the user has asked for the output of a passing test, which takes another run. nextest always asks.
+/// Whether the user has asked for the output of a passing test, which takes another run. Under nextest the flags mean
+/// nothing, because it always passes one.
 fn shows_output() -> bool {
     let is_asked =
         env::args_os().any(|flag| flag == "--nocapture" || flag == "--no-capture" || flag == "--show-output");
     is_asked && env::var_os("NEXTEST").is_none()
 }
 
-fn simulate(test: &Test) -> Result<String, String> {
+/// Describes a test to `dst`, which needs to run this executable, and to build it again for a replay.
+fn describe(test: &Test) -> Result<Value, String> {
     let (crate_name, name) = test.crate_and_name();
     let kind = match test {
         Test { is_binary: true, .. } => "bin",
@@ -39,7 +47,7 @@ fn simulate(test: &Test) -> Result<String, String> {
         _ => "lib",
     };
     let executable = env::current_exe().map_err(|error| format!("cannot find this executable: {error}"))?;
-    let description = json!({
+    Ok(json!({
         "executable": executable,
         "package": test.package,
         "kind": kind,
@@ -47,12 +55,18 @@ fn simulate(test: &Test) -> Result<String, String> {
         "features": test.features,
         "name": name,
         "shows_output": shows_output(),
-    });
+    }))
+}
 
+/// Runs the test in `dst`. Returns the text to print, as an error if the test has not passed.
+fn simulate(test: &Test) -> Result<String, String> {
+    let description = describe(test)?;
+    let seeds = seeds(test.seeds)?;
     let dst = env::var_os("DST").filter(|path| !path.is_empty()).unwrap_or("dst".into());
     let mut command = Command::new(&dst);
     command.args(["test", FLAG, &format!("{}:{description}", channel::VERSION)]);
-    command.arg(format!("--seeds={:?}", seeds(test.seeds)?));
+    command.arg(format!("--seeds={seeds:?}"));
+
     let help = format!("install it, or name it in the variable DST:\n  {INSTALL}");
     let output = command.output().map_err(|error| {
         format!("a cluster test needs `dst`, but `{}` does not start: {error}\n{help}", dst.display())
@@ -62,16 +76,18 @@ fn simulate(test: &Test) -> Result<String, String> {
     let errors = String::from_utf8_lossy(&output.stderr);
     match output.status.code() {
         Some(0) => Ok(report.into_owned()),
-        Some(1 | 4) if !report.is_empty() => Err(report.into_owned()),
-        Some(2) if errors.contains(FLAG) => Err(format!("the test needs another version of `dst`; {help}")),
+        Some(EXIT_BUG_FOUND | EXIT_INCONCLUSIVE) if !report.is_empty() => Err(report.into_owned()),
+        Some(EXIT_BAD_INPUT) if errors.contains(FLAG) => {
+            Err(format!("the test needs another version of `dst`; {help}"))
+        }
         _ => Err(format!("`dst` has ended with {}\n{report}{errors}", output.status)),
     }
 }
 
-/// The seeds of a test that asks for `own` seeds.
-fn seeds(own: u64) -> Result<Range<u64>, String> {
-    let seed = number("DST_SEED")?;
-    let count = number("DST_SEEDS")?.unwrap_or(if seed.is_some() { 1 } else { own });
+/// The seeds to run. The variables `DST_SEED` and `DST_SEEDS` override the number in the attribute of the test.
+fn seeds(default_count: u64) -> Result<Range<u64>, String> {
+    let seed = number_from_env("DST_SEED")?;
+    let count = number_from_env("DST_SEEDS")?.unwrap_or(if seed.is_some() { 1 } else { default_count });
     let first = seed.unwrap_or(0);
     match first.checked_add(count) {
         Some(end) if count > 0 => Ok(first..end),
@@ -79,7 +95,7 @@ fn seeds(own: u64) -> Result<Range<u64>, String> {
     }
 }
 
-fn number(variable: &str) -> Result<Option<u64>, String> {
+fn number_from_env(variable: &str) -> Result<Option<u64>, String> {
     let Some(text) = env::var_os(variable).filter(|text| !text.is_empty()) else { return Ok(None) };
     let text = text.to_string_lossy();
     text.parse().map(Some).map_err(|_| format!("the variable {variable} is `{text}`, expected a number"))

@@ -1,6 +1,10 @@
 //! Nodes, and how a new process finds the function of its node.
 //!
-//! Both processes run the same executable, so a function has the same distance from any other in both.
+//! A node is a new process of the test's executable, which may be loaded at another address. The distances within the
+//! executable stay the same, so the test passes the node's function as an offset from a fixed static.
+//!
+//! The new process does not know the type of that function. So the test also passes the offset of a *starter*: an
+//! instance of a generic function that casts the address back to the right type, and calls it.
 
 #![allow(unsafe_code, reason = "an address from another process must become a function again")]
 
@@ -14,7 +18,8 @@ use serde_json::{Value, json};
 
 use crate::Outcome;
 
-/// The variable that makes the executable a node. It has the offsets of two functions, and an argument.
+/// The environment variable that makes the executable a node. Its value is the JSON array `[STARTER_OFFSET,
+/// FUNCTION_OFFSET, ARGUMENT]`.
 const VARIABLE: &str = "SEEDBED_NODE";
 
 /// A simulated computer. Its name, which `Display` prints, is also its host name.
@@ -25,6 +30,7 @@ impl Node {
     /// The node on which the body of the test runs. Name it in a fault to disturb the links of the client.
     pub const CLIENT: Node = Node("test-0");
 
+    /// Returns the node with this name. Each distinct name is leaked once, so that `Node` can be `Copy`.
     pub(crate) fn named(name: &str) -> Node {
         static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
         let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
@@ -72,16 +78,16 @@ impl<T: AsRef<[Node]>> Nodes for T {
 /// Calls the function at an address with an argument, and returns whether it has succeeded.
 type Starter = unsafe fn(*const (), Value) -> bool;
 
-/// The address from which the offsets count. A static has only one, whereas a function may have several.
+/// The address from which the offsets count. It is that of a static, because a function may have several addresses.
 fn base() -> *const () {
     static BASE: u8 = 0;
     (&raw const BASE).cast()
 }
 
-/// The code of a node that calls a function. `test` is the name of the running test.
+/// Describes to the simulator how to start a node that calls `main`. `test` is the name of the running test.
 pub(crate) fn code<R: Outcome<Kind>, Kind>(test: &str, main: fn() -> R) -> Value {
     unsafe fn start<R: Outcome<Kind>, Kind>(main: *const (), _: Value) -> bool {
-        // SAFETY: The caller passes the function with which this instance was chosen, and that has this type.
+        // SAFETY: This starter is only ever paired with the `main` of the enclosing function, which has this type.
         let main = unsafe { mem::transmute::<*const (), fn() -> R>(main) };
         main().finish()
     }
@@ -100,11 +106,15 @@ where
         let main = unsafe { mem::transmute::<*const (), fn(A) -> R>(main) };
         main(serde_json::from_value(argument).expect("the test has read the argument back")).finish()
     }
+
+    // The round trip is tried here, so that a mistake is reported at the line of the test.
     let argument = serde_json::to_value(argument).and_then(|json| A::deserialize(&json).map(|_| json));
     let argument = argument.expect("the argument of a node must survive a conversion to JSON and back");
     describe(test, start::<A, R, Kind>, main as *const (), argument)
 }
 
+/// The arguments and the environment of a node. The arguments make libtest run only this test, which then finds
+/// [`VARIABLE`] and becomes the node.
 fn describe(test: &str, starter: Starter, main: *const (), argument: Value) -> Value {
     let offset = |function: *const ()| function.expose_provenance().wrapping_sub(base().addr());
     let entry = json!([offset(starter as *const ()), offset(main), argument]);
@@ -113,12 +123,16 @@ fn describe(test: &str, starter: Starter, main: *const (), argument: Value) -> V
 }
 
 /// If this process is a node, runs its function and exits.
-pub(crate) fn run_if_started_as_one() {
+pub(crate) fn run_and_exit_if_node() {
     let Ok(entry) = env::var(VARIABLE) else { return };
     let (starter, main, argument): (usize, usize, Value) = serde_json::from_str(&entry).expect("the test wrote it");
     let address = |offset| std::ptr::with_exposed_provenance(base().addr().wrapping_add(offset));
+
     // SAFETY: This is reached only in the simulator, which has set the variable to what `describe` has computed in
     // this very executable. So the addresses are those of a starter and of its function.
-    let has_succeeded = unsafe { mem::transmute::<*const (), Starter>(address(starter))(address(main), argument) };
-    process::exit(i32::from(!has_succeeded));
+    let has_succeeded = unsafe {
+        let starter = mem::transmute::<*const (), Starter>(address(starter));
+        starter(address(main), argument)
+    };
+    process::exit(if has_succeeded { 0 } else { 1 });
 }

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+/// Writes a duration as a scenario file would.
 pub(crate) fn time(duration: Duration) -> Value {
     format!("{}ns", duration.as_nanos()).into()
 }
 
+/// Writes a distribution that always gives this latency.
 fn constant(latency: Duration) -> Value {
     json!({ "constant": time(latency) })
 }
@@ -16,7 +18,8 @@ fn rate(bytes_per_second: u64) -> Value {
     format!("{bytes_per_second}B/s").into()
 }
 
-/// Defines a builder of a table, with a method for each key.
+/// Defines a builder for a table. Each line `key: Type => encode` becomes a method `key(Type)`, which stores the result
+/// of the function `encode` under that key.
 macro_rules! settings {
     ($(#[$doc:meta])* $name:ident { $($(#[$key_doc:meta])* $key:ident: $type:ty => $encode:expr,)+ }) => {
         $(#[$doc])*

@@ -41,7 +41,16 @@ const DENSE: usize = 64 << 20;
 /// The text of `AT_PLATFORM`.
 const PLATFORM: &[u8] = b"x86_64\0";
 
-/// What a process starts with.
+/// The user ids or the group ids that a process finds in its auxiliary vector.
+#[derive(Clone, Copy)]
+pub struct ProcessIds {
+    /// The real id.
+    pub real: u32,
+    /// The effective id.
+    pub effective: u32,
+}
+
+/// The files, the arguments and the settings with which a process starts.
 pub struct Exec<'a> {
     /// The program.
     pub executable: &'a Arc<MappedFile>,
@@ -56,9 +65,9 @@ pub struct Exec<'a> {
     /// The soft value of `RLIMIT_STACK`, in bytes.
     pub stack_limit: u64,
     /// The real and the effective user id.
-    pub user: [u32; 2],
+    pub user: ProcessIds,
     /// The real and the effective group id.
-    pub group: [u32; 2],
+    pub group: ProcessIds,
     /// The bytes of `AT_RANDOM`, from which the C library makes its stack canary.
     pub random: [u8; 16],
     /// The breakpoints. Executables with fixed addresses keep those of their first start in a run.
@@ -67,74 +76,94 @@ pub struct Exec<'a> {
     pub meter: Option<&'a CodeMeter>,
 }
 
+impl Exec<'_> {
+    /// Explains an errno that has occurred while the address space was set up.
+    fn load_error(&self, errno: i32) -> LoadError {
+        if is_denial(errno) {
+            LoadError::denied("mmap", &std::io::Error::from_raw_os_error(errno))
+        } else {
+            self.executable.cannot_map(errno)
+        }
+    }
+}
+
+/// The addresses of a loaded ELF file.
+#[derive(Clone, Copy)]
+struct Placement {
+    /// The load bias: the difference between its addresses in memory and its link-time addresses.
+    base: usize,
+    entry: usize,
+}
+
+impl Placement {
+    fn new(elf: &Elf, base: usize) -> Placement {
+        Placement { base, entry: base.wrapping_add(elf.header.e_entry(Le) as usize) }
+    }
+}
+
 impl AddressSpace {
     /// Loads a program into this empty address space, and returns its main thread.
     pub fn exec(&mut self, exec: &Exec) -> Result<Context, LoadError> {
-        let failed = |errno| {
-            if is_denial(errno) {
-                LoadError::denied("mmap", &std::io::Error::from_raw_os_error(errno))
-            } else {
-                exec.executable.cannot_map(errno)
-            }
-        };
-
-        let stack_size = (exec.stack_limit as usize).clamp(STACK, MAX_STACK).next_multiple_of(PAGE);
-        let top = self.reserve(stack_size + STACK_GUARD_GAP).map_err(failed)?.end;
-        let stack_range = top - stack_size..top;
-        self.mmap(MapRequest::fixed(stack_range.clone(), PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
-        self.update(&stack_range, |area| area.backing = Backing::Stack);
+        let top = self.map_stack(exec.stack_limit).map_err(|errno| exec.load_error(errno))?;
         self.layout.dense = top..top + DENSE;
-
-        self.layout.ignores_hints_below = needless_hints(exec.executable);
+        self.layout.ignores_hints_below = limit_of_ignored_hints(exec.executable);
         self.layout.has_atomic_sites = exec.breakpoints.synchronization.is_some() && exec.executable.counts_atomics();
+
         let elf = exec.executable.elf()?;
         let base = self.load_executable(exec, &elf)?;
-
-        // A dynamically linked program starts in its dynamic linker, which finds the entry point in `AT_ENTRY`.
-        let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
-        let mut first_instruction = entry;
-        let mut linker_base = 0;
-        if let Some(linker) = exec.linker {
-            let elf = linker.elf()?;
-            let range = self.reserve(elf.end()).map_err(failed)?;
-            self.load(linker, &elf, range.start, None).map_err(|errno| linker.cannot_map(errno))?;
-            linker_base = range.start;
-            first_instruction = linker_base.wrapping_add(elf.header.e_entry(Le) as usize);
-            // The dynamic linker of musl is also its C library, so its system calls are those of the program.
-            let is_musl = exec.executable.interpreter()?.is_some_and(|path| path.contains("ld-musl"));
-            self.layout.linker = if is_musl { 0..0 } else { range };
-        }
+        let executable = Placement::new(&elf, base);
+        let linker = self.load_linker(exec)?;
         self.selection = Some(exec.breakpoints.clone());
 
-        let auxiliary = [
-            (libc::AT_SYSINFO_EHDR, VDSO),
-            (libc::AT_PHDR, base + elf.address_of(elf.header.e_phoff(Le)).unwrap_or(0) as usize),
-            (libc::AT_PHENT, elf.header.e_phentsize(Le).into()),
-            (libc::AT_PHNUM, elf.segments.len()),
-            (libc::AT_BASE, linker_base),
-            (libc::AT_ENTRY, entry),
-            (libc::AT_PAGESZ, PAGE),
-            (libc::AT_CLKTCK, 100),
-            (libc::AT_SECURE, usize::from(exec.user[0] != exec.user[1] || exec.group[0] != exec.group[1])),
-            (libc::AT_UID, exec.user[0] as usize),
-            (libc::AT_EUID, exec.user[1] as usize),
-            (libc::AT_GID, exec.group[0] as usize),
-            (libc::AT_EGID, exec.group[1] as usize),
-            (libc::AT_MINSIGSTKSZ, MIN_SIGNAL_STACK),
-        ];
-        let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < STACK / 2);
-        let stack = stack.ok_or_else(|| failed(libc::E2BIG))?;
-        let stack_pointer = top - stack.len();
-        self.memory().write_bytes(stack_pointer, &stack).map_err(|_| failed(libc::EFAULT))?;
+        let auxiliary = auxiliary_vector(exec, &elf, executable, linker);
+        let stack_pointer = self.write_stack(exec, top, &auxiliary).map_err(|errno| exec.load_error(errno))?;
 
-        let [_argc, argv0]: [usize; 2] = self.memory().read(stack_pointer).expect("the stack was just written");
-        let arguments_len: usize = exec.args.iter().map(|arg| arg.len() + 1).sum();
-        self.layout.arguments = argv0..argv0 + arguments_len;
-
+        // A dynamically linked program starts in its dynamic linker, which finds the entry point in `AT_ENTRY`.
+        let first_instruction = linker.unwrap_or(executable).entry;
         // The signal handlers recognize a program by its thread pointer. So that must lie in the address space even
         // before the C library sets it.
         let thread_pointer = self.memory().start;
         Ok(Context::new(first_instruction, stack_pointer, thread_pointer))
+    }
+
+    /// Maps the stack of the main thread above a guard gap, and returns its top.
+    fn map_stack(&mut self, limit: u64) -> Result<usize, i32> {
+        let size = (limit as usize).clamp(STACK, MAX_STACK).next_multiple_of(PAGE);
+        let top = self.reserve(size + STACK_GUARD_GAP)?.end;
+        let range = top - size..top;
+        self.mmap(MapRequest::fixed(range.clone(), PROT_READ | PROT_WRITE), Source::Zeros)?;
+        self.update(&range, |area| area.backing = Backing::Stack);
+        Ok(top)
+    }
+
+    /// Writes the [initial stack](initial_stack), and returns the stack pointer.
+    fn write_stack(&mut self, exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Result<usize, i32> {
+        let stack = initial_stack(exec, top, auxiliary).ok_or(libc::E2BIG)?;
+        if stack.len() >= STACK / 2 {
+            return Err(libc::E2BIG);
+        }
+        let stack_pointer = top - stack.len();
+        self.memory().write_bytes(stack_pointer, &stack).map_err(|_| libc::EFAULT)?;
+
+        // `/proc/PID/cmdline` reads the arguments from the stack.
+        let [_argc, argv0]: [usize; 2] = self.memory().read(stack_pointer).expect("the stack was just written");
+        let arguments_len: usize = exec.args.iter().map(|arg| arg.len() + 1).sum();
+        self.layout.arguments = argv0..argv0 + arguments_len;
+        Ok(stack_pointer)
+    }
+
+    /// Maps the dynamic linker, if the program has one.
+    fn load_linker(&mut self, exec: &Exec) -> Result<Option<Placement>, LoadError> {
+        let Some(linker) = exec.linker else { return Ok(None) };
+        let elf = linker.elf()?;
+        let range = self.reserve(elf.end()).map_err(|errno| exec.load_error(errno))?;
+        let base = range.start;
+        self.load(linker, &elf, base, None).map_err(|errno| linker.cannot_map(errno))?;
+
+        // The dynamic linker of musl is also its C library, so its system calls are those of the program.
+        let is_musl = exec.executable.interpreter()?.is_some_and(|path| path.contains("ld-musl"));
+        self.layout.linker = if is_musl { 0..0 } else { range };
+        Ok(Some(Placement::new(&elf, base)))
     }
 
     /// Reserves room for the heap, and for `before` bytes directly below it. Returns the first address.
@@ -146,12 +175,12 @@ impl AddressSpace {
         Ok(range.start)
     }
 
-    /// Maps an executable, sets its breakpoints and places its heap. Returns the load bias: the difference between its
-    /// addresses in memory and its link-time addresses.
+    /// Maps an executable, sets its breakpoints and places its heap. Returns the [load bias](Placement::base).
     fn load_executable(&mut self, exec: &Exec, elf: &Elf) -> Result<usize, LoadError> {
         let file = exec.executable;
         let cannot_map = |errno| file.cannot_map(errno);
-        // A report could not read the symbols of a file that the host does not have.
+        // Coverage is measured with one-shot breakpoints. A file that the host does not have gets none, because a
+        // report could not read its symbols.
         let one_shots = match exec.meter {
             Some(meter) if !file.is_in_memory => Some(OneShots::of(meter, file)?),
             _ => None,
@@ -174,7 +203,8 @@ impl AddressSpace {
         }
 
         let stubs_len = if file.is_go() { go::STUBS } else { 0 };
-        // As on Linux without randomization, the heap continues `.bss`. A switch of banks then moves both at once.
+        // As on Linux without randomization, the heap continues `.bss`. A switch between two processes with the same
+        // addresses can then move both at once.
         let base = self.reserve_heap(elf.end() + stubs_len).map_err(cannot_map)?;
         load(self, base).map_err(cannot_map)?;
         Ok(base)
@@ -256,11 +286,11 @@ fn protection_of(segment: &ProgramHeader64<Le>) -> i32 {
     protection
 }
 
-/// The address below which an executable works without the addresses that it asks for in its reservations.
+/// The address below which the hints of mmap(2) are ignored, because the executable also works without them.
 ///
-/// All processes of a runtime ask for the same addresses for their heaps, and all of that would move at each switch
-/// between two of them.
-fn needless_hints(executable: &MappedFile) -> usize {
+/// All processes of a runtime ask for the same addresses for their heaps. If they got them, the heaps would have to be
+/// moved at each switch between two of these processes.
+fn limit_of_ignored_hints(executable: &MappedFile) -> usize {
     /// HotSpot tries addresses up to 320 GiB for its heap and its classes, but only for speed. Those that ZGC needs lie
     /// far above.
     const PREFERRED_BY_JAVA: usize = 512 << 30;
@@ -270,6 +300,27 @@ fn needless_hints(executable: &MappedFile) -> usize {
         None if executable.dynamic_symbols().any(|name| name == b"JLI_Launch") => PREFERRED_BY_JAVA,
         None => 0,
     }
+}
+
+/// The keys and values of the auxiliary vector, except for those that point into the stack: see getauxval(3).
+fn auxiliary_vector(exec: &Exec, elf: &Elf, executable: Placement, linker: Option<Placement>) -> Vec<(u64, usize)> {
+    let is_set_id = exec.user.real != exec.user.effective || exec.group.real != exec.group.effective;
+    vec![
+        (libc::AT_SYSINFO_EHDR, VDSO),
+        (libc::AT_PHDR, executable.base + elf.address_of(elf.header.e_phoff(Le)).unwrap_or(0) as usize),
+        (libc::AT_PHENT, elf.header.e_phentsize(Le).into()),
+        (libc::AT_PHNUM, elf.segments.len()),
+        (libc::AT_BASE, linker.map_or(0, |linker| linker.base)),
+        (libc::AT_ENTRY, executable.entry),
+        (libc::AT_PAGESZ, PAGE),
+        (libc::AT_CLKTCK, 100),
+        (libc::AT_SECURE, usize::from(is_set_id)),
+        (libc::AT_UID, exec.user.real as usize),
+        (libc::AT_EUID, exec.user.effective as usize),
+        (libc::AT_GID, exec.group.real as usize),
+        (libc::AT_EGID, exec.group.effective as usize),
+        (libc::AT_MINSIGSTKSZ, MIN_SIGNAL_STACK),
+    ]
 }
 
 /// The initial contents of a stack that ends at `top`, or `None` if they do not fit below that address.

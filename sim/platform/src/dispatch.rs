@@ -32,6 +32,7 @@ pub fn trap_system_calls() -> bool {
     // A failure is ignored here. The loader repeats the call, and reports it once a program needs the stack.
     set_alternate_stack();
 
+    // Linux exempts the calls from a single range of addresses.
     let libraries = simulator_libraries();
     let exempt = if libraries.start > PARKING.start {
         // In the usual layout, everything above the parking area is the simulator's, including the host's vDSO.
@@ -39,10 +40,15 @@ pub fn trap_system_calls() -> bool {
     } else {
         libraries
     };
+    if exempt.is_empty() {
+        return false;
+    }
+
     let start = exempt.start;
     let len = exempt.len();
     // SAFETY: the kernel only compares addresses with the range, and the selector is null, so it accesses no memory.
-    len > 0 && unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, len, 0usize) } == 0
+    let result = unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, len, 0usize) };
+    result == 0
 }
 
 /// Gives this thread its alternate signal stack, and returns whether that has worked. Each thread that traps its system

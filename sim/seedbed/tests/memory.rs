@@ -70,7 +70,7 @@ fn a_thousand_crashes_of_a_program_leave_nothing() {
 }
 
 #[test]
-fn nor_do_those_of_several_processes_with_fixed_addresses() {
+fn crashes_of_several_processes_with_fixed_addresses_leak_no_memory() {
     let _alone = ALONE.lock();
     let directory = tempfile::tempdir().unwrap();
     let source = "int fork(), pause(); int main() { fork(); fork(); pause(); }";

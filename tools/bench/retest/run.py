@@ -19,10 +19,20 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[2]
 ROW = "{:26} {:6} {:7} {:>8}  {:9} {:20} {:20} {:>5}"
+# The exit codes by which `dst` reports a verdict, as opposed to an error.
+VERDICT_EXIT_CODES = (0, 1, 4)
+
+
+# The next four classes are the kinds of software under test. Each has two methods:
+# - `prepare` writes the software to the current directory, with or without the harmless edit and the fix. It returns
+#   the flags with which `dst` must run it.
+# - `search_command` returns the arguments with which `dst` searches for the bug.
 
 
 @dataclass
 class Native:
+    """An example system with a planted bug."""
+
     scenario: str
 
     def prepare(self, name, edited, fixed):
@@ -35,21 +45,25 @@ class Native:
         Path("scenario.toml").write_text(text)
         return ["--no-planted"] if fixed else ["--planted", name]
 
-    def search(self, options):
+    def search_command(self, options):
         return ["sweep", "scenario.toml", *options]
 
 
 class CRace:
+    """A race between threads in `races.c`."""
+
     def prepare(self, name, edited, fixed):
         compile_c("races.c", name, edited, fixed)
         return []
 
-    def search(self, options):
+    def search_command(self, options):
         return ["test", *options, "--", "./program"]
 
 
 @dataclass
 class GoRace:
+    """A race between goroutines in `races_test.go`."""
+
     test: str
 
     def prepare(self, name, edited, fixed):
@@ -60,12 +74,14 @@ class GoRace:
         Path("go.mod").write_text("module example.com/races\n\ngo 1.18\n")
         return []
 
-    def search(self, options):
+    def search_command(self, options):
         return ["test", "--run", self.test, *options]
 
 
 @dataclass
 class Server:
+    """A bug in `server.c` that shows after a fault."""
+
     fault: str
     trigger: str = 'at = { draw = ["50ms", "400ms"] }'
 
@@ -74,35 +90,52 @@ class Server:
         Path("scenario.toml").write_text(f"{(HERE / 'server.toml').read_text()}{self.trigger}\ndo.{self.fault}\n")
         return []
 
-    def search(self, options):
+    def search_command(self, options):
         return ["sweep", "scenario.toml", *options]
 
 
-# A row has the bug, its subject, the seeds of the search, and the form in which `retest` gets the failure.
+@dataclass
+class Bug:
+    name: str
+    software: object
+    # The number of seeds of the search, or FIRST to stop at the first failure.
+    seeds: object
+    # How `retest` gets the failure: as the "line" that replays it, as a "bundle", or as a "shrunk" scenario.
+    form: str
+
+
+@dataclass
+class Measurement:
+    failing_seed: int
+    # The JSON outputs of `dst retest`.
+    after_edit: dict
+    after_fix: dict
+
+
 # A search that stops at its first failure leaves `retest` with the least knowledge of the rate.
 FIRST = "first"
 BUGS = [
-    ("rsm.reply-recomputed", Native("kv/lost-replies.toml"), FIRST, "line"),
-    ("raft.no-fast-backup", Native("raft/figure-8.toml"), 60, "line"),
-    ("ring.executes-again", Native("ring/deletes.toml"), 30, "bundle"),
-    ("txn.no-commit-wait", Native("txn/clocks.toml"), FIRST, "shrunk"),
-    ("lock.anyone-releases", Native("lock/expiry.toml"), 100, "line"),
-    ("pb.stale-read", Native("primary_backup/swarm.toml"), FIRST, "line"),
-    ("journal.refused-is-failed", Native("journal/swarm.toml"), 600, "shrunk"),
-    ("wal.last-search-wins", Native("journal/recovery-swarm.toml"), FIRST, "bundle"),
-    ("c.lost-update", CRace(), 100, "shrunk"),
-    ("c.lock-order", CRace(), 100, "line"),
-    ("c.stolen-wakeup", CRace(), FIRST, "line"),
-    ("c.early-publish", CRace(), 300, "bundle"),
-    ("go.oversell", GoRace("TestOversell"), 100, "shrunk"),
-    ("go.double-close", GoRace("TestDoubleClose"), FIRST, "line"),
-    ("go.double-load", GoRace("TestDoubleLoad"), 100, "bundle"),
-    ("server.no-sync", Server('crash = "server"'), FIRST, "line"),
-    ("server.no-directory-sync", Server('crash = "server"'), 50, "bundle"),
-    ("server.in-place", Server('crash = "server"'), FIRST, "shrunk"),
+    Bug("rsm.reply-recomputed", Native("kv/lost-replies.toml"), FIRST, "line"),
+    Bug("raft.no-fast-backup", Native("raft/figure-8.toml"), 60, "line"),
+    Bug("ring.executes-again", Native("ring/deletes.toml"), 30, "bundle"),
+    Bug("txn.no-commit-wait", Native("txn/clocks.toml"), FIRST, "shrunk"),
+    Bug("lock.anyone-releases", Native("lock/expiry.toml"), 100, "line"),
+    Bug("pb.stale-read", Native("primary_backup/swarm.toml"), FIRST, "line"),
+    Bug("journal.refused-is-failed", Native("journal/swarm.toml"), 600, "shrunk"),
+    Bug("wal.last-search-wins", Native("journal/recovery-swarm.toml"), FIRST, "bundle"),
+    Bug("c.lost-update", CRace(), 100, "shrunk"),
+    Bug("c.lock-order", CRace(), 100, "line"),
+    Bug("c.stolen-wakeup", CRace(), FIRST, "line"),
+    Bug("c.early-publish", CRace(), 300, "bundle"),
+    Bug("go.oversell", GoRace("TestOversell"), 100, "shrunk"),
+    Bug("go.double-close", GoRace("TestDoubleClose"), FIRST, "line"),
+    Bug("go.double-load", GoRace("TestDoubleLoad"), 100, "bundle"),
+    Bug("server.no-sync", Server('crash = "server"'), FIRST, "line"),
+    Bug("server.no-directory-sync", Server('crash = "server"'), 50, "bundle"),
+    Bug("server.in-place", Server('crash = "server"'), FIRST, "shrunk"),
     # The window of this bug is so short that a crash at a random time misses it in 2,000 seeds.
-    ("server.unlink-first", Server('crash = "server"', 'when.syscall_entry = "renameat"'), FIRST, "line"),
-    ("server.ignored-error", Server('disk_full = { nodes = "server", free = "0B" }'), 100, "line"),
+    Bug("server.unlink-first", Server('crash = "server"', 'when.syscall_entry = "renameat"'), FIRST, "line"),
+    Bug("server.ignored-error", Server('disk_full = { nodes = "server", free = "0B" }'), 100, "line"),
 ]
 
 
@@ -117,46 +150,67 @@ def run(dst, command, *arguments):
     result = subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, text=True)
     if os.environ.get("VERBOSE"):
         print(f"$ {shlex.join(line)}\n{result.stderr}{result.stdout}", file=sys.stderr)
-    if result.returncode not in (0, 1, 4):
+    if result.returncode not in VERDICT_EXIT_CODES:
         raise RuntimeError(f"`dst {command}` exited with {result.returncode}: {result.stderr.strip()}")
     return result.stdout
 
 
-def find(dst, subject, seeds, options):
+def find_failure(dst, bug, options):
     """Returns the scenario and the name of a failing run, as the search prints them."""
-    if seeds != FIRST:
-        attempts = [["--seeds", str(seeds)]]
-    elif isinstance(subject, (CRace, GoRace)):
+    if bug.seeds != FIRST:
+        attempts = [["--seeds", str(bug.seeds)]]
+    elif isinstance(bug.software, (CRace, GoRace)):
         # `dst test` cannot stop at a failing seed, so the search grows until it has one.
         attempts = [["--seeds", str(2**power)] for power in range(1, 11)]
     else:
         attempts = [["--seeds", "2000", "--fail-fast"]]
     for attempt in attempts:
-        if match := re.search(r"dst replay (\S+) (\d+@\w+)", run(dst, *subject.search(attempt + options))):
+        output = run(dst, *bug.software.search_command(attempt + options))
+        if match := re.search(r"dst replay (\S+) (\d+@\w+)", output):
             return match.groups()
     raise RuntimeError("the search has not found the bug")
 
 
-def measure(dst, name, subject, seeds, form):
-    """Returns the failing seed, and the answers after the harmless edit and after the fix."""
-    planted = subject.prepare(name, edited=False, fixed=False)
-    bundles = ["--bundles", "bugs", "--no-shrink"] if form == "bundle" else []
-    failure = find(dst, subject, seeds, planted + bundles)
-    seed = int(failure[1].partition("@")[0])
-    if form == "shrunk":
-        run(dst, "shrink", *failure, *planted, "--shrink-runs", "100", "--output", "small.toml")
+def measure(dst, bug):
+    """Finds the bug, and retests it after the harmless edit and after the fix."""
+    flags = bug.software.prepare(bug.name, edited=False, fixed=False)
+    bundle_flags = ["--bundles", "bugs", "--no-shrink"] if bug.form == "bundle" else []
+    scenario, run_name = find_failure(dst, bug, flags + bundle_flags)
+    seed = int(run_name.partition("@")[0])
+
+    if bug.form == "shrunk":
+        run(dst, "shrink", scenario, run_name, *flags, "--max-runs", "100", "--output", "small.toml")
         failure = ["small.toml"]
-    elif form == "bundle":
-        failure = [str(min(Path("bugs").glob("*/report.json")).parent)]
-    # A failing retest saves its run, and the other retest must not learn from that.
+    elif bug.form == "bundle":
+        first_report = min(Path("bugs").glob("*/report.json"))
+        failure = [str(first_report.parent)]
+    else:
+        failure = [scenario, run_name]
+
     shutil.copytree("../store", "../first-store")
-    answers = []
-    for fixed in (False, True):
-        shutil.rmtree("../store")
-        shutil.copytree("../first-store", "../store")
-        planted = subject.prepare(name, edited=not fixed, fixed=fixed)
-        answers.append(json.loads(run(dst, "retest", *failure, *planted, "--json")))
-    return seed, *answers
+    after_edit = retest(dst, bug, failure, edited=True, fixed=False)
+    after_fix = retest(dst, bug, failure, edited=False, fixed=True)
+    return Measurement(seed, after_edit, after_fix)
+
+
+def retest(dst, bug, failure, edited, fixed):
+    # A failing retest saves its run in the store, and the other retest must not learn from that.
+    shutil.rmtree("../store")
+    shutil.copytree("../first-store", "../store")
+
+    flags = bug.software.prepare(bug.name, edited, fixed)
+    return json.loads(run(dst, "retest", *failure, *flags, "--json"))
+
+
+def measure_in_new_project(dst, bug):
+    with tempfile.TemporaryDirectory() as directory:
+        os.environ.update(DST_STORE=f"{directory}/store", NO_COLOR="1")
+        os.mkdir(f"{directory}/project")
+        os.chdir(f"{directory}/project")
+        try:
+            return measure(dst, bug)
+        finally:
+            os.chdir(HERE)
 
 
 def describe(answer):
@@ -165,38 +219,48 @@ def describe(answer):
 
 
 def cpu_seconds():
-    return sum(os.times()[:4])
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system
+
+
+def print_row(bug, measurement, seconds):
+    edited = measurement.after_edit
+    fixed = measurement.after_fix
+    rate = "{failed}/{runs}".format(**fixed["before"])
+    # Only an edit that loses the old seed puts the search to the test.
+    is_kept = edited.get("seed") == measurement.failing_seed and edited["needed"] is None
+    cells = [rate, "kept" if is_kept else "lost", describe(edited), describe(fixed), f"{seconds:.1f}"]
+    print(ROW.format(bug.name, str(bug.seeds), bug.form, *cells), flush=True)
+
+
+def parse_arguments():
+    """Returns the path of `dst`, and the bugs to measure."""
+    all_names = [bug.name for bug in BUGS]
+    dst = shutil.which(sys.argv[1]) if len(sys.argv) > 1 else None
+    names = sys.argv[2:] or all_names
+    if not dst or any(name not in all_names for name in names):
+        sys.exit(f"{__doc__}\nThe names are {', '.join(all_names)}.")
+    return os.path.abspath(dst), [bug for bug in BUGS if bug.name in names]
 
 
 def main():
-    names = sys.argv[2:]
-    if len(sys.argv) < 2 or not shutil.which(sys.argv[1]) or set(names) - {bug[0] for bug in BUGS}:
-        sys.exit(f"{__doc__}\nThe names are {', '.join(bug[0] for bug in BUGS)}.")
-    dst = os.path.abspath(shutil.which(sys.argv[1]))
-    bugs = [bug for bug in BUGS if not names or bug[0] in names]
-    wrongly_fixed = rightly_fixed = errors = 0
+    dst, bugs = parse_arguments()
+
     print(ROW.format("bug", "seeds", "form", "old rate", "old seed", "harmless edit", "real fix", "CPU s"))
-    for name, subject, seeds, form in bugs:
+    measurements = []
+    for bug in bugs:
         began = cpu_seconds()
-        with tempfile.TemporaryDirectory() as directory:
-            os.environ.update(DST_STORE=f"{directory}/store", NO_COLOR="1")
-            os.mkdir(f"{directory}/project")
-            os.chdir(f"{directory}/project")
-            try:
-                seed, edited, fixed = measure(dst, name, subject, seeds, form)
-            except RuntimeError as error:
-                errors += 1
-                print(f"{name}: {error}", flush=True)
-                continue
-            finally:
-                os.chdir(HERE)
-        wrongly_fixed += edited["verdict"] == "fixed"
-        rightly_fixed += fixed["verdict"] == "fixed"
-        rate = "{failed}/{runs}".format(**fixed["before"])
-        # Only an edit that loses the old seed puts the search to the test.
-        old_seed = "kept" if edited.get("seed") == seed and edited["needed"] is None else "lost"
-        cells = [rate, old_seed, describe(edited), describe(fixed), f"{cpu_seconds() - began:.1f}"]
-        print(ROW.format(name, str(seeds), form, *cells), flush=True)
+        try:
+            measurement = measure_in_new_project(dst, bug)
+        except RuntimeError as error:
+            print(f"{bug.name}: {error}", flush=True)
+            continue
+        measurements.append(measurement)
+        print_row(bug, measurement, cpu_seconds() - began)
+
+    wrongly_fixed = sum(measurement.after_edit["verdict"] == "fixed" for measurement in measurements)
+    rightly_fixed = sum(measurement.after_fix["verdict"] == "fixed" for measurement in measurements)
+    errors = len(bugs) - len(measurements)
     print("\nThe numbers in parentheses count the seeds that passed.")
     print(f'"fixed" after a harmless edit: {wrongly_fixed} of {len(bugs)}')
     print(f'"fixed" after the real fix: {rightly_fixed} of {len(bugs)}')

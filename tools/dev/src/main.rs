@@ -23,6 +23,8 @@ fn build_with_programs() -> io::Result<PathBuf> {
     // The path is TARGET/PROFILE/build/PACKAGE/out, with the triple after TARGET if the build has named one.
     let output = Path::new(env!("OUT_DIR")).ancestors().nth(3).expect("Cargo has chosen the path");
     let target = output.parent().expect("Cargo has chosen the path");
+
+    // The directory has the name of the profile, except that `dev` builds into `debug`.
     let profile = match output.file_name() {
         Some(name) if name != "debug" => name,
         _ => "dev".as_ref(),
@@ -41,6 +43,7 @@ fn build_with_programs() -> io::Result<PathBuf> {
         Some(above) if target.ends_with(TRIPLE) => cargo.args(["--target", TRIPLE, "--target-dir"]).arg(above),
         _ => cargo.arg("--target-dir").arg(target),
     };
+
     let problem = match cargo.status() {
         Ok(status) if status.success() => return Ok(executable),
         Ok(status) => status.to_string(),

@@ -1,4 +1,4 @@
-//! This crate, as the commands know it.
+//! Implements [`ProgramsPlugin`], through which the commands use this crate without depending on it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,9 +14,10 @@ use serde::de::DeserializeOwned;
 use crate::{maelstrom, programs, test};
 
 /// Creates a system from the text of its scenario.
-type Read = fn(&str) -> Box<dyn DynSystem>;
+type ReadSystem = fn(&str) -> Box<dyn DynSystem>;
 
-const SYSTEMS: &[(&str, Read)] = &[
+/// The built-in systems, by name.
+const SYSTEMS: &[(&str, ReadSystem)] = &[
     (programs::NAME, read::<programs::Programs>),
     (maelstrom::NAME, read::<maelstrom::Maelstrom>),
     (toolchains::test::NAME, read::<test::Test>),
@@ -28,6 +29,7 @@ pub struct Plugin;
 
 impl ProgramsPlugin for Plugin {
     fn systems(&self) -> Vec<Box<dyn DynSystem>> {
+        // An empty scenario gives the default of each system.
         SYSTEMS.iter().map(|(_, read)| read("")).collect()
     }
 

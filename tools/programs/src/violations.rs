@@ -21,6 +21,7 @@ pub(crate) fn report_failed_test(about: &str, assertion: &str, text: String) {
     event::note(Reported(violation));
 }
 
+/// The event that carries a violation to [`oracle`].
 struct Reported(Violation);
 
 /// The invariant behind [`report_violation`], for [`seedbed::Manifest::named_invariant`].

@@ -11,14 +11,14 @@
 //! | `redelivered` | `strict` | A message is delivered after its acknowledgement has succeeded. |
 
 use std::collections::BTreeMap;
-use std::iter;
 use std::ops::Range;
+use std::{iter, slice};
 
-use super::history::{BadEvent, Call, INITIAL_PROCESS};
-use super::objects::{Finding, Object};
+use super::history::{BadEvent, Call, INITIAL_PROCESS, initial_interval};
+use super::objects::{Object, Verdict};
 use crate::{Details, Invocation, Missed, Outcome, Violation, Violations, sort};
 
-/// What has happened to one message. All times are positions.
+/// What has happened to one message. All times are positions in the history.
 #[derive(Default)]
 struct Message {
     /// Its enqueue, unless that has failed.
@@ -47,65 +47,109 @@ struct Receipt {
     value: i64,
 }
 
-impl Object<'_, '_> {
-    pub(super) fn broker(&self) -> Result<Finding, BadEvent> {
-        let messages = self.messages()?;
+/// A message that was still undelivered when a client received one that had been enqueued later.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Overtaken {
+    /// The earliest receipt of a later message.
+    by: Receipt,
+    value: i64,
+}
+
+/// A confirmed message that nobody has acknowledged, and that must therefore still be in the queue.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Unacknowledged {
+    confirmed: u64,
+    value: i64,
+}
+
+impl<'h> Object<'_, 'h> {
+    pub(super) fn broker(&self) -> Result<Verdict, BadEvent> {
+        let messages = self.parse_messages()?;
         let level = self.options.level.as_deref();
-        let mut violations = self.made_up(&messages);
+
+        let mut violations = self.check_made_up(&messages);
         if matches!(level, Some("ordered" | "strict")) {
-            violations.extend(self.disorder(&messages));
+            violations.extend(self.check_order(&messages));
         }
         if level == Some("strict") {
-            violations.extend(self.redeliveries(&messages));
+            violations.extend(self.check_redeliveries(&messages));
         }
-        Ok(match self.losses(&messages) {
-            Finding::Fail(lost) => Finding::Fail(violations.into_iter().chain(lost).collect()),
-            finding => finding.unless(violations),
-        })
+
+        match self.check_losses(&messages) {
+            Verdict::Fail(lost) => {
+                violations.extend(lost);
+                Ok(Verdict::Fail(violations))
+            }
+            verdict => Ok(verdict.unless_violated(violations)),
+        }
     }
 
-    fn messages(&self) -> Result<Messages, BadEvent> {
+    fn parse_messages(&self) -> Result<Messages, BadEvent> {
         let mut messages = Messages::new();
-        for (n, value) in (0..).zip(self.initial_items()) {
-            let enqueue = Some(Invocation { process: INITIAL_PROCESS, invoked_ns: 2 * n });
-            messages.insert(value, Message { enqueue, confirmed: Some(2 * n + 1), ..Message::default() });
+        for (index, value) in self.initial_items().enumerate() {
+            let interval = initial_interval(index);
+            let enqueue = Some(Invocation { process: INITIAL_PROCESS, invoked_ns: interval.start });
+            messages.insert(value, Message { enqueue, confirmed: Some(interval.end), ..Message::default() });
         }
-        for call in self.calls.iter().filter(|call| !matches!(call.outcome(), Outcome::Failed { .. })) {
-            let argument = call.argument();
+
+        for call in self.calls.iter().filter(|call| !call.has_failed()) {
             match call.f() {
-                "enqueue" | "ack" if argument.is_nil() => return Err(call.bad_input(argument.is_not("a message"))),
-                "enqueue" => {
-                    Self::confirmed(call, ()).map_err(|why| call.bad_output(why))?;
-                    let message = messages.entry(self.code(argument)).or_default();
-                    if message.enqueue.is_some() {
-                        return Err(call.bad_input(argument.is_not("a new message, which an `:ack` can refer to")));
-                    }
-                    message.enqueue = Some(invocation(call));
-                    message.confirmed = call.ok();
-                }
-                "ack" => {
-                    Self::confirmed(call, ()).map_err(|why| call.bad_output(why))?;
-                    let message = messages.entry(self.code(argument)).or_default();
-                    if message.deliveries.is_empty() {
-                        return Err(call.bad_input(argument.is_not("a message that has been delivered")));
-                    }
-                    message.acks.push(call.outcome());
-                }
-                f @ ("dequeue" | "drain") => {
-                    let Some(at) = call.ok().filter(|_| !call.output.is_nil()) else { continue };
-                    let found =
-                        if f == "drain" { call.output.elements() } else { Ok(std::slice::from_ref(call.output)) };
-                    for value in found.map_err(|why| call.bad_output(why))? {
-                        messages.entry(self.code(value)).or_default().deliveries.push(call.pair.invoked..at);
-                    }
-                }
-                _ => return Err(call.bad_input(call.is_not("`:enqueue`, `:dequeue`, `:ack` or `:drain`"))),
+                "enqueue" => self.add_enqueue(call, &mut messages)?,
+                "ack" => self.add_ack(call, &mut messages)?,
+                "dequeue" | "drain" => self.add_deliveries(call, &mut messages)?,
+                _ => return Err(call.bad_input(call.unexpected_function("`:enqueue`, `:dequeue`, `:ack` or `:drain`"))),
             }
         }
         Ok(messages)
     }
 
-    fn made_up(&self, messages: &Messages) -> Violations {
+    fn add_enqueue(&self, call: &Call<'h>, messages: &mut Messages) -> Result<(), BadEvent> {
+        let value = self.parse_message(call)?;
+        let message = messages.entry(value).or_default();
+        if message.enqueue.is_some() {
+            return Err(call.bad_input(call.argument().expected("a new message, which an `:ack` can refer to")));
+        }
+        message.enqueue = Some(invocation(call));
+        message.confirmed = call.ok_at();
+        Ok(())
+    }
+
+    fn add_ack(&self, call: &Call<'h>, messages: &mut Messages) -> Result<(), BadEvent> {
+        let value = self.parse_message(call)?;
+        let message = messages.entry(value).or_default();
+        if message.deliveries.is_empty() {
+            return Err(call.bad_input(call.argument().expected("a message that has been delivered")));
+        }
+        message.acks.push(call.outcome());
+        Ok(())
+    }
+
+    fn add_deliveries(&self, call: &Call<'h>, messages: &mut Messages) -> Result<(), BadEvent> {
+        let Some(at) = call.ok_at() else { return Ok(()) };
+        if call.output.is_nil() {
+            return Ok(());
+        }
+
+        let delivered = match call.f() {
+            "drain" => call.output.elements().map_err(|why| call.bad_output(why))?,
+            _ => slice::from_ref(call.output),
+        };
+        for value in delivered {
+            messages.entry(self.code(value)).or_default().deliveries.push(call.pair.invoked..at);
+        }
+        Ok(())
+    }
+
+    /// The code of the message that an enqueue or an acknowledgement names.
+    fn parse_message(&self, call: &Call<'h>) -> Result<i64, BadEvent> {
+        if call.argument().is_nil() {
+            return Err(call.bad_input(call.argument().expected("a message")));
+        }
+        Self::check_echo(call, ()).map_err(|why| call.bad_output(why))?;
+        Ok(self.code(call.argument()))
+    }
+
+    fn check_made_up(&self, messages: &Messages) -> Violations {
         let mut violations = Violations::default();
         for (value, message) in messages {
             if let Some(at) = message.received()
@@ -120,11 +164,12 @@ impl Object<'_, '_> {
 
     /// A message that was overtaken must have gone to a dequeue with an unknown outcome. Each of those takes one
     /// message, so the earliest one is matched with the message that was overtaken first.
-    fn disorder(&self, messages: &Messages) -> Option<Violation> {
+    fn check_order(&self, messages: &Messages) -> Option<Violation> {
         let mut unseen_deliveries = Vec::new();
         for call in self.calls.iter().filter(|call| call.outcome() == Outcome::Unknown) {
             match call.f() {
                 "dequeue" => unseen_deliveries.push(call.pair.invoked),
+                // A drain may have taken every message.
                 "drain" => unseen_deliveries.extend(iter::repeat_n(call.pair.invoked, messages.len())),
                 _ => {}
             }
@@ -132,7 +177,8 @@ impl Object<'_, '_> {
         sort::ascending(&mut unseen_deliveries);
 
         let overtaken = overtaken(messages);
-        for (nth, (Receipt { at, value: later }, value)) in overtaken.iter().enumerate() {
+        for (nth, Overtaken { by, value }) in overtaken.iter().enumerate() {
+            let Receipt { at, value: later } = by;
             if unseen_deliveries.get(nth).is_none_or(|invoked| invoked > at) {
                 let text = format!(
                     "queue: {later} is delivered at {}, but {value} was enqueued before it and has not been delivered",
@@ -141,11 +187,12 @@ impl Object<'_, '_> {
                 return Some(Violation::about("order", text).at(*at));
             }
         }
+
         self.hidden.borrow_mut().reorderings += overtaken.len();
         None
     }
 
-    fn redeliveries(&self, messages: &Messages) -> Violations {
+    fn check_redeliveries(&self, messages: &Messages) -> Violations {
         let mut violations = Violations::default();
         for (value, message) in messages {
             let Some(removed) = message.acks.iter().filter_map(Outcome::ok_at).min() else { continue };
@@ -161,32 +208,47 @@ impl Object<'_, '_> {
         violations
     }
 
-    fn losses(&self, messages: &Messages) -> Finding {
-        let unacknowledged = messages.iter().filter(|(_, message)| message.acks.is_empty());
-        let mut left = Vec::from_iter(unacknowledged.filter_map(|(value, message)| Some((message.confirmed?, value))));
-        sort::ascending(&mut left);
-
-        let drains = self.calls.iter().filter(|call| call.f() == "drain");
-        if let Some((drain, at)) = drains.filter_map(|call| Some((invocation(call), call.ok()?))).next_back() {
-            left.retain(|(_, value)| messages[value].deliveries.iter().all(|it| it.end < drain.invoked_ns));
-            let lost = &left[..left.partition_point(|(confirmed, _)| *confirmed < drain.invoked_ns)];
-            if let Some((confirmed, value)) = lost.first() {
-                let text = format!(
-                    "queue: {value}, enqueued at {} and never acknowledged, is missing after the drain at {}; {} lost \
-                     in all",
-                    self.moment(*confirmed),
-                    self.moment(at),
-                    lost.len()
-                );
-                let writes = lost.iter().filter_map(|(_, value)| messages[value].enqueue).collect();
-                let details = Some(Box::new(Details::Lost(Missed { writes, by: drain })));
-                return Finding::Fail(Violation { details, ..Violation::about("lost", text).at(at) }.into());
+    fn check_losses(&self, messages: &Messages) -> Verdict {
+        let mut missing = Vec::new();
+        for (&value, message) in messages {
+            if let Some(confirmed) = message.confirmed
+                && message.acks.is_empty()
+            {
+                missing.push(Unacknowledged { confirmed, value });
             }
         }
-        match left.len() {
-            0 => Finding::Pass,
-            count => Finding::Unknown(format!("no drain follows {count} enqueues, whose messages may be lost")),
+        sort::ascending(&mut missing);
+
+        let last_drain = self.calls.iter().rfind(|call| call.f() == "drain" && call.ok_at().is_some());
+        if let Some(drain) = last_drain {
+            // Any delivery since the drain began shows that its message has survived.
+            let began = drain.pair.invoked;
+            missing.retain(|message| messages[&message.value].deliveries.iter().all(|delivery| delivery.end < began));
+
+            // The drain says nothing about the messages that were confirmed after it began.
+            let lost = missing.partition_point(|message| message.confirmed < began);
+            if lost > 0 {
+                return Verdict::Fail(self.loss_violation(&missing[..lost], drain, messages).into());
+            }
         }
+
+        match missing.len() {
+            0 => Verdict::Pass,
+            count => Verdict::Unknown(format!("no drain follows {count} enqueues, whose messages may be lost")),
+        }
+    }
+
+    fn loss_violation(&self, lost: &[Unacknowledged], drain: &Call<'_>, messages: &Messages) -> Violation {
+        let at = drain.ok_at().expect("only a successful drain shows a loss");
+        let text = format!(
+            "queue: {}, enqueued at {} and never acknowledged, is missing after the drain at {}; {} lost in all",
+            lost[0].value,
+            self.moment(lost[0].confirmed),
+            self.moment(at),
+            lost.len()
+        );
+        let writes = lost.iter().filter_map(|message| messages[&message.value].enqueue).collect();
+        Violation::about("lost", text).at(at).with_details(Details::Lost(Missed { writes, by: invocation(drain) }))
     }
 }
 
@@ -194,21 +256,24 @@ fn invocation(call: &Call<'_>) -> Invocation {
     Invocation { process: call.pair.process, invoked_ns: call.pair.invoked }
 }
 
-/// The messages whose first known delivery began after the receipt of one that was enqueued later. Each comes with the
-/// earliest such receipt, and in the order of those.
+/// The messages that were overtaken, in the order in which that happened.
 ///
 /// It is enough to compare pairs of messages (Henzinger, Sezgin & Vafeiadis, "Aspect-Oriented Linearizability Proofs",
 /// CONCUR 2013).
-fn overtaken(messages: &Messages) -> Vec<(Receipt, i64)> {
-    // By the invocation of an enqueue, the earliest receipt of its message or of a later one.
+fn overtaken(messages: &Messages) -> Vec<Overtaken> {
+    // Map the invocation of each enqueue to the receipt of its message.
     let mut receipts = BTreeMap::new();
     for (&value, message) in messages {
-        if let Some((enqueue, at)) = message.enqueue.zip(message.received()) {
+        if let Some(enqueue) = message.enqueue
+            && let Some(at) = message.received()
+        {
             let receipt = Receipt { at, value };
             let earliest = receipts.entry(enqueue.invoked_ns).or_insert(receipt);
             *earliest = receipt.min(*earliest);
         }
     }
+
+    // Replace each entry by the earliest receipt of that message or of any that was enqueued later.
     let mut earliest = Receipt { at: u64::MAX, value: 0 };
     for receipt in receipts.values_mut().rev() {
         earliest = earliest.min(*receipt);
@@ -221,7 +286,7 @@ fn overtaken(messages: &Messages) -> Vec<(Receipt, i64)> {
             && let Some((_, &receipt)) = receipts.range(confirmed + 1..).next()
             && message.deliveries.iter().all(|delivery| delivery.start > receipt.at)
         {
-            overtaken.push((receipt, value));
+            overtaken.push(Overtaken { by: receipt, value });
         }
     }
     sort::ascending(&mut overtaken);

@@ -2,9 +2,9 @@
 //! `pn-counter`.
 
 use super::history::{BadEvent, Call, operations};
-use super::objects::{Finding, Object};
+use super::objects::{Object, Verdict};
 use super::set::NO_FINAL_READ;
-use crate::eventual::{self, counter_additions as additions, counter_reads as reads};
+use crate::eventual::{self, Addition, counter_additions, counter_reads};
 use crate::history::completed;
 use crate::models::{Counter, CounterOp, CounterRet};
 use crate::{Operation, Violation, Violations, sort};
@@ -12,71 +12,80 @@ use crate::{Operation, Violation, Violations, sort};
 type Operations = Vec<Operation<CounterOp, CounterRet>>;
 
 impl<'h> Object<'_, 'h> {
+    /// Parses the operations of a counter.
     pub(super) fn counter(&self) -> Result<Operations, BadEvent> {
         let op = |call: &Call<'h>| match call.f() {
             "read" => Ok(CounterOp::Read),
             "add" => Ok(CounterOp::Add { by: call.argument().integer()? }),
             "fetch-add" | "fetch_add" => Ok(CounterOp::FetchAdd { by: call.input.integer()? }),
-            _ => Err(call.is_not("`:read`, `:add` or `:fetch-add`")),
+            _ => Err(call.unexpected_function("`:read`, `:add` or `:fetch-add`")),
         };
         let mut all = operations(self.calls, op, |op, call| match op {
-            CounterOp::Add { .. } => Self::confirmed(call, CounterRet::Done),
+            CounterOp::Add { .. } => Self::check_echo(call, CounterRet::Done),
             // A counter that nobody has written may not exist yet.
             _ if call.output.is_nil() => Ok(CounterRet::Value(0)),
             _ => Ok(CounterRet::Value(call.output.integer()?)),
         })?;
+
         let initial = self.options.initial.as_ref().and_then(|initial| initial.integer().ok());
-        Self::begin_with(&mut all, initial.map(|by| (CounterOp::Add { by }, CounterRet::Done)));
+        Self::add_initial_operations(&mut all, initial.map(|by| (CounterOp::Add { by }, CounterRet::Done)));
         Ok(all)
     }
 
-    /// With many unknown additions a search cannot try all subsets, but most violations are outside the bounds.
-    pub(super) fn linearizable_counter(&self, all: &Operations) -> Finding {
+    /// Checks linearizability. With many unknown additions the search cannot try all subsets, so the bounds are checked
+    /// first, which finds most violations.
+    pub(super) fn linearizable_counter(&self, all: &Operations) -> Verdict {
         self.hidden.borrow_mut().losses += eventual::hidden_losses(all);
         match self.search_after::<Counter>(all, self.outside_bounds(all)) {
-            Finding::Unknown(why) => Finding::Unknown(why + ", or check only the level `bounds`"),
-            finding => finding,
+            Verdict::Unknown(why) => Verdict::Unknown(why + ", or check only the level `bounds`"),
+            verdict => verdict,
         }
     }
 
-    /// Each read is between the least and the greatest count that was possible while it ran, and is a sum of
-    /// additions.
-    pub(super) fn bounded_counter(&self) -> Result<Finding, BadEvent> {
+    /// Checks that each read is a sum of additions, and lies between the least and the greatest count that was possible
+    /// while it ran.
+    pub(super) fn bounded_counter(&self) -> Result<Verdict, BadEvent> {
         let all = self.counter()?;
-        if reads(&all).next().is_none() {
-            return Ok(Finding::Vacuous("the counter was never read, so nothing was checked".to_owned()));
+        if counter_reads(&all).next().is_none() {
+            return Ok(Verdict::Vacuous("the counter was never read, so nothing was checked".to_owned()));
         }
         self.hidden.borrow_mut().losses += eventual::hidden_losses(&all);
+
         let mut violations = self.outside_bounds(&all);
         // A read that is outside of its bounds is often no sum either, which is the same kind of violation.
         let impossible = eventual::check_counter(&all, &[], self.options.budget, &|at| self.moment(at)).violations;
         violations.extend(impossible.into_iter().map(|it| Violation { about: String::new(), ..it }));
-        Ok(Finding::Pass.unless(violations))
+        Ok(Verdict::Pass.unless_violated(violations))
     }
 
-    /// Each final read is the sum of the additions before it, and of some that are concurrent or unknown.
-    pub(super) fn eventual_counter(&self) -> Result<Finding, BadEvent> {
+    /// Checks that each final read is the sum of the additions before it, and of some that are concurrent or unknown.
+    pub(super) fn eventual_counter(&self) -> Result<Verdict, BadEvent> {
         let all = self.counter()?;
         let finals = self.final_reads();
         self.hidden.borrow_mut().losses += eventual::hidden_losses(&all);
-        let mut findings = eventual::check_counter(&all, &finals, self.options.budget, &|at| self.moment(at));
+        let mut conclusion = eventual::check_counter(&all, &finals, self.options.budget, &|at| self.moment(at));
         if finals.is_empty() {
-            findings.undecided = Some(NO_FINAL_READ.to_owned());
+            conclusion.undecided = Some(NO_FINAL_READ.to_owned());
         }
-        Ok(findings.into())
+        Ok(conclusion.into())
     }
 
     /// The first read that is below or above all counts that were possible while it ran, as in Jepsen's `counter`.
     fn outside_bounds(&self, all: &Operations) -> Violations {
-        let invoked_before = running_sums(additions(all).map(|(invoked, _, by)| (invoked, by)).collect());
-        let completed_before = running_sums(additions(all).map(|(_, completed, by)| (completed, by)).collect());
+        let additions = Vec::from_iter(counter_additions(all));
+        let by_invocation = RunningTotals::new(&additions, |addition| addition.invoked);
+        let by_completion = RunningTotals::new(&additions, |addition| addition.completed);
+
         for (one, at, ret) in completed(all) {
             let CounterRet::Value(found) = *ret else { continue };
             // A fetch-add returns the count without its own amount.
             let own = if let CounterOp::FetchAdd { by } = one.op { i128::from(by) } else { 0 };
             let found = i128::from(found);
-            let certain = completed_before(one.invoked);
-            let possible = invoked_before(at);
+
+            // The count is least if the decrements take effect as early as possible and the increments as late as
+            // possible, and greatest in the opposite case.
+            let certain = by_completion.before(one.invoked);
+            let possible = by_invocation.before(at);
             let least = certain.positive + possible.negative - own.min(0);
             let most = certain.negative + possible.positive - own.max(0);
             if found < least || found > most {
@@ -93,17 +102,35 @@ impl<'h> Object<'_, 'h> {
 
 /// The sums of the negative and of the positive amounts of some additions.
 #[derive(Clone, Copy, Default)]
-struct Sums {
+struct Totals {
     negative: i128,
     positive: i128,
 }
 
-/// Takes the times and amounts of additions. Returns a function that sums those before a time.
-fn running_sums(mut additions: Vec<(u64, i128)>) -> impl Fn(u64) -> Sums {
-    sort::ascending(&mut additions);
-    let mut sums = vec![Sums::default()];
-    for (nth, &(_, by)) in additions.iter().enumerate() {
-        sums.push(Sums { negative: sums[nth].negative + by.min(0), positive: sums[nth].positive + by.max(0) });
+/// The totals of the additions before any given time.
+struct RunningTotals {
+    /// The time of each addition, in ascending order.
+    times: Vec<u64>,
+    /// The entry at index n has the totals of the first n additions.
+    prefixes: Vec<Totals>,
+}
+
+impl RunningTotals {
+    fn new(additions: &[Addition], time_of: fn(&Addition) -> u64) -> RunningTotals {
+        let mut additions = additions.to_vec();
+        sort::by_key(&mut additions, time_of);
+
+        let mut totals = Totals::default();
+        let mut prefixes = vec![totals];
+        for addition in &additions {
+            totals.negative += addition.amount.min(0);
+            totals.positive += addition.amount.max(0);
+            prefixes.push(totals);
+        }
+        RunningTotals { times: additions.iter().map(time_of).collect(), prefixes }
     }
-    move |until| sums[additions.partition_point(|(time, _)| *time < until)]
+
+    fn before(&self, limit: u64) -> Totals {
+        self.prefixes[self.times.partition_point(|time| *time < limit)]
+    }
 }

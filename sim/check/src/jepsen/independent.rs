@@ -51,7 +51,7 @@ fn group<'h>(calls: Vec<(&'h Value, Call<'h>)>) -> Objects<'h> {
 
 /// A read that has not succeeded says nothing about any object, so it needs no key.
 fn needs_key(call: &Call<'_>) -> bool {
-    call.f() != "read" || call.ok().is_some()
+    call.f() != "read" || call.ok_at().is_some()
 }
 
 /// Splits the operations by their field `:key`.
@@ -75,7 +75,7 @@ pub(super) fn split_tuples<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, BadEve
     let tuple = |value: &'h Value| match value.pair() {
         Some([key, value]) => Ok((Some(key), value)),
         None if value.is_nil() => Ok((None, value)),
-        None => Err(value.is_not("`:value [key value]`")),
+        None => Err(value.expected("`:value [key value]`")),
     };
     for call in calls {
         let (key, input) = tuple(call.input).map_err(|why| call.bad_input(why))?;
@@ -86,11 +86,11 @@ pub(super) fn split_tuples<'h>(calls: &[Call<'h>]) -> Result<Objects<'h>, BadEve
         };
         let key = match (key, returned) {
             (Some(key), Some(returned)) if key != returned => {
-                return Err(call.bad_output(returned.is_not(&format!("the key `{}` of the invocation", key.short()))));
+                return Err(call.bad_output(returned.expected(&format!("the key `{}` of the invocation", key.short()))));
             }
             (Some(key), _) | (_, Some(key)) => key,
             (None, None) if !needs_key(call) => continue,
-            (None, None) => return Err(call.bad_input(call.input.is_not("`:value [key value]`"))),
+            (None, None) => return Err(call.bad_input(call.input.expected("`:value [key value]`"))),
         };
         keyed.push((key, Call { input, output, ..*call }));
     }

@@ -1,56 +1,90 @@
-//! Logs with offsets, whose operations are named as in Maelstrom's workload `kafka`.
+//! Parses the operations of Maelstrom's workload `kafka`, and passes them to [`crate::kafka`].
+//!
+//! | `:f` | argument | result |
+//! |---|---|---|
+//! | `:send` | a message, and the field `:key` | its offset |
+//! | `:poll` | `{key offset}` | `{key [[offset message] ...]}` |
+//! | `:commit-offsets` | `{key offset}` | ignored |
+//! | `:list-committed-offsets` | `[key ...]` | `{key offset}` |
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Value;
 use super::history::{BadEvent, Call, operations};
-use super::objects::{Finding, Object};
-use crate::Outcome;
+use super::objects::{Object, Verdict};
+use crate::Operation;
 use crate::kafka::{self, LogOp, LogRet};
 
-/// The keys of a map are strings in JSON, so `1` and `"1"` name the same log or account.
-pub(super) fn name(key: &Value) -> String {
-    key.name().map_or_else(|| key.to_string(), str::to_owned)
-}
-
-fn by_key<'h, T>(map: &'h Value, read: impl Fn(&'h Value) -> Result<T, String>) -> Result<BTreeMap<String, T>, String> {
-    let Value::Map(entries) = map else { return Err(map.is_not("a map with an entry for each key")) };
-    entries.iter().map(|(key, value)| Ok((name(key), read(value)?))).collect()
-}
-
 impl<'h> Object<'_, 'h> {
-    pub(super) fn kafka(&self) -> Result<Finding, BadEvent> {
-        let op = |call: &Call<'h>| match &*call.f().replace('_', "-") {
+    pub(super) fn kafka(&self) -> Result<Verdict, BadEvent> {
+        let all = operations(self.calls, |call| self.parse_log_op(call), |op, call| self.parse_log_result(op, call))?;
+        self.reject_repeated_messages(&all)?;
+
+        let final_calls = self.calls.iter().filter(|call| call.is_final());
+        let finals: BTreeSet<u64> = final_calls.map(|call| call.pair.invoked).collect();
+        let conclusion = kafka::check_with(&all, &|invoked| finals.contains(&invoked), &|at| self.moment(at));
+        Ok(conclusion.into())
+    }
+
+    fn parse_log_op(&self, call: &Call<'h>) -> Result<LogOp, String> {
+        match call.f().replace('_', "-").as_str() {
             "send" => {
-                let key = name(call.key().ok_or("expected a field `:key`")?);
-                Ok(LogOp::Send { key, msg: self.legend.code(call.input) })
+                let key = call.key().ok_or("expected a field `:key`")?;
+                Ok(LogOp::Send { key: key.to_plain_text(), msg: self.legend.code(call.input) })
             }
-            "poll" => Ok(LogOp::Poll { offsets: by_key(call.input, Value::integer)? }),
-            "commit-offsets" => Ok(LogOp::Commit { offsets: by_key(call.input, Value::integer)? }),
-            "list-committed-offsets" => Ok(LogOp::Committed { keys: call.input.list()?.iter().map(name).collect() }),
-            _ => Err(call.is_not("`:send`, `:poll`, `:commit-offsets` or `:list-committed-offsets`")),
-        };
-        let message = |pair: &'h Value| {
-            let [offset, msg] = pair.pair().ok_or_else(|| pair.is_not("`[offset message]`"))?;
-            Ok((offset.integer()?, self.legend.code(msg)))
-        };
-        let all = operations(self.calls, op, |op, call| match op {
+            "poll" => Ok(LogOp::Poll { offsets: parse_map(call.input, Value::integer)? }),
+            "commit-offsets" => Ok(LogOp::Commit { offsets: parse_map(call.input, Value::integer)? }),
+            "list-committed-offsets" => {
+                let keys = call.input.list()?;
+                Ok(LogOp::Committed { keys: keys.iter().map(Value::to_plain_text).collect() })
+            }
+            _ => Err(call.unexpected_function("`:send`, `:poll`, `:commit-offsets` or `:list-committed-offsets`")),
+        }
+    }
+
+    fn parse_log_result(&self, op: &LogOp, call: &Call<'h>) -> Result<LogRet, String> {
+        match op {
             LogOp::Send { .. } => call.output.integer().map(LogRet::Offset),
-            LogOp::Poll { .. } => {
-                by_key(call.output, |it| it.list()?.iter().map(message).collect()).map(LogRet::Messages)
-            }
+            LogOp::Poll { .. } => parse_map(call.output, |batch| self.parse_batch(batch)).map(LogRet::Messages),
             LogOp::Commit { .. } => Ok(LogRet::Done),
-            LogOp::Committed { .. } => by_key(call.output, Value::integer).map(LogRet::Offsets),
-        })?;
+            LogOp::Committed { .. } => parse_map(call.output, Value::integer).map(LogRet::Offsets),
+        }
+    }
+
+    /// Parses the offsets and messages that a poll has returned for one key.
+    fn parse_batch(&self, batch: &'h Value) -> Result<Vec<(i64, u64)>, String> {
+        let mut messages = Vec::new();
+        for pair in batch.list()? {
+            let [offset, msg] = pair.pair().ok_or_else(|| pair.expected("`[offset message]`"))?;
+            let offset = offset.integer()?;
+            messages.push((offset, self.legend.code(msg)));
+        }
+        Ok(messages)
+    }
+
+    /// Fails if a message is sent to one key twice. The checker would mistake that for a duplicate in the log.
+    fn reject_repeated_messages(&self, all: &[Operation<LogOp, LogRet>]) -> Result<(), BadEvent> {
         let mut sent = BTreeSet::new();
-        for (call, one) in self.calls.iter().zip(&all).filter(|(_, one)| !matches!(one.outcome, Outcome::Failed { .. }))
-        {
-            if matches!(&one.op, LogOp::Send { key, msg } if !sent.insert((key, msg))) {
-                return Err(call.bad_input(call.input.is_not("a message that is new to its key")));
+        for (call, operation) in self.calls.iter().zip(all).filter(|(call, _)| !call.has_failed()) {
+            let LogOp::Send { key, msg } = &operation.op else { continue };
+            let is_new = sent.insert((key, msg));
+            if !is_new {
+                return Err(call.bad_input(call.input.expected("a message that is new to its key")));
             }
         }
-        let finals =
-            BTreeSet::from_iter(self.calls.iter().filter(|call| call.is_final()).map(|call| call.pair.invoked));
-        Ok(kafka::check_with(&all, &|invoked| finals.contains(&invoked), &|at| self.moment(at)).into())
+        Ok(())
     }
+}
+
+/// Parses a map that has an entry for each log.
+fn parse_map<'h, T>(
+    map: &'h Value,
+    parse_value: impl Fn(&'h Value) -> Result<T, String>,
+) -> Result<BTreeMap<String, T>, String> {
+    let Value::Map(entries) = map else { return Err(map.expected("a map with an entry for each key")) };
+    let mut parsed = BTreeMap::new();
+    for (key, value) in entries {
+        parsed.insert(key.to_plain_text(), parse_value(value)?);
+    }
+    Ok(parsed)
 }

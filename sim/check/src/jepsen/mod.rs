@@ -38,9 +38,10 @@
 //! | `value`, `syntax` | EDN and JSON |
 //! | `history`, `independent` | pairing events into operations, on one object or on one object for each key |
 //! | `legend` | mapping values to integers for the checkers, and back to values in explanations |
-//! | `objects`, `multi_register`, `set`, `counter`, `queue`, `broker`, `bank`, `kafka`, `transactions` | the events and the check of each model |
+//! | `objects` | what the checks of all objects share |
+//! | `register`, `set`, `bank`, `transactions` and so on | the events and the check of each model |
 //! | `recording` | versions, watches and dumps |
-//! | `options`, `judge` | choosing a check, and the verdict |
+//! | `options`, `judge`, `isolation`, `judgement` | choosing a check, and the verdict |
 //! | `hidden` | what the unknown outcomes of a pass could hide |
 //! | `unused` | notes about the fields that a check ignores |
 //! | `recorder` | a history that grows while its clients run |
@@ -52,16 +53,23 @@ mod counter;
 mod hidden;
 mod history;
 mod independent;
+mod isolation;
 mod judge;
+mod judgement;
 mod kafka;
 mod legend;
+mod list;
+mod lock;
+mod log;
 mod multi_register;
 mod objects;
 mod options;
 mod queue;
 mod recorder;
 mod recording;
+mod register;
 mod set;
+mod store;
 mod syntax;
 #[cfg(test)]
 mod tests;
@@ -70,10 +78,10 @@ mod unused;
 mod value;
 mod write;
 
-pub use hidden::Hidden;
+pub use hidden::HiddenViolations;
 pub use history::{Counts, History};
-pub use judge::{Anomaly, Judgement, Validity};
+pub use judgement::{Anomaly, Judgement, Validity};
 pub use options::{Error, Model, Options};
 pub use recorder::{Recorder, Rejected};
 pub use value::Value;
-pub use write::{edn_of, renumbered, write};
+pub use write::{renumbered, to_edn, write};

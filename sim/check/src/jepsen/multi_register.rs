@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Value;
 use super::history::{BadEvent, Call, INITIAL_PROCESS, operations};
-use super::objects::{Finding, Object, micro_op};
+use super::objects::{Object, Verdict, micro_op};
 use crate::models::{MicroOp, MultiRegister, Register, RegisterOp, RegisterRet};
 use crate::{Operation, Outcome};
 
@@ -18,14 +18,14 @@ impl<'h> Object<'_, 'h> {
                 ("w" | "write", key, value) => {
                     Ok((MicroOp::Write { key: self.code(key), value: self.optional(value) }, None))
                 }
-                _ => Err(step.is_not("`[:read key value]` or `[:write key value]`")),
+                _ => Err(step.expected("`[:read key value]` or `[:write key value]`")),
             };
-            value.items().ok_or_else(|| value.is_not("a vector of reads and writes"))?.iter().map(step).collect()
+            value.items().ok_or_else(|| value.expected("a vector of reads and writes"))?.iter().map(step).collect()
         };
         let op = |call: &Call<'h>| Ok(steps(call.argument())?.into_iter().map(|(step, _)| step).collect::<Vec<_>>());
         let mut all = operations(self.calls, op, |op, call| {
             let (done, found): (Vec<_>, Vec<_>) = steps(call.output)?.into_iter().unzip();
-            if done == *op { Ok(found) } else { Err(call.output.is_not("the reads and writes of the invocation")) }
+            if done == *op { Ok(found) } else { Err(call.output.expected("the reads and writes of the invocation")) }
         })?;
         let write = |key, value: &'h Value| MicroOp::Write { key, value: self.optional(value) };
         let writes: Vec<MicroOp> = match &self.options.initial {
@@ -39,19 +39,19 @@ impl<'h> Object<'_, 'h> {
             }
         };
         let found = vec![None; writes.len()];
-        Self::begin_with(&mut all, [(writes, found)]);
+        Self::add_initial_operations(&mut all, [(writes, found)]);
         Ok(all)
     }
 
     /// Each register alone must be linearizable. That is cheap to check, and reveals most violations.
-    pub(super) fn linearizable_registers(&self, all: &Operations) -> Finding {
+    pub(super) fn linearizable_registers(&self, all: &Operations) -> Verdict {
         let nil = self.code(&Value::Nil);
         let violations = projections(all, nil).into_iter().filter_map(|(key, mut register)| {
             // Unless it has an initial value, a register begins with `nil`.
             if register.iter().all(|one| one.process != INITIAL_PROCESS) {
-                Self::begin_with(&mut register, [(RegisterOp::Write { value: nil }, RegisterRet::Done)]);
+                Self::add_initial_operations(&mut register, [(RegisterOp::Write { value: nil }, RegisterRet::Done)]);
             }
-            let Finding::Fail(found) = self.search::<Register>(&register, self.options.budget) else { return None };
+            let Verdict::Fail(found) = self.search::<Register>(&register, self.options.budget) else { return None };
             let mut violation = found.into_iter().next()?;
             violation.explanation.insert_str(0, &format!("key {key}, where a read with a write is a cas: "));
             Some(violation)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Value;
 use super::history::{BadEvent, Call, operations};
-use super::objects::{Finding, Object};
+use super::objects::{Object, Verdict};
 use crate::history::completed;
 use crate::models::{Queue, QueueOp, QueueRet};
 use crate::{Details, Invocation, Missed, Operation, Outcome, Violation, Violations, sort};
@@ -15,14 +15,15 @@ impl<'h> Object<'_, 'h> {
     /// Whether no other operation that may have an effect begins or ends during a call. Only then can the dequeues of a
     /// drain be put in order without a claim about the others.
     fn is_undisturbed(&self, call: &Call<'_>) -> bool {
-        let during = call.pair.invoked + 1..call.ok().unwrap_or(u64::MAX);
+        let during = call.pair.invoked + 1..call.ok_at().unwrap_or(u64::MAX);
         let mut others = self.calls.iter().filter(|other| !matches!(other.outcome(), Outcome::Failed { .. }));
         self.legend.history.has_invocations
-            && others
-                .all(|other| !during.contains(&other.pair.invoked) && other.ok().is_none_or(|at| !during.contains(&at)))
+            && others.all(|other| {
+                !during.contains(&other.pair.invoked) && other.ok_at().is_none_or(|at| !during.contains(&at))
+            })
     }
 
-    pub(super) fn linearizable_queue(&self, all: &Operations) -> Finding {
+    pub(super) fn linearizable_queue(&self, all: &Operations) -> Verdict {
         let missing =
             balances(all).values().map(|balance| (balance.confirmed - balance.dequeued).max(0) as usize).sum();
         self.hidden.borrow_mut().losses += unknown_dequeues(all).min(missing);
@@ -30,11 +31,11 @@ impl<'h> Object<'_, 'h> {
         let has_order = |call: &&Call<'_>| call.f() == "drain" && call.output.items().is_some_and(|all| all.len() > 1);
         let unchecked = self.calls.iter().filter(has_order).find(|drain| !self.is_undisturbed(drain));
         match (self.search::<Queue>(all, self.options.budget), unchecked) {
-            (Finding::Pass, Some(drain)) => Finding::Unknown(format!(
+            (Verdict::Pass, Some(drain)) => Verdict::Unknown(format!(
                 "no violation found, but the drain at {} overlaps other operations, so its order was not checked",
                 self.moment(drain.pair.invoked)
             )),
-            (finding, _) => finding,
+            (verdict, _) => verdict,
         }
     }
 
@@ -42,19 +43,22 @@ impl<'h> Object<'_, 'h> {
     pub(super) fn queue(&self) -> Result<Operations, BadEvent> {
         let (drains, calls): (Vec<_>, Vec<_>) = self.calls.iter().partition(|call| call.f() == "drain");
         let op = |call: &Call<'h>| match call.f() {
-            "enqueue" if call.argument().is_nil() => Err(call.argument().is_not("a value to enqueue")),
+            "enqueue" if call.argument().is_nil() => Err(call.argument().expected("a value to enqueue")),
             "enqueue" => Ok(QueueOp::Enqueue { value: self.code(call.argument()) }),
             "dequeue" => Ok(QueueOp::Dequeue),
             "ack" => Err("an `:ack` needs the level `eventual`, `ordered` or `strict`".to_owned()),
-            _ => Err(call.is_not("`:enqueue`, `:dequeue` or `:drain`")),
+            _ => Err(call.unexpected_function("`:enqueue`, `:dequeue` or `:drain`")),
         };
         let mut all = operations(&calls, op, |op, call| match op {
-            QueueOp::Enqueue { .. } => Self::confirmed(call, QueueRet::Done),
+            QueueOp::Enqueue { .. } => Self::check_echo(call, QueueRet::Done),
             QueueOp::Dequeue => Ok(QueueRet::Value(self.optional(call.output))),
         })?;
-        Self::begin_with(&mut all, self.initial_items().map(|value| (QueueOp::Enqueue { value }, QueueRet::Done)));
+        Self::add_initial_operations(
+            &mut all,
+            self.initial_items().map(|value| (QueueOp::Enqueue { value }, QueueRet::Done)),
+        );
         for drain in &drains {
-            let Some(at) = drain.ok() else { continue };
+            let Some(at) = drain.ok_at() else { continue };
             let elements = drain.output.elements().map_err(|why| drain.bad_output(why))?;
             let is_unordered = matches!(drain.output, Value::Set(_)) || !self.is_undisturbed(drain);
             for (n, found) in (0..).zip(elements.iter().map(|one| Some(self.code(one))).chain([None])) {
@@ -75,7 +79,7 @@ impl<'h> Object<'_, 'h> {
     }
 
     /// All that is dequeued was enqueued, and all that was enqueued is dequeued in the end, perhaps more than once.
-    pub(super) fn eventual_queue(&self) -> Result<Finding, BadEvent> {
+    pub(super) fn eventual_queue(&self) -> Result<Verdict, BadEvent> {
         let all = self.queue()?;
         let balances = balances(&all);
         let mut violations = Violations::default();
@@ -88,7 +92,7 @@ impl<'h> Object<'_, 'h> {
             }
         }
         // What is missing after the last drain is lost, unless a dequeue with an unknown outcome has taken it.
-        let drained = self.calls.iter().rfind(|call| call.f() == "drain" && call.ok().is_some());
+        let drained = self.calls.iter().rfind(|call| call.f() == "drain" && call.ok_at().is_some());
         let until = drained.map_or(u64::MAX, |drain| drain.pair.invoked);
         let mut left: BTreeMap<i64, i64> = balances.iter().map(|(value, balance)| (*value, balance.dequeued)).collect();
         let mut missing = Vec::new();
@@ -103,14 +107,14 @@ impl<'h> Object<'_, 'h> {
                 if *left < 0 && at > until {
                     later += 1;
                 } else if *left < 0 {
-                    missing.push((value, at, Invocation::of(one)));
+                    missing.push((value, at, Invocation::from_operation(one)));
                 }
             }
         }
         let unknown = unknown_dequeues(&all);
         let count = missing.len();
         self.hidden.borrow_mut().losses += count;
-        let finding = match (missing.first(), drained.zip(drained.and_then(Call::ok))) {
+        let verdict = match (missing.first(), drained.zip(drained.and_then(Call::ok_at))) {
             (Some((value, since, _)), Some((drain, at))) if count > unknown => {
                 let by = Invocation { process: drain.pair.process, invoked_ns: drain.pair.invoked };
                 let writes = missing.iter().map(|(.., enqueue)| *enqueue).collect();
@@ -122,17 +126,17 @@ impl<'h> Object<'_, 'h> {
                      all, with {unknown} unknown dequeues"
                 );
                 violations.add(Violation { details, ..Violation::about("lost", text).at(at) });
-                Finding::Pass
+                Verdict::Pass
             }
             (Some(_), None) => {
-                Finding::Unknown(format!("the queue was never drained, and may still have {count} elements"))
+                Verdict::Unknown(format!("the queue was never drained, and may still have {count} elements"))
             }
             _ if later > 0 => {
-                Finding::Unknown(format!("no drain follows {later} enqueues, whose elements may be lost"))
+                Verdict::Unknown(format!("no drain follows {later} enqueues, whose elements may be lost"))
             }
-            _ => Finding::Pass,
+            _ => Verdict::Pass,
         };
-        Ok(finding.unless(violations))
+        Ok(verdict.unless_violated(violations))
     }
 }
 

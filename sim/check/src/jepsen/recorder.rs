@@ -2,8 +2,8 @@
 
 use super::history::{INITIAL_PROCESS, Pairing};
 use super::syntax::Place;
-use super::{Error, Hidden, History, Options, Validity, Value};
-use crate::{Details, Missed, Violation, Violations};
+use super::{Error, HiddenViolations, History, Options, Validity, Value};
+use crate::{Details, Invocation, Violation, Violations};
 
 /// Collects events as clients report them. Its explanations refer to clients and times instead of lines in a file.
 ///
@@ -20,6 +20,7 @@ use crate::{Details, Missed, Violation, Violations};
 #[derive(Default)]
 pub struct Recorder {
     pairing: Pairing,
+    /// The number of events so far. It serves as the line number of the last event.
     events: usize,
     /// The position of the next event.
     offset: usize,
@@ -47,19 +48,22 @@ impl Recorder {
     /// Returns a description of what was expected if the event is malformed or does not match the open operation of its
     /// process.
     pub fn add(&mut self, client: &str, session: i64, at_ns: u64, event: Value) -> Result<(), String> {
-        let Value::Map(fields) = event else { return Err(event.is_not("an event: a map with `:type`")) };
+        let Value::Map(fields) = event else { return Err(event.expected("an event: a map with `:type`")) };
         let mut fields = fields.into_vec();
+
+        // Qualify the process as `[client session process]`, so that it is unique in the whole history.
         for (_, process) in fields.iter_mut().filter(|(key, _)| key.name() == Some("process")) {
-            *process = Value::Seq([Value::Symbol(client.into()), Value::Int(session), std::mem::take(process)].into());
+            let local = std::mem::take(process);
+            *process = Value::Seq([Value::Symbol(client.into()), Value::Int(session), local].into());
         }
-        // Of two fields with one name, the later counts.
+        // This overrides the client's own `:time`, since the later of two fields with one name counts.
         fields.push((Value::Keyword("time".into()), Value::Int(at_ns as i64)));
+
         self.events += 1;
-        self.pairing.history.is_recorded = true;
         let place = Place { offset: self.offset, line: self.events, column: 1 };
-        // Positions leave a gap, for the time at which a process becomes idle and for the dequeues of a drain.
-        let value = fields.iter().rfind(|(key, _)| key.name() == Some("value"));
-        self.offset += 2 + 2 * value.and_then(|(_, value)| value.items()).map_or(0, <[Value]>::len);
+        self.offset += positions_needed(&fields);
+
+        self.pairing.history.is_recorded = true;
         self.pairing.add(place, Value::Map(fields.into()))
     }
 
@@ -69,18 +73,23 @@ impl Recorder {
     /// # Errors
     ///
     /// Returns the reason if the history does not pass.
-    pub fn check(&self, options: &Options, process_of: &dyn Fn(usize) -> u32) -> Result<Hidden, Rejected> {
+    pub fn check(&self, options: &Options, process_of: &dyn Fn(usize) -> u32) -> Result<HiddenViolations, Rejected> {
         let history = &self.pairing.history;
         let judgement = history.check(options).map_err(|error| match error {
-            Error::Event(error) => Rejected::Invalid(format!("{}: {}", history.event(error.line), error.message)),
+            Error::Event(error) => {
+                Rejected::Invalid(format!("{}: {}", history.describe_event(error.line), error.message))
+            }
             options => Rejected::Invalid(options.to_string()),
         })?;
+
         match judgement.verdict {
             Validity::Pass => Ok(judgement.hidden),
             Validity::Unknown if judgement.is_vacuous => Err(Rejected::Vacuous(judgement.explanation)),
             Validity::Unknown => Err(Rejected::Unknown(judgement.explanation)),
             Validity::Fail => {
-                Err(Rejected::Violated(judgement.violations.into_iter().map(|it| self.timed(it, process_of)).collect()))
+                let translator = Translator { history, process_of };
+                let violations = judgement.violations.into_iter().map(|violation| translator.violation(violation));
+                Err(Rejected::Violated(violations.collect()))
             }
         }
     }
@@ -88,38 +97,69 @@ impl Recorder {
     pub(crate) fn into_history(self) -> History {
         self.pairing.history
     }
+}
 
-    /// The violation with times in place of positions, and with the caller's processes.
-    fn timed(&self, violation: Violation, process_of: &dyn Fn(usize) -> u32) -> Violation {
-        let history = &self.pairing.history;
-        let time = |position| history.mark(position).and_then(|mark| mark.time).unwrap_or(0);
-        let convert = |process: &mut u32, invoked: &mut u64, ended: &mut Option<u64>| {
-            *process = history.invocation_at(*invoked).map_or(INITIAL_PROCESS, process_of);
-            *invoked = time(*invoked);
-            *ended = ended.map(time);
-        };
-        let mut details = violation.details;
-        let missed = match details.as_deref_mut() {
-            Some(Details::Linearization(data)) => {
-                data.at_ns = time(data.at_ns);
-                for step in &mut data.operations {
-                    convert(&mut step.process, &mut step.invoked_ns, &mut step.ended_ns);
+/// The number of positions to reserve for an event: one for itself, and one for the moment at which its process becomes
+/// idle. The checker splits a drain into dequeues, so each item of the value needs an invocation and a completion too.
+fn positions_needed(fields: &[(Value, Value)]) -> usize {
+    let value = fields.iter().rfind(|(key, _)| key.name() == Some("value"));
+    let items = value.and_then(|(_, value)| value.items()).unwrap_or_default();
+    2 + 2 * items.len()
+}
+
+/// Translates the positions in a violation into times, and its processes into those of the recorder's caller.
+struct Translator<'a> {
+    history: &'a History,
+    process_of: &'a dyn Fn(usize) -> u32,
+}
+
+impl Translator<'_> {
+    fn time(&self, position: u64) -> u64 {
+        self.history.time(position).unwrap_or(0)
+    }
+
+    /// The process of the operation that was invoked at a position.
+    fn process(&self, invoked: u64) -> u32 {
+        self.history.invocation_at(invoked).map_or(INITIAL_PROCESS, self.process_of)
+    }
+
+    fn invocation(&self, invocation: Invocation) -> Invocation {
+        Invocation { process: self.process(invocation.invoked_ns), invoked_ns: self.time(invocation.invoked_ns) }
+    }
+
+    fn violation(&self, mut violation: Violation) -> Violation {
+        violation.at_ns = violation.at_ns.map(|at| self.time(at));
+        if let Some(details) = &mut violation.details {
+            self.translate_operations(details);
+            if let Some(missed) = details.missed_mut() {
+                missed.by = self.invocation(missed.by);
+                for write in &mut missed.writes {
+                    *write = self.invocation(*write);
                 }
-                data.missed.as_mut()
             }
-            Some(Details::Cycle(cycle)) => {
-                for one in &mut cycle.transactions {
-                    convert(&mut one.process, &mut one.invoked_ns, &mut one.ended_ns);
-                }
-                cycle.missed.as_mut()
-            }
-            Some(Details::Lost(missed)) => Some(missed),
-            None => None,
-        };
-        if let Some(Missed { writes, by }) = missed {
-            writes.iter_mut().chain([by]).for_each(|one| convert(&mut one.process, &mut one.invoked_ns, &mut None));
         }
-        Violation { at_ns: violation.at_ns.map(time), details, ..violation }
+        violation
+    }
+
+    fn translate_operations(&self, details: &mut Details) {
+        match details {
+            Details::Linearization(explanation) => {
+                explanation.at_ns = self.time(explanation.at_ns);
+                for step in &mut explanation.operations {
+                    step.process = self.process(step.invoked_ns);
+                    step.invoked_ns = self.time(step.invoked_ns);
+                    step.ended_ns = step.ended_ns.map(|ended| self.time(ended));
+                }
+            }
+            Details::Cycle(cycle) => {
+                for transaction in &mut cycle.transactions {
+                    transaction.process = self.process(transaction.invoked_ns);
+                    transaction.invoked_ns = self.time(transaction.invoked_ns);
+                    transaction.ended_ns = transaction.ended_ns.map(|ended| self.time(ended));
+                }
+            }
+            Details::Lost(_) => {}
+        }
     }
 }
 
@@ -140,11 +180,13 @@ mod tests {
             }
             recorder.check(&options, &|_| 0)
         };
+
         let add = ":f :add, :value 1";
         let read = ":f :read, :value [1]";
         assert!(matches!(check(Model::Set.into(), &[(add, "fail")]), Err(Rejected::Vacuous(_))));
         assert!(matches!(check(Model::Set.into(), &[(add, "ok")]), Err(Rejected::Vacuous(_))));
         assert!(check(Model::Set.into(), &[(add, "ok"), (read, "ok")]).is_ok());
+
         let short = Options { budget: 1, ..Model::Register.into() };
         assert!(matches!(check(short, &[(":f :read, :value nil", "ok"); 2]), Err(Rejected::Unknown(_))));
     }

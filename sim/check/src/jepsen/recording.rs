@@ -1,17 +1,26 @@
-//! Versions, watches and dumps in a history of registers or sets, which the checkers of a [`Recording`] judge.
+//! Checks the versions, watches and dumps in a history of registers or sets, by converting it into a [`Recording`].
+//!
+//! An ordinary operation may have the fields `:version` and `:revision`. The following operations are *observations*,
+//! which the checker of the model does not see:
+//!
+//! | `:f` | `:value` |
+//! |---|---|
+//! | `:watch` | where the subscription of the process starts, such as `{:revision 1}` |
+//! | `:poll` | the changes that the subscription delivers, such as `[{:value 7, :revision 5}]` |
+//! | `:dump` | the data of each replica, such as `{:a [1 2], :b [2 1]}` |
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{BadEvent, Call};
 use super::{History, Model, Options, Value};
-use crate::recording::replicas::{self, Round};
+use crate::recording::replicas::{self, Dump, Round};
 use crate::recording::{
     Cause, Completion, Failure, Function, Moment, Notification, Numbers, Recording, Reply, Request, Scale,
     Subscription, versions, watches,
 };
-use crate::{Findings, Outcome, Violation};
+use crate::{Conclusion, Outcome, Violation};
 
-/// Whether an operation only observes the objects, and so is none of its model.
+/// Whether an operation is an observation.
 pub(super) fn is_observation(call: &Call<'_>, model: Model) -> bool {
     matches!(model, Model::Register | Model::Set) && matches!(call.f(), "watch" | "poll" | "dump")
 }
@@ -22,7 +31,7 @@ pub(super) fn check(
     calls: &[Call<'_>],
     observations: &[Call<'_>],
     options: Options,
-) -> Result<Option<Findings>, BadEvent> {
+) -> Result<Option<Conclusion>, BadEvent> {
     let has_numbers = |call: &Call<'_>| Scale::ALL.iter().any(|scale| call.field(scale.name()).is_some());
     let has_model = matches!(options.model, Some(Model::Register | Model::Set));
     if !has_model || (observations.is_empty() && !calls.iter().any(has_numbers)) {
@@ -30,40 +39,38 @@ pub(super) fn check(
     }
 
     let mut reader = Reader { history, recording: Recording::new(options), watch_of: BTreeMap::new() };
-    let mut written = BTreeSet::new();
-    let read = calls.iter().try_for_each(|call| {
-        let request = reader.request(call)?;
-        if let Some(value) = request.written().filter(|value| !written.insert((request.key.clone(), (*value).clone())))
-        {
-            return Err(call.bad_input(value.is_not("a new value, which versions and watches can refer to")));
-        }
-        reader.recording.requests.push(request);
-        Ok(())
-    });
-    match read {
+    if let Err(error) = reader.add_requests(calls) {
         // Without observations, the fields may well have another meaning. A note then says that they are ignored.
-        Err(_) if observations.is_empty() => return Ok(None),
-        read => read?,
+        if observations.is_empty() {
+            return Ok(None);
+        }
+        return Err(error);
     }
     for call in observations {
-        reader.observe(call).map_err(|why| call.bad_output(why))?;
+        reader.add_observation(call).map_err(|why| call.bad_output(why))?;
     }
+    Ok(Some(check_recording(&reader.recording)))
+}
 
-    let mut all = Findings::default();
-    let recording = &reader.recording;
-    for (name, found) in [
+fn check_recording(recording: &Recording) -> Conclusion {
+    let checks = [
         ("version", versions::check(recording)),
         ("watch", watches::check(recording)),
         ("replicas", replicas::check(recording)),
-    ] {
-        // The times of a judgement are positions in the file.
-        let named = |it: Violation| Violation { about: format!("{name}:{}", it.about), at_ns: None, ..it };
-        all.violations.extend(found.violations.into_iter().map(named));
-        all.undecided = all.undecided.or(found.undecided);
+    ];
+
+    let mut all = Conclusion::default();
+    for (name, conclusion) in checks {
+        for violation in conclusion.violations {
+            // A judgement orders its violations by their positions, which cannot be compared with nanoseconds.
+            all.violations.add(Violation { about: format!("{name}:{}", violation.about), at_ns: None, ..violation });
+        }
+        all.undecided = all.undecided.or(conclusion.undecided);
     }
-    Ok(Some(all))
+    all
 }
 
+/// Builds a recording from the operations of a history.
 struct Reader<'h> {
     history: &'h History,
     recording: Recording,
@@ -74,89 +81,130 @@ struct Reader<'h> {
 impl Reader<'_> {
     fn moment(&self, position: u64) -> Moment {
         let number = self.history.index(position).map_or(0, |index| index as u64 + 1);
-        Moment { position: number, ns: self.history.mark(position).and_then(|mark| mark.time).unwrap_or(0) }
+        Moment { position: number, ns: self.history.time(position).unwrap_or(0) }
     }
 
-    fn request(&self, call: &Call<'_>) -> Result<Request, BadEvent> {
-        let function = match call.f() {
-            _ if self.recording.options.initial.is_some() => Err("expected no initial value".to_owned()),
-            "read" if call.input.is_nil() => Ok(Function::Read),
-            "write" if call.argument().is_nil() => Ok(Function::Delete),
-            "write" => Ok(Function::Write),
-            "cas" => Ok(Function::Cas),
-            "add" => Ok(Function::Add),
-            _ => Err(call.is_not("`:read` without a value, `:write`, `:cas` or `:add`")),
-        };
-        let function = function.map_err(|why| call.bad_input(why))?;
-        let completion = |at, result| Some(Completion { at: self.moment(at), result, fault_free_since: None });
+    fn add_requests(&mut self, calls: &[Call<'_>]) -> Result<(), BadEvent> {
+        let mut written = BTreeSet::new();
+        for call in calls {
+            let request = self.parse_request(call)?;
+            if let Some(value) = request.written() {
+                let is_new = written.insert((request.key.clone(), value.clone()));
+                if !is_new {
+                    return Err(call.bad_input(value.expected("a new value, which versions and watches can refer to")));
+                }
+            }
+            self.recording.requests.push(request);
+        }
+        Ok(())
+    }
+
+    fn parse_request(&self, call: &Call<'_>) -> Result<Request, BadEvent> {
+        if self.recording.options.initial.is_some() {
+            return Err(call.bad_input("expected no initial value".to_owned()));
+        }
+        let function = parse_function(call).map_err(|why| call.bad_input(why))?;
+
         let completion = match call.outcome() {
             Outcome::Ok { at, .. } => {
-                let numbers = numbers(&|name| call.field(name)).map_err(|why| call.bad_output(why))?;
-                completion(at, Ok(Reply { value: call.output.clone(), numbers }))
+                let numbers = parse_numbers(|name| call.field(name)).map_err(|why| call.bad_output(why))?;
+                let reply = Reply { value: call.output.clone(), numbers };
+                Some(Completion { at: self.moment(at), result: Ok(reply), fault_free_since: None })
             }
             Outcome::Failed { at } => {
-                completion(at, Err(Failure { cause: Cause::Refusal, may_take_effect: false, text: String::new() }))
+                let failure = Failure { cause: Cause::Refusal, may_take_effect: false, text: String::new() };
+                Some(Completion { at: self.moment(at), result: Err(failure), fault_free_since: None })
             }
             Outcome::Unknown => None,
         };
+
         let client = self.history.process(call.pair.process);
-        let key = text(call.key());
+        let key = key_text(call.key());
         let request = Request::new(&client, function, &key, call.argument().clone(), self.moment(call.pair.invoked));
         Ok(Request { completion, ..request })
     }
 
-    fn observe(&mut self, call: &Call<'_>) -> Result<(), String> {
-        let process = call.pair.process;
-        let invoked = self.moment(call.pair.invoked);
-        let Some(at) = call.ok().map(|at| self.moment(at)) else {
-            // A poll without a reply may have taken changes with it, so nothing more is known about its subscription.
-            if call.outcome() == Outcome::Unknown {
-                self.watch_of.remove(&process);
-            }
-            return Ok(());
-        };
-        let is_set = |name| call.field(name) == Some(&Value::Bool(true));
-        match call.f() {
-            "watch" => {
-                self.watch_of.insert(process, self.recording.subscriptions.len());
-                self.recording.subscriptions.push(Subscription {
-                    client: self.history.process(process),
-                    key: call.key().map(|key| text(Some(key))),
-                    from: numbers(&|name| call.input.field(name))?.iter().last(),
-                    allows_duplicates: is_set("duplicates?"),
-                    confirmed: Some(at),
-                    ..Subscription::default()
-                });
-            }
-            "poll" => {
-                let index =
-                    self.watch_of.get(&process).ok_or("expected a `:watch` of this process before a `:poll`")?;
-                let subscription = &mut self.recording.subscriptions[*index];
-                subscription.due = is_set("final?").then_some(invoked).or(subscription.due);
-                for change in call.output.list()? {
-                    let Value::Map(_) = change else { return Err(change.is_not("a change: a map with `:value`")) };
-                    let value = change.field("value").filter(|value| !value.is_nil()).cloned();
-                    let key = text(change.field("key"));
-                    let numbers = numbers(&|name| change.field(name))?;
-                    subscription.notifications.push(Notification { at, key, value, numbers });
-                }
-            }
-            _ => {
-                let Value::Map(replicas) = call.output else { return Err(call.output.is_not("a map of replicas")) };
-                let lines = |data: &Value| data.elements().map(|lines| lines.iter().map(Value::to_string).collect());
-                let dumps = replicas.iter().map(|(name, data)| Ok((text(Some(name)), Ok(Some(lines(data)?)))));
-                self.recording.comparisons.push(vec![Round { at, dumps: dumps.collect::<Result<_, String>>()? }]);
-            }
+    fn add_observation(&mut self, call: &Call<'_>) -> Result<(), String> {
+        // A poll without a reply may have taken changes with it, so nothing more is known about its subscription.
+        if call.outcome() == Outcome::Unknown {
+            self.watch_of.remove(&call.pair.process);
         }
+        let Some(position) = call.ok_at() else { return Ok(()) };
+
+        let at = self.moment(position);
+        match call.f() {
+            "watch" => self.add_watch(call, at),
+            "poll" => self.add_poll(call, at),
+            _ => self.add_dump(call, at),
+        }
+    }
+
+    fn add_watch(&mut self, call: &Call<'_>, at: Moment) -> Result<(), String> {
+        let start = parse_numbers(|name| call.input.field(name))?;
+        self.watch_of.insert(call.pair.process, self.recording.subscriptions.len());
+        self.recording.subscriptions.push(Subscription {
+            client: self.history.process(call.pair.process),
+            key: call.key().map(Value::to_string),
+            // If both numbers are given, the revision counts.
+            from: start.iter().last(),
+            allows_duplicates: call.field("duplicates?") == Some(&Value::Bool(true)),
+            confirmed: Some(at),
+            ..Subscription::default()
+        });
+        Ok(())
+    }
+
+    fn add_poll(&mut self, call: &Call<'_>, at: Moment) -> Result<(), String> {
+        let Some(&index) = self.watch_of.get(&call.pair.process) else {
+            return Err("expected a `:watch` of this process before a `:poll`".to_owned());
+        };
+        if call.is_final() {
+            self.recording.subscriptions[index].due = Some(self.moment(call.pair.invoked));
+        }
+
+        for change in call.output.list()? {
+            let Value::Map(_) = change else { return Err(change.expected("a change: a map with `:value`")) };
+            let key = key_text(change.field("key"));
+            let value = change.field("value").filter(|value| !value.is_nil()).cloned();
+            let numbers = parse_numbers(|name| change.field(name))?;
+            self.recording.subscriptions[index].notifications.push(Notification { at, key, value, numbers });
+        }
+        Ok(())
+    }
+
+    fn add_dump(&mut self, call: &Call<'_>, at: Moment) -> Result<(), String> {
+        let Value::Map(replicas) = call.output else { return Err(call.output.expected("a map of replicas")) };
+        let mut dumps = Vec::new();
+        for (name, data) in replicas {
+            let lines = data.elements()?.iter().map(Value::to_string).collect();
+            dumps.push((name.to_string(), Dump::Lines(lines)));
+        }
+        self.recording.comparisons.push(vec![Round { at, dumps }]);
         Ok(())
     }
 }
 
-fn text(value: Option<&Value>) -> String {
-    value.map(Value::to_string).unwrap_or_default()
+fn parse_function(call: &Call<'_>) -> Result<Function, String> {
+    match call.f() {
+        "read" if call.input.is_nil() => Ok(Function::Read),
+        "write" if call.argument().is_nil() => Ok(Function::Delete),
+        "write" => Ok(Function::Write),
+        "cas" => Ok(Function::Cas),
+        "add" => Ok(Function::Add),
+        _ => Err(call.unexpected_function("`:read` without a value, `:write`, `:cas` or `:add`")),
+    }
 }
 
-fn numbers<'v>(field: &dyn Fn(&str) -> Option<&'v Value>) -> Result<Numbers, String> {
-    let number = |scale: Scale| field(scale.name()).filter(|it| !it.is_nil()).map(Value::natural).transpose();
+/// A key as a recording has it. The text is empty if the history has only one object.
+fn key_text(key: Option<&Value>) -> String {
+    key.map(Value::to_string).unwrap_or_default()
+}
+
+/// Parses the fields `:version` and `:revision`, which `field` looks up by name.
+fn parse_numbers<'v>(field: impl Fn(&str) -> Option<&'v Value>) -> Result<Numbers, String> {
+    let number = |scale: Scale| match field(scale.name()) {
+        None | Some(Value::Nil) => Ok(None),
+        Some(value) => value.natural().map(Some),
+    };
     Ok(Numbers { version: number(Scale::Version)?, revision: number(Scale::Revision)? })
 }

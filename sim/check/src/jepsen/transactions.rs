@@ -1,57 +1,60 @@
-//! Transactions as Elle reads them: `:value` is a vector of micro-operations.
+//! Parses transactions in Elle's format, where `:value` is a vector of micro-operations such as
+//! `[[:append :x 2] [:r :x [1 2]]]`.
 //!
 //! As an extension to Elle, `[:scan [3 5] [[4 [1 2]]]]` reads the lists in a half-open range of keys.
 
 use super::history::{BadEvent, Call};
 use super::legend::Legend;
 use super::objects::micro_op;
-use super::{Error, Model, Value};
+use super::{Model, Value};
 use crate::Outcome;
 use crate::hash::FixedMap;
-use crate::transactions::{Access, Isolation, Level, Order, Status, Transaction};
+use crate::transactions::{Access, Status, Transaction};
 
-/// A read of the `initial` value is a read of a register that was not written.
-pub(super) fn transactions<'h>(
+/// Parses each call as a transaction. A read of the `initial` value counts as a read of an unwritten register.
+pub(super) fn parse_transactions<'h>(
     calls: &[Call<'h>],
     model: Model,
     initial: Option<&Value>,
     legend: &Legend<'h>,
 ) -> Result<Vec<Transaction>, BadEvent> {
-    let is_scan = |step: &Value| micro_op(step).is_ok_and(|(f, ..)| f == "scan");
-    let has_scans = calls.iter().flat_map(|call| call.argument().items().unwrap_or_default()).any(is_scan);
-    let mut writers = FixedMap::default();
-    let mut transaction = |call: &Call<'h>| {
-        let (steps, status) = match call.outcome() {
-            Outcome::Ok { at, .. } => (call.output, Status::Committed { at }),
-            Outcome::Failed { .. } => (call.input, Status::Aborted),
-            Outcome::Unknown => (call.input, Status::Unknown),
-        };
+    let has_scans = calls.iter().any(has_scan);
+    let mut writes = Writes::default();
+    let mut transactions = Vec::new();
+    for call in calls {
         let model = call.model().unwrap_or(model);
-        let reader = Reader { model, initial, legend, has_scans, has_results: call.ok().is_some() };
-        let accesses = reader.accesses(steps)?;
+        let reader = Reader { model, initial, legend, has_scans, has_results: call.ok_at().is_some() };
+        let transaction = reader.transaction(call).map_err(|why| call.bad_output(why))?;
+        add_writes(&mut writes, &transaction, legend).map_err(|why| call.bad_output(why))?;
+        transactions.push(transaction);
+    }
+    Ok(transactions)
+}
 
-        // Apart from its results, a completion must repeat its invocation.
-        let invoked = Reader { has_results: false, ..reader };
-        if reader.has_results && !call.input.is_nil() && invoked.accesses(call.input)? != invoked.accesses(steps)? {
-            return Err(steps.is_not(&format!("the micro-operations of the invocation, `{}`", call.input.short())));
-        }
+fn has_scan(call: &Call<'_>) -> bool {
+    let steps = call.argument().items().unwrap_or_default();
+    steps.iter().any(|step| matches!(micro_op(step), Ok(("scan", ..))))
+}
 
-        // A read identifies its writer by the value, so values must be unique for each key.
-        for access in &accesses {
-            if status != Status::Aborted
-                && let Access::Append { key, value } | Access::Write { key, value } = *access
-                && let Some(first) = writers.insert((key, value), call.ok().unwrap_or(call.pair.invoked))
-            {
-                let write = legend.restored(&format!("{value} to key {key}"));
-                let first = legend.history.place(first);
-                return Err(format!(
-                    "a second write of {write}, after the one at {first}; each write needs a new value"
-                ));
-            }
-        }
-        Ok(Transaction { process: call.pair.process, invoked: call.pair.invoked, accesses, status })
+/// For each key and value, the position of the transaction that writes it.
+type Writes = FixedMap<(u64, u64), u64>;
+
+/// Adds the writes of a transaction. A read identifies its writer by the value, so a repeated value is an error.
+fn add_writes(writes: &mut Writes, transaction: &Transaction, legend: &Legend<'_>) -> Result<(), String> {
+    let position = match transaction.status {
+        Status::Committed { at } => at,
+        Status::Unknown => transaction.invoked,
+        Status::Aborted => return Ok(()),
     };
-    calls.iter().map(|call| transaction(call).map_err(|why| call.bad_output(why))).collect()
+    for access in &transaction.accesses {
+        let (Access::Append { key, value } | Access::Write { key, value }) = *access else { continue };
+        let Some(first) = writes.insert((key, value), position) else { continue };
+
+        let write = legend.decode(&format!("{value} to key {key}"));
+        let first = legend.history.place(first);
+        return Err(format!("a second write of {write}, after the one at {first}; each write needs a new value"));
+    }
+    Ok(())
 }
 
 /// Reads the micro-operations of one transaction.
@@ -61,54 +64,84 @@ struct Reader<'a, 'h> {
     legend: &'a Legend<'h>,
     /// Whether the history has scans, which need the order of the keys.
     has_scans: bool,
+    /// Whether the values of reads are results. Otherwise they are placeholders, and are ignored.
     has_results: bool,
 }
 
 impl<'h> Reader<'_, 'h> {
-    fn accesses(&self, steps: &'h Value) -> Result<Vec<Access>, String> {
-        let steps = steps.items().ok_or_else(|| steps.is_not("`:value` to be a vector of micro-operations"))?;
-        steps.iter().map(|step| self.access(step)).collect()
+    fn transaction(&self, call: &Call<'h>) -> Result<Transaction, String> {
+        let steps = if self.has_results { call.output } else { call.input };
+        let accesses = self.accesses(steps)?;
+        if self.has_results && !call.input.is_nil() {
+            self.check_completion(call)?;
+        }
+
+        let status = match call.outcome() {
+            Outcome::Ok { at, .. } => Status::Committed { at },
+            Outcome::Failed { .. } => Status::Aborted,
+            Outcome::Unknown => Status::Unknown,
+        };
+        Ok(Transaction { process: call.pair.process, invoked: call.pair.invoked, accesses, status })
     }
 
-    fn access(&self, step: &'h Value) -> Result<Access, String> {
+    /// Checks that a completion repeats its invocation, apart from the results.
+    fn check_completion(&self, call: &Call<'h>) -> Result<(), String> {
+        let without_results = Reader { has_results: false, ..*self };
+        let invoked = without_results.accesses(call.input)?;
+        let completed = without_results.accesses(call.output)?;
+        if invoked != completed {
+            let expected = format!("the micro-operations of the invocation, `{}`", call.input.short());
+            return Err(call.output.expected(&expected));
+        }
+        Ok(())
+    }
+
+    fn accesses(&self, steps: &'h Value) -> Result<Vec<Access>, String> {
+        let steps = steps.items().ok_or_else(|| steps.expected("`:value` to be a vector of micro-operations"))?;
+        match self.model {
+            Model::RwRegister => steps.iter().map(|step| self.register_access(step)).collect(),
+            _ => steps.iter().map(|step| self.list_access(step)).collect(),
+        }
+    }
+
+    fn list_access(&self, step: &'h Value) -> Result<Access, String> {
         let (f, key, value) = micro_op(step)?;
-        let found = self.has_results.then_some(value);
-        let is_initial = value.is_nil() || Some(value) == self.initial;
-        Ok(match (f, self.model) {
-            ("append", Model::ListAppend) => Access::Append { key: self.key(key)?, value: self.legend.code(value) },
-            ("r" | "read", Model::ListAppend) => {
+        match f {
+            "append" => Ok(Access::Append { key: self.key(key)?, value: self.legend.code(value) }),
+            "r" | "read" => {
                 let key = self.key(key)?;
-                let found = found.map(|list| self.list(list)).transpose()?;
-                Access::List { key, found }
+                let found = if self.has_results { Some(self.list(value)?) } else { None };
+                Ok(Access::List { key, found })
             }
-            ("scan", Model::ListAppend) => {
-                let [from, to] = key.pair().ok_or_else(|| key.is_not("a range of keys such as `[3 5]`"))?;
-                let found = found.map(|pairs| self.lists(pairs)).transpose()?;
-                Access::Scan { from: self.key(from)?, to: self.key(to)?, found }
+            "scan" => {
+                let [from, to] = key.pair().ok_or_else(|| key.expected("a range of keys such as `[3 5]`"))?;
+                let found = if self.has_results { Some(self.lists(value)?) } else { None };
+                Ok(Access::Scan { from: self.key(from)?, to: self.key(to)?, found })
             }
-            ("w" | "write", Model::RwRegister) if is_initial => {
-                return Err(step.is_not("a write of a new value, and not of the initial one"));
+            _ => Err(step.expected("`[:append key value]` or `[:r key list]`")),
+        }
+    }
+
+    fn register_access(&self, step: &'h Value) -> Result<Access, String> {
+        let (f, key, value) = micro_op(step)?;
+        let is_initial = value.is_nil() || Some(value) == self.initial;
+        match f {
+            "w" | "write" if is_initial => Err(step.expected("a write of a new value, and not of the initial one")),
+            "w" | "write" => Ok(Access::Write { key: self.key(key)?, value: self.legend.code(value) }),
+            "r" | "read" if self.has_results => {
+                let result = if is_initial { None } else { Some(self.legend.code(value)) };
+                Ok(Access::Read { key: self.key(key)?, found: Some(result) })
             }
-            ("w" | "write", Model::RwRegister) => Access::Write { key: self.key(key)?, value: self.legend.code(value) },
-            ("r" | "read", Model::RwRegister) => {
-                let found = match found {
-                    Some(_) if is_initial => Some(None),
-                    Some(value) => Some(Some(self.legend.code(value))),
-                    None => None,
-                };
-                Access::Read { key: self.key(key)?, found }
-            }
-            (_, Model::RwRegister) => return Err(step.is_not("`[:w key value]` or `[:r key value]`")),
-            _ => return Err(step.is_not("`[:append key value]` or `[:r key list]`")),
-        })
+            "r" | "read" => Ok(Access::Read { key: self.key(key)?, found: None }),
+            _ => Err(step.expected("`[:w key value]` or `[:r key value]`")),
+        }
     }
 
     fn key(&self, key: &'h Value) -> Result<u64, String> {
-        match self.has_scans {
-            true => {
-                key.natural().map_err(|_| key.is_not("a non-negative integer as a key, since the history has scans"))
-            }
-            false => Ok(self.legend.code(key)),
+        if self.has_scans {
+            key.natural().map_err(|_| key.expected("a non-negative integer as a key, since the history has scans"))
+        } else {
+            Ok(self.legend.code(key))
         }
     }
 
@@ -119,67 +152,9 @@ impl<'h> Reader<'_, 'h> {
     /// The result of a scan.
     fn lists(&self, pairs: &'h Value) -> Result<Vec<(u64, Vec<u64>)>, String> {
         let pair = |pair: &'h Value| {
-            let [key, list] = pair.pair().ok_or_else(|| pair.is_not("a key with its list, such as `[3 [1 2]]`"))?;
+            let [key, list] = pair.pair().ok_or_else(|| pair.expected("a key with its list, such as `[3 [1 2]]`"))?;
             Ok((self.key(key)?, self.list(list)?))
         };
         pairs.list()?.iter().map(pair).collect()
-    }
-}
-
-/// A level that is asked for. One that the checker does not know lies between two that it knows: it holds if the
-/// stronger one does, and is violated if the weaker one is.
-pub(super) struct Wanted {
-    pub name: String,
-    pub weaker: Level,
-    pub stronger: Level,
-}
-
-/// The other levels of Elle's `consistency_model.clj`, each with its name in Adya's thesis if it has one.
-const BETWEEN: [(&str, Option<&str>, Isolation, Isolation); 11] = {
-    use Isolation::*;
-    [
-        ("cursor-stability", Some("PL-CS"), ReadCommitted, RepeatableRead),
-        ("monotonic-view", Some("PL-2L"), ReadCommitted, SnapshotIsolation),
-        ("monotonic-snapshot-read", Some("PL-MSR"), ReadCommitted, SnapshotIsolation),
-        ("consistent-view", Some("PL-2+"), MonotonicAtomicView, SnapshotIsolation),
-        ("forward-consistent-view", Some("PL-FCV"), MonotonicAtomicView, SnapshotIsolation),
-        ("update-serializable", Some("PL-3U"), MonotonicAtomicView, Serializable),
-        ("read-atomic", None, MonotonicAtomicView, SnapshotIsolation),
-        ("update-atomic", None, MonotonicAtomicView, SnapshotIsolation),
-        ("causal-cerone", None, MonotonicAtomicView, SnapshotIsolation),
-        ("parallel-snapshot-isolation", None, MonotonicAtomicView, SnapshotIsolation),
-        ("prefix", None, MonotonicAtomicView, SnapshotIsolation),
-    ]
-};
-
-impl Wanted {
-    pub(super) fn named(name: &str) -> Result<Wanted, Error> {
-        if let Some(level) = Level::named(name) {
-            return Ok(level.into());
-        }
-        let bare = name.trim_start_matches(':');
-        let is_it = |known: &str| known.eq_ignore_ascii_case(bare);
-        let Some((name, _, weaker, stronger)) =
-            BETWEEN.into_iter().find(|(name, adya, ..)| is_it(name) || adya.is_some_and(is_it))
-        else {
-            let plain = Level::all().filter(|level| level.order == Order::Any).map(Level::name);
-            let help = format!(
-                "levels: {}; each also prefixed by `strong-session-` or `strong-`; strict-serializable; and Elle's {}",
-                plain.collect::<Vec<_>>().join(", "),
-                BETWEEN.map(|(name, ..)| name).join(", ")
-            );
-            return Err(Error::options(format!("unknown isolation level `{name}`"), help));
-        };
-        Ok(Wanted {
-            name: name.replace('-', " "),
-            weaker: weaker.with(Order::Any),
-            stronger: stronger.with(Order::Any),
-        })
-    }
-}
-
-impl From<Level> for Wanted {
-    fn from(level: Level) -> Wanted {
-        Wanted { name: level.to_string(), weaker: level, stronger: level }
     }
 }

@@ -78,6 +78,15 @@ impl Value {
         }
     }
 
+    /// The [name](Value::name) of the value if it has one, and otherwise its EDN. The keys of a map are strings in
+    /// JSON, so `1` and `"1"` have the same text.
+    pub(crate) fn to_plain_text(&self) -> String {
+        match self.name() {
+            Some(name) => name.to_owned(),
+            None => self.to_string(),
+        }
+    }
+
     pub(super) fn is_nil(&self) -> bool {
         matches!(self, Value::Nil)
     }
@@ -87,7 +96,7 @@ impl Value {
     }
 
     pub(super) fn integer(&self) -> Result<i64, String> {
-        if let Value::Int(number) = self { Ok(*number) } else { Err(self.is_not("a 64-bit integer")) }
+        if let Value::Int(number) = self { Ok(*number) } else { Err(self.expected("a 64-bit integer")) }
     }
 
     pub(super) fn natural(&self) -> Result<u64, String> {
@@ -96,16 +105,16 @@ impl Value {
             Value::Number(number) => number.parse().ok(),
             _ => None,
         };
-        number.ok_or_else(|| self.is_not("a non-negative integer"))
+        number.ok_or_else(|| self.expected("a non-negative integer"))
     }
 
     pub(super) fn boolean(&self) -> Result<bool, String> {
-        if let Value::Bool(yes) = self { Ok(*yes) } else { Err(self.is_not("`true` or `false`")) }
+        if let Value::Bool(yes) = self { Ok(*yes) } else { Err(self.expected("`true` or `false`")) }
     }
 
     /// The items of a vector; `nil` is an empty one.
     pub(super) fn list(&self) -> Result<&[Value], String> {
-        if self.is_nil() { Ok(&[]) } else { self.items().ok_or_else(|| self.is_not("a vector")) }
+        if self.is_nil() { Ok(&[]) } else { self.items().ok_or_else(|| self.expected("a vector")) }
     }
 
     /// The items of a set or a vector; `nil` is an empty one.
@@ -114,12 +123,12 @@ impl Value {
             Value::Set(items) => Ok(items),
             // `Debug` shows an empty set so, and with it an exported history.
             Value::Map(fields) if fields.is_empty() => Ok(&[]),
-            _ => self.list().map_err(|_| self.is_not("a set or a vector")),
+            _ => self.list().map_err(|_| self.expected("a set or a vector")),
         }
     }
 
     /// The error for a value that is not what was `expected`.
-    pub(super) fn is_not(&self, expected: &str) -> String {
+    pub(super) fn expected(&self, expected: &str) -> String {
         format!("expected {expected}, found `{}`", self.short())
     }
 

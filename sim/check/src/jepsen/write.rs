@@ -90,8 +90,8 @@ fn event(line: &Line, index: usize, is_end: bool) -> String {
     let mut fields = vec![("index", index.to_string())];
     fields.extend(at.map(|at| ("time", at.to_string())));
     fields.extend([("type", keyword(what)), ("process", line.process.to_string()), ("f", keyword(&line.kind))]);
-    fields.extend(line.key.as_ref().map(|key| ("key", edn_of(key))));
-    fields.push(("value", transaction(value).unwrap_or_else(|| edn_of(value))));
+    fields.extend(line.key.as_ref().map(|key| ("key", to_edn(key))));
+    fields.push(("value", transaction(value).unwrap_or_else(|| to_edn(value))));
     if !is_end {
         fields.extend(line.model.as_deref().map(|model| ("model", keyword(model))));
         fields.extend(line.level.as_deref().map(|level| ("level", keyword(level))));
@@ -119,19 +119,19 @@ fn transaction(value: &Value) -> Option<String> {
     let access = |access: &Value| {
         let [Value::String(what), key, value] = &access.as_array()?[..] else { return None };
         let is_access = ["append", "r", "w", "scan"].contains(&&**what);
-        is_access.then(|| format!("[:{what} {} {}]", edn_of(key), edn_of(value)))
+        is_access.then(|| format!("[:{what} {} {}]", to_edn(key), to_edn(value)))
     };
     let accesses: Vec<String> = value.as_array()?.iter().map(access).collect::<Option<_>>()?;
     (!accesses.is_empty()).then(|| format!("[{}]", accesses.join(" ")))
 }
 
 /// Formats a value as EDN. The names of fields become keywords.
-pub fn edn_of(value: &Value) -> String {
+pub fn to_edn(value: &Value) -> String {
     match value {
         Value::Null => "nil".to_owned(),
-        Value::Array(items) => format!("[{}]", items.iter().map(edn_of).collect::<Vec<_>>().join(" ")),
+        Value::Array(items) => format!("[{}]", items.iter().map(to_edn).collect::<Vec<_>>().join(" ")),
         Value::Object(fields) => {
-            let fields = fields.iter().map(|(name, value)| format!("{} {}", keyword(name), edn_of(value)));
+            let fields = fields.iter().map(|(name, value)| format!("{} {}", keyword(name), to_edn(value)));
             format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
         }
         // Strings and numbers are as in JSON.

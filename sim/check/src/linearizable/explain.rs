@@ -154,7 +154,7 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
     };
     let mut concerned: Vec<usize> = entries.iter().filter(is_of_interest).map(|entry| entry.index).collect();
     sort::ascending(&mut concerned);
-    let invocation = |entry: &Entry| Invocation::of(&history.timing(entry.index));
+    let invocation = |entry: &Entry| Invocation::from_operation(&history.timing(entry.index));
     let writes: Vec<_> =
         missed::writes(history, &order, first).into_iter().filter(is_of_interest).map(invocation).collect();
     Illegal {

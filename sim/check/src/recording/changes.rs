@@ -1,7 +1,8 @@
-//! What the replies and the notifications together say about each access to a key.
+//! Combines the replies and the notifications of a recording into one account of each access to a key.
 //!
-//! A write whose reply was lost has taken effect all the same if a read or a notification shows its value. That
-//! sighting also bounds the time of the effect, and may give the write its numbers.
+//! A *change* is a write or a deletion. A *sighting* is a reply or a notification that shows a change, and that reply
+//! or notification is its *witness*. A write whose own reply was lost has nevertheless taken effect if it has a
+//! sighting. The first sighting sets a deadline for the effect, and may supply the version or revision of the write.
 
 use std::fmt::{self, Display};
 use std::slice;
@@ -31,6 +32,7 @@ pub(super) struct Sighting<'r> {
     pub witness: Witness<'r>,
 }
 
+/// The source of a [`Sighting`].
 #[derive(Clone, Copy)]
 pub(super) enum Witness<'r> {
     Reply(&'r Request),
@@ -51,7 +53,8 @@ pub(super) struct Changes<'r> {
 }
 
 impl<'r> Changes<'r> {
-    pub(super) fn of(recording: &'r Recording, subscriptions: impl IntoIterator<Item = &'r Subscription>) -> Self {
+    /// Collects the accesses of all requests. Only the notifications of `subscriptions` count as sightings.
+    pub(super) fn new(recording: &'r Recording, subscriptions: impl IntoIterator<Item = &'r Subscription>) -> Self {
         let mut changes = Changes {
             recording,
             accesses: Vec::new(),
@@ -59,12 +62,14 @@ impl<'r> Changes<'r> {
             first_deletions: FixedMap::default(),
             writes: FixedMap::default(),
         };
+
         let mut sightings = Vec::new();
         for request in &recording.requests {
-            changes.add(request, &mut sightings);
+            changes.add_access(request);
+            changes.collect_sightings(request, &mut sightings);
         }
         for subscription in subscriptions {
-            sightings.extend(subscription.relevant().map(|notification| Sighting {
+            sightings.extend(subscription.relevant_notifications().map(|notification| Sighting {
                 key: &notification.key,
                 value: notification.value.as_ref(),
                 numbers: notification.numbers,
@@ -75,62 +80,83 @@ impl<'r> Changes<'r> {
 
         sort::by_key(&mut sightings, |sighting| sighting.at);
         for sighting in sightings {
-            if let Some(index) = sighting.value.and_then(|value| changes.index_of(sighting.key, value)) {
-                let write = &mut changes.accesses[index];
-                // A value from the future is a violation of its own, and says nothing about the write.
-                if write.request.invoked < sighting.at {
-                    write.deadline.get_or_insert(sighting.at);
-                    write.numbers = write.numbers.or(sighting.numbers);
-                }
-            }
-            if !sighting.numbers.is_empty() {
-                changes.numbered.push(sighting);
-            }
+            changes.add_sighting(sighting);
         }
         changes
     }
 
-    /// Adds a request, and the changes that its reply shows.
-    fn add(&mut self, request: &'r Request, sightings: &mut Vec<Sighting<'r>>) {
+    /// Adds the access of a request, unless the request has neither returned data nor possibly changed any.
+    fn add_access(&mut self, request: &'r Request) {
         let is_read = request.function == Function::Read;
         let has_failed = request.failure().is_some_and(|failure| !failure.may_take_effect);
         if has_failed || (is_read && request.success().is_none()) {
             return;
         }
+
         let mut access = Access { request, deadline: None, numbers: Numbers::default() };
         if let Some(value) = request.written() {
+            // A write gets its deadline and its numbers later, from its sightings.
             self.writes.insert((&request.key, value), self.accesses.len());
-        } else if !is_read {
-            self.first_deletions.entry(&request.key).or_insert(request.invoked);
-        }
-
-        if let Some((at, reply)) = request.success() {
-            let sighting =
-                |value, numbers| Sighting { key: &request.key, value, numbers, at, witness: Witness::Reply(request) };
-            if is_read {
-                let shown = self.shown(request);
-                sightings.extend(shown.iter().map(|value| sighting(Some(value), Numbers::default())));
-                // The revision in a read is that of the store. The version is that of the latest value, if one is.
-                if let Some(latest) = shown.last().filter(|_| !self.is_set()) {
-                    sightings.push(sighting(Some(latest), Numbers { revision: None, ..reply.numbers }));
-                }
-            } else {
-                sightings.push(sighting(request.written(), reply.numbers));
+        } else {
+            if !is_read {
+                self.first_deletions.entry(&request.key).or_insert(request.invoked);
             }
-            // The sightings do this for a write.
-            if request.written().is_none() {
-                access = Access { request, deadline: Some(at), numbers: reply.numbers };
+            if let Some((at, reply)) = request.success() {
+                access.deadline = Some(at);
+                access.numbers = reply.numbers;
             }
         }
         self.accesses.push(access);
     }
 
+    /// Appends a sighting for each change that the reply to a request shows.
+    fn collect_sightings(&self, request: &'r Request, sightings: &mut Vec<Sighting<'r>>) {
+        let Some((at, reply)) = request.success() else { return };
+        let sighting =
+            |value, numbers| Sighting { key: &request.key, value, numbers, at, witness: Witness::Reply(request) };
+        if request.function != Function::Read {
+            sightings.push(sighting(request.written(), reply.numbers));
+            return;
+        }
+
+        let values = self.values_read(request);
+        for value in values {
+            sightings.push(sighting(Some(value), Numbers::default()));
+        }
+
+        // The version in a read belongs to the latest value, which a set does not reveal. The revision in a read
+        // belongs to the whole store, and so says nothing about the value.
+        if !self.is_set()
+            && let Some(latest) = values.last()
+        {
+            sightings.push(sighting(Some(latest), Numbers { revision: None, ..reply.numbers }));
+        }
+    }
+
+    /// Updates the write that a sighting shows. Sightings must be added in order of time.
+    fn add_sighting(&mut self, sighting: Sighting<'r>) {
+        if let Some(value) = sighting.value
+            && let Some(index) = self.index_of(sighting.key, value)
+        {
+            let write = &mut self.accesses[index];
+            // A value from the future is a violation of its own, and says nothing about the write.
+            if write.request.invoked < sighting.at {
+                write.deadline.get_or_insert(sighting.at);
+                write.numbers = write.numbers.or(sighting.numbers);
+            }
+        }
+        if !sighting.numbers.is_empty() {
+            self.numbered.push(sighting);
+        }
+    }
+
+    /// Whether each key holds a set.
     pub(super) fn is_set(&self) -> bool {
         self.recording.options.model == Some(Model::Set)
     }
 
     /// The values that a read has returned.
-    pub(super) fn shown(&self, read: &'r Request) -> &'r [Value] {
+    pub(super) fn values_read(&self, read: &'r Request) -> &'r [Value] {
         match read.success().map(|(_, reply)| &reply.value) {
             None | Some(Value::Nil) => &[],
             Some(Value::Seq(all) | Value::Set(all)) if self.recording.options.model != Some(Model::Register) => all,
@@ -145,11 +171,12 @@ impl<'r> Changes<'r> {
 }
 
 impl Subscription {
-    /// Its notifications, without those that precede `from` and are allowed to.
-    pub(super) fn relevant(&self) -> impl Iterator<Item = &Notification> {
+    /// The notifications to check. Early notifications are skipped if the subscription allows duplicates.
+    pub(super) fn relevant_notifications(&self) -> impl Iterator<Item = &Notification> {
         self.notifications.iter().filter(|notification| !(self.allows_duplicates && self.is_early(notification)))
     }
 
+    /// Whether a notification has a lower number than the first one that the client has asked for.
     pub(super) fn is_early(&self, notification: &Notification) -> bool {
         self.from.is_some_and(|(scale, from)| notification.numbers.on(scale).is_some_and(|number| number < from))
     }
@@ -176,10 +203,17 @@ impl Display for Witness<'_> {
 
 /// Describes a change, as in `v0000123 of k000 (revision 7)`.
 pub(super) fn describe(key: &str, value: Option<&Value>, numbers: Numbers) -> String {
-    let value = value.map_or("a deletion".to_owned(), |value| value.name().map_or(value.to_string(), str::to_owned));
-    let of_key = if key.is_empty() { String::new() } else { format!(" of {key}") };
-    let number = numbers.iter().last().map(|(scale, number)| format!(" ({scale} {number})"));
-    format!("{value}{of_key}{}", number.unwrap_or_default())
+    let mut text = match value {
+        Some(value) => value.to_plain_text(),
+        None => "a deletion".to_owned(),
+    };
+    if !key.is_empty() {
+        text += &format!(" of {key}");
+    }
+    if let Some((scale, number)) = numbers.iter().last() {
+        text += &format!(" ({scale} {number})");
+    }
+    text
 }
 
 impl Display for Notification {

@@ -8,6 +8,9 @@ use crate::Violation;
 /// The number of lines of each dump that are shown.
 const LINES_SHOWN: usize = 5;
 
+/// The number of characters of each line that are shown.
+const CHARS_SHOWN: usize = 1000;
+
 /// The distinct lines that one of two dumps has more often than the other, in ascending order.
 #[derive(Default)]
 pub(super) struct Difference<'d> {
@@ -54,7 +57,7 @@ impl Display for Difference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (sign, lines) in [('-', &self.removed), ('+', &self.added)] {
             for line in lines.iter().take(LINES_SHOWN) {
-                write!(f, "\n  {sign} {:.1000}", line.replace(char::is_control, " "))?;
+                write!(f, "\n  {sign} {:.CHARS_SHOWN$}", line.replace(char::is_control, " "))?;
             }
             if lines.len() > LINES_SHOWN {
                 write!(f, "\n  {sign} and {} more lines", lines.len() - LINES_SHOWN)?;

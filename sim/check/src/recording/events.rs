@@ -1,8 +1,22 @@
-//! The requests of a recording as the events of a history, which the checkers of the models read.
+//! Converts the requests of a recording into Jepsen's events, which the checkers of the models read.
+//!
+//! Each request becomes an invocation and a completion:
+//!
+//! ```text
+//! {:f :read, :key "x", :process 0, :type :invoke, :value nil}
+//! {:f :read, :key "x", :process 0, :type :ok, :value 7}
+//! ```
 
-use super::{Cause, Completion, Function, Moment, Purpose, Recording, Request};
+use super::{Cause, Function, Moment, Purpose, Recording, Request};
 use crate::jepsen::{Model, Recorder, Value};
 use crate::sort;
+
+/// The invocation or the completion of a request.
+struct TimedEvent<'r> {
+    at: Moment,
+    request: &'r Request,
+    event: Value,
+}
 
 impl Recording {
     /// Returns the history of the requests, for the check of their model. Its n-th invocation is the n-th request.
@@ -22,21 +36,14 @@ impl Recording {
         let model = self.options.model;
         let mut events = Vec::new();
         for request in &self.requests {
-            events.push((request.invoked, request, request.invocation(model)));
-            if let Some(at) = request.mismatch() {
-                events.push((at, request, request.event(model, "ok", Value::Bool(false))));
-                continue;
-            }
-            // A request that was abandoned must not keep its process busy.
-            let (at, kind) = match &request.completion {
-                None => (request.invoked, "info"),
-                Some(Completion { at, result: Ok(_), .. }) => (*at, "ok"),
-                Some(Completion { at, result: Err(it), .. }) => (*at, if it.may_take_effect { "info" } else { "fail" }),
-            };
-            events.push((at, request, request.event(model, kind, request.result(model).unwrap_or_default())));
+            events.push(TimedEvent { at: request.invoked, request, event: request.invocation(model) });
+            // An abandoned request ends at once, with an unknown outcome, so that it does not keep its process busy.
+            let ended = request.completion.as_ref().map_or(request.invoked, |completion| completion.at);
+            events.push(TimedEvent { at: ended, request, event: request.completion_event(model) });
         }
-        sort::by_key(&mut events, |(at, ..)| *at);
-        for (at, request, event) in events {
+
+        sort::by_key(&mut events, |event| event.at);
+        for TimedEvent { at, request, event } in events {
             recorder.add(&request.client, request.process, at.ns, event)?;
         }
         Ok(recorder)
@@ -51,43 +58,67 @@ impl Request {
 
     /// The result as the history of a model has it, if the request has succeeded and its function has one.
     pub fn result(&self, model: Option<Model>) -> Option<Value> {
-        let value = &self.success()?.1.value;
+        let (_, reply) = self.success()?;
+        let value = &reply.value;
         match (self.function, value.items()) {
-            // The contents of a key are one string there.
+            // In the model `kv`, the contents of a key are the concatenation of its values.
             (Function::Read, Some(values)) if model == Some(Model::Kv) => {
-                Some(Value::String(values.iter().filter_map(Value::name).collect::<String>().into()))
+                let contents: String = values.iter().filter_map(Value::name).collect();
+                Some(Value::String(contents.into()))
             }
             (Function::Read | Function::Dequeue | Function::Drain | Function::Transaction, _) => Some(value.clone()),
             _ => None,
         }
     }
 
-    /// When it has found that its condition does not hold, if its model can check that.
-    fn mismatch(&self) -> Option<Moment> {
-        let is_mismatch = self.failure()?.cause == Cause::Mismatch && self.function != Function::Release;
-        self.completion.as_ref().filter(|_| is_mismatch).map(|completion| completion.at)
+    fn completion_event(&self, model: Option<Model>) -> Value {
+        // To the model, a condition that does not hold is a success with the result `false`.
+        if self.is_checkable_mismatch() {
+            return self.event(model, "ok", Value::Bool(false));
+        }
+
+        let kind = match self.completion.as_ref().map(|completion| &completion.result) {
+            Some(Ok(_)) => "ok",
+            Some(Err(failure)) if !failure.may_take_effect => "fail",
+            Some(Err(_)) | None => "info",
+        };
+        self.event(model, kind, self.result(model).unwrap_or_default())
     }
 
+    /// Whether a server has answered that the request's condition does not hold, and the model can check that answer.
+    fn is_checkable_mismatch(&self) -> bool {
+        self.function != Function::Release && self.failure().is_some_and(|failure| failure.cause == Cause::Mismatch)
+    }
+
+    /// An event of the request, whose `:type` is `kind`.
     fn event(&self, model: Option<Model>, kind: &str, value: Value) -> Value {
-        // A deletion is the write of no value.
-        let f = match (self.function, model) {
+        // The keys of a map must be in ascending order.
+        let mut fields = vec![(keyword("f"), keyword(&self.function_name(model)))];
+        if self.purpose == Purpose::FinalRead {
+            fields.push((keyword("final?"), Value::Bool(true)));
+        }
+        if !self.key.is_empty() {
+            fields.push((keyword("key"), Value::String(self.key.as_str().into())));
+        }
+        fields.push((keyword("process"), Value::Int(0)));
+        fields.push((keyword("type"), keyword(kind)));
+        fields.push((keyword("value"), value));
+        Value::Map(fields.into())
+    }
+
+    /// The name that a model has for the request's function. A deletion is a write of `nil`.
+    fn function_name(&self, model: Option<Model>) -> String {
+        match (self.function, model) {
             (Function::Read, Some(Model::Kv)) => "get".to_owned(),
             (Function::Write | Function::Delete, Some(Model::Kv)) => "put".to_owned(),
             (Function::Delete, _) => "write".to_owned(),
             (Function::Transaction, _) => "txn".to_owned(),
-            (Function::Acquire, _) if self.mismatch().is_some() => "try-acquire".to_owned(),
+            (Function::Acquire, _) if self.is_checkable_mismatch() => "try-acquire".to_owned(),
             (function, _) => function.to_string(),
-        };
-        let keyword = |name: &str| Value::Keyword(name.into());
-        // A map has its keys in ascending order.
-        let fields = [
-            Some(("f", keyword(&f))),
-            (self.purpose == Purpose::FinalRead).then_some(("final?", Value::Bool(true))),
-            (!self.key.is_empty()).then(|| ("key", Value::String(self.key.as_str().into()))),
-            Some(("process", Value::Int(0))),
-            Some(("type", keyword(kind))),
-            Some(("value", value)),
-        ];
-        Value::Map(fields.into_iter().flatten().map(|(name, value)| (keyword(name), value)).collect())
+        }
     }
+}
+
+fn keyword(name: &str) -> Value {
+    Value::Keyword(name.into())
 }

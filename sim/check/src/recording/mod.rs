@@ -1,19 +1,19 @@
 //! Everything that the clients of a service have seen, and the checks of it.
 //!
 //! A client only adds to a [`Recording`]: its requests with their replies, refusals and silences, the notifications of
-//! its subscriptions, the dumps of replicas, and the outcomes of administrative steps. Each judgment is a pure function
+//! its subscriptions, the dumps of replicas, and the outcomes of administrative steps. Each check is a pure function
 //! of the recording, and returns every kind of violation that it finds.
 //!
 //! | function | guarantee |
 //! |---|---|
 //! | [`Recording::recorder`] | the operations fit their [model](crate::jepsen::Model) |
-//! | [`durability::lost`] | the final reads show all committed transactions |
+//! | [`durability::check`] | the final reads show all committed transactions |
 //! | [`versions::check`] | the numbers that the servers give to changes agree with the order of these changes |
 //! | [`watches::check`] | each subscription delivers the changes in that order, without gaps or duplicates |
 //! | [`replicas::check`] | the replicas have the same data |
 //! | [`restarts::check`] | a restart does not change the data |
 //! | [`service::check`] | whatever has worked before the faults works after them |
-//! | [`replies::intact`], [`replies::understood`] | no reply is corrupt, and few are unrecognized |
+//! | [`replies::check_intact`], [`replies::check_understood`] | no reply is corrupt, and few are unrecognized |
 //!
 //! The checks of versions and watches need each write of a key to have a value of its own.
 //!
@@ -26,7 +26,8 @@
 //!     let write = Request::new("alice", Function::Write, "x", Value::Int(value), recording.moment(100));
 //!     let index = recording.invoke(write);
 //!     let numbers = Numbers { revision: Some(revision), version: None };
-//!     recording.requests[index].completion = Some(recording.completion(100, Ok(Reply { value: Value::Nil, numbers })));
+//!     let completion = recording.completion(100, Ok(Reply { value: Value::Nil, numbers }));
+//!     recording.requests[index].completion = Some(completion);
 //! }
 //! assert_eq!(versions::check(&recording).violations[0].about, "order");
 //! ```
@@ -138,7 +139,7 @@ pub enum Function {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {
     /// To find out whether the client works at all. The servers may still be starting.
-    Trial,
+    SmokeTest,
     /// To test the servers.
     #[default]
     Test,
@@ -172,9 +173,9 @@ pub struct Request {
 /// The end of a request, a subscription or a step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Completion<T> {
-    /// When the client has learnt of it.
+    /// When the client has learnt the outcome.
     pub at: Moment,
-    /// What the client has learnt.
+    /// The outcome, as far as the client knows it.
     pub result: Result<T, Failure>,
     /// The time in nanoseconds since which no fault had been active. It is 0 before the first fault, and `None` during
     /// one.
@@ -274,15 +275,14 @@ pub struct Step {
 impl Recording {
     /// Begins an empty recording.
     pub fn new(options: Options) -> Recording {
-        let (requests, subscriptions, comparisons, restarts, steps) = Default::default();
         Recording {
             options,
-            requests,
+            requests: Vec::new(),
             printed: Vec::new(),
-            subscriptions,
-            comparisons,
-            restarts,
-            steps,
+            subscriptions: Vec::new(),
+            comparisons: Vec::new(),
+            restarts: Vec::new(),
+            steps: Vec::new(),
             recovery: None,
             position: 0,
         }
@@ -312,34 +312,46 @@ impl Recording {
     }
 }
 
+impl<T> Completion<T> {
+    fn failure(&self) -> Option<&Failure> {
+        self.result.as_ref().err()
+    }
+}
+
 impl Request {
     /// An open request of process 0 of a client, to an unknown server.
     pub fn new(client: &str, function: Function, key: &str, argument: Value, invoked: Moment) -> Request {
-        let client = client.to_owned();
-        let key = key.to_owned();
-        let purpose = Purpose::Test;
-        Request { client, process: 0, server: None, function, key, argument, purpose, invoked, completion: None }
+        Request {
+            client: client.to_owned(),
+            process: 0,
+            server: None,
+            function,
+            key: key.to_owned(),
+            argument,
+            purpose: Purpose::Test,
+            invoked,
+            completion: None,
+        }
     }
 
     /// The moment and the reply of its success.
     pub fn success(&self) -> Option<(Moment, &Reply)> {
         let Completion { at, result, .. } = self.completion.as_ref()?;
-        Some((*at, result.as_ref().ok()?))
+        let reply = result.as_ref().ok()?;
+        Some((*at, reply))
     }
 
     /// Why it has not succeeded, if it has ended.
     pub fn failure(&self) -> Option<&Failure> {
-        self.completion.as_ref()?.result.as_ref().err()
+        self.completion.as_ref()?.failure()
     }
 
     /// What it does to each key: its own function and key, or those of the steps of a transaction.
     pub fn accesses(&self) -> Vec<(Function, &str)> {
-        fn of_step(step: &Value) -> Option<(Function, &str)> {
-            let [function, key, _] = step.items()? else { return None };
-            Some((if function.name()? == "append" { Function::Append } else { Function::Read }, key.name()?))
-        }
         match self.function {
-            Function::Transaction => self.argument.items().unwrap_or_default().iter().filter_map(of_step).collect(),
+            Function::Transaction => {
+                self.argument.items().unwrap_or_default().iter().filter_map(parse_access).collect()
+            }
             function => vec![(function, &self.key)],
         }
     }
@@ -352,6 +364,16 @@ impl Request {
             _ => None,
         }
     }
+}
+
+/// The function and the key of one step of a transaction, such as `[:append :x 7]`.
+fn parse_access(step: &Value) -> Option<(Function, &str)> {
+    let [function, key, _] = step.items()? else { return None };
+    let function = match function.name()? {
+        "append" => Function::Append,
+        _ => Function::Read,
+    };
+    Some((function, key.name()?))
 }
 
 /// Shows a request as in `the write of k000 by client-1 on server-0 at 0.250000000s`, with the time of its completion.

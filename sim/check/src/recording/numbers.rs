@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 /// A kind of sequence number. The numbers of one kind increase with each change, but need not be consecutive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Scale {
-    /// It orders the changes of one key, and does not start again after a deletion.
+    /// A version orders the changes of one key, and does not start again after a deletion.
     Version,
-    /// It orders the changes of all keys.
+    /// A revision orders the changes of all keys.
     Revision,
 }
 
 impl Scale {
-    /// Both scales. The later one orders more changes.
+    /// Both scales, from the narrower to the wider.
     pub const ALL: [Scale; 2] = [Scale::Version, Scale::Revision];
 
     /// Returns `version` or `revision`.
@@ -65,12 +65,18 @@ impl Numbers {
         Scale::ALL.into_iter().filter_map(move |scale| Some((scale, self.on(scale)?)))
     }
 
-    /// These numbers, and those of `other` on the scales that they lack.
+    /// Fills in the missing numbers from `other`.
     pub(super) fn or(self, other: Numbers) -> Numbers {
         Numbers { version: self.version.or(other.version), revision: self.revision.or(other.revision) }
     }
 
-    /// Whether they include all numbers of `other`.
+    /// Fills in the missing numbers from `other`, or returns `None` if the two differ on some scale.
+    pub(super) fn merge(self, other: Numbers) -> Option<Numbers> {
+        let merged = self.or(other);
+        merged.include(other).then_some(merged)
+    }
+
+    /// Whether each number of `other` is also present here, with the same value.
     pub(super) fn include(self, other: Numbers) -> bool {
         other.or(self) == self
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::difference::Difference;
 use super::{Function, Moment, Recording, Request};
-use crate::{Findings, Violation, Violations};
+use crate::{Conclusion, Violation, Violations};
 
 /// One dump of each replica.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -19,9 +19,59 @@ pub struct Round {
     pub dumps: Vec<(String, Dump)>,
 }
 
-/// The lines of a server's data, or why there are none. `Ok(None)` says that the server is not a replica of the others,
-/// for example after a promotion.
-pub type Dump = Result<Option<Vec<String>>, String>;
+/// The result of asking a server for its data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "SerializedDump", into = "SerializedDump")]
+pub enum Dump {
+    /// The lines of the server's data.
+    Lines(Vec<String>),
+    /// The server is not a replica of the others, for example after a promotion.
+    NotReplica,
+    /// The dump has failed for this reason.
+    Failed(String),
+}
+
+/// The form that a [`Dump`] has in an exported recording.
+#[derive(Serialize, Deserialize)]
+enum SerializedDump {
+    Ok(Option<Vec<String>>),
+    Err(String),
+}
+
+impl Dump {
+    /// The lines of the data, if the dump has any.
+    pub fn lines(&self) -> Option<&[String]> {
+        match self {
+            Dump::Lines(lines) => Some(lines),
+            Dump::NotReplica | Dump::Failed(_) => None,
+        }
+    }
+
+    /// Whether the dump has failed.
+    pub fn has_failed(&self) -> bool {
+        matches!(self, Dump::Failed(_))
+    }
+}
+
+impl From<SerializedDump> for Dump {
+    fn from(dump: SerializedDump) -> Dump {
+        match dump {
+            SerializedDump::Ok(Some(lines)) => Dump::Lines(lines),
+            SerializedDump::Ok(None) => Dump::NotReplica,
+            SerializedDump::Err(why) => Dump::Failed(why),
+        }
+    }
+}
+
+impl From<Dump> for SerializedDump {
+    fn from(dump: Dump) -> SerializedDump {
+        match dump {
+            Dump::Lines(lines) => SerializedDump::Ok(Some(lines)),
+            Dump::NotReplica => SerializedDump::Ok(None),
+            Dump::Failed(why) => SerializedDump::Err(why),
+        }
+    }
+}
 
 /// What one [`Round`] shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +90,7 @@ pub enum Agreement {
 ///
 /// The violation is `differ`. The result is undecided if a dump has failed, or if writes have not changed
 /// the dumps. A dump that prints the same for all data would otherwise always pass.
-pub fn check(recording: &Recording) -> Findings {
+pub fn check(recording: &Recording) -> Conclusion {
     let mut violations = Violations::default();
     let mut undecided = None;
     for rounds in &recording.comparisons {
@@ -57,7 +107,7 @@ pub fn check(recording: &Recording) -> Findings {
     if ignores_writes(recording) {
         undecided = Some("expected the dumps to change with the writes between them, but they have not".to_owned());
     }
-    Findings { violations, undecided: undecided.map(|why| format!("the replicas were not compared: {why}")) }
+    Conclusion { violations, undecided: undecided.map(|why| format!("the replicas were not compared: {why}")) }
 }
 
 impl Round {
@@ -66,7 +116,7 @@ impl Round {
         let dumps = self.replicas();
         let mut problems = Vec::new();
         for (server, dump) in &self.dumps {
-            if let Err(why) = dump {
+            if let Dump::Failed(why) = dump {
                 problems.push(format!("`dump` on {server}: {why}"));
             }
         }
@@ -82,11 +132,17 @@ impl Round {
         }
     }
 
+    /// The lines that a server has dumped.
+    pub(super) fn lines_of(&self, server: &str) -> Option<&[String]> {
+        let (_, dump) = self.dumps.iter().find(|(name, _)| name == server)?;
+        dump.lines()
+    }
+
     /// The replicas that have answered.
     fn replicas(&self) -> Vec<Replica<'_>> {
         let mut replicas = Vec::new();
         for (name, dump) in &self.dumps {
-            if let Ok(Some(lines)) = dump {
+            if let Dump::Lines(lines) = dump {
                 replicas.push(Replica { name, lines });
             }
         }
@@ -130,14 +186,19 @@ impl Replica<'_> {
 fn ignores_writes(recording: &Recording) -> bool {
     let rounds = Vec::from_iter(recording.comparisons.iter().filter_map(|rounds| rounds.last()));
     let (Some(first), Some(last)) = (rounds.first(), rounds.last()) else { return false };
-    let is_between =
-        |request: &Request| request.invoked > first.at && request.success().is_some_and(|it| it.0 < last.at);
-    let changes_data = |request: &Request| {
-        let mut functions = request.accesses().into_iter().map(|(function, _)| function);
-        functions.any(|function| matches!(function, Function::Write | Function::Append | Function::Add))
-    };
+
     let all = Round { at: last.at, dumps: rounds.iter().flat_map(|round| round.dumps.clone()).collect() };
-    rounds.iter().all(|round| round.agreement() == Agreement::Equal)
-        && all.agreement() == Agreement::Equal
-        && recording.requests.iter().any(|request| is_between(request) && changes_data(request))
+    if rounds.iter().any(|round| round.agreement() != Agreement::Equal) || all.agreement() != Agreement::Equal {
+        return false;
+    }
+
+    recording.requests.iter().any(|request| {
+        let is_between = request.invoked > first.at && request.success().is_some_and(|(ended, _)| ended < last.at);
+        is_between && changes_data(request)
+    })
+}
+
+fn changes_data(request: &Request) -> bool {
+    let accesses = request.accesses();
+    accesses.iter().any(|(function, _)| matches!(function, Function::Write | Function::Append | Function::Add))
 }

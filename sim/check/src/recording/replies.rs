@@ -8,123 +8,179 @@
 
 use std::collections::BTreeMap;
 
-use super::{Cause, Completion, Failure, Moment, Purpose, Recording, Request, Step};
+use super::{Cause, Completion, Function, Moment, Purpose, Recording, Request, Step};
 use crate::sort;
-use crate::{Findings, Violation, Violations};
+use crate::{Conclusion, Violation, Violations};
 
 /// The number of relapses without a fault in between that leaves the verdict unknown. A reply on a stream is known to
 /// be unrecognized only at its timeout, so one client sees no more than six in a run of the default length.
 const RELAPSES: usize = 3;
 
+/// The value of [`Completion::fault_free_since`] before the first fault.
+const NO_FAULT_YET: u64 = 0;
+
 /// Checks that no reply to a request and no notification is [corrupt](Cause::Corrupt). The violation is `bad-reply`.
-pub fn intact(recording: &Recording) -> Violations {
-    let of_requests = recording.requests.iter().filter_map(|it| Some((failure(&it.completion)?, &it.client)));
-    let of_watches = recording.subscriptions.iter().filter_map(|it| Some((failure(&it.end)?, &it.client)));
+pub fn check_intact(recording: &Recording) -> Violations {
     let mut violations = Violations::default();
-    for ((at, failure), client) in of_requests.chain(of_watches).filter(|((_, it), _)| it.cause == Cause::Corrupt) {
-        violations.add(Violation::about("bad-reply", format!("on {client}: {}", failure.text)).at(at.ns));
+    for request in &recording.requests {
+        violations.extend(find_corruption(&request.client, request.completion.as_ref()));
+    }
+    for subscription in &recording.subscriptions {
+        violations.extend(find_corruption(&subscription.client, subscription.end.as_ref()));
     }
     violations
 }
 
+fn find_corruption<T>(client: &str, completion: Option<&Completion<T>>) -> Option<Violation> {
+    let completion = completion?;
+    let failure = completion.failure()?;
+    if failure.cause != Cause::Corrupt {
+        return None;
+    }
+    Some(Violation::about("bad-reply", format!("on {client}: {}", failure.text)).at(completion.at.ns))
+}
+
 /// Checks that the servers have mostly answered in a way that the clients know while no fault was active.
 ///
-/// The result is undecided after three relapses without a fault in between. So it is if a step has had an
+/// The result is undecided after three relapses without a fault in between. It is also undecided if a step has had an
 /// unrecognized reply, or no reply three times in a row, although the servers had recovered from the last fault.
-pub fn understood(recording: &Recording) -> Findings {
-    let undecided = relapses(recording).map(|relapses| {
-        let times: Vec<String> = relapses.iter().map(|(at, _)| at.to_string()).collect();
-        let (_, last) = relapses[RELAPSES - 1];
-        let why = last.failure().map_or("", |failure| &failure.text);
-        format!(
-            "unrecognized replies kept coming while no fault was active, at {}\n  for {last}, {why}",
-            times.join(", ")
-        )
-    });
-    Findings { undecided: undecided.or_else(|| undisturbed_failure(recording)), ..Findings::default() }
+pub fn check_understood(recording: &Recording) -> Conclusion {
+    let undecided = describe_relapses(recording).or_else(|| describe_unexplained_step(recording));
+    Conclusion { undecided, ..Conclusion::default() }
 }
 
-fn failure<T>(completion: &Option<Completion<T>>) -> Option<(Moment, &Failure)> {
-    completion.as_ref().and_then(|completion| Some((completion.at, completion.result.as_ref().err()?)))
-}
+/// Describes the first [`RELAPSES`] relapses that have no fault between them, if there are that many.
+fn describe_relapses(recording: &Recording) -> Option<String> {
+    let mut completed = Vec::new();
+    for request in &recording.requests {
+        if let Some(completion) = &request.completion {
+            completed.push((request, completion));
+        }
+    }
+    sort::by_key(&mut completed, |(_, completion)| completion.at);
 
-/// The first [`RELAPSES`] relapses that have no fault between them.
-fn relapses(recording: &Recording) -> Option<Vec<(Moment, &Request)>> {
-    let mut completed: Vec<_> =
-        recording.requests.iter().filter_map(|it| Some((it.completion.as_ref()?, it))).collect();
-    sort::by_key(&mut completed, |(completion, _)| completion.at);
-
-    // When the last success of each server, function and key began. A server may recover one shard after another.
-    let mut successes = BTreeMap::new();
-    let mut relapses: Vec<(Moment, &Request)> = Vec::new();
-    for (completion, request) in completed {
-        let mut attempts = request.accesses().into_iter().map(|access| (&request.server, access));
-        let since = match (&completion.result, completion.fault_free_since) {
-            (Ok(_), _) => {
-                for attempt in attempts {
-                    let last = successes.entry(attempt).or_default();
-                    *last = request.invoked.ns.max(*last);
-                }
-                continue;
-            }
-            (Err(Failure { cause: Cause::Unrecognized, .. }), Some(since)) if request.purpose != Purpose::Trial => {
-                since
-            }
-            _ => continue,
+    let mut tracker = RelapseTracker::default();
+    for (request, completion) in completed {
+        let Some(failure) = completion.failure() else {
+            tracker.add_success(request);
+            continue;
         };
+        if failure.cause == Cause::Unrecognized
+            && request.purpose != Purpose::SmokeTest
+            && let Some(fault_free_since) = completion.fault_free_since
+        {
+            tracker.add_unrecognized(request, completion.at, fault_free_since);
+        }
 
-        relapses.retain(|(at, _)| at.ns > since);
-        let is_relapse = if since == 0 {
-            // There has been no fault yet, so the reply counts unless the server may still be starting.
-            successes.keys().any(|(server, _)| **server == request.server)
-        } else {
-            // An outage gives many clients an error, and must count once.
-            let since = relapses.last().map_or(since, |(at, _)| at.ns);
-            attempts.all(|attempt| successes.get(&attempt).is_some_and(|began| *began > since))
-        };
-        relapses.extend(is_relapse.then_some((completion.at, request)));
-        if relapses.len() == RELAPSES {
-            return Some(relapses);
+        if tracker.relapses.len() == RELAPSES {
+            let times: Vec<String> = tracker.relapses.iter().map(Moment::to_string).collect();
+            return Some(format!(
+                "unrecognized replies kept coming while no fault was active, at {}\n  for {request}, {}",
+                times.join(", "),
+                failure.text
+            ));
         }
     }
     None
 }
 
-/// Describes a step whose failure no fault explains.
-fn undisturbed_failure(recording: &Recording) -> Option<String> {
-    let has_served = |after_ns: u64, before: Moment| {
-        let mut later = recording.requests.iter().filter(|request| request.invoked.ns > after_ns);
-        later.any(|request| request.success().is_some_and(|(at, _)| at < before))
-    };
-    // The times of the silences of each step since each fault.
-    let mut silences: BTreeMap<(&str, u64), Vec<u64>> = BTreeMap::new();
-    for Step { name, server, began, completion, .. } in &recording.steps {
-        if completion.as_ref().is_some_and(|completion| completion.result.is_ok()) {
-            silences.retain(|(other, _), _| other != name);
+/// One kind of operation on one key of one server. The key matters because a server may recover shard by shard.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Target<'r> {
+    server: Option<&'r str>,
+    function: Function,
+    key: &'r str,
+}
+
+fn targets(request: &Request) -> impl Iterator<Item = Target<'_>> {
+    let server = request.server.as_deref();
+    request.accesses().into_iter().map(move |(function, key)| Target { server, function, key })
+}
+
+/// Finds the relapses among replies that are added in order of time.
+#[derive(Default)]
+struct RelapseTracker<'r> {
+    /// When the latest successful request for each target began, in nanoseconds.
+    successes: BTreeMap<Target<'r>, u64>,
+    /// The relapses since the last fault.
+    relapses: Vec<Moment>,
+}
+
+impl<'r> RelapseTracker<'r> {
+    fn add_success(&mut self, request: &'r Request) {
+        for target in targets(request) {
+            let latest = self.successes.entry(target).or_default();
+            *latest = request.invoked.ns.max(*latest);
         }
-        let Some(Completion { at, result: Err(failure), fault_free_since: Some(since) }) = completion else { continue };
-        if *since > began.ns {
+    }
+
+    fn add_unrecognized(&mut self, request: &'r Request, at: Moment, fault_free_since: u64) {
+        self.relapses.retain(|relapse| relapse.ns > fault_free_since);
+
+        let is_relapse = if fault_free_since == NO_FAULT_YET {
+            // The reply counts unless the server may still be starting.
+            self.successes.keys().any(|target| target.server == request.server.as_deref())
+        } else {
+            // One outage gives many clients an error. To count it once, require a success since the previous relapse.
+            let since = self.relapses.last().map_or(fault_free_since, |relapse| relapse.ns);
+            targets(request).all(|target| self.successes.get(&target).is_some_and(|began| *began > since))
+        };
+        if is_relapse {
+            self.relapses.push(at);
+        }
+    }
+}
+
+/// Describes the first step whose failure no fault explains.
+fn describe_unexplained_step(recording: &Recording) -> Option<String> {
+    // The times at which a step got no reply, by the name of the step and the end of the preceding fault.
+    let mut all_silences: BTreeMap<(&str, u64), Vec<u64>> = BTreeMap::new();
+    for Step { name, server, began, completion, .. } in &recording.steps {
+        let Some(Completion { at, result, fault_free_since }) = completion else { continue };
+        let Err(failure) = result else {
+            all_silences.retain(|(other, _), _| other != name);
+            continue;
+        };
+
+        // A fault during the step explains any failure.
+        let Some(fault_ended) = *fault_free_since else { continue };
+        if fault_ended > began.ns {
             continue;
         }
-        let silences = silences.entry((name, *since)).or_default();
-        // After a fault, the servers may be recovering, and one outage must count once.
-        if failure.cause == Cause::Silence && (*since == 0 || has_served(*silences.last().unwrap_or(since), *began)) {
-            silences.push(at.ns);
-        }
-        // The steps of a server wait until it is ready, whereas an action can begin during a recovery.
-        let has_recovered = || server.is_some() || *since == 0 || has_served(*since, *began);
-        let is_unexplained = failure.cause == Cause::Corrupt || failure.cause == Cause::Unrecognized && has_recovered();
-        if silences.len() == RELAPSES || is_unexplained {
+
+        let has_recovered_since = |ns| fault_ended == NO_FAULT_YET || has_served_between(recording, ns, *began);
+        let is_unexplained = match failure.cause {
+            Cause::Corrupt => true,
+            // The steps of a server wait until it is ready, whereas an action can begin during a recovery.
+            Cause::Unrecognized => server.is_some() || has_recovered_since(fault_ended),
+            Cause::Silence => {
+                // To count each outage once, require a recovery since the previous silence.
+                let silences = all_silences.entry((name, fault_ended)).or_default();
+                if has_recovered_since(silences.last().copied().unwrap_or(fault_ended)) {
+                    silences.push(at.ns);
+                }
+                silences.len() == RELAPSES
+            }
+            Cause::Unreachable | Cause::Refusal | Cause::Mismatch => false,
+        };
+        if is_unexplained {
             return Some(format!("{name} did not succeed at {at}, although no fault was active\n  {}", failure.text));
         }
     }
     None
 }
 
+/// Whether some request has begun and succeeded between two times.
+fn has_served_between(recording: &Recording, after_ns: u64, before: Moment) -> bool {
+    let mut later = recording.requests.iter().filter(|request| request.invoked.ns > after_ns);
+    later.any(|request| request.success().is_some_and(|(ended, _)| ended < before))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::jepsen::Model;
+    use crate::recording::Failure;
 
     #[test]
     fn an_action_may_get_an_unrecognized_reply_while_the_servers_recover() {
@@ -133,9 +189,10 @@ mod tests {
             let failure = Failure { cause: Cause::Unrecognized, may_take_effect: true, text: String::new() };
             let completion = Some(Completion { at, result: Err(failure), fault_free_since });
             let step = Step { name: "compact".to_owned(), server: None, began: at, setback: None, completion };
-            understood(&Recording { steps: vec![step], ..Recording::new(Model::Register.into()) }).undecided.is_some()
+            let recording = Recording { steps: vec![step], ..Recording::new(Model::Register.into()) };
+            check_understood(&recording).undecided.is_some()
         };
-        assert!(is_undecided(Some(0)));
+        assert!(is_undecided(Some(NO_FAULT_YET)));
         assert!(!is_undecided(Some(5)));
     }
 }

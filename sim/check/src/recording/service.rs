@@ -1,4 +1,4 @@
-//! Whether the servers serve again after the faults.
+//! Checks that the servers serve again after the faults.
 //!
 //! Clients avoid a server that rejects them, and a history of failed operations fits any model. So the servers have
 //! *duties*: each kind of operation that has worked before must work again, on every key and server that has served it.
@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, Failure, Function, Moment, Recording, Request, Step};
-use crate::Findings;
+use super::{Cause, Function, Moment, Recording, Request, Step, Subscription};
+use crate::Conclusion;
 
 /// What the clients require of the servers after the faults.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -45,11 +45,13 @@ impl Duty {
 /// [`Recovery`] passes.
 ///
 /// The result is undecided if a server does not serve. That need not be a bug, since only a leader may be meant to.
-pub fn check(recording: &Recording) -> Findings {
-    let Some(recovery) = &recording.recovery else { return Findings::default() };
+pub fn check(recording: &Recording) -> Conclusion {
+    let Some(recovery) = &recording.recovery else { return Conclusion::default() };
+
     let mut problems = BTreeMap::new();
     for (server, duties) in duties(recording, recovery) {
-        problems.insert(server.unwrap_or("the cluster"), describe(recording, recovery, server, &duties));
+        let audit = Audit { recording, recovery, server };
+        problems.insert(server.unwrap_or("the cluster"), audit.describe(&duties));
     }
     for Step { name, server, setback, .. } in unfinished_steps(recording, recovery) {
         let why = setback.as_ref().map_or(String::new(), |(_, failure)| format!(": {}", failure.text));
@@ -57,92 +59,186 @@ pub fn check(recording: &Recording) -> Findings {
         problems.insert(server.as_deref().unwrap_or("the cluster"), problem);
     }
     if problems.is_empty() {
-        return Findings::default();
+        return Conclusion::default();
     }
+
     let names = Vec::from_iter(problems.keys().copied()).join(", ");
     let lines: String = problems.iter().map(|(server, problem)| format!("\n  {server}: {problem}")).collect();
-    Findings { undecided: Some(format!("{names} did not serve after the heal{lines}")), ..Findings::default() }
+    Conclusion { undecided: Some(format!("{names} did not serve after the heal{lines}")), ..Conclusion::default() }
 }
 
 /// The duties that are left, by server. `None` stands for the cluster, if no particular server must serve.
 pub fn duties<'r>(recording: &Recording, recovery: &'r Recovery) -> BTreeMap<Option<&'r str>, BTreeSet<Duty>> {
-    let servers = recovery.servers.iter().map(|server| Some(server.as_str()));
-    let is_old_write = |it: &&Request| it.invoked < recovery.began && it.written().is_some() && it.success().is_some();
-    let written = Vec::from_iter(BTreeSet::from_iter(recording.requests.iter().filter(is_old_write).map(|it| &it.key)));
-    let mut all = BTreeMap::new();
-    for server in servers.chain(recovery.servers.is_empty().then_some(None)) {
-        let is_there = |at: Option<&str>| server.is_none() || at == server;
-        let mut owed = BTreeSet::from([Duty::AnyOperation]);
-        let mut met = BTreeSet::new();
-        for request in recording.requests.iter().filter(|it| it.server.is_some() && is_there(it.server.as_deref())) {
-            let accesses = request.accesses().into_iter().map(|(what, key)| Duty::Operation(key.to_owned(), what));
-            if request.success().is_some() {
-                let duties = if request.invoked < recovery.began { &mut owed } else { &mut met };
-                duties.extend(accesses.chain([Duty::AnyOperation]));
-            } else {
-                // The reads come last, so they show a server that has stopped serving again.
-                for read in accesses.filter(Duty::is_read) {
-                    met.remove(&read);
-                }
-            }
-        }
-        for subscription in
-            recording.subscriptions.iter().filter(|it| it.confirmed.is_some() && is_there(Some(&it.server)))
-        {
-            let keys = if subscription.key.is_some() { Vec::from_iter(&subscription.key) } else { written.clone() };
-            owed.extend(keys.into_iter().cloned().map(Some).chain([None]).map(Duty::Watch));
-            for notification in subscription.notifications.iter().filter(|it| it.at > recovery.began) {
-                met.insert(Duty::Watch(Some(notification.key.clone())));
-                met.extend((subscription.confirmed > Some(recovery.began)).then_some(Duty::Watch(None)));
-            }
-        }
+    let mut servers: Vec<Option<&str>> = recovery.servers.iter().map(|server| Some(server.as_str())).collect();
+    if servers.is_empty() {
+        servers.push(None);
+    }
+    let written_keys = keys_written_before(recording, recovery.began);
 
-        // With a stuck lock, a server can do no more than to refuse it.
-        let is_stuck = |key: &String| recovery.stuck_locks.contains(key);
-        let has_refused = |it: &Request| {
-            let is_refusal = it.failure().is_some_and(|failure| failure.cause == Cause::Refusal);
-            is_refusal && is_stuck(&it.key) && it.invoked > recovery.began && is_there(it.server.as_deref())
-        };
-        met.extend(recording.requests.iter().any(has_refused).then_some(Duty::AnyOperation));
-        owed.retain(|duty| !met.contains(duty) && !matches!(duty, Duty::Operation(key, _) if is_stuck(key)));
-        // Clients cannot choose which server delivers a message, and so gets its acknowledgement.
-        owed.retain(|duty| !matches!(duty, Duty::Operation(_, Function::Ack)));
-        if !owed.is_empty() {
-            all.insert(server, owed);
+    let mut duties_by_server = BTreeMap::new();
+    for server in servers {
+        let duties = Audit { recording, recovery, server }.remaining_duties(&written_keys);
+        if !duties.is_empty() {
+            duties_by_server.insert(server, duties);
         }
     }
-    all
+    duties_by_server
 }
 
-/// The steps that have not succeeded yet, but must: those of each server's last start, unless it is lost, and those
-/// that a server still turns down.
+fn keys_written_before(recording: &Recording, moment: Moment) -> BTreeSet<String> {
+    let mut keys = BTreeSet::new();
+    for request in &recording.requests {
+        if request.invoked < moment && request.written().is_some() && request.success().is_some() {
+            keys.insert(&request.key);
+        }
+    }
+    keys.into_iter().cloned().collect()
+}
+
+/// The steps that must still succeed. These are the steps of each server's last start, unless the server is lost, and
+/// the other steps that a server has rejected since the recovery began.
 pub fn unfinished_steps<'r>(recording: &'r Recording, recovery: &Recovery) -> Vec<&'r Step> {
-    let last: BTreeMap<&String, &Step> =
-        recording.steps.iter().filter_map(|step| Some((step.server.as_ref()?, step))).collect();
-    let of_starts = last.into_iter().filter(|(server, _)| !recovery.lost.contains(server)).map(|(_, step)| step);
-    let is_turned_down = |step: &&Step| {
-        let is_recent = |(at, failure): &(Moment, Failure)| *at > recovery.began && failure.cause != Cause::Unreachable;
-        step.server.is_none() && step.setback.as_ref().is_some_and(is_recent)
-    };
-    of_starts.chain(recording.steps.iter().filter(is_turned_down)).filter(|step| step.completion.is_none()).collect()
+    let mut last_starts = BTreeMap::new();
+    let mut rejected = Vec::new();
+    for step in &recording.steps {
+        if let Some(server) = &step.server {
+            last_starts.insert(server, step);
+        } else if let Some((at, failure)) = &step.setback
+            && *at > recovery.began
+            && failure.cause != Cause::Unreachable
+        {
+            rejected.push(step);
+        }
+    }
+    last_starts.retain(|server, _| !recovery.lost.contains(*server));
+
+    last_starts.into_values().chain(rejected).filter(|step| step.completion.is_none()).collect()
 }
 
-/// Says why a server has not done the first of its duties.
-fn describe(recording: &Recording, recovery: &Recovery, server: Option<&str>, duties: &BTreeSet<Duty>) -> String {
-    let is_there = |at: Option<&str>| server.is_none() || at == server;
-    if let Some(Duty::Watch(key)) = duties.first() {
-        let last = recording.subscriptions.iter().rfind(|it| it.end.is_some() && is_there(Some(&it.server)));
-        let of_key = key.as_ref().map_or(String::new(), |key| format!(" of {key}"));
-        let failure = last.and_then(|last| last.end.as_ref()?.result.as_ref().err());
-        return format!("for `watch`{of_key}, {}", failure.map_or("nothing was delivered", |failure| &failure.text));
+/// The duties of one server, and which of them it has performed since the recovery began.
+#[derive(Default)]
+struct Duties {
+    required: BTreeSet<Duty>,
+    performed: BTreeSet<Duty>,
+}
+
+/// Examines the part of a recording that concerns one server.
+struct Audit<'r> {
+    recording: &'r Recording,
+    recovery: &'r Recovery,
+    /// The server, or `None` for the cluster as a whole.
+    server: Option<&'r str>,
+}
+
+impl Audit<'_> {
+    fn covers(&self, server: Option<&str>) -> bool {
+        self.server.is_none() || self.server == server
     }
-    let is_attempt = |request: &&Request| request.invoked > recovery.began && is_there(request.server.as_deref());
-    let mut attempts = recording.requests.iter().rev().filter(is_attempt);
-    match attempts.find_map(|request| Some((request, request.failure()?))) {
-        Some((Request { function, key, .. }, failure)) if key.is_empty() => {
-            format!("for a {function}, {}", failure.text)
+
+    /// The requests to the server since the recovery began.
+    fn recent_requests(&self) -> impl DoubleEndedIterator<Item = &Request> {
+        let requests = self.recording.requests.iter();
+        requests.filter(|request| request.invoked > self.recovery.began && self.covers(request.server.as_deref()))
+    }
+
+    /// `written_keys` are the keys whose changes a subscription to all keys must deliver.
+    fn remaining_duties(&self, written_keys: &BTreeSet<String>) -> BTreeSet<Duty> {
+        let mut duties = Duties::default();
+        duties.required.insert(Duty::AnyOperation);
+        for request in &self.recording.requests {
+            if request.server.is_some() && self.covers(request.server.as_deref()) {
+                self.add_request(request, &mut duties);
+            }
         }
-        Some((Request { function, key, .. }, failure)) => format!("for `{function}` of {key}, {}", failure.text),
-        None => "it has not replied".to_owned(),
+        for subscription in &self.recording.subscriptions {
+            if self.covers(Some(&subscription.server)) {
+                self.add_subscription(subscription, written_keys, &mut duties);
+            }
+        }
+
+        // If a lock is stuck, a refusal is the best answer that a server can give.
+        if self.recent_requests().any(|request| self.is_refusal_of_stuck_lock(request)) {
+            duties.performed.insert(Duty::AnyOperation);
+        }
+
+        duties.required.difference(&duties.performed).filter(|duty| !self.is_waived(duty)).cloned().collect()
+    }
+
+    fn add_request(&self, request: &Request, duties: &mut Duties) {
+        let accesses = request.accesses();
+        let operations = accesses.into_iter().map(|(function, key)| Duty::Operation(key.to_owned(), function));
+        if request.success().is_none() {
+            // The reads come last, so they show a server that has stopped serving again.
+            for read in operations.filter(Duty::is_read) {
+                duties.performed.remove(&read);
+            }
+        } else if request.invoked < self.recovery.began {
+            duties.required.extend(operations);
+        } else {
+            duties.performed.extend(operations);
+            duties.performed.insert(Duty::AnyOperation);
+        }
+    }
+
+    fn add_subscription(&self, subscription: &Subscription, written_keys: &BTreeSet<String>, duties: &mut Duties) {
+        let Some(confirmed) = subscription.confirmed else { return };
+
+        duties.required.insert(Duty::Watch(None));
+        if let Some(key) = &subscription.key {
+            duties.required.insert(Duty::Watch(Some(key.clone())));
+        } else {
+            duties.required.extend(written_keys.iter().map(|key| Duty::Watch(Some(key.clone()))));
+        }
+
+        let began = self.recovery.began;
+        for notification in subscription.notifications.iter().filter(|notification| notification.at > began) {
+            duties.performed.insert(Duty::Watch(Some(notification.key.clone())));
+            if confirmed > began {
+                duties.performed.insert(Duty::Watch(None));
+            }
+        }
+    }
+
+    fn is_refusal_of_stuck_lock(&self, request: &Request) -> bool {
+        let is_refusal = request.failure().is_some_and(|failure| failure.cause == Cause::Refusal);
+        is_refusal && self.recovery.stuck_locks.contains(&request.key)
+    }
+
+    /// Whether even a healthy server may have no chance to perform a duty.
+    fn is_waived(&self, duty: &Duty) -> bool {
+        match duty {
+            // Clients cannot choose which server delivers a message, and so gets its acknowledgement.
+            Duty::Operation(_, Function::Ack) => true,
+            Duty::Operation(key, _) => self.recovery.stuck_locks.contains(key),
+            Duty::AnyOperation | Duty::Watch(_) => false,
+        }
+    }
+
+    /// Says why the server has not performed the first of its remaining duties.
+    fn describe(&self, duties: &BTreeSet<Duty>) -> String {
+        match duties.first() {
+            Some(Duty::Watch(Some(key))) => format!("for `watch` of {key}, {}", self.describe_last_watch()),
+            Some(Duty::Watch(None)) => format!("for `watch`, {}", self.describe_last_watch()),
+            _ => self.describe_last_failure(),
+        }
+    }
+
+    fn describe_last_watch(&self) -> &str {
+        let watches = self.recording.subscriptions.iter().filter(|watch| self.covers(Some(&watch.server)));
+        let last_end = watches.rev().find_map(|watch| watch.end.as_ref());
+        match last_end.and_then(|end| end.failure()) {
+            Some(failure) => &failure.text,
+            None => "nothing was delivered",
+        }
+    }
+
+    fn describe_last_failure(&self) -> String {
+        for request in self.recent_requests().rev() {
+            let Some(failure) = request.failure() else { continue };
+            let Request { function, key, .. } = request;
+            let operation = if key.is_empty() { format!("a {function}") } else { format!("`{function}` of {key}") };
+            return format!("for {operation}, {}", failure.text);
+        }
+        "it has not replied".to_owned()
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::explain::{Found, Phenomenon, Step};
+use super::anomaly::{Found, Phenomenon, Step};
 use super::graph::{Components, Graph, Kind, Kinds, Node, State, Walks, place};
 use super::index::Index;
 use super::level::{Isolation, Level, Order};

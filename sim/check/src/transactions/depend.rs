@@ -30,7 +30,7 @@ fn lists(index: &Index, edges: &mut Edges) {
                 }
             }
             for Read { key, list, is_missing } in index.lists(access) {
-                if index.has_duplicate[key as usize] || !index.is_in_order(key, list) {
+                if index.orders[key as usize].has_duplicate || !index.is_in_order(key, list) {
                     continue;
                 }
                 if let Some(by) = list.last().and_then(|value| index.committed_writer(key, *value)) {
@@ -44,8 +44,8 @@ fn lists(index: &Index, edges: &mut Edges) {
             }
         }
     }
-    for (key, (list, _)) in (0..).zip(&index.orders).filter(|(key, _)| !index.has_duplicate[*key as usize]) {
-        let writers: Vec<Node> = list.iter().filter_map(|value| index.committed_writer(key, *value)).collect();
+    for (key, order) in (0..).zip(&index.orders).filter(|(_, order)| !order.has_duplicate) {
+        let writers: Vec<Node> = order.values.iter().filter_map(|value| index.committed_writer(key, *value)).collect();
         for pair in writers.windows(2) {
             edges.add(pair[0], pair[1], Kind::WriteWrite);
         }

@@ -1,7 +1,7 @@
 //! The writes that a transaction of an anomaly did not see.
 
 use super::Value;
-use super::explain::{Found, Phenomenon};
+use super::anomaly::{Found, Phenomenon};
 use super::graph::{Kind, Node};
 use super::index::{Index, Read};
 use crate::{Invocation, Missed};

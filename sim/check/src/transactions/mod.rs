@@ -54,6 +54,7 @@
 //! assert_eq!(report.anomalies[0].name(), "G2-item");
 //! ```
 
+mod anomaly;
 mod cycles;
 mod dag;
 mod depend;
@@ -77,7 +78,7 @@ use serde::{Deserialize, Serialize};
 use crate::violation::{Printer, seconds};
 use crate::{Details, Violation, Violations};
 
-pub use explain::Anomaly;
+pub use anomaly::Anomaly;
 
 pub use crate::violation::{Cycle, Involved};
 pub use level::{Isolation, Level, Order};
@@ -292,7 +293,7 @@ pub(crate) fn check_with(history: &[Transaction], printer: Printer<'_>, budget: 
     let (witnessed, inferred) = search::decide_all(&index, &graph, &found, budget);
     found.extend(inferred);
     // The sort is stable, so anomalies of equal rank stay in order of discovery.
-    crate::sort::by_key(&mut found, explain::Found::rank);
+    crate::sort::by_key(&mut found, anomaly::Found::rank);
     found.extend(index.premature_read());
     Report {
         anomalies: found.into_iter().map(|found| found.explain(&index, printer)).collect(),

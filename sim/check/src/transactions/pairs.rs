@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::explain::{Found, Phenomenon};
+use super::anomaly::{Found, Phenomenon};
 use super::graph::Node;
 use super::index::{Index, KeyId, Read};
 use super::{Access, Key, Value};

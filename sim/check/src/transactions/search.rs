@@ -13,9 +13,9 @@
 
 use std::collections::BTreeSet;
 
+use super::anomaly::{Found, Inferred, Phenomenon, Step};
 use super::cycles;
 use super::dag::{Dag, Label, Vertex};
-use super::explain::{Found, Inferred, Phenomenon, Step};
 use super::graph::{Graph, Kind, Node, Walks, place};
 use super::index::{Index, KeyId};
 use super::level::{Isolation, Level};

@@ -1,4 +1,4 @@
-//! Each fault has its effect, and no longer once it is healed.
+//! Each fault has a visible effect, which ends when the fault is healed.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream, ToSocketAddrs};
@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use seedbed_test::{Cluster, Disk, DnsAnswer, Fault, Injector, Link, MessageFault, Node, Swarm, Trigger, cluster};
 
-use crate::server::{SECOND, ask, reaches, serve, three};
+use crate::server::{SECOND, ask, reaches, serve, three_servers};
 
 /// Checks that something works exactly while no fault is active.
 #[track_caller]
@@ -18,11 +18,12 @@ fn assert_breaks(fault: Fault, works: impl Fn() -> bool) {
 }
 
 #[cluster]
-fn of_nodes(cluster: Cluster) {
+fn each_node_fault_stops_the_server_until_it_is_healed(cluster: Cluster) {
     let a = cluster.node("a", serve);
     let works = || ask(a, "count").is_ok();
     let address = || ("a", 1).to_socket_addrs().unwrap().next();
     let first_address = address();
+
     for fault in [
         Injector::crash,
         Injector::kill,
@@ -35,7 +36,8 @@ fn of_nodes(cluster: Cluster) {
     ] {
         assert_breaks(fault(&cluster, a), works);
     }
-    assert_ne!(address(), first_address);
+    assert_ne!(address(), first_address, "`readdress` has kept the address");
+
     assert_breaks(cluster.crash_loop(a, SECOND, 9 * SECOND), works);
     // The steps that were due during the fault stay slow.
     assert_breaks(cluster.slow_cpu(a, 2 * SECOND), || {
@@ -43,6 +45,7 @@ fn of_nodes(cluster: Cluster) {
         works()
     });
 
+    // These two faults restart the server by themselves, so its count begins again.
     cluster.crash_restart(a);
     assert_eq!(ask(a, "count").unwrap(), "1");
     cluster.kill_process(a, "--exact");
@@ -51,8 +54,9 @@ fn of_nodes(cluster: Cluster) {
 }
 
 #[cluster]
-fn of_the_network(cluster: Cluster) {
-    let all @ [a, b, c] = three(&cluster);
+fn each_network_fault_cuts_a_link_until_it_is_healed(cluster: Cluster) {
+    let all = three_servers(&cluster);
+    let [a, b, c] = all;
     let works = || reaches(a, b) && reaches(b, c) && reaches(c, a);
     for fault in [Injector::partition, Injector::one_way, Injector::clog, Injector::hold] {
         assert_breaks(fault(&cluster, a, b), works);
@@ -60,6 +64,8 @@ fn of_the_network(cluster: Cluster) {
     for fault in [Injector::ring, Injector::halves, Injector::bridge] {
         assert_breaks(fault(&cluster, all), works);
     }
+
+    // After a bad link is healed, the packets that it has delayed get time to arrive.
     for link in [Link::new().loss(1.0), Link::new().latency(2 * SECOND), Link::new().bandwidth(10)] {
         let fault = cluster.link(a, b, link);
         assert!(!works());
@@ -68,23 +74,28 @@ fn of_the_network(cluster: Cluster) {
         assert!(works());
     }
     assert_breaks(cluster.dns(a, DnsAnswer::Fail), works);
+
+    // Halfway through a swizzle, links are clogged.
     let swizzle = cluster.swizzle(all, 600 * SECOND);
     sleep(300 * SECOND);
     assert_breaks(swizzle, works);
 
+    // A reset breaks a connection that is already open.
     let mut stream = TcpStream::connect("a:7000").unwrap();
     cluster.reset(Node::CLIENT, a);
     assert!(stream.read(&mut [0]).is_err());
 }
 
 #[cluster]
-fn of_disks(cluster: Cluster) {
+fn each_disk_fault_fails_writes_or_damages_data(cluster: Cluster) {
     let a = cluster.node("a", serve);
     let works = || ask(a, "write value").is_ok() && ask(a, "sync").is_ok();
     assert_breaks(cluster.disk_full(a, 0), works);
     assert_breaks(cluster.disk_stall(a), works);
     assert_breaks(cluster.abort_journal(a), works);
     assert_breaks(cluster.disk(a, Disk::new().files("*/value").write_error(1.0).sync_error(1.0)), works);
+
+    // Damage shows after a power loss, which empties the page cache.
     for damage in [Injector::bit_rot, Injector::bad_sectors] {
         assert!(works());
         damage(&cluster, a, "*/value", 1);
@@ -94,8 +105,8 @@ fn of_disks(cluster: Cluster) {
 }
 
 #[cluster]
-fn of_clocks(cluster: Cluster) {
-    let [a, b, _] = three(&cluster);
+fn a_clock_has_its_offset_until_it_is_healed(cluster: Cluster) {
+    let [a, b, _] = three_servers(&cluster);
     let time = |node| ask(node, "time").unwrap().parse::<u64>().unwrap();
     assert_breaks(cluster.clock(a, -60_000, 0), || time(a).abs_diff(time(b)) < 2);
 }
@@ -114,10 +125,13 @@ fn a_held_request_arrives_when_it_is_released(cluster: Cluster) {
 #[cluster]
 fn a_trigger_fires_once_at_its_moment(cluster: Cluster) {
     let a = cluster.node("a", serve);
+
+    // Only the second write fails.
     let full = cluster.when(Trigger::syscall_entry("write").path("*/value").nth(2)).errno("ENOSPC");
     assert!(ask(a, "write 1").is_ok() && !full.has_fired());
     assert!(ask(a, "write 2").unwrap_err().to_string().contains("No space"));
 
+    // The first request is counted although its reply is lost, and the second is delayed.
     cluster.when(Trigger::sent("^OK").on(a).peer(Node::CLIENT)).message(MessageFault::Reset);
     assert!(ask(a, "count").is_err());
     cluster.when(Trigger::delivered("^count")).lasting(SECOND).message(MessageFault::Delay);
@@ -125,6 +139,7 @@ fn a_trigger_fires_once_at_its_moment(cluster: Cluster) {
     assert_eq!(ask(a, "count").unwrap(), "2");
     assert!(began.elapsed() >= SECOND);
 
+    // The node is killed before it can reply.
     assert_breaks(cluster.when(Trigger::event::<u64>()).kill(a), || ask(a, "emit 1").is_ok());
     assert_breaks(cluster.when(Trigger::syscall_exit("fsync")).kill(a), || ask(a, "sync").is_ok());
 }
@@ -143,12 +158,14 @@ fn the_times_of_a_file_count_from_the_call(cluster: Cluster) {
 
 #[cluster(seeds = 40)]
 fn nothing_is_left_of_a_swarm_that_is_healed(cluster: Cluster) {
-    let [a, b, c] = three(&cluster);
+    let [a, b, c] = three_servers(&cluster);
     let swarm = cluster.swarm(Swarm::new().wipes(true).disk_errors(true).drift_ppm(100).clock_offset(SECOND));
+    // These requests only create traffic, and may fail.
     for _ in 0..10 {
         reaches(a, b);
         sleep(SECOND / 2);
     }
+
     swarm.heal();
     sleep(60 * SECOND);
     assert!(reaches(a, b) && reaches(b, c) && reaches(c, a));
@@ -156,7 +173,7 @@ fn nothing_is_left_of_a_swarm_that_is_healed(cluster: Cluster) {
 
 #[cluster]
 fn a_delayed_fault_begins_later(cluster: Cluster) {
-    let [a, b, _] = three(&cluster);
+    let [a, b, _] = three_servers(&cluster);
     cluster.delayed(SECOND).kill(a);
     cluster.when(Trigger::event::<u64>()).delayed(SECOND).kill(b);
     assert!(ask(a, "emit 1").is_ok() && cluster.is_up(b));
@@ -188,7 +205,9 @@ fn a_close_or_a_status_replaces_a_request_or_its_reply(cluster: Cluster) {
         stream.shutdown(Shutdown::Write).unwrap();
         std::io::read_to_string(stream).unwrap()
     };
-    // Only a request whose reply is replaced has taken effect.
+
+    // A replaced request never reaches the server, so the first round counts only its last request. If the replies are
+    // replaced, all three requests count.
     for (message, count) in [("^GET", "\n1"), ("^HTTP", "\n4")] {
         cluster.when(Trigger::sent(message)).message(MessageFault::Close);
         assert_eq!(get(), "");

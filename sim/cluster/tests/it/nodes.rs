@@ -1,4 +1,4 @@
-//! The code of nodes, their events, and histories that pass.
+//! Tests that pass: the ways to start a node, waits for events, and histories.
 
 use std::io;
 use std::process::Command;
@@ -16,6 +16,7 @@ fn statics_die_with_a_node_and_synced_files_do_not(cluster: Cluster) -> io::Resu
     }
     assert_eq!([ask(a, "count")?, ask(b, "count")?], ["2", "1"]);
     assert!(ask(b, "read").is_err());
+
     cluster.crash([a, b]);
     cluster.boot(a);
     assert_eq!([ask(a, "count")?, ask(a, "read")?], ["1", "kept"]);
@@ -23,6 +24,7 @@ fn statics_die_with_a_node_and_synced_files_do_not(cluster: Cluster) -> io::Resu
     Ok(())
 }
 
+/// A node that emits its argument and the number of its runtime's workers, and then stays up.
 async fn announce(version: String) {
     emit((version, tokio::runtime::Handle::current().metrics().num_workers()));
     tokio::time::sleep(600 * SECOND).await

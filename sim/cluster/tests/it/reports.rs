@@ -1,11 +1,13 @@
-//! Tests that fail, as `cargo test` and the commands of `dst` show them.
+//! The reports of failing cluster tests, as `cargo test` and the commands of `dst` show them.
+//!
+//! The failing tests are ignored. Each test of a report runs one of them in a child process, and reads its output.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use std::env;
 use std::process::Command;
 
-/// Defines cluster tests that only the tests below run.
+/// Defines ignored cluster tests. Each receives the cluster, and a node `a` that runs the server.
 macro_rules! failing {
     ($(fn $name:ident($cluster:ident, $a:ident) $body:block)+) => {$(
         #[seedbed_test::cluster]
@@ -17,7 +19,7 @@ macro_rules! failing {
     )+};
 }
 
-mod subjects {
+mod failing_tests {
     use seedbed_test::{History, Link, Model, Swarm, Trigger};
 
     use crate::server::{SECOND, ask, serve};
@@ -56,6 +58,7 @@ mod subjects {
     }
 }
 
+/// Runs a command that must exit with `code`, and returns its standard output followed by its standard error.
 #[track_caller]
 fn output(command: &mut Command, code: i32) -> String {
     let output = command.output().unwrap();
@@ -64,13 +67,15 @@ fn output(command: &mut Command, code: i32) -> String {
     text
 }
 
+/// Runs one of the failing tests with these environment variables, and returns its output.
 #[track_caller]
-fn failure_of(subject: &str, variables: &[(&str, &str)]) -> String {
+fn failure_of(name: &str, variables: &[(&str, &str)]) -> String {
     let mut test = Command::new(env::current_exe().unwrap());
-    test.args(["--ignored", "--exact", &format!("reports::subjects::{subject}")]).envs(variables.iter().copied());
+    test.args(["--ignored", "--exact", &format!("reports::failing_tests::{name}")]).envs(variables.iter().copied());
     output(&mut test, 101)
 }
 
+/// Runs `dst` with the arguments in `line`, in the root of the workspace. It must exit with `code`.
 #[track_caller]
 fn dst(line: &str, code: i32) -> String {
     let mut dst = Command::new(env::var_os("DST").unwrap_or("dst".into()));
@@ -78,12 +83,13 @@ fn dst(line: &str, code: i32) -> String {
 }
 
 /// The arguments of the replay line in a report.
-fn run_of(report: &str) -> &str {
-    report.split_once(" replay ").expect(report).1.lines().next().unwrap()
+fn replay_arguments(report: &str) -> &str {
+    let (_, rest) = report.split_once(" replay ").expect(report);
+    rest.lines().next().unwrap()
 }
 
 #[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
+fn assert_contains(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "expected `{part}` in:\n{text}");
     }
@@ -92,36 +98,39 @@ fn assert_has(text: &str, parts: &[&str]) {
 #[test]
 fn a_failure_has_the_assertion_the_output_of_the_nodes_and_a_line_that_replays() {
     let report = failure_of("asserts", &[("DST_SEED", "7"), ("DST_SEEDS", "2")]);
-    assert_has(&report, &["as planned", "the last output of a:\n  got count", "2 of 2 seeds", "seed 7"]);
-    let run = run_of(&report);
-    let log = dst(&format!("replay {run} --node a --kind log"), 1);
-    assert_has(&log, &[&format!("digest {}", run.split_once('@').unwrap().1)]);
-    assert_has(&dst(&format!("replay {run} --node b"), 2), &["there is no node `b`"]);
+    assert_contains(&report, &["as planned", "the last output of a:\n  got count", "2 of 2 seeds", "seed 7"]);
 
-    assert_has(&log, &["stdout: got count"]);
+    // The replay has the digest that the report names, and can be limited to the log of one node.
+    let run = replay_arguments(&report);
+    let log = dst(&format!("replay {run} --node a --kind log"), 1);
+    let (_, digest) = run.split_once('@').unwrap();
+    assert_contains(&log, &[&format!("digest {digest}"), "stdout: got count"]);
+    assert_contains(&dst(&format!("replay {run} --node b"), 2), &["there is no node `b`"]);
+
+    // The run can be stopped at its failure to inspect a node, and it can be explained.
     let time = log.lines().find_map(|line| line.strip_prefix("FAIL test:failed at ")).unwrap();
-    assert_has(&dst(&format!("replay {run} --break-at {time} --node a"), 1), &["stacks of a", "serve"]);
-    assert_has(&dst(&format!("replay {run} --break-at {time} --node a -- uname -sn"), 1), &["Linux a\n"]);
-    assert_has(&dst(&format!("explain {run} --text"), 0), &["as planned"]);
+    assert_contains(&dst(&format!("replay {run} --break-at {time} --node a"), 1), &["stacks of a", "serve"]);
+    assert_contains(&dst(&format!("replay {run} --break-at {time} --node a -- uname -sn"), 1), &["Linux a\n"]);
+    assert_contains(&dst(&format!("explain {run} --text"), 0), &["as planned"]);
 }
 
 #[test]
 fn a_misuse_is_an_error_at_its_line() {
-    for (subject, error) in [
+    for (name, error) in [
         ("boots_twice", "expected `a` to be down"),
         ("kills_twice", "a was down"),
         ("repeats_a_name", "already exists"),
         ("loses_too_much", "loss"),
     ] {
-        let report = failure_of(subject, &[]);
-        assert_has(&report, &[error]);
+        let report = failure_of(name, &[]);
+        assert_contains(&report, &[error]);
         assert!(!report.contains("cluster/src/"), "{report}");
     }
 }
 
 #[test]
-fn what_has_not_held_or_not_happened_is_no_pass() {
-    for (subject, error) in [
+fn a_violation_or_an_unexercised_declaration_fails_the_test() {
+    for (name, error) in [
         ("has_a_panic", "as asked"),
         ("breaks_an_invariant", "fails for u64 3 of a: too large"),
         ("has_an_idle_swarm", "injected no fault"),
@@ -130,40 +139,44 @@ fn what_has_not_held_or_not_happened_is_no_pass() {
         ("waits_in_vain", "have emitted 0 of `u64`"),
         ("has_no_success", "has succeeded"),
     ] {
-        assert_has(&failure_of(subject, &[]), &[error]);
+        assert_contains(&failure_of(name, &[]), &[error]);
     }
 }
 
 #[test]
 fn the_faults_of_a_swarm_are_frozen_shrunk_and_explained() {
     let report = failure_of("loses_a_write", &[("DST_SEEDS", "40")]);
-    assert_has(&report, &["not linearizable"]);
-    let run = run_of(&report);
+    assert_contains(&report, &["not linearizable"]);
+
+    // The frozen file repeats the run.
+    let run = replay_arguments(&report);
     let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/loses_a_write.toml");
     let whole = dst(&format!("replay {run} --keep {file} --freeze --force"), 1);
     assert!(!dst(&format!("replay {file}"), 1).contains("NOT THE SAME RUN"));
 
-    dst(&format!("shrink {run} --shrink-runs 60 --force -o {file}"), 0);
-    assert_has(&std::fs::read_to_string(file).unwrap(), &["quiet = ", r#"faults = ["swarm"]"#]);
-    let faults = |replay: &str| replay.matches("s swarm-").count();
-    let left = faults(&dst(&format!("replay {file}"), 1));
+    // Shrinking keeps at least one fault of the swarm.
+    dst(&format!("shrink {run} --max-runs 60 --force -o {file}"), 0);
+    assert_contains(&std::fs::read_to_string(file).unwrap(), &["quiet = ", r#"faults = ["swarm"]"#]);
+    // The line of a fault has its time in seconds, followed by its name.
+    let count_faults = |replay: &str| replay.matches("s swarm-").count();
+    let left = count_faults(&dst(&format!("replay {file}"), 1));
     // The first run that fails may already have no fault to spare.
-    assert!(0 < left && left <= faults(&whole), "{left}\n{whole}");
-    assert_has(&dst(&format!("explain {file} --text"), 0), &["fault: "]);
+    assert!(0 < left && left <= count_faults(&whole), "{left}\n{whole}");
+    assert_contains(&dst(&format!("explain {file} --text"), 0), &["fault: "]);
 }
 
 #[test]
 fn a_missing_or_incompatible_dst_is_named_with_its_remedy() {
-    assert_has(&failure_of("asserts", &[("DST", "/no/such/dst")]), &["does not start", "cargo install"]);
+    assert_contains(&failure_of("asserts", &[("DST", "/no/such/dst")]), &["does not start", "cargo install"]);
     // Like an older `dst`, this command does not know the flag.
-    assert_has(&failure_of("asserts", &[("DST", "ls")]), &["another version", "cargo install"]);
-    assert_has(&dst("test --cluster-test 0:{}", 2), &["--cluster-test", "the test has version 0"]);
-    assert_has(&failure_of("asserts", &[("DST_SEED", "x")]), &["DST_SEED is `x`"]);
+    assert_contains(&failure_of("asserts", &[("DST", "ls")]), &["another version", "cargo install"]);
+    assert_contains(&dst("test --cluster-test 0:{}", 2), &["--cluster-test", "the test has version 0"]);
+    assert_contains(&failure_of("asserts", &[("DST_SEED", "x")]), &["DST_SEED is `x`"]);
 }
 
 #[test]
 fn the_output_of_a_passing_test_is_shown_on_request() {
     let mut test = Command::new(env::current_exe().unwrap());
     test.args(["--nocapture", "statics_die"]).env_remove("NEXTEST");
-    assert_has(&output(&mut test, 0), &["got sync"]);
+    assert_contains(&output(&mut test, 0), &["got sync"]);
 }

@@ -1,4 +1,6 @@
 //! A server that performs one command for each connection, and its client.
+//!
+//! A request is one line, such as `write hello`. The reply is `OK VALUE`, or the text of an error.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
@@ -10,21 +12,27 @@ use seedbed_test::{Cluster, Node};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
-pub(crate) fn three(cluster: &Cluster) -> [Node; 3] {
+pub(crate) fn three_servers(cluster: &Cluster) -> [Node; 3] {
     ["a", "b", "c"].map(|name| cluster.node(name, serve))
 }
 
 pub(crate) fn serve() -> io::Result<()> {
     for stream in TcpListener::bind("0.0.0.0:7000")?.incoming().flatten() {
-        std::thread::spawn(move || -> io::Result<()> {
-            let mut line = String::new();
-            BufReader::new(&stream).read_line(&mut line)?;
-            println!("got {}", line.trim());
-            let reply = perform(line.trim()).map_or_else(|error| format!("{error}\n"), |it| format!("OK {it}\n"));
-            (&stream).write_all(reply.as_bytes())
-        });
+        std::thread::spawn(move || answer(&stream));
     }
     Ok(())
+}
+
+fn answer(mut stream: &TcpStream) -> io::Result<()> {
+    let mut line = String::new();
+    BufReader::new(stream).read_line(&mut line)?;
+    println!("got {}", line.trim());
+
+    let reply = match perform(line.trim()) {
+        Ok(value) => format!("OK {value}\n"),
+        Err(error) => format!("{error}\n"),
+    };
+    stream.write_all(reply.as_bytes())
 }
 
 fn perform(line: &str) -> io::Result<String> {
@@ -36,7 +44,10 @@ fn perform(line: &str) -> io::Result<String> {
         "relay" => return call(argument, "count", SECOND),
         "time" => return Ok(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs().to_string()),
         "write" => fs::write("value", argument)?,
-        "sync" => ["value", "."].iter().try_for_each(|path| File::open(path)?.sync_all())?,
+        "sync" => {
+            File::open("value")?.sync_all()?;
+            File::open(".")?.sync_all()?;
+        }
         "emit" => seedbed_test::emit(argument.parse::<u64>().unwrap()),
         "panic" => panic!("as asked"),
         _ => return Err(io::Error::other("no such command")),
@@ -49,15 +60,21 @@ fn call(host: &str, command: &str, timeout: Duration) -> io::Result<String> {
     let mut stream = TcpStream::connect_timeout(&address, timeout)?;
     stream.set_read_timeout(Some(timeout))?;
     stream.write_all(format!("{command}\n").as_bytes())?;
+
     let mut reply = String::new();
     BufReader::new(stream).read_line(&mut reply)?;
-    reply.strip_prefix("OK ").map(|value| value.trim().to_owned()).ok_or_else(|| io::Error::other(reply.clone()))
+    match reply.strip_prefix("OK ") {
+        Some(value) => Ok(value.trim().to_owned()),
+        None => Err(io::Error::other(reply)),
+    }
 }
 
+/// Sends a command to a node, and returns the value in its reply.
 pub(crate) fn ask(node: Node, command: &str) -> io::Result<String> {
     call(node.name(), command, 3 * SECOND)
 }
 
+/// Whether the node `from` gets a reply from the node `to`.
 pub(crate) fn reaches(from: Node, to: Node) -> bool {
     ask(from, &format!("relay {to}")).is_ok()
 }

@@ -16,7 +16,7 @@ use twox_hash::XxHash3_64;
 use super::data::{Builder, Data};
 use super::message_type::{self, MessageType};
 
-/// Longer text is truncated, which also bounds the time to describe a snapshot.
+/// Longer text is truncated, which also bounds the time to describe a Raft snapshot.
 const LIMIT: usize = 600;
 
 /// A description of encoded bytes, which traces display instead of the bytes.

@@ -73,9 +73,10 @@ impl Failure {
         let mut mentions = Mentions::clone(&violation.mentions);
         mentions.times_ns.extend(violation.at_ns);
         let failure = Failure { details: details.clone(), mentions, ..Failure::new(kind, at_ns, explanation) };
+
         match place {
             Some(place) => failure.refined(place),
-            // The checkers that give details report all violations from one line.
+            // The checkers that give details report all violations from one line, which tells no bugs apart.
             None if details.is_some() => failure,
             None => failure.reported_at(site.file(), site.line()),
         }
@@ -153,11 +154,12 @@ pub fn is_of(signature: &str, name: &str) -> bool {
     signature.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }
 
-/// Drops the path above the crate, which differs between hosts.
+/// Drops the path above the crate, which differs between hosts: `/home/me/kv/src/log.rs` becomes `kv/src/log.rs`.
 pub fn short(file: &str) -> &str {
     let directories = ["/src/", "/tests/", "/examples/", "/benches/"];
-    match directories.iter().filter_map(|directory| file.rfind(directory)).max() {
-        Some(at) => file[..at].rfind('/').map_or(file, |cut| &file[cut + 1..]),
+    let Some(crate_end) = directories.iter().filter_map(|directory| file.rfind(directory)).max() else { return file };
+    match file[..crate_end].rfind('/') {
+        Some(slash) => &file[slash + 1..],
         None => file,
     }
 }

@@ -38,7 +38,7 @@ pub enum Purpose {
     /// The seeds for reseeding.
     Reseed,
     /// The times and outcomes of crash states.
-    Images,
+    CrashStates,
 }
 
 impl Purpose {
@@ -48,7 +48,7 @@ impl Purpose {
             Purpose::Link => "link",
             Purpose::Transport => "transport",
             Purpose::Disk => "disk",
-            Purpose::Images => "images",
+            Purpose::CrashStates => "images",
             Purpose::Device => "device",
             Purpose::Node => "node",
             Purpose::Nemesis => "nemesis",

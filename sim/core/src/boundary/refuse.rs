@@ -65,7 +65,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
             return true;
         }
         let caller = caller();
-        if caller.reports {
+        if caller.is_reporting {
             return false;
         }
         let whose = world.describe_running();
@@ -105,7 +105,7 @@ pub(super) fn report_end(how: End) {
     context(|context| context.passthrough.set(true));
     let caller = caller();
     // A double panic and a failed allocation abort the process too, and report themselves.
-    if caller.reports || caller.is_unknown() && matches!(how, End::Abort) {
+    if caller.is_reporting || caller.is_unknown() && matches!(how, End::Abort) {
         return;
     }
     let (end, call) = match how {

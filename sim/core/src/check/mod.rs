@@ -1,13 +1,13 @@
 //! Oracles, which check the properties that a run must satisfy.
 //!
 //! There are three kinds. An [`Invariant`] is a fold over events, and fails the run at the event that violates it. A
-//! [`Check`] examines the history of the finished run. An [`ImageCheck`] examines the disk states that crashes would
-//! have left behind. A verdict of `unknown` never counts as a pass.
+//! [`Check`] examines the history of the finished run. A [`CrashStateCheck`] examines the disk states that crashes
+//! would have left behind. A verdict of `unknown` never counts as a pass.
 //!
 //! The history checkers are in the crate [`::check`], which does not depend on the simulator. [`Linearizable`] and
 //! [`Isolated`] apply them to the history of a run.
 
-mod image;
+mod crash_state;
 mod ops;
 pub mod transactions;
 
@@ -15,14 +15,14 @@ use std::any::{TypeId, type_name};
 use std::marker::PhantomData;
 
 pub use ::check::{
-    Details, Findings, Invocation, Mentions, Missed, Violation, Violations, eventual, kafka, linearizable, ordered,
+    Conclusion, Details, Invocation, Mentions, Missed, Violation, Violations, eventual, kafka, linearizable, ordered,
     recording, replies, sessions,
 };
 
 use crate::api::event::On;
 use crate::api::history::{History, Op};
 use crate::base::{NodeId, NodeSpec};
-pub use image::ImageCheck;
+pub use crash_state::CrashStateCheck;
 pub use transactions::Isolated;
 
 /// The result of a check.
@@ -51,8 +51,8 @@ impl From<Violations> for Verdict {
     }
 }
 
-impl From<Findings> for Verdict {
-    fn from(Findings { violations, undecided }: Findings) -> Verdict {
+impl From<Conclusion> for Verdict {
+    fn from(Conclusion { violations, undecided }: Conclusion) -> Verdict {
         undecided.filter(|_| violations.is_empty()).map_or_else(|| violations.into(), Verdict::Unknown)
     }
 }

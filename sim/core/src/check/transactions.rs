@@ -6,7 +6,7 @@ pub use ::check::transactions::*;
 use ::check::{Operation, Outcome};
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Findings, Finished, Verdict};
+use super::{Check, Conclusion, Finished, Verdict};
 use crate::api::history::{Op, OpClass};
 use crate::base::data::Data;
 
@@ -91,7 +91,7 @@ impl Check for Isolated {
         }
         let undecided = format!("found neither a violation nor a version order that is {level}");
         let violations = report.violations(level, &level.to_string());
-        Ok(Findings { violations, undecided: (!report.holds(level)).then_some(undecided) }.into())
+        Ok(Conclusion { violations, undecided: (!report.holds(level)).then_some(undecided) }.into())
     }
 }
 

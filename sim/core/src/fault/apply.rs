@@ -1,8 +1,12 @@
-//! Applying and undoing a fault that is resolved to nodes.
+//! Applies and undoes a fault whose targets have been resolved to nodes.
+//!
+//! Faults that stop or start nodes run code of those nodes, so they are handled without borrowing the world. All other
+//! faults only change the state of the world, and [`switch`] turns them on and off.
 
 use std::task::Waker;
 
 use super::describe::traced;
+use super::links::{cut_by, pairs};
 use super::{Fault, InFlight};
 use crate::base::{NodeId, glob_matches};
 use crate::kernel::BoxFuture;
@@ -11,6 +15,9 @@ use crate::trace::{Kind, Payload};
 use crate::world::{self, Crash, RoleMain, World};
 
 type Resolved = Fault<Vec<NodeId>>;
+
+/// The entity of a node's random stream that chooses the process to signal.
+const VICTIM_DRAWS: u64 = u64::MAX;
 
 /// The parts of the system under test that faults act on.
 #[doc(hidden)]
@@ -35,6 +42,7 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             (text.to_owned(), Payload::Fault(traced(world, id, fault)))
         });
     });
+
     match fault {
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
         Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
@@ -42,28 +50,14 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             world::crash(nodes, Crash::Process);
             world::with(|world| nodes.iter().for_each(|&node| world.readdress(node)));
         }
-        Fault::Terminate(nodes) => {
-            let mut without_server = Vec::new();
-            for &node in nodes {
-                if !signal_server(node, None, libc::SIGTERM) {
-                    without_server.push(node);
-                }
-            }
-            world::crash(&without_server, Crash::Process);
-        }
+        Fault::Terminate(nodes) => terminate(nodes),
         Fault::KillProcess { nodes, matching } => {
             for &node in nodes {
                 signal_server(node, matching.as_deref(), libc::SIGKILL);
             }
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
-        Fault::CrashRestart(nodes) => {
-            // A process that another fault has killed stays down until that fault ends.
-            let stays_down = |node: NodeId| !world::with(|world| world.kernel.is_up(node)) && hooks.is_held_down(node);
-            let booting: Vec<NodeId> = nodes.iter().copied().filter(|&node| !stays_down(node)).collect();
-            world::crash(nodes, Crash::Power);
-            booting.into_iter().for_each(|node| world::boot(node));
-        }
+        Fault::CrashRestart(nodes) => crash_and_restart(nodes, hooks),
         Fault::Reconfigure { nodes, .. } => reconfigure(nodes, hooks),
         Fault::Action { name, args, on } => {
             if let Some((operator, action)) = hooks.action(name, args, on.as_deref()) {
@@ -74,13 +68,40 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
     }
 }
 
+/// Sends `SIGTERM` to the server of each node, and kills the nodes that have no server.
+fn terminate(nodes: &[NodeId]) {
+    let mut without_server = Vec::new();
+    for &node in nodes {
+        let has_server = signal_server(node, None, libc::SIGTERM);
+        if !has_server {
+            without_server.push(node);
+        }
+    }
+    world::crash(&without_server, Crash::Process);
+}
+
+fn crash_and_restart(nodes: &[NodeId], hooks: &dyn SystemHooks) {
+    // A process that another fault has killed stays down until that fault ends.
+    let mut booting = nodes.to_vec();
+    booting.retain(|&node| world::with(|world| world.kernel.is_up(node)) || !hooks.is_held_down(node));
+
+    world::crash(nodes, Crash::Power);
+    for node in booting {
+        world::boot(node);
+    }
+}
+
 /// Sends a signal to one of some [processes](world::server_processes), and returns whether there was any. The choice
 /// depends on the seed and the time, so a frozen run makes the same one.
 fn signal_server(node: NodeId, matching: Option<&str>, signal: i32) -> bool {
     let processes = world::server_processes(node, matching);
+    if processes.is_empty() {
+        return false;
+    }
+
     let now = world::now();
-    let draw = world::with(|world| world.node(node).random.draw(u64::MAX, now).0);
-    let Some(index) = draw.checked_rem(processes.len() as u64) else { return false };
+    let draw = world::with(|world| world.node(node).random.draw(VICTIM_DRAWS, now).0);
+    let index = draw % processes.len() as u64;
     for program in world::programs(node) {
         program.signal(processes[index as usize], signal);
     }
@@ -97,24 +118,26 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             (format!("undo {}", fault.description), Payload::Undo(fault))
         });
     });
+
     match fault {
-        Fault::Crash(nodes)
-        | Fault::Kill(nodes)
-        | Fault::Terminate(nodes)
-        | Fault::Readdress(nodes)
-        | Fault::Wipe(nodes) => {
-            if let Fault::Terminate(_) = fault {
-                world::crash(nodes, Crash::Process);
-            }
+        Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Readdress(nodes) | Fault::Wipe(nodes) => {
+            boot_unless_held_down(nodes, hooks)
+        }
+        Fault::Terminate(nodes) => {
+            // A server that has not shut down by now is killed.
+            world::crash(nodes, Crash::Process);
             boot_unless_held_down(nodes, hooks);
         }
         Fault::AbortJournal(nodes) => {
             switch(id, fault, Switch::Off);
-            let has_ended = |node: &NodeId| world::with(|world| world.disk_of(*node).device.aborted.is_some());
-            world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
+            // Only a reboot makes a file system with an aborted journal usable again.
+            let mut aborted = nodes.clone();
+            aborted.retain(|&node| world::with(|world| world.disk_of(node).device.aborted.is_some()));
+            world::crash(&aborted, Crash::Power);
             boot_unless_held_down(nodes, hooks);
         }
         Fault::Reconfigure { nodes, temporary: true, .. } => reconfigure(nodes, hooks),
+        // These faults have no duration.
         Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::Reconfigure { .. } | Fault::Action { .. } => {}
         Fault::Reset { .. } | Fault::Errno(_) => {}
         _ => switch(id, fault, Switch::Off),
@@ -138,57 +161,6 @@ fn reconfigure(nodes: &[NodeId], hooks: &dyn SystemHooks) {
         }
     }
     boot_unless_held_down(nodes, hooks);
-}
-
-/// The directed links that a fault cuts.
-fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
-    let mut links = Vec::new();
-    match fault {
-        Fault::Partition { groups, .. } => {
-            for (i, group) in groups.iter().enumerate() {
-                for other in &groups[i + 1..] {
-                    links.extend(pairs(group, other).flat_map(|(a, b)| [(a, b), (b, a)]));
-                }
-            }
-        }
-        Fault::Isolate(nodes) => {
-            for &a in nodes {
-                for b in (0..all as u16).map(NodeId) {
-                    // Between two isolated nodes the link would be listed from either end.
-                    if !nodes.contains(&b) || a < b {
-                        links.extend([(a, b), (b, a)]);
-                    }
-                }
-            }
-        }
-        Fault::Ring(nodes) => {
-            for (i, &receiver) in nodes.iter().enumerate() {
-                let neighbours = ring_neighbours(i, nodes.len());
-                let cut = (0..nodes.len()).filter(|other| *other != i && !neighbours.contains(other));
-                links.extend(cut.map(|other| (nodes[other], receiver)));
-            }
-        }
-        Fault::OneWay { from, to } => links.extend(pairs(from, to)),
-        _ => {}
-    }
-    links
-}
-
-/// The peers that a node in a ring of `n` receives from: its nearest neighbours, alternating, up to a majority with
-/// itself. Each node gets a different majority.
-fn ring_neighbours(place: usize, n: usize) -> Vec<usize> {
-    let by_distance = (1..n).flat_map(|distance| [(place + distance) % n, (place + n - distance) % n]);
-    let mut neighbours: Vec<usize> = Vec::new();
-    for other in by_distance {
-        if neighbours.len() < n / 2 && !neighbours.contains(&other) {
-            neighbours.push(other);
-        }
-    }
-    neighbours
-}
-
-fn pairs(from: &[NodeId], to: &[NodeId]) -> impl Iterator<Item = (NodeId, NodeId)> {
-    from.iter().flat_map(|&a| to.iter().filter(move |&&b| b != a).map(move |&b| (a, b)))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -234,6 +206,7 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
         }
         world.kernel.wake_all(wakers)
     });
+    // Wakers that do not belong to the kernel may run any code, so they are called after the world is released.
     foreign.into_iter().for_each(Waker::wake);
 }
 
@@ -246,8 +219,12 @@ fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: b
         Fault::Pause(_) => world.kernel.resume(node),
         Fault::Preempt(_) if on => world.preemptions.forced.begin(node, id),
         Fault::Preempt(_) => return Vec::from_iter(world.preemptions.forced.end(node, id)),
-        Fault::Dns { answer, .. } if on => _ = world.node(node).dns_faults.insert(id, *answer),
-        Fault::Dns { .. } => _ = world.node(node).dns_faults.remove(&id),
+        Fault::Dns { answer, .. } if on => {
+            world.node(node).dns_faults.insert(id, *answer);
+        }
+        Fault::Dns { .. } => {
+            world.node(node).dns_faults.remove(&id);
+        }
         Fault::SlowCpu { poll, .. } => world.kernel.slow_down(node, id, on.then(|| poll.nanos())),
         Fault::Clock { offset, drift_ppm, .. } => world.skew_clock(node, sign * offset.nanos(), sign * drift_ppm),
         Fault::Disk { set, files, .. } => {
@@ -267,10 +244,13 @@ fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: b
     Vec::new()
 }
 
+/// Cuts or restores the links of a partition. A link counts its cuts, because partitions may overlap.
 fn switch_cuts(world: &mut World, fault: &Resolved, in_flight: InFlight, on: bool) {
-    for (from, to) in cuts(fault, world.nodes.len()) {
+    for (from, to) in cut_by(fault, world.nodes.len()) {
         let link = world.net.link(from, to);
         link.cut = if on { link.cut + 1 } else { link.cut - 1 };
-        link.severed += u32::from(on && in_flight == InFlight::Drop);
+        if on && in_flight == InFlight::Drop {
+            link.severed += 1;
+        }
     }
 }

@@ -7,6 +7,7 @@
 
 mod apply;
 mod describe;
+mod links;
 #[doc(hidden)]
 pub mod nemesis;
 
@@ -436,29 +437,10 @@ impl<N> Fault<N> {
             Fault::Pause(_) => Some((|effects| effects.stalled, "no task was ready on the nodes")),
             Fault::Preempt(_) => Some((|effects| effects.preempted, "no thread of a program ran on the nodes")),
             // No counter shows a change of latency or bandwidth.
-            Fault::Link { set, .. } if set.latency.is_none() && set.bandwidth.is_none() => Some((
-                |effects| effects.lost + effects.duplicated + effects.reordered + effects.queued + effects.overflowed,
-                "no message was affected",
-            )),
-            // Nor a change of a disk's latency or bandwidth.
-            Fault::Disk { set, .. }
-                if set.read.is_none() && set.write.is_none() && set.sync.is_none() && set.bandwidth.is_none() =>
-            {
-                Some((
-                    |effects| {
-                        effects.read_errors
-                            + effects.write_errors
-                            + effects.sync_errors
-                            + effects.corrupt_reads
-                            + effects.misdirected
-                            + effects.lies
-                            + effects.disk_queued
-                            + effects.disk_full
-                            + effects.short_writes
-                    },
-                    "no operation was affected",
-                ))
-            }
+            Fault::Link { set, .. } if changes_link_speed(set) => None,
+            Fault::Disk { set, .. } if changes_disk_speed(set) => None,
+            Fault::Link { .. } => Some((affected_messages, "no message was affected")),
+            Fault::Disk { .. } => Some((affected_disk_operations, "no operation was affected")),
             Fault::DiskStall(_) => Some((|effects| effects.disk_stalled, "no operation waited")),
             Fault::AbortJournal(_) => Some((|effects| effects.aborted, "nothing was synced")),
             Fault::DiskFull { .. } => {
@@ -470,8 +452,27 @@ impl<N> Fault<N> {
     }
 }
 
+fn changes_link_speed(patch: &LinkPatch) -> bool {
+    patch.latency.is_some() || patch.bandwidth.is_some()
+}
+
+fn changes_disk_speed(patch: &DiskPatch) -> bool {
+    patch.read.is_some() || patch.write.is_some() || patch.sync.is_some() || patch.bandwidth.is_some()
+}
+
+fn affected_messages(effects: &Effects) -> u64 {
+    effects.lost + effects.duplicated + effects.reordered + effects.queued + effects.overflowed
+}
+
+fn affected_disk_operations(effects: &Effects) -> u64 {
+    let failed = effects.read_errors + effects.write_errors + effects.sync_errors;
+    let silently_wrong = effects.corrupt_reads + effects.misdirected + effects.lies;
+    let limited = effects.disk_queued + effects.disk_full + effects.short_writes;
+    failed + silently_wrong + limited
+}
+
 impl Fault<Vec<NodeId>> {
-    /// The nodes that it takes down for as long as it lasts, which the fault budget counts.
+    /// The nodes that the fault takes down for as long as it lasts, which the fault budget counts.
     #[doc(hidden)]
     pub fn takes_down(&self) -> &[NodeId] {
         match self {
@@ -495,7 +496,7 @@ impl Fault<Vec<NodeId>> {
         }
     }
 
-    /// The nodes that lose their memory, which protected nodes must not.
+    /// The nodes that lose their memory. None of them may be a protected node.
     #[doc(hidden)]
     pub fn destroys(&self) -> &[NodeId] {
         match self {

@@ -20,8 +20,8 @@ use crate::base::seed::{Draw, Key, Probability, Purpose, Seed};
 use crate::base::{NodeId, Time};
 use crate::trace::digest::hash_bytes;
 
-/// The time during which a node has a preempted thread is at most this, plus this fraction of the time that has passed.
-/// More would break the timing that correct programs may expect of a busy host.
+/// A node's *allowance* limits the time during which it has a preempted thread to `FREE_NS + now / SHARE_DIVISOR`. More
+/// would break the timing that correct programs may expect of a busy host.
 const FREE_NS: u64 = 32_000_000;
 const SHARE_DIVISOR: u64 = 8;
 
@@ -36,6 +36,9 @@ const MAX_ACCESSES: f64 = 512.0;
 
 /// The entity of the draws for the stall of a run. No hash of a site is that small.
 const STALL: u64 = 2;
+
+/// The first hit of a site is the stall with a chance of one in 2^n. Each run draws n from 1 to this number.
+const MAX_STALL_EXPONENT: u64 = 13;
 
 /// One preemption of a thread in a program, as written by `dst shrink`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -124,7 +127,12 @@ impl Forced {
     /// A fault that still waits for a thread of this node.
     #[inline]
     pub fn pending(&self, node: NodeId) -> Option<u32> {
-        self.0.iter().find(|((on, _), thread)| *on == node && thread.is_none()).map(|((_, fault), _)| *fault)
+        for (&(target, fault), thread) in &self.0 {
+            if target == node && thread.is_none() {
+                return Some(fault);
+            }
+        }
+        None
     }
 
     /// Holds the thread that has this waker until the fault has ended.
@@ -143,15 +151,18 @@ pub struct Preemptions {
     pub forced: Forced,
     policy: Policy,
     strategy: Strategy,
-    /// The keys that choose the breakpoints and the preemptions. Only the second can be reseeded.
+    /// The key of the draws that choose the breakpoints. It is never reseeded.
     breakpoints: Key,
+    /// The key of the draws that choose the preemptions.
     key: Key,
     /// The hits by node and by the hash of the site.
     hits: BTreeMap<(NodeId, u64), u64>,
     /// The listed preemptions that are still to come, by the hash of their site and by their hit.
     due: BTreeMap<(u64, u64), Vec<ListedPreemption>>,
+    /// How much of its allowance each node has used.
     spent: BTreeMap<NodeId, Spent>,
-    /// The same for the preemptions between bytecodes, for which those at the interpreter's locks would leave no time.
+    /// Preemptions between bytecodes have a separate allowance, because those at the interpreter's locks would use up
+    /// a shared one.
     spent_in_bytecode: BTreeMap<NodeId, Spent>,
     has_stalled: bool,
     happened: Vec<ListedPreemption>,
@@ -163,7 +174,9 @@ impl Preemptions {
         for listed in plan.preemptions.iter().flatten() {
             due.entry((hash_bytes(listed.at.as_bytes()), listed.hit)).or_default().push(listed.clone());
         }
-        let [breakpoints, key] = ["breakpoints", "preemptions"].map(|name| seed.key(Purpose::Schedule, name));
+
+        let breakpoints = seed.key(Purpose::Schedule, "breakpoints");
+        let key = seed.key(Purpose::Schedule, "preemptions");
         Preemptions {
             plan,
             forced: Forced::default(),
@@ -230,27 +243,52 @@ impl Preemptions {
     /// Counts a hit of a site at the time `now`, and decides whether the thread with this id is preempted there.
     pub fn hit(&mut self, node: NodeId, node_name: &str, thread: i32, site: Site<'_>, now: u64) -> Option<Preempted> {
         let hash = hash_bytes(site.name.as_bytes());
-        let hit = *self.hits.entry((node, hash)).and_modify(|hits| *hits += 1).or_insert(1);
-        let draw = self.key.draw(hash ^ hash_bytes(node_name.as_bytes()), hit);
-        let is_stall = self.plan.preemptions.is_none() && site.kind != SiteKind::Library && self.stalls(draw, hit);
-        let lasts = if self.plan.preemptions.is_some() {
-            let due = self.due.get_mut(&(hash, hit))?;
-            let index = due.iter().position(|listed| listed.on == node_name)?;
-            due.swap_remove(index).lasts.nanos()
-        } else if is_stall {
-            self.has_stalled = true;
-            self.plan.stall.nanos()
+        let count = self.hits.entry((node, hash)).or_default();
+        *count += 1;
+        let number = *count;
+
+        let preempted = if self.plan.preemptions.is_some() {
+            self.take_listed(node_name, hash, number)
         } else {
-            let hit = Hit { thread: (node, thread), site: hash, kind: site.kind, number: hit, draw };
-            let lasts = self.strategy.decide(self.key, hit).filter(|_| self.are_at_sites())?;
-            self.spend(node, site.kind, now, lasts)?
+            let draw = self.key.draw(hash ^ hash_bytes(node_name.as_bytes()), number);
+            let hit = Hit { thread: (node, thread), site: hash, kind: site.kind, number, draw };
+            self.draw_preemption(node, hit, now)
         };
-        if self.happened.len() <= MAX_LISTED {
+
+        // The list may exceed its limit by one, which marks it as incomplete.
+        if let Some(Preempted { lasts, .. }) = preempted
+            && self.happened.len() <= MAX_LISTED
+        {
             let on = node_name.to_owned();
             let at = site.name.to_owned();
-            self.happened.push(ListedPreemption { on, at, hit, lasts: Time::from_nanos(lasts) });
+            self.happened.push(ListedPreemption { on, at, hit: number, lasts: Time::from_nanos(lasts) });
         }
-        Some(Preempted { lasts, is_stall })
+        preempted
+    }
+
+    /// Removes and returns the preemption that the plan lists for a hit of the site with this hash.
+    fn take_listed(&mut self, node_name: &str, site: u64, hit: u64) -> Option<Preempted> {
+        let due = self.due.get_mut(&(site, hit))?;
+        let index = due.iter().position(|listed| listed.on == node_name)?;
+        let listed = due.swap_remove(index);
+        Some(Preempted { lasts: listed.lasts.nanos(), is_stall: false })
+    }
+
+    /// Lets the seed decide whether a hit is the stall, an ordinary preemption, or neither.
+    fn draw_preemption(&mut self, node: NodeId, hit: Hit, now: u64) -> Option<Preempted> {
+        let kind = hit.kind;
+        if kind != SiteKind::Library && self.stalls(hit.draw, hit.number) {
+            self.has_stalled = true;
+            return Some(Preempted { lasts: self.plan.stall.nanos(), is_stall: true });
+        }
+
+        let lasts = self.strategy.decide(self.key, hit)?;
+        // A run may count hits only to place its stall.
+        if !self.are_at_sites() {
+            return None;
+        }
+        let is_allowed = self.try_charge(node, kind, now, lasts);
+        is_allowed.then_some(Preempted { lasts, is_stall: false })
     }
 
     /// Whether the stall of the run is at this hit. That does not depend on the length of the stall, so a search for
@@ -261,25 +299,30 @@ impl Preemptions {
         }
         // A small test needs a high chance for each hit, and a large one a low chance, or else it would always stall
         // at its start. Taking the lesser of two draws favours the small tests, which have few hits to choose from.
-        let rarity = 1 << self.key.draw(STALL, 0).between(1, 13).min(self.key.draw(STALL, 1).between(1, 13));
+        let first = self.key.draw(STALL, 0).between(1, MAX_STALL_EXPONENT);
+        let second = self.key.draw(STALL, 1).between(1, MAX_STALL_EXPONENT);
+        let rarity = 1 << first.min(second);
+
+        // The chance falls with each further hit of the site.
         draw.again().again().below(hit.saturating_mul(rarity)) == 0
     }
 
-    /// Charges a preemption to its node, and returns its length, unless the node has had its share. Preemptions that
-    /// overlap count once, since they delay no thread further.
-    fn spend(&mut self, node: NodeId, kind: SiteKind, now: u64, lasts: u64) -> Option<u64> {
+    /// Charges a preemption to its node's allowance. Returns false, and charges nothing, if too little is left.
+    /// Preemptions that overlap count once, since they delay no thread further.
+    fn try_charge(&mut self, node: NodeId, kind: SiteKind, now: u64, lasts: u64) -> bool {
         let (account, free_ns) = match kind {
             SiteKind::Own | SiteKind::Library => (&mut self.spent, FREE_NS),
             SiteKind::Bytecode => (&mut self.spent_in_bytecode, FREE_BYTECODE_NS),
         };
         let spent = account.entry(node).or_default();
         let until_ns = spent.until_ns.max(now + lasts);
-        let total_ns = spent.total_ns + (until_ns - spent.until_ns.max(now));
+        let uncharged_from = spent.until_ns.max(now);
+        let total_ns = spent.total_ns + (until_ns - uncharged_from);
         if total_ns > free_ns + now / SHARE_DIVISOR {
-            return None;
+            return false;
         }
         *spent = Spent { total_ns, until_ns };
-        Some(lasts)
+        true
     }
 
     /// The preemptions of the run in their order, or none if there were too many to list.

@@ -1,8 +1,8 @@
 //! The errors with which the fault `errno` can fail a system call.
 //!
-//! They are those that the surroundings can cause in a correct program, after section 2 of the Linux manual. Errors
-//! that blame an argument, such as `EBADF`, are left out. So is `EAGAIN` on a descriptor, since it promises a later
-//! event.
+//! Only errors that the environment can cause in a correct program are listed, following section 2 of the Linux manual.
+//! Errors that blame an argument, such as `EBADF`, are left out. So is `EAGAIN` on a descriptor, since it promises a
+//! later event.
 
 use Circumstance::*;
 use check::sort;
@@ -13,54 +13,80 @@ use crate::base::NodeId;
 /// A fact about one call, without which Linux does not return certain errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Circumstance {
-    /// It acts on a file or a directory of a disk.
+    /// The call acts on a file or a directory of a disk.
     OnDisk,
-    /// It may create its file, or has it open for writing.
+    /// The call may create its file, or has it open for writing.
     Writing,
-    /// It acts on a socket.
+    /// The call acts on a socket.
     OnSocket,
-    /// That is a TCP socket without a connection.
+    /// The call acts on a TCP socket without a connection.
     Unconnected,
-    /// That is a TCP socket with an established connection.
+    /// The call acts on a TCP socket with an established connection.
     Connected,
-    /// It acts on a socket, a pipe or the like that lacks `O_NONBLOCK`.
+    /// The call acts on a socket, a pipe or the like that lacks `O_NONBLOCK`.
     Blocking,
 }
 
-/// Calls, each of which stands for its family; the circumstances; and the errors that are possible under all of these.
-const ERRORS: &[(&[&str], &[Circumstance], &[&str])] = &[
-    (
-        &["open", "socket", "socketpair", "accept", "pipe", "eventfd", "epoll_create"],
-        &[],
-        &["EMFILE", "ENFILE", "ENOMEM"],
-    ),
-    (&["open", "execve"], &[], &["EACCES", "ENOENT", "EPERM"]),
-    (&["open", "read", "stat", "getdents64", "execve"], &[OnDisk], &["EIO"]),
-    (&["open", "write", "fallocate"], &[OnDisk, Writing], &["EDQUOT", "EIO", "ENOSPC", "EROFS"]),
-    (&["close"], &[OnDisk, Writing], &["EDQUOT", "EIO", "ENOSPC"]),
-    (&["fsync", "truncate", "rename", "link", "symlink", "mkdir"], &[OnDisk], &["EDQUOT", "EIO", "ENOSPC", "EROFS"]),
-    (&["rename", "link", "symlink", "mkdir", "unlink", "rmdir"], &[], &["EACCES", "ENOENT", "ENOMEM", "EPERM"]),
-    (&["unlink", "rmdir", "chmod", "chown"], &[OnDisk], &["EIO", "EPERM", "EROFS"]),
-    (&["rename", "link"], &[], &["EXDEV"]),
-    (&["flock"], &[], &["ENOLCK"]),
-    (&["bind", "listen"], &[Unconnected], &["EADDRINUSE"]),
-    (&["accept"], &[], &["ECONNABORTED", "ENOBUFS"]),
-    (&["connect"], &[Unconnected], &["EADDRNOTAVAIL", "EHOSTUNREACH", "ENETUNREACH"]),
-    (&["connect"], &[Unconnected, Blocking], &["ECONNREFUSED", "ETIMEDOUT"]),
-    (&["write", "sendto"], &[OnSocket], &["ENOBUFS", "ENOMEM"]),
-    (&["write", "sendto"], &[Connected], &["ECONNRESET", "EPIPE", "ETIMEDOUT"]),
-    (&["read", "recvfrom"], &[Connected], &["ECONNRESET", "ETIMEDOUT"]),
-    (&["read", "write", "recvfrom", "sendto", "accept"], &[Blocking], &["EINTR"]),
-    (&["poll", "select", "epoll_wait"], &[], &["EINTR"]),
-    (&["mmap", "mremap", "fork", "execve", "stat"], &[], &["ENOMEM"]),
-    (&["fork"], &[], &["EAGAIN"]),
+/// Some errors that Linux can return from some calls.
+struct Rule {
+    /// Each call stands for its [family](family_of).
+    calls: &'static [&'static str],
+    /// The circumstances that must all hold.
+    needs: &'static [Circumstance],
+    errnos: &'static [&'static str],
+}
+
+const RULES: &[Rule] = &[
+    Rule {
+        calls: &["open", "socket", "socketpair", "accept", "pipe", "eventfd", "epoll_create"],
+        needs: &[],
+        errnos: &["EMFILE", "ENFILE", "ENOMEM"],
+    },
+    Rule { calls: &["open", "execve"], needs: &[], errnos: &["EACCES", "ENOENT", "EPERM"] },
+    Rule { calls: &["open", "read", "stat", "getdents64", "execve"], needs: &[OnDisk], errnos: &["EIO"] },
+    Rule {
+        calls: &["open", "write", "fallocate"],
+        needs: &[OnDisk, Writing],
+        errnos: &["EDQUOT", "EIO", "ENOSPC", "EROFS"],
+    },
+    Rule { calls: &["close"], needs: &[OnDisk, Writing], errnos: &["EDQUOT", "EIO", "ENOSPC"] },
+    Rule {
+        calls: &["fsync", "truncate", "rename", "link", "symlink", "mkdir"],
+        needs: &[OnDisk],
+        errnos: &["EDQUOT", "EIO", "ENOSPC", "EROFS"],
+    },
+    Rule {
+        calls: &["rename", "link", "symlink", "mkdir", "unlink", "rmdir"],
+        needs: &[],
+        errnos: &["EACCES", "ENOENT", "ENOMEM", "EPERM"],
+    },
+    Rule { calls: &["unlink", "rmdir", "chmod", "chown"], needs: &[OnDisk], errnos: &["EIO", "EPERM", "EROFS"] },
+    Rule { calls: &["rename", "link"], needs: &[], errnos: &["EXDEV"] },
+    Rule { calls: &["flock"], needs: &[], errnos: &["ENOLCK"] },
+    Rule { calls: &["bind", "listen"], needs: &[Unconnected], errnos: &["EADDRINUSE"] },
+    Rule { calls: &["accept"], needs: &[], errnos: &["ECONNABORTED", "ENOBUFS"] },
+    Rule { calls: &["connect"], needs: &[Unconnected], errnos: &["EADDRNOTAVAIL", "EHOSTUNREACH", "ENETUNREACH"] },
+    Rule { calls: &["connect"], needs: &[Unconnected, Blocking], errnos: &["ECONNREFUSED", "ETIMEDOUT"] },
+    Rule { calls: &["write", "sendto"], needs: &[OnSocket], errnos: &["ENOBUFS", "ENOMEM"] },
+    Rule { calls: &["write", "sendto"], needs: &[Connected], errnos: &["ECONNRESET", "EPIPE", "ETIMEDOUT"] },
+    Rule { calls: &["read", "recvfrom"], needs: &[Connected], errnos: &["ECONNRESET", "ETIMEDOUT"] },
+    Rule { calls: &["read", "write", "recvfrom", "sendto", "accept"], needs: &[Blocking], errnos: &["EINTR"] },
+    Rule { calls: &["poll", "select", "epoll_wait"], needs: &[], errnos: &["EINTR"] },
+    Rule { calls: &["mmap", "mremap", "fork", "execve", "stat"], needs: &[], errnos: &["ENOMEM"] },
+    Rule { calls: &["fork"], needs: &[], errnos: &["EAGAIN"] },
 ];
 
 /// The names of the errors that a call can get, in alphabetical order. `holds` says which circumstances apply.
 pub fn errnos_of(call: &str, holds: &dyn Fn(&Circumstance) -> bool) -> Vec<&'static str> {
     let family = family_of(call);
-    let rows = ERRORS.iter().filter(|(calls, needed, _)| calls.contains(&&*family[0]) && needed.iter().all(holds));
-    let mut errnos = Vec::from_iter(rows.flat_map(|(.., errnos)| errnos.iter().copied()));
+    let family_name = family[0].as_str();
+
+    let mut errnos = Vec::new();
+    for rule in RULES {
+        if rule.calls.contains(&family_name) && rule.needs.iter().all(holds) {
+            errnos.extend_from_slice(rule.errnos);
+        }
+    }
     sort::ascending(&mut errnos);
     errnos.dedup();
     errnos
@@ -73,7 +99,7 @@ pub struct EnteredCall {
     pub node: NodeId,
     /// Its name, as Linux has it.
     pub name: &'static str,
-    /// All that holds for it.
+    /// The circumstances that hold for the call.
     pub circumstances: Vec<Circumstance>,
     /// The name of the error that a fault has chosen for it.
     pub error: Option<String>,

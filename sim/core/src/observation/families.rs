@@ -47,8 +47,10 @@ const FAMILIES: &[&[&str]] = &[
     &["kill", "tkill", "tgkill", "pidfd_send_signal", "rt_sigqueueinfo", "rt_tgsigqueueinfo"],
 ];
 
-/// The names of the calls in the family of a call, including its own.
+/// The names of the calls in the family of a call, including its own. The first one names the family.
 pub fn family_of(call: &str) -> Vec<String> {
-    let family = FAMILIES.iter().find(|family| family.contains(&call));
-    family.map_or_else(|| vec![call.to_owned()], |family| family.iter().map(|&name| name.to_owned()).collect())
+    match FAMILIES.iter().find(|family| family.contains(&call)) {
+        Some(family) => family.iter().map(|&name| name.to_owned()).collect(),
+        None => vec![call.to_owned()],
+    }
 }

@@ -35,7 +35,7 @@ pub struct Copies {
     pub places: Places,
     /// The absolute path of the directory with the contents, each at its [`Copies::location`].
     pub directory: PathBuf,
-    /// What becomes of a path that the table does not have.
+    /// How a path is looked up if the table does not have it.
     pub fallback: Fallback,
 }
 
@@ -49,12 +49,14 @@ pub enum Fallback {
 }
 
 impl Copies {
-    /// Where the contents of a file are kept, relative to the directory. The file keeps its name, for backtraces and
-    /// debuggers, and each original path has a copy of its own, so that a mapping leads back to it.
+    /// The path of the copy of a file, relative to the directory: `CONTENT_HASH-PATH_HASH/NAME`.
+    ///
+    /// The file keeps its name, for backtraces and debuggers. Files with equal contents get separate copies, so that
+    /// the original path can be found from the copy that a program has mapped.
     pub fn location(path: &Path, hash: &str) -> PathBuf {
         let normalized: PathBuf = path.iter().collect();
-        let of_path = XxHash3_64::oneshot(normalized.as_os_str().as_encoded_bytes()) >> 32;
-        Path::new(&format!("{hash}-{of_path:08x}")).join(path.file_name().unwrap_or_default())
+        let path_hash = XxHash3_64::oneshot(normalized.as_os_str().as_encoded_bytes()) >> 32;
+        Path::new(&format!("{hash}-{path_hash:08x}")).join(path.file_name().unwrap_or_default())
     }
 
     /// The path of the copy of a file, if there is one.
@@ -65,8 +67,8 @@ impl Copies {
 
     /// The absolute path of the original of a copy.
     pub(super) fn original_of(&self, copy: &Path) -> Option<PathBuf> {
-        let mut namesakes = self.files.read.keys().filter(|path| path.file_name() == copy.file_name());
-        let original = namesakes.find(|path| self.copy_of(path).as_deref() == Some(copy))?;
+        let mut candidates = self.files.read.keys().filter(|path| path.file_name() == copy.file_name());
+        let original = candidates.find(|path| self.copy_of(path).as_deref() == Some(copy))?;
         Some(self.places.project.join(original).components().collect())
     }
 }

@@ -18,7 +18,7 @@ pub struct HostFiles {
     pub unread: BTreeMap<PathBuf, u64>,
     /// The modification time of each mounted file and directory that was found, in nanoseconds since 1970.
     pub modified: BTreeMap<PathBuf, i64>,
-    /// The files among these that their owner may execute.
+    /// The files in `modified` that their owner may execute.
     pub runnable: BTreeSet<PathBuf>,
     /// The symbolic links that were found. A path that was also followed is in one of the other lists too.
     pub links: BTreeMap<PathBuf, HostLink>,
@@ -40,7 +40,7 @@ pub struct HostLink {
 }
 
 impl HostFiles {
-    /// What a directory has instead of a hash.
+    /// The placeholder that a directory has instead of a hash.
     pub const DIRECTORY: &str = "00000000000000000000000000000000";
 
     /// Adds the files of another run.
@@ -59,14 +59,16 @@ impl HostFiles {
 
     /// Notes that the lookup of a path has failed.
     pub fn note_absent(&mut self, path: &Path, errno: i32) {
-        if self.absent.insert(path.to_owned(), errno).is_none() {
+        let previous = self.absent.insert(path.to_owned(), errno);
+        if previous.is_none() {
             self.order.push(path.to_owned());
         }
     }
 
     /// Notes that a program has listed a directory.
     pub fn note_listed(&mut self, path: &Path) {
-        if self.listed.insert(path.to_owned()) {
+        let is_new = self.listed.insert(path.to_owned());
+        if is_new {
             self.order.push(path.to_owned());
         }
     }
@@ -78,20 +80,12 @@ impl HostFiles {
 
     /// The paths at and below a directory that are known to exist.
     pub fn below<'a>(&'a self, directory: &'a Path) -> impl Iterator<Item = &'a Path> {
-        fn within<'a, T>(
-            all: &'a BTreeMap<PathBuf, T>,
-            directory: &'a Path,
-        ) -> impl Iterator<Item = (&'a Path, &'a T)> {
-            // The table may cover all of `/usr`, so the search ends at the first path outside of the directory.
-            let entries = all.range(directory.to_owned()..).map(|(path, value)| (path.as_path(), value));
-            entries.take_while(move |(path, _)| path.starts_with(directory))
-        }
         let read = within(&self.read, directory).map(|(path, _)| path);
         let unread = within(&self.unread, directory).map(|(path, _)| path);
         let links = within(&self.links, directory).map(|(path, _)| path);
         // Devices, FIFOs and sockets are listed, although programs are denied access to them.
-        let special =
-            within(&self.absent, directory).filter(|(_, errno)| **errno == libc::EACCES).map(|(path, _)| path);
+        let denied = within(&self.absent, directory).filter(|(_, errno)| **errno == libc::EACCES);
+        let special = denied.map(|(path, _)| path);
         read.chain(unread).chain(links).chain(special)
     }
 
@@ -117,7 +111,16 @@ impl HostFiles {
         if self.read.get(path).is_none_or(|known| known != hash) {
             self.read.insert(path.to_owned(), hash.to_owned());
             self.unread.remove(path);
-            self.order.extend((hash != HostFiles::DIRECTORY).then(|| path.to_owned()));
+            if hash != HostFiles::DIRECTORY {
+                self.order.push(path.to_owned());
+            }
         }
     }
+}
+
+/// The entries of a table whose paths are at or below a directory.
+fn within<'a, T>(table: &'a BTreeMap<PathBuf, T>, directory: &'a Path) -> impl Iterator<Item = (&'a Path, &'a T)> {
+    // The table may cover all of `/usr`, so the search ends at the first path outside of the directory.
+    let entries = table.range(directory.to_owned()..).map(|(path, value)| (path.as_path(), value));
+    entries.take_while(move |(path, _)| path.starts_with(directory))
 }

@@ -39,7 +39,7 @@ pub struct Choices {
     /// The number of events and hits of breakpoints before the test first started a thread, a goroutine or a process,
     /// used the network, or waited for a timer. `None` if it never did, so that it had only one schedule.
     pub work_before_schedule: Option<u64>,
-    /// Whether it has used something that is drawn: random numbers, or the order of a hash table or a directory.
+    /// Whether the test has used something that is drawn: random numbers, or the order of a hash table or a directory.
     pub has_drawn: bool,
     /// Whether it has generated machine code, in which no thread can be preempted.
     pub has_generated_code: bool,
@@ -94,7 +94,7 @@ pub trait Runtime {
     /// Returns the names of all system calls that are simulated.
     fn system_calls(&self) -> Vec<&'static str>;
 
-    /// Returns whether a program of the current run has had this function, for which the run has watched. With
+    /// Returns whether a program of the current run contains this function, which a trigger must be watching. With
     /// `is_prefix`, any function whose name begins with `name` counts.
     fn has_function(&self, name: &str, is_prefix: bool) -> bool;
 

@@ -1,4 +1,4 @@
-//! The user of a command that runs on a branch of a run.
+//! The user's terminal or pipes, to which a command such as a shell is attached when it runs on a node of a replay.
 
 use std::io;
 

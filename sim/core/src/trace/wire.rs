@@ -8,14 +8,17 @@ use crate::base::content::Description;
 use crate::base::data::{Data, Fields, Name, Named};
 use crate::base::{NodeId, intern};
 
-/// One of a few names. Without this alias, serde's derive would borrow the string from its input.
+/// A name from a small set, such as that of an event.
+/// Without this alias, serde's derive would borrow the string from its input.
 pub(super) type StaticName = &'static str;
 
+/// Deserializes a [`StaticName`], by interning it.
 pub(super) fn interned<'de, D: Deserializer<'de>>(deserializer: D) -> Result<StaticName, D::Error> {
     Ok(intern(&String::deserialize(deserializer)?))
 }
 
-/// [`Data`] with its variants. `Data` itself serializes like the value that it stands for, which loses them.
+/// A mirror of [`Data`] that is serialized with the names of its variants. `Data` itself serializes like the value that
+/// it stands for, so a list and a tuple, for example, could not be told apart afterwards.
 #[derive(Serialize, Deserialize)]
 enum Tagged {
     Unit,
@@ -68,8 +71,9 @@ fn tag(data: &Data) -> Tagged {
             };
             Tagged::Named { name: named.name.clone(), is_variant: named.is_variant, fields }
         }
-        Data::Encoded(it) => {
-            Tagged::Encoded { name: it.name.clone(), text: it.text.clone(), data: Box::new(tag(&it.data)) }
+        Data::Encoded(encoded) => {
+            let data = Box::new(tag(&encoded.data));
+            Tagged::Encoded { name: encoded.name.clone(), text: encoded.text.clone(), data }
         }
     }
 }
@@ -106,6 +110,7 @@ fn untag(tagged: Tagged) -> Data {
     }
 }
 
+/// For `#[serde(with)]` on a field of the type [`Data`].
 pub(super) mod data {
     use super::*;
 
@@ -118,6 +123,7 @@ pub(super) mod data {
     }
 }
 
+/// For `#[serde(with)]` on a field of the type `Option<Arc<Data>>`.
 pub(super) mod shared_data {
     use super::*;
 

@@ -38,7 +38,7 @@ impl DnsAnswer {
     }
 }
 
-/// The addresses that nodes have got after their first ones.
+/// The addresses that the fault `readdress` has assigned.
 #[derive(Default)]
 pub(super) struct AddressPool {
     next: u16,
@@ -50,8 +50,12 @@ impl World {
     #[inline]
     pub fn node_at(&self, ip: IpAddr) -> Option<NodeId> {
         let host = HostNumber::of(ip)?;
-        let first_owner = Some(NodeId(host.0 - 1)).filter(|node| node.index() < self.nodes.len());
-        first_owner.or_else(|| self.addresses.owners.get(&host).copied())
+        // Node N begins with the host number N + 1. All other addresses come from the pool.
+        let first_owner = NodeId(host.0 - 1);
+        if first_owner.index() < self.nodes.len() {
+            return Some(first_owner);
+        }
+        self.addresses.owners.get(&host).copied()
     }
 
     /// Gives a new address to a node whose processes have ended.
@@ -59,13 +63,14 @@ impl World {
         let new = HostNumber(POOL_START + self.addresses.next);
         self.addresses.next = (self.addresses.next + 1) % POOL_SIZE;
         self.addresses.owners.insert(new, node);
+
         let old = std::mem::replace(&mut self.node(node).host, new);
         self.node(node).former_host = Some(old);
         self.tcp(node, |stack, _| stack.host = new);
         self.record(node, Kind::Fault, |_| format!("its address changes from {} to {}", old.ip(), new.ip()));
     }
 
-    /// The fault of the running node's name server, if it has one.
+    /// The latest fault of the running node's name server, if it has one.
     pub fn dns_fault(&self) -> Option<DnsAnswer> {
         self.nodes[self.kernel.here().index()].dns_faults.values().next_back().copied()
     }

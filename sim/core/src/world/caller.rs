@@ -1,6 +1,8 @@
-//! The caller of a function: the innermost code outside of the simulator and the standard library.
+//! Finds the code under test that is to blame for a refused call, a hang or a panic, by walking the stack.
 //!
-//! Code is identified by its source file: in the debug information of release builds, many functions have no full name.
+//! Frames are classified by their source files, because many functions have no full name in the debug information of a
+//! release build. A file belongs to the simulator, to the standard library, to a *library* (a dependency that Cargo has
+//! fetched), or to the project's own code.
 
 use std::fmt::{self, Display, Formatter};
 use std::ops::ControlFlow;
@@ -26,7 +28,7 @@ pub(crate) struct Caller {
     /// Where the project's own code called the library that made the call.
     from: Option<Site>,
     /// Whether the call is made to print a backtrace or a panic.
-    pub reports: bool,
+    pub is_reporting: bool,
 }
 
 /// The files that report a call. They are never its caller.
@@ -37,22 +39,28 @@ const DRIVER: &str = "world/drive.rs";
 
 /// Whether a source file belongs to the simulator or to its harness.
 pub(super) fn is_simulator(file: &str) -> bool {
-    ["core", "harness", "linux", "platform"].iter().any(|part| is_in(file, part, ""))
+    ["core", "harness", "linux", "platform"].iter().any(|part| is_in_crate(file, part, ""))
 }
 
 /// Whether a file is in the crate `seedbed-PART`, with a path below `src` that begins with `prefix`. The directory of
 /// the crate is `sim/PART` in the repository, and has the name of the package in a registry or among vendored crates.
-fn is_in(file: &str, part: &str, prefix: &str) -> bool {
+fn is_in_crate(file: &str, part: &str, prefix: &str) -> bool {
     let Some((directory, path)) = file.rsplit_once("/src/") else { return false };
     let (parent, name) = directory.rsplit_once('/').unwrap_or(("", directory));
-    let version = name.strip_prefix("seedbed-").and_then(|name| name.strip_prefix(part));
-    let is_package = version.is_some_and(|version| ["", concat!("-", env!("CARGO_PKG_VERSION"))].contains(&version));
-    (is_package || name == part && parent.ends_with("sim")) && path.starts_with(prefix)
+    let is_in_repository = name == part && parent.ends_with("sim");
+    (is_in_repository || is_package_directory(name, part)) && path.starts_with(prefix)
+}
+
+/// Whether a name is `seedbed-PART` or `seedbed-PART-VERSION`.
+fn is_package_directory(name: &str, part: &str) -> bool {
+    const VERSION_SUFFIX: &str = concat!("-", env!("CARGO_PKG_VERSION"));
+    let package = name.strip_suffix(VERSION_SUFFIX).unwrap_or(name);
+    package.strip_prefix("seedbed-") == Some(part)
 }
 
 /// Finds the caller of an intercepted function, or the code that a signal has interrupted.
 pub(crate) fn caller() -> Caller {
-    caller_of(|file| REPORTERS.iter().any(|reporter| is_in(file, "core", reporter)))
+    caller_of(|file| REPORTERS.iter().any(|reporter| is_in_crate(file, "core", reporter)))
 }
 
 /// Visits the functions on the stack with their source files, innermost first, until `visit` breaks.
@@ -63,7 +71,8 @@ fn walk_stack(mut visit: impl FnMut(&Symbol, String) -> ControlFlow<()>) {
         // A frame has a symbol for each function that was inlined into it.
         backtrace::resolve_frame(frame, |symbol| {
             if flow.is_continue() {
-                flow = visit(symbol, symbol.filename().map(|file| file.display().to_string()).unwrap_or_default());
+                let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
+                flow = visit(symbol, file);
             }
         });
         flow.is_continue()
@@ -73,13 +82,13 @@ fn walk_stack(mut visit: impl FnMut(&Symbol, String) -> ControlFlow<()>) {
 /// Finds the caller of the code in the files that `is_callee` accepts.
 pub(super) fn caller_of(is_callee: fn(&str) -> bool) -> Caller {
     let mut caller = Caller::default();
-    let mut is_below = false;
+    let mut has_passed_callee = false;
     walk_stack(|symbol, file| {
         if is_callee(&file) {
-            is_below = true;
-        } else if is_below {
+            has_passed_callee = true;
+        } else if has_passed_callee {
             let name = symbol.name().map(|name| name.to_string()).unwrap_or_default();
-            return caller.add(&name, file, symbol.lineno());
+            return caller.visit_frame(&name, file, symbol.lineno());
         }
         ControlFlow::Continue(())
     });
@@ -87,68 +96,93 @@ pub(super) fn caller_of(is_callee: fn(&str) -> bool) -> Caller {
 }
 
 /// The innermost source line outside of the simulator that awaits the future being polled.
-pub(super) fn awaiting() -> Option<String> {
+pub(super) fn await_site() -> Option<String> {
     let mut site = None;
     walk_stack(|symbol, file| {
-        let is_polled = is_in(&file, "core", DRIVER);
+        let is_end_of_task = is_in_crate(&file, "core", DRIVER);
         if !is_skipped(&file) && !is_library(&file) && !is_simulator(&file) {
             site = symbol.lineno().map(|line| Site { file, line }.to_string());
         }
-        if site.is_some() || is_polled { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if site.is_some() || is_end_of_task { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     site
 }
 
 /// The frames of the running task, innermost first, without those of the simulator, of std and of async plumbing.
 #[derive(Default)]
-pub(super) struct Backtrace(Vec<(String, Site)>);
+pub(super) struct Backtrace {
+    frames: Vec<Frame>,
+}
+
+struct Frame {
+    function: String,
+    site: Site,
+}
 
 /// Crates whose frames lie between the simulator and any code under test.
 const PLUMBING: [&str; 5] = ["/backtrace-0", "/madsim-", "/async-task-", "/tokio-1", "/futures-"];
 
+/// The most frames of a backtrace that are printed.
 const MAX_FRAMES: usize = 24;
 
 impl Backtrace {
     pub(super) fn capture() -> Backtrace {
         let mut frames = Vec::new();
         walk_stack(|symbol, file| {
-            if is_in(&file, "core", DRIVER) {
+            if is_in_crate(&file, "core", DRIVER) {
                 return ControlFlow::Break(());
             }
             let is_plumbing = is_simulator(&file) || PLUMBING.iter().any(|part| file.contains(part));
             if !is_skipped(&file) && !is_plumbing {
                 let function = symbol.name().map(|name| format!("{name:#}")).unwrap_or_default();
-                frames.push((function, Site { file, line: symbol.lineno().unwrap_or(0) }));
+                let site = Site { file, line: symbol.lineno().unwrap_or(0) };
+                frames.push(Frame { function, site });
             }
             ControlFlow::Continue(())
         });
-        Backtrace(frames)
+        Backtrace { frames }
     }
 
     /// The file and the line to blame for a panic at `place`: the innermost frame of the crate under test. That crate
     /// is the outermost library on the stack. Without a library, a panic in std belongs to its caller.
     pub(super) fn culprit<'a>(&'a self, place: (&'a str, u32)) -> (&'a str, u32) {
-        let mut sites = [place].into_iter().chain(self.0.iter().map(|(_, site)| (site.file.as_str(), site.line)));
-        let crate_of = |file: &'a str| short(file).split('/').next();
-        let found = match sites.clone().rfind(|(file, _)| is_library(file)) {
-            Some((library, _)) => sites.find(|(file, _)| crate_of(file) == crate_of(library)),
-            None => sites.find(|(file, _)| !is_skipped(file)),
+        if self.frames.is_empty() {
+            return place;
+        }
+        let mut sites = vec![place];
+        sites.extend(self.frames.iter().map(|frame| (frame.site.file.as_str(), frame.site.line)));
+
+        let outermost_library = sites.iter().rfind(|(file, _)| is_library(file));
+        let blamed = match outermost_library {
+            Some((library, _)) => sites.iter().find(|(file, _)| crate_of(file) == crate_of(library)),
+            None => sites.iter().find(|(file, _)| !is_skipped(file)),
         };
-        found.filter(|_| !self.0.is_empty()).unwrap_or(place)
+        blamed.copied().unwrap_or(place)
     }
 }
 
 impl Display for Backtrace {
     /// Each frame on a new line.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        for (function, site) in self.0.iter().take(MAX_FRAMES) {
-            // Generic arguments can fill a screen.
-            let is_plain = |(name, _): &(&str, &str)| !name.is_empty() && !name.contains("::");
-            let function = function.split_once('<').filter(is_plain).map_or(&**function, |(name, _)| name);
+        for Frame { function, site } in self.frames.iter().take(MAX_FRAMES) {
+            let function = without_generics(function);
             write!(f, "\n  at {site} in {function}")?;
         }
         Ok(())
     }
+}
+
+/// Removes the generic arguments from a name without a path, such as `poll<T>`, since they can fill a screen.
+fn without_generics(function: &str) -> &str {
+    match function.split_once('<') {
+        Some((name, _)) if !name.is_empty() && !name.contains("::") => name,
+        _ => function,
+    }
+}
+
+/// The name of the directory of a source file's crate.
+fn crate_of(file: &str) -> Option<&str> {
+    short(file).split('/').next()
 }
 
 fn is_library(file: &str) -> bool {
@@ -157,12 +191,17 @@ fn is_library(file: &str) -> bool {
 
 impl Caller {
     /// Visits the next outer frame. Breaks when the caller is found.
-    fn add(&mut self, name: &str, file: String, line: Option<u32>) -> ControlFlow<()> {
-        if is_in(&file, "core", DRIVER) {
+    fn visit_frame(&mut self, name: &str, file: String, line: Option<u32>) -> ControlFlow<()> {
+        if is_in_crate(&file, "core", DRIVER) {
             return ControlFlow::Break(());
         }
-        self.reports |= is_report(name, &file);
-        let Some(line) = line.filter(|_| !is_skipped(&file)) else { return ControlFlow::Continue(()) };
+        self.is_reporting |= is_report(name, &file);
+        if is_skipped(&file) {
+            return ControlFlow::Continue(());
+        }
+        let Some(line) = line else { return ControlFlow::Continue(()) };
+
+        // The first such frame has made the call. If it is in a library, the search goes on to the project's own code.
         let is_library = is_library(&file);
         let site = Site { file, line };
         if self.call.is_none() {
@@ -201,20 +240,26 @@ impl Caller {
 /// Whether a function prints a backtrace, a panic or an allocation failure. Such a function reads the program's own
 /// files.
 fn is_report(name: &str, file: &str) -> bool {
-    let catches = ["catch_unwind", "do_call", "try"].iter().any(|end| name.contains(end));
-    let is_of = |part: &str| file.contains(part);
-    is_of("/src/panicking.rs") && !catches
-        || is_of("/std/src/alloc.rs")
-        || is_of("/std/src/backtrace.rs")
-        || is_of("/library/backtrace/")
-        || is_of("/std/src/../../backtrace/")
-        || is_of("/backtrace-0.")
+    const FILES: [&str; 5] = [
+        "/std/src/alloc.rs",
+        "/std/src/backtrace.rs",
+        "/library/backtrace/",
+        "/std/src/../../backtrace/",
+        "/backtrace-0.",
+    ];
+
+    // The file that reports panics also has the functions that catch them.
+    let catches_panic = ["catch_unwind", "do_call", "try"].iter().any(|part| name.contains(part));
+    let reports_panic = file.contains("/src/panicking.rs") && !catches_panic;
+    reports_panic || FILES.iter().any(|part| file.contains(part))
 }
 
 /// Whether a frame in this file is skipped: it belongs to the standard library, the C library, or the simulator's core.
 fn is_skipped(file: &str) -> bool {
     let is_std = file.starts_with("/rustc/") || file.starts_with("library/") || file.contains("/rustlib/src/");
-    let is_core = is_in(file, "core", "world/") || is_in(file, "core", "kernel/") || is_in(file, "platform", "");
+    let is_core = is_in_crate(file, "core", "world/")
+        || is_in_crate(file, "core", "kernel/")
+        || is_in_crate(file, "platform", "");
     is_std || is_core || !file.ends_with(".rs")
 }
 
@@ -239,6 +284,11 @@ impl Display for Site {
 mod tests {
     use super::*;
 
+    fn stack(files: &[&str]) -> Backtrace {
+        let sites = files.iter().map(|&file| Site { file: file.to_owned(), line: 1 });
+        Backtrace { frames: sites.map(|site| Frame { function: String::new(), site }).collect() }
+    }
+
     #[test]
     fn a_panic_belongs_to_the_library_that_the_adapter_called() {
         let bytes = "/registry/src/x/bytes-1/src/lib.rs";
@@ -246,21 +296,19 @@ mod tests {
         let api = "/registry/src/x/db-2/src/lib.rs";
         let own = "/me/adapter/src/main.rs";
         let std = "/rustc/1/library/core/src/time.rs";
-        let of = |files: &[&str]| {
-            Backtrace(files.iter().map(|&file| (String::new(), Site { file: file.to_owned(), line: 1 })).collect())
-        };
-        assert_eq!(of(&[bytes, own, log, api, own]).culprit((bytes, 7)), (log, 1));
-        assert_eq!(of(&[log, api, own]).culprit((std, 7)), (log, 1));
-        assert_eq!(of(&[own]).culprit((std, 7)), (own, 1));
-        assert_eq!(of(&[]).culprit((bytes, 7)), (bytes, 7));
+
+        assert_eq!(stack(&[bytes, own, log, api, own]).culprit((bytes, 7)), (log, 1));
+        assert_eq!(stack(&[log, api, own]).culprit((std, 7)), (log, 1));
+        assert_eq!(stack(&[own]).culprit((std, 7)), (own, 1));
+        assert_eq!(stack(&[]).culprit((bytes, 7)), (bytes, 7));
     }
 
     #[test]
     fn the_simulator_is_recognised_in_the_repository_and_in_its_packages() {
         let package = concat!("/registry/src/x/seedbed-core-", env!("CARGO_PKG_VERSION"));
         for directory in ["sim/core", "/home/me/src/seedbed/sim/core", package, "/me/vendor/seedbed-core"] {
-            assert!(is_in(&format!("{directory}/src/{DRIVER}"), "core", DRIVER), "{directory}");
-            assert!(!is_in(&format!("{directory}/src/api/time.rs"), "core", DRIVER), "{directory}");
+            assert!(is_in_crate(&format!("{directory}/src/{DRIVER}"), "core", DRIVER), "{directory}");
+            assert!(!is_in_crate(&format!("{directory}/src/api/time.rs"), "core", DRIVER), "{directory}");
         }
         assert!(!is_simulator("/me/core/src/lib.rs") && !is_simulator("/me/seedbed-core-demo/src/lib.rs"));
     }

@@ -5,7 +5,7 @@ use std::io;
 use super::{Config, World, with};
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::devices::disk::{Counts, CrashState, Disk, DiskConfig};
+use crate::devices::disk::{ChosenState, Counts, Disk, DiskConfig};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{Kind, Payload};
 
@@ -41,7 +41,7 @@ impl World {
         &mut self.disks.by_node[node.index()]
     }
 
-    /// Prepares a disk for a power loss or an image. Returns whether anything can be lost.
+    /// Prepares a disk for a power loss or for taking a crash state. Returns whether anything can be lost.
     pub fn before_power_loss(&mut self, node: NodeId) -> bool {
         self.sync_if_lossless(node);
         !self.disk_of(node).is_clean()
@@ -55,7 +55,7 @@ impl World {
     }
 
     /// Applies a power loss to the node's disk.
-    pub(super) fn crash_disk(&mut self, node: NodeId, state: Option<&CrashState>) {
+    pub(super) fn crash_disk(&mut self, node: NodeId, state: Option<&ChosenState>) {
         if self.before_power_loss(node) {
             self.disks.first_loss_ns.get_or_insert(self.kernel.now);
         }

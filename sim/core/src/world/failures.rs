@@ -1,15 +1,23 @@
 //! The failures of a run, and the settings that decide which violations count as failures.
 
+use std::collections::BTreeMap;
+
 use super::{World, with};
 use crate::base::{Failure, NodeId};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{Kind, Payload};
+
+/// The most repetitions that are kept for one known signature. It bounds the memory of a run that violates an assertion
+/// in a loop.
+const MAX_REPETITIONS: usize = 1000;
 
 pub struct Failures {
     /// In the order of their occurrence.
     pub found: Vec<Failure>,
     /// The first violation of each known signature.
     pub tolerated: Vec<Failure>,
+    /// The later violations of each known signature. Their fields may show that they belong to another bug.
+    pub repetitions: BTreeMap<String, Vec<Failure>>,
     /// The number of calls that the boundary refused after the run had failed.
     pub later_refusals: u32,
     /// The only oracles that may fail the run; all of them if the list is empty.
@@ -20,7 +28,14 @@ pub struct Failures {
 
 impl Failures {
     pub(super) fn new(checks: Vec<String>, known: Vec<String>) -> Failures {
-        Failures { found: Vec::new(), tolerated: Vec::new(), later_refusals: 0, checks, known }
+        Failures {
+            found: Vec::new(),
+            tolerated: Vec::new(),
+            repetitions: BTreeMap::new(),
+            later_refusals: 0,
+            checks,
+            known,
+        }
     }
 }
 
@@ -38,6 +53,12 @@ impl World {
             self.record(NodeId::HOST, Kind::Log, |_| format!("known {}: {}", failure.signature, failure.explanation));
             failure.mask(&self.kernel.secrets);
             self.failures.tolerated.push(failure);
+        } else {
+            let repetitions = self.failures.repetitions.entry(failure.signature.clone()).or_default();
+            if repetitions.len() < MAX_REPETITIONS {
+                failure.mask(&self.kernel.secrets);
+                repetitions.push(failure);
+            }
         }
     }
 

@@ -1,7 +1,8 @@
-//! Messages on their way, as triggers see them, and the faults that act on one message.
+//! Shows messages to the triggers of faults, and applies the faults that act on one message.
 //!
-//! A listener can only be called with the world released. So a watched message is taken out of the normal path, waits
-//! in [`Interception::matched`] while the listener runs, and goes on afterwards unless a fault has taken it.
+//! To *announce* a message means to call the listener that evaluates the triggers, which may inject a fault. The world
+//! must not be borrowed during that call. So a watched message is taken out of the normal path, waits in
+//! [`Interception::matched`] while the listener runs, and goes on afterwards unless a fault has taken it.
 //!
 //! On a TCP connection, a message is the bytes that one write has handed to the socket. It counts as delivered when the
 //! segment with its first byte arrives. TCP neither loses nor repeats data, so a fault there either ends the connection
@@ -41,11 +42,14 @@ struct Write {
     bytes: Vec<u8>,
 }
 
-/// What a fault keeps from the receiver until it is undone.
+/// The data that a fault keeps from the receiver until it is undone.
 enum Withheld {
     Datagram(Message),
-    /// A datagram that goes on earlier if an incarnation of the receiver after this one can take it.
-    UntilBoot(Message, u32),
+    /// A datagram that is released early if a later incarnation of the receiver opens its port.
+    UntilBoot {
+        message: Message,
+        incarnation: u32,
+    },
     /// The segments with data from a position on, in the order of their arrival.
     Stream(StreamPosition, Vec<Message>),
 }
@@ -53,12 +57,13 @@ enum Withheld {
 /// The state of a run whose messages are watched.
 #[derive(Default)]
 pub(crate) struct Interception {
+    /// The message that is being announced.
     matched: Option<Matched>,
     /// The datagrams that the current call has sent, and that the listener has not seen yet.
     unannounced: Vec<Message>,
     /// The writes whose first byte has not arrived yet, by the position of that byte.
     undelivered: BTreeMap<StreamPosition, Write>,
-    /// By the id of the fault.
+    /// The data that each active fault withholds, by the id of the fault.
     withheld: BTreeMap<u32, Withheld>,
     /// The message of each fault, by the id of the fault.
     faulted: BTreeMap<u32, FaultedMessage>,
@@ -103,14 +108,32 @@ pub struct FaultedMessage {
     pub number: Option<u64>,
 }
 
+/// The properties that a datagram and a write have in common.
+struct Envelope<'a> {
+    from: Addr,
+    to: Addr,
+    message_type: Option<MessageType>,
+    bytes: &'a [u8],
+}
+
 impl Matched {
-    /// Its sender, its receiver, its type and its bytes.
-    fn parts(&self) -> (Addr, Addr, Option<MessageType>, &[u8]) {
+    fn envelope(&self) -> Envelope<'_> {
         match self {
-            Matched::Datagram(message) => (message.from, message.to, message.message_type, &message.payload),
-            Matched::Write(position, write) => (position.from, position.to, write.message_type, &write.bytes),
+            Matched::Datagram(Message { from, to, message_type, payload, .. }) => {
+                Envelope { from: *from, to: *to, message_type: *message_type, bytes: payload }
+            }
+            Matched::Write(position, write) => {
+                Envelope { from: position.from, to: position.to, message_type: write.message_type, bytes: &write.bytes }
+            }
         }
     }
+}
+
+/// The moment at which a message is announced.
+#[derive(Clone, Copy)]
+enum Stage {
+    Sent,
+    Delivered,
 }
 
 impl World {
@@ -127,9 +150,10 @@ impl World {
     #[cold]
     pub(super) fn intercept_send(&mut self, mut message: Message) {
         message.message_type = MessageType::of(&message.payload);
-        match self.listeners.watch.sends {
-            true => self.interception().unannounced.push(message),
-            false => self.mutate_and_transmit(message),
+        if self.listeners.watch.sends {
+            self.interception().unannounced.push(message);
+        } else {
+            self.mutate_and_transmit(message);
         }
     }
 
@@ -139,54 +163,70 @@ impl World {
         if let Some(known) = fault.and_then(|fault| interception.faulted.get(&fault)) {
             return Some(known.clone());
         }
+
         let matched = interception.matched.as_ref()?;
-        let (from, to, message_type, bytes) = matched.parts();
-        let (is_on_tcp, number) = match matched {
-            Matched::Datagram(message) => (false, message.number.map(|number| number.get().into())),
-            Matched::Write(..) => (true, None),
+        let Envelope { from, to, message_type, bytes } = matched.envelope();
+        let is_on_tcp = matches!(matched, Matched::Write(..));
+        let number = match matched {
+            Matched::Datagram(message) => message.number.map(|number| number.get().into()),
+            Matched::Write(..) => None,
         };
         let name = message_type.map_or_else(|| excerpt(bytes), |known| known.name().to_string());
-        let first_line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let is_http = first_line.split(|byte| *byte == b' ').any(|word| word.starts_with(b"HTTP/1."));
-        Some(FaultedMessage { from: from.node, to: to.node, name, is_on_tcp, is_http, number })
+        Some(FaultedMessage { from: from.node, to: to.node, name, is_on_tcp, is_http: begins_http(bytes), number })
     }
 
     /// Applies a fault to the message that is being announced. Without one, it has no effect.
     pub(crate) fn fault_message(&mut self, id: u32, fault: MessageFault) {
         let Some(faulted) = self.faulted_message(None) else { return };
         self.interception().faulted.insert(id, faulted);
-        let withheld = match (self.interception().matched.take().expect("a message is being announced"), fault) {
-            (Matched::Datagram(message), MessageFault::Drop) => return self.lose(&message, Loss::Fault),
-            (Matched::Datagram(message), MessageFault::Delay) => Withheld::Datagram(message),
-            (Matched::Datagram(message), MessageFault::Duplicate | MessageFault::DuplicateAfterBoot) => {
-                self.interception().matched = Some(Matched::Datagram(message.clone()));
+        let matched = self.interception().matched.take().expect("a message is being announced");
+        match matched {
+            Matched::Datagram(message) => self.fault_datagram(id, fault, message),
+            Matched::Write(position, _) => self.fault_write(id, fault, position),
+        }
+    }
+
+    fn fault_datagram(&mut self, id: u32, fault: MessageFault, message: Message) {
+        // To duplicate a datagram, one copy is put back so that it goes on now, and the other is withheld.
+        if matches!(fault, MessageFault::Duplicate | MessageFault::DuplicateAfterBoot) {
+            self.interception().matched = Some(Matched::Datagram(message.clone()));
+        }
+        match fault {
+            MessageFault::Drop => self.lose(&message, Loss::Fault),
+            MessageFault::Delay | MessageFault::Duplicate => self.withhold(id, Withheld::Datagram(message)),
+            MessageFault::DuplicateAfterBoot => {
                 let incarnation = self.kernel.incarnation(message.to.node);
-                match fault {
-                    MessageFault::Duplicate => Withheld::Datagram(message),
-                    _ => Withheld::UntilBoot(message, incarnation),
-                }
-            }
-            (Matched::Write(position, _), MessageFault::Delay) => Withheld::Stream(position, Vec::new()),
-            (Matched::Write(StreamPosition { from, to, .. }, _), MessageFault::Reset) => {
-                return self.reset_connection(from, to);
-            }
-            (Matched::Write(StreamPosition { from, to, .. }, _), MessageFault::Close) => {
-                return self.cut_off_connection(from, to, b"");
-            }
-            (Matched::Write(StreamPosition { from, to, .. }, _), MessageFault::Status(status)) => {
-                let response = format!("HTTP/1.1 {status} Error\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
-                return self.cut_off_connection(from, to, response.as_bytes());
+                self.withhold(id, Withheld::UntilBoot { message, incarnation });
             }
             _ => unreachable!("the injector skips the faults that do not fit the protocol"),
-        };
+        }
+    }
+
+    fn fault_write(&mut self, id: u32, fault: MessageFault, position: StreamPosition) {
+        let StreamPosition { from, to, .. } = position;
+        match fault {
+            MessageFault::Delay => self.withhold(id, Withheld::Stream(position, Vec::new())),
+            MessageFault::Reset => self.reset_connection(from, to),
+            MessageFault::Close => self.cut_off_connection(from, to, b""),
+            MessageFault::Status(status) => {
+                let response = format!("HTTP/1.1 {status} Error\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+                self.cut_off_connection(from, to, response.as_bytes());
+            }
+            _ => unreachable!("the injector skips the faults that do not fit the protocol"),
+        }
+    }
+
+    fn withhold(&mut self, id: u32, withheld: Withheld) {
         self.interception().withheld.insert(id, withheld);
     }
 
     /// Undoes the fault with this id: what it has withheld goes on its way.
     pub(crate) fn release_message(&mut self, id: u32) {
-        match self.interception.as_mut().and_then(|interception| interception.withheld.remove(&id)) {
-            // It takes the link again, so that it cannot cross a partition that has begun in the meantime.
-            Some(Withheld::Datagram(message) | Withheld::UntilBoot(message, _)) => self.transmit(message, 0),
+        let Some(interception) = &mut self.interception else { return };
+        let withheld = interception.withheld.remove(&id);
+        match withheld {
+            // A datagram takes its link again, so that it cannot cross a partition that has begun in the meantime.
+            Some(Withheld::Datagram(message) | Withheld::UntilBoot { message, .. }) => self.transmit(message, 0),
             Some(Withheld::Stream(_, segments)) => {
                 for segment in segments {
                     let id = self.net.requeue(segment);
@@ -201,11 +241,16 @@ impl World {
     pub(crate) fn note_open_port(&mut self, port: Addr) {
         let Some(interception) = &self.interception else { return };
         let now_running = self.kernel.incarnation(port.node);
-        let is_due = |withheld: &Withheld| match withheld {
-            Withheld::UntilBoot(message, incarnation) => message.to == port && *incarnation < now_running,
-            _ => false,
-        };
-        let due: Vec<u32> = interception.withheld.iter().filter(|(_, it)| is_due(it)).map(|(id, _)| *id).collect();
+        let mut due = Vec::new();
+        for (&id, withheld) in &interception.withheld {
+            if let Withheld::UntilBoot { message, incarnation } = withheld
+                && message.to == port
+                && *incarnation < now_running
+            {
+                due.push(id);
+            }
+        }
+
         for id in due {
             self.release_message(id);
         }
@@ -214,12 +259,16 @@ impl World {
     /// Keeps a segment if a fault delays some of its data, and else gives it back.
     fn withhold_segment(&mut self, segment: Message) -> Option<Message> {
         let (header, data) = Header::decode(segment.from.port, segment.to.port, &segment.payload);
-        // An acknowledgement belongs to the data of the other direction, which goes on flowing.
+        // A FIN takes one sequence number.
         let len = data.len() as u64 + u64::from(header.flags & FIN != 0);
+        // A bare acknowledgement belongs to the data of the other direction, which goes on flowing.
+        if len == 0 {
+            return Some(segment);
+        }
+
         for withheld in self.interception().withheld.values_mut() {
             if let Withheld::Stream(start, segments) = withheld
                 && (start.from, start.to) == (segment.from, segment.to)
-                && len > 0
                 && header.seq + len > start.sequence
             {
                 segments.push(segment);
@@ -232,27 +281,51 @@ impl World {
     /// Takes the first write that begins in a segment.
     fn take_delivered_write(&mut self, segment: &Message) -> Option<(StreamPosition, Write)> {
         let (header, data) = Header::decode(segment.from.port, segment.to.port, &segment.payload);
-        let at = |sequence| StreamPosition { from: segment.from, to: segment.to, sequence };
+        let start = StreamPosition { from: segment.from, to: segment.to, sequence: header.seq };
+        let end = StreamPosition { sequence: header.seq + data.len() as u64, ..start };
         let undelivered = &mut self.interception().undelivered;
-        let position = *undelivered.range(at(header.seq)..at(header.seq + data.len() as u64)).next()?.0;
+        let (&position, _) = undelivered.range(start..end).next()?;
         undelivered.remove_entry(&position)
+    }
+
+    /// The position of the last `len` bytes that a socket has taken, unless it has lost its peer.
+    fn position_of_write(&mut self, node: NodeId, socket: SocketId, len: usize) -> Option<StreamPosition> {
+        let peer = self.tcp(node, |stack, _| stack.socket(socket).peer()).ok()?;
+        let to = self.node_at(peer.ip()).unwrap_or(node).port(peer.port());
+        self.tcp(node, |stack, _| {
+            let socket = stack.socket(socket);
+            let from = node.port(socket.local.port());
+            Some(StreamPosition { from, to, sequence: socket.end_of_written() - len as u64 })
+        })
     }
 }
 
+/// Whether the first line is a request line or a status line of HTTP/1.
+fn begins_http(bytes: &[u8]) -> bool {
+    let first_line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    first_line.split(|byte| *byte == b' ').any(|word| word.starts_with(b"HTTP/1."))
+}
+
 /// Shows a message to the listener on one of its ends. Returns it unless a fault has taken it.
-fn announce(matched: Matched, is_delivery: bool) -> Option<Matched> {
-    let (from, to, message_type, bytes) = matched.parts();
+fn announce(matched: Matched, stage: Stage) -> Option<Matched> {
+    let Envelope { from, to, message_type, bytes } = matched.envelope();
     let bytes = bytes.to_vec();
 
-    let (node, peer) = if is_delivery { (to.node, from.node) } else { (from.node, to.node) };
-    let seen = SeenMessage { peer, message_type, bytes: &bytes };
-    let occurrence = if is_delivery { Occurrence::Delivered(&seen) } else { Occurrence::Sent(&seen) };
-    while_matched(Some(matched), || announce_occurrence(node, occurrence))
+    while_matched(Some(matched), || match stage {
+        Stage::Sent => {
+            let seen = SeenMessage { peer: to.node, message_type, bytes: &bytes };
+            announce_occurrence(from.node, Occurrence::Sent(&seen));
+        }
+        Stage::Delivered => {
+            let seen = SeenMessage { peer: from.node, message_type, bytes: &bytes };
+            announce_occurrence(to.node, Occurrence::Delivered(&seen));
+        }
+    })
 }
 
 /// Lets the faults that `listener` injects act on a message. Returns it unless one of them has taken it.
 fn while_matched(matched: Option<Matched>, listener: impl FnOnce()) -> Option<Matched> {
-    // A fault may crash a node, whose destructors then try to send.
+    // Announcements can nest: a fault may crash a node, whose destructors then try to send.
     let outer = with(|world| std::mem::replace(&mut world.interception().matched, matched));
     listener();
     with(|world| std::mem::replace(&mut world.interception().matched, outer))
@@ -263,7 +336,8 @@ fn while_matched(matched: Option<Matched>, listener: impl FnOnce()) -> Option<Ma
 pub(crate) fn announce_sends() {
     let sent = try_with(|world| std::mem::take(&mut world.interception().unannounced));
     for message in sent.unwrap_or_default() {
-        if let Some(Matched::Datagram(message)) = announce(Matched::Datagram(message), false) {
+        let remaining = announce(Matched::Datagram(message), Stage::Sent);
+        if let Some(Matched::Datagram(message)) = remaining {
             with(|world| world.mutate_and_transmit(message));
         }
     }
@@ -273,60 +347,63 @@ pub(crate) fn announce_sends() {
 #[cold]
 pub(crate) fn announce_write(node: NodeId, socket: SocketId, bytes: &[u8]) {
     let write = Write { message_type: MessageType::of(bytes), bytes: bytes.to_vec() };
-    let position = with(|world| {
-        let (local, peer, end) = world.tcp(node, |stack, _| {
-            let socket = stack.socket(socket);
-            (socket.local, socket.peer(), socket.end_of_written())
-        });
-        let peer = peer.ok()?;
-        let to = world.node_at(peer.ip()).unwrap_or(node).port(peer.port());
-        let position = StreamPosition { from: node.port(local.port()), to, sequence: end - bytes.len() as u64 };
+    let Some(position) = with(|world| world.position_of_write(node, socket, bytes.len())) else { return };
+    with(|world| {
         if world.listeners.watch.deliveries {
             world.interception().undelivered.insert(position, write.clone());
         }
-        Some(position)
     });
-    let Some(position) = position else { return };
+
+    // The tap sees the write first. The triggers see it only if no fault of the tap has taken it.
     let mut matched = Some(Matched::Write(position, write));
     if let Some(tap) = with(|world| world.interception().tap) {
         let is_reply = with(|world| world.tcp(node, |stack, _| stack.socket(socket).is_accepted));
         matched = while_matched(matched, || tap(&SeenWrite { from: position.from, to: position.to, is_reply, bytes }));
     }
-    if let Some(matched) = matched.filter(|_| with(|world| world.listeners.watch.sends)) {
-        announce(matched, false);
+    if let Some(matched) = matched
+        && with(|world| world.listeners.watch.sends)
+    {
+        announce(matched, Stage::Sent);
     }
 }
 
 /// As [`World::deliver`], in a run whose messages are watched.
 pub(super) fn deliver(id: MessageId) -> Option<Waker> {
-    let (arrival, is_watched) = with(|world| (world.arrive(id), world.listeners.watch.deliveries));
-    let arrival = match arrival {
-        Arrival::Delivered(message) if is_watched && !message.was_announced => announce_datagram(message)?,
+    let arrival = with(|world| world.arrive(id));
+    let is_watched = with(|world| world.listeners.watch.deliveries);
+    let remaining = match arrival {
+        Arrival::Delivered(message) if is_watched && !message.was_announced => announce_datagram(message),
         Arrival::AtMachine(segment) if segment.packet == Packet::Tcp => {
-            announce_segment(segment).map(Arrival::AtMachine)?
+            announce_segment(segment).map(Arrival::AtMachine)
         }
-        other => other,
+        other => Some(other),
     };
+    let arrival = remaining?;
     with(|world| world.dispatch(arrival))
 }
 
+/// Announces the delivery of a datagram. Returns `None` if a fault has taken it.
 fn announce_datagram(mut message: Message) -> Option<Arrival> {
     let receiver = message.to.node;
     let incarnation = with(|world| world.kernel.live_incarnation(receiver));
     // Otherwise a rule that fires several times would delay the same message again and again.
     message.was_announced = true;
-    let Matched::Datagram(message) = announce(Matched::Datagram(message), true)? else { return None };
+    let Matched::Datagram(message) = announce(Matched::Datagram(message), Stage::Delivered)? else { return None };
+
+    // The announcement may have triggered a crash of the receiver.
     let has_survived = with(|world| world.kernel.live_incarnation(receiver)) == incarnation;
     Some(if has_survived { Arrival::Delivered(message) } else { Arrival::Lost(message, Loss::NodeDown) })
 }
 
+/// Announces the delivery of each write that begins in a segment. Returns `None` if a fault withholds the segment.
 fn announce_segment(segment: Message) -> Option<Message> {
     let mut segment = with(|world| world.withhold_segment(segment))?;
     if !with(|world| world.kernel.is_up(segment.to.node)) {
         return Some(segment);
     }
     while let Some((position, write)) = with(|world| world.take_delivered_write(&segment)) {
-        announce(Matched::Write(position, write), true);
+        announce(Matched::Write(position, write), Stage::Delivered);
+        // The announcement may have triggered a delay of this very segment.
         segment = with(|world| world.withhold_segment(segment))?;
     }
     Some(segment)

@@ -10,9 +10,9 @@ use crate::kernel::Current;
 ///
 /// # Panics
 ///
-/// If one does not hold.
+/// Panics if an invariant does not hold.
 pub fn assert_invariants() {
-    let nodes = with(|world| {
+    let node_count = with(|world| {
         world.kernel.assert_invariants();
         for (node, disk) in world.nodes.iter().zip(&world.disks.by_node) {
             node.net_stack.assert_invariants();
@@ -20,7 +20,9 @@ pub fn assert_invariants() {
         }
         world.nodes.len() as u16
     });
-    for node in (0..nodes).map(NodeId) {
+
+    // Any one program checks all processes of its node. It finds them through the running node, so that is set here.
+    for node in (0..node_count).map(NodeId) {
         if let Some(program) = programs(node).first()
             && let Some(incarnation) = with(|world| world.kernel.live_incarnation(node))
         {

@@ -6,7 +6,7 @@ use std::task::Waker;
 use super::events::announce;
 use super::{RoleMain, World, drop_deferred, with};
 use crate::base::{NodeId, Phase};
-use crate::devices::disk::CrashState;
+use crate::devices::disk::ChosenState;
 use crate::devices::net::REPLY_PORT;
 use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
@@ -59,7 +59,7 @@ impl World {
 
     /// Crashes one node, and returns the event to announce. A node whose process is dead can still lose power, and one
     /// without power can still lose its disk.
-    fn crash(&mut self, node: NodeId, crash: Crash, state: Option<&CrashState>) -> Option<Crashed> {
+    fn crash(&mut self, node: NodeId, crash: Crash, state: Option<&ChosenState>) -> Option<Crashed> {
         let is_up = self.kernel.is_up(node);
         let loses_power = crash != Crash::Process && self.has_power(node);
         if loses_power {
@@ -102,7 +102,7 @@ pub fn crash(nodes: &[NodeId], crash: Crash) {
 }
 
 /// As [`crash`]. A power loss leaves `state`, or else a drawn outcome.
-pub fn crash_into(nodes: &[NodeId], crash: Crash, state: Option<&CrashState>) {
+pub fn crash_into(nodes: &[NodeId], crash: Crash, state: Option<&ChosenState>) {
     let is_polled =
         with(|world| nodes.contains(&world.kernel.current.node) && world.kernel.is_up(world.kernel.current.node));
     let mut events = Vec::new();

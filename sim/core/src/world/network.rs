@@ -1,4 +1,5 @@
-//! The network in the world: the kernel schedules its messages, and they go into counters, digest and trace.
+//! Connects the network to the rest of the world. The kernel schedules the arrival of each message, and each send,
+//! delivery and loss is added to the digest and the trace.
 //!
 //! A message passes these stages. Only datagrams pass the second and the third.
 //!
@@ -79,12 +80,14 @@ impl World {
         let now = self.kernel.now;
         let schedule =
             |at: u64, order, id: MessageId| self.kernel.deliver_at(at.saturating_add(delay), order, id.cast());
-        if let Err((message, loss)) = self.net.send(now, message, &mut self.effects, schedule) {
+        let sent = self.net.send(now, message, &mut self.effects, schedule);
+        if let Err((message, loss)) = sent {
             self.lose(&message, loss);
         }
     }
 
-    /// Delivers a message. Returns the receiver's waker if it is foreign.
+    /// Delivers a message. If the receiver's waker does not belong to the kernel, it is returned, and the caller must
+    /// wake it after releasing the world.
     #[inline(never)]
     pub(super) fn deliver(&mut self, id: MessageId) -> Option<Waker> {
         let arrival = self.arrive(id);
@@ -109,6 +112,7 @@ impl World {
         None
     }
 
+    /// Gives a datagram to the native socket on its port. The result is as for [`World::deliver`].
     #[inline]
     fn pass_to_mailbox(&mut self, mut message: Message) -> Option<Waker> {
         let arrival = self.record_delivery(&message);
@@ -118,6 +122,7 @@ impl World {
         match self.node(message.to.node).sockets.receive(message.from, message.to.port, message.payload, arrival) {
             Ok(Some(waker)) => self.kernel.wake_waker(waker),
             Ok(None) => None,
+            // No native socket has the port, so the payload comes back, and the sockets of programs are tried.
             Err(payload) => {
                 message.payload = payload;
                 self.pass_to_udp(message, arrival);
@@ -137,6 +142,7 @@ impl World {
         }
     }
 
+    /// Counts a lost message, and puts the loss into digest and trace.
     pub(super) fn lose(&mut self, message: &Message, loss: Loss) {
         *loss.counter(&mut self.effects) += 1;
         self.kernel.hash(Tag::Drop, route(message), loss as u64);
@@ -154,7 +160,7 @@ impl World {
         self.kernel.causes()?.last_record()
     }
 
-    /// `#17 -> server-0:2 request Put { key: "k", value: "v" }`
+    /// Adds a record to the trace, with a text such as `#17 -> server-0:2 request Put { key: "k", value: "v" }`.
     #[cold]
     fn record_message(&mut self, kind: Kind, number: NonZeroU32, message: &Message, loss: Option<Loss>) {
         if !self.kernel.shows(kind) {
@@ -167,14 +173,17 @@ impl World {
         } else {
             (None, &message.payload[..])
         };
-        let (node, arrow, peer) = if kind == Kind::Recv { (to.node, "<-", from) } else { (from.node, "->", to) };
         let Described { name, content, data } = describe(message, segment, payload);
+
+        // A delivery is recorded on the receiver. A send and a loss are recorded on the sender.
+        let (node, peer) = if kind == Kind::Recv { (to.node, from) } else { (from.node, to) };
+        let arrow = if kind == Kind::Recv { "<-" } else { "->" };
         let lost = loss.map(|loss| loss.why().to_owned());
         let why = lost.as_ref().map_or(String::new(), |why| format!("{why}: "));
         let text = format!("#{number} {arrow} {}:{} {why}{content}", self.name_of(peer.node), peer.port);
-        let keeps =
-            kind == Kind::Send && self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_payloads());
-        let payload = if keeps { payload.to_vec() } else { Vec::new() };
+
+        let wants_payloads = self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_payloads());
+        let payload = if kind == Kind::Send && wants_payloads { payload.to_vec() } else { Vec::new() };
         let number = number.get().into();
         let message = trace::Message { number, from, to, name, content, data, lost, payload, segment };
         self.kernel.write(node, kind, text, Payload::Message(Box::new(message)));
@@ -183,17 +192,26 @@ impl World {
 
 /// Whether a message is a TCP segment that only acknowledges.
 pub(super) fn is_bare_ack(message: &Message) -> bool {
-    message.packet == Packet::Tcp && segment_of(message).0.is_bare_ack()
+    if message.packet != Packet::Tcp {
+        return false;
+    }
+    let (segment, _) = segment_of(message);
+    segment.is_bare_ack()
 }
 
 /// The header of a segment as the trace shows it, and its data.
 fn segment_of(message: &Message) -> (Segment, &[u8]) {
-    let (Header { from, to, flags, seq, ack, window, .. }, data) =
-        Header::decode(message.from.port, message.to.port, &message.payload);
-    let source = from.ip();
-    let destination = to.ip();
-    let len = data.len() as u32;
-    (Segment { source, destination, flags, seq: seq as u32, ack: ack as u32, window, len }, data)
+    let (header, data) = Header::decode(message.from.port, message.to.port, &message.payload);
+    let segment = Segment {
+        source: header.from.ip(),
+        destination: header.to.ip(),
+        flags: header.flags,
+        seq: header.seq as u32,
+        ack: header.ack as u32,
+        window: header.window,
+        len: data.len() as u32,
+    };
+    (segment, data)
 }
 
 /// Sender, receiver and port, as they enter the digest.

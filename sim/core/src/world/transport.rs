@@ -1,4 +1,8 @@
-//! TCP and UDP in the world: a node's stack gets the time, and the kernel and the links get what it asks for.
+//! Connects the TCP stacks and the UDP sockets of the nodes to the rest of the world.
+//!
+//! A TCP stack is a state machine without a clock or a network. [`World::tcp`] calls it with the current time, and the
+//! stack leaves its requests in an *outbox*: segments to send, and *alarms*, which are the timers of its sockets. The
+//! world then puts the segments on their links, and has the kernel schedule the alarms.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,9 +17,9 @@ use crate::devices::net::{Loss, Message, Packet};
 use crate::kernel::{Policy, TimerId};
 use crate::trace::{Kind, RecordId};
 
-/// What the TCP stacks of all nodes share.
+/// The state that the TCP stacks of all nodes share.
 pub(super) struct Transport {
-    /// What a stack asks for in the current call.
+    /// The requests of the stack in the current call.
     outbox: Outbox,
     /// Whether the seed splits segments and shortens writes.
     splits_segments: bool,
@@ -27,9 +31,10 @@ impl Transport {
     }
 }
 
-/// What a node's operating system has of the network. It outlives a killed process, but not a power loss.
+/// The network state of a node's operating system. It outlives a killed process, but not a power loss.
 #[derive(Default)]
 pub struct NetStack {
+    /// Whether the node has power.
     pub(super) is_on: bool,
     /// Created at the first use.
     tcp: Option<Box<Tcp>>,
@@ -43,9 +48,16 @@ pub struct ConnectionEnd {
 
 struct Tcp {
     stack: Stack,
+    /// The key of the stack's random draws.
     key: Key,
-    /// By the slot of the socket.
-    alarms: Vec<(SocketId, TimerId)>,
+    /// The latest alarm of each socket, indexed by the slot in its id.
+    alarms: Vec<Alarm>,
+}
+
+#[derive(Clone, Copy)]
+struct Alarm {
+    socket: SocketId,
+    timer: TimerId,
 }
 
 impl NetStack {
@@ -69,6 +81,7 @@ impl World {
         if self.nodes[node.index()].net_stack.tcp.is_none() {
             self.start_tcp(node);
         }
+
         let record = self.kernel.causes().and_then(|causes| causes.last_record());
         let Tcp { stack, key, .. } = self.nodes[node.index()].net_stack.tcp.as_deref_mut().expect("it was started");
         let mut cx = Context {
@@ -84,6 +97,7 @@ impl World {
         let result = act(stack, &mut cx);
         #[cfg(test)]
         stack.assert_invariants();
+
         if !self.transport.outbox.segments.is_empty() {
             self.send_segments(node);
         }
@@ -96,7 +110,8 @@ impl World {
     #[cold]
     fn start_tcp(&mut self, node: NodeId) {
         let key = self.net.seed().key(Purpose::Transport, &self.nodes[node.index()].name);
-        let stack = Stack::new(self.node(node).host, key.draw(u64::MAX, self.kernel.incarnation(node).into()));
+        let draw = key.draw(u64::MAX, self.kernel.incarnation(node).into());
+        let stack = Stack::new(self.node(node).host, draw);
         self.node(node).net_stack.tcp = Some(Box::new(Tcp { stack, key, alarms: Vec::new() }));
     }
 
@@ -109,11 +124,13 @@ impl World {
             self.record_send(&mut message);
             self.transmit(message, delay);
         }
+        // The empty vector is put back, so that its allocation is reused.
         self.transport.outbox.segments = segments;
         // The last segment may have left no record.
         self.note_cause(None);
     }
 
+    /// Makes this record the cause of the next one in the trace.
     #[inline]
     fn note_cause(&mut self, record: Option<RecordId>) {
         if let Some(causes) = self.kernel.causes() {
@@ -121,29 +138,35 @@ impl World {
         }
     }
 
+    /// Replaces the alarms of the sockets that have asked for that in the outbox.
     fn set_alarms(&mut self, node: NodeId) {
         let alarms = &mut self.nodes[node.index()].net_stack.tcp.as_mut().expect("a stack has asked").alarms;
         for (socket, at) in self.transport.outbox.alarms.drain(..) {
             let slot = socket.slot() as usize;
-            alarms.resize(alarms.len().max(slot + 1), (Id::NONE, Id::NONE));
-            self.kernel.cancel_timer(alarms[slot].1, 0);
+            if slot >= alarms.len() {
+                alarms.resize(slot + 1, Alarm { socket: Id::NONE, timer: Id::NONE });
+            }
+            self.kernel.cancel_timer(alarms[slot].timer, 0);
             if at != NEVER {
-                alarms[slot] = (socket, self.kernel.add_alarm(at, Id::new(socket.slot(), node.0.into())));
+                // The kernel passes this token to `World::alarm`.
+                let token = Id::new(socket.slot(), node.0.into());
+                let timer = self.kernel.add_alarm(at, token);
+                alarms[slot] = Alarm { socket, timer };
             }
         }
     }
 
-    /// An alarm is due. Its token has the slot of the socket, and the node in place of a generation.
+    /// Handles an alarm that is due. Its token has the slot of the socket, and the node in place of a generation.
     #[inline(never)]
     pub(super) fn alarm(&mut self, token: Id<()>) {
         let node = NodeId(token.generation() as u16);
         let tcp = self.node(node).net_stack.tcp.as_ref().expect("alarms end with their stack");
-        let (socket, _) = tcp.alarms[token.slot() as usize];
+        let socket = tcp.alarms[token.slot() as usize].socket;
         self.record(node, Kind::Timer, |_| "a timer of TCP fires".to_owned());
         self.tcp(node, |stack, cx| stack.alarm(socket, cx));
     }
 
-    /// The process has ended, and its operating system closes its connections.
+    /// Closes the connections of a node whose process has ended, as its operating system would.
     pub(super) fn close_connections(&mut self, node: NodeId) {
         if self.node(node).net_stack.tcp.is_some() {
             self.tcp(node, Stack::close_all);
@@ -211,9 +234,10 @@ impl World {
     /// The node forgets its memory and its connections without telling its peers, and is silent until it boots.
     pub(super) fn power_off(&mut self, node: NodeId) {
         self.node(node).tmpfs = None;
-        if let Some(tcp) = std::mem::take(&mut self.node(node).net_stack).tcp {
-            for &(_, timer) in &tcp.alarms {
-                self.kernel.cancel_timer(timer, 0);
+        let lost = std::mem::take(&mut self.node(node).net_stack);
+        if let Some(tcp) = lost.tcp {
+            for alarm in &tcp.alarms {
+                self.kernel.cancel_timer(alarm.timer, 0);
             }
         }
     }
@@ -222,12 +246,10 @@ impl World {
     /// to which the sender is `bound`, or else for loopback.
     pub(crate) fn route_to(&self, bound: IpAddr, to: SocketAddr) -> Result<SocketAddr, Errno> {
         if to.ip().is_unspecified() {
-            let is_own = to.is_ipv4() && bound.is_ipv4() && !bound.is_unspecified() && !ip::is_group(bound);
-            let ip = if is_own { bound } else { ip::localhost(if bound.is_ipv4() { bound } else { to.ip() }) };
-            return Ok(SocketAddr::new(ip, to.port()));
+            return Ok(SocketAddr::new(own_address(bound, to.ip()), to.port()));
         }
         let is_node = self.node_at(to.ip()).is_some();
-        let is_reachable = is_node || to.ip().is_loopback() && !ip::is_broadcast(to.ip());
+        let is_reachable = is_node || (to.ip().is_loopback() && !ip::is_broadcast(to.ip()));
         if is_reachable { Ok(to) } else { Err(Errno(libc::ENETUNREACH)) }
     }
 
@@ -238,8 +260,9 @@ impl World {
         if !ip::is_group(destination) {
             return vec![self.node_at(destination).unwrap_or(node)];
         }
-        let stays = source.is_loopback() || destination.is_loopback() || ttl == 0;
-        let reached = self.nodes.iter().filter(|other| other.id == node || !stays);
+
+        let stays_on_node = source.is_loopback() || destination.is_loopback() || ttl == 0;
+        let reached = self.nodes.iter().filter(|other| other.id == node || !stays_on_node);
         let members = reached.filter(|other| !destination.is_multicast() || other.sockets.has_joined(destination));
         members.map(|other| other.id).collect()
     }
@@ -280,8 +303,11 @@ impl World {
                 cx.record = arrival;
                 stack.receive(&header, data, cx);
             });
-            return self.transport.outbox.recycle(message.payload);
+            self.transport.outbox.recycle(message.payload);
+            return;
         }
+
+        // The packet is the ICMP error "port unreachable", which goes to the UDP socket that has caused it.
         let (peer, local) = addresses(&message);
         let sockets = &mut self.nodes[to.node.index()].sockets;
         for id in sockets.udp_receivers(peer, local) {
@@ -289,27 +315,32 @@ impl World {
         }
     }
 
-    /// Takes a datagram for a port without a mailbox.
+    /// Gives a datagram to the UDP sockets of programs, because no native socket has its port.
     #[cold]
     pub(super) fn pass_to_udp(&mut self, mut message: Message, arrival: Option<RecordId>) {
         let (from, to) = addresses(&message);
         let receivers = self.nodes[message.to.node.index()].sockets.udp_receivers(from, to);
-        let is_own = |ip| ip::is_group(ip) || ip::is_local(self.nodes[message.to.node.index()].host, ip);
-        if receivers.is_empty() || message.header.is_some() && !is_own(to.ip()) {
+        // The datagram of a program has an IP header, which may name an address that the node no longer has.
+        let host = self.nodes[message.to.node.index()].host;
+        let is_misaddressed = message.header.is_some() && !ip::is_group(to.ip()) && !ip::is_local(host, to.ip());
+        if receivers.is_empty() || is_misaddressed {
             return self.refuse_datagram(&message, Loss::NotBound);
         }
+
         let copies = std::iter::repeat_n(std::mem::take(&mut message.payload), receivers.len());
         for (id, payload) in receivers.into_iter().zip(copies) {
             let socket = self.nodes[message.to.node.index()].sockets.udp(id);
             let datagram = Queued { header: header_of(&message), from_port: from.port(), arrival, payload };
-            if let Err(payload) = socket.receive(datagram, &mut |waker| self.kernel.wake_or_defer(waker)) {
+            let received = socket.receive(datagram, &mut |waker| self.kernel.wake_or_defer(waker));
+            if let Err(payload) = received {
                 message.payload = payload;
                 self.lose(&message, Loss::BufferFull);
             }
         }
     }
 
-    /// Drops a datagram that no socket takes. A node that is on notifies the sender, if it can be told.
+    /// Drops a datagram that no socket takes. If a program has sent it to a single node that has power, that node
+    /// answers with the ICMP error "port unreachable".
     pub(super) fn refuse_datagram(&mut self, message: &Message, loss: Loss) {
         self.lose(message, loss);
         let IpHeader { source, destination, .. } = header_of(message);
@@ -320,6 +351,15 @@ impl World {
             self.transmit(answer, 0);
         }
     }
+}
+
+/// The address that a socket reaches if it sends to `0.0.0.0` or `::`.
+fn own_address(bound: IpAddr, unspecified: IpAddr) -> IpAddr {
+    if !bound.is_ipv4() {
+        return ip::localhost(unspecified);
+    }
+    let is_bound_to_unicast = !bound.is_unspecified() && !ip::is_group(bound);
+    if unspecified.is_ipv4() && is_bound_to_unicast { bound } else { ip::localhost(bound) }
 }
 
 /// The datagram of a native node travels between the IPv4 addresses of its nodes.

@@ -63,6 +63,6 @@ impl WakeByToken for Locating {
 
 fn locate() {
     let _passthrough = Passthrough::begin();
-    let place = caller::awaiting();
+    let place = caller::await_site();
     context(|context| context.awaiting.set(place));
 }

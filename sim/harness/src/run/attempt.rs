@@ -1,9 +1,18 @@
-//! An attempt: a run that tries one fault at one point of a test suite, in place of the faults and the workloads of its
-//! scenario.
+//! Attempts: runs that inject one fault into the test suite of an application, in place of the faults and the workloads
+//! of their scenario.
 //!
-//! The system knows what a point is, and so directs the run. It does that between steps and outside of any task, so
-//! that looking at the run does not change it. All attempts with one setup are therefore the same up to their faults,
-//! and can share snapshots.
+//! A *point* is one fault at one of the calls between services that the suite causes, such as "the reply of the
+//! database is lost during `POST /orders`". Only the system knows its points, so it provides a *director*: a function
+//! that drives the run through the methods of [`Attempt`]. The director proceeds as follows:
+//!
+//! 1. It runs the suite without faults in a [lookahead](Attempt::look_ahead). This *baseline* yields the points.
+//! 2. It [begins](Attempt::begin) the attempt, and runs the suite up to the request of its point.
+//! 3. It [leaves the other attempts](Attempt::part_from_others), injects the fault, and judges the result.
+//!
+//! The director works between steps and outside of any task, so looking at the run does not change it. All attempts
+//! with one setup are therefore the same up to their faults, and can share snapshots.
+//!
+//! A method that returns `None` tells the director that the run is over, and that it must return.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -57,7 +66,7 @@ pub struct Points {
 /// A request of a test suite.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SuiteRequest {
-    /// What it has in common with similar ones, such as `POST /orders/*`.
+    /// The name that similar requests share, such as `POST /orders/*`.
     pub name: String,
     /// The test that has made it, if the runner has marked that.
     pub test: Option<String>,
@@ -79,11 +88,11 @@ pub(super) struct Notes {
 
 /// The nodes that the swarm has named for each purpose.
 pub struct Nodes {
-    /// Those of the application.
+    /// The nodes of the application.
     pub application: Vec<NodeId>,
-    /// Those whose messages may be lost or late.
+    /// The nodes whose messages may be lost or late.
     pub bad_links: Vec<NodeId>,
-    /// Those that may be killed.
+    /// The nodes that may be killed.
     pub kills: Vec<NodeId>,
 }
 
@@ -93,11 +102,14 @@ pub struct Attempt<'p, 'a> {
     scope: Scope,
     /// The files of the host that the lookaheads since the baseline have seen. A replay needs them too.
     files: HostFiles,
+    /// The node whose tasks the director has suspended.
     held: Cell<Option<NodeId>>,
+    /// The error in the scenario of another run, as which this process was to continue.
     error: Option<ScenarioError>,
 }
 
-pub(super) fn invite() {
+/// Notes that this run has a point, so that its system provides a director.
+pub(super) fn mark_as_wanted() {
     IS_WANTED.set(true);
 }
 
@@ -125,15 +137,22 @@ pub fn is_connected(local: Addr, remote: Addr) -> bool {
 impl Prepared<'_> {
     /// Hands the run to its director, if it has one.
     pub(super) fn make_attempt(&mut self, scope: Scope) -> Result<(), ScenarioError> {
-        let Some(director) = DIRECTOR.take().filter(|_| !world::has_failed()) else { return Ok(()) };
+        let Some(director) = DIRECTOR.take() else { return Ok(()) };
+        if world::has_failed() {
+            return Ok(());
+        }
+
         // Links and disks do not fail at random in this phase.
         world::begin_phase(Phase::Final);
         let mut attempt =
             Attempt { prepared: self, scope, files: HostFiles::default(), held: Cell::new(None), error: None };
         director(&mut attempt);
         attempt.keep_files();
+
         // Threads that are held oversleep their deadlines, which the invariants at the end of a run would not accept.
-        if let Some(node) = attempt.held.get().filter(|_| !attempt.prepared.injector.has_stopped()) {
+        if let Some(node) = attempt.held.get()
+            && !attempt.prepared.injector.has_stopped()
+        {
             world::crash(&[node], Crash::Process);
         }
         attempt.error.map_or(Ok(()), Err)
@@ -145,16 +164,19 @@ impl Attempt<'_, '_> {
         self.prepared.run.plan.run.point.as_ref().expect("only a run with a point has a director")
     }
 
-    /// Returns the index of this run's point among so many. It changes when a snapshot goes on as another run.
+    /// Returns the index of this run's point, given the number of points. The result changes when the process is a
+    /// snapshot and continues as another run.
     pub fn index(&self, points: usize) -> usize {
-        index(self.table().number, points)
+        point_index(self.table().number, points)
     }
 
     /// Returns the nodes that the swarm has named.
     pub fn nodes(&self) -> Nodes {
         let PointTable { application, bad_links, kills, .. } = self.table();
-        let resolve =
-            |targets: &Option<Targets>| targets.iter().flat_map(|it| self.prepared.injector.nodes_of(it)).collect();
+        let resolve = |targets: &Option<Targets>| match targets {
+            Some(targets) => self.prepared.injector.nodes_of(targets),
+            None => Vec::new(),
+        };
         let application = application.iter().flat_map(|role| of_role(&self.prepared.nodes, Some(role)));
         Nodes { application: application.collect(), bad_links: resolve(bad_links), kills: resolve(kills) }
     }
@@ -168,13 +190,14 @@ impl Attempt<'_, '_> {
     /// failed.
     pub fn run_until(&self, limit: Duration, done: &dyn Fn() -> bool) -> Option<()> {
         let deadline = world::now().saturating_add(nanos(limit));
-        if !self.prepared.injector.run_until(deadline, done) {
+        let is_live = self.prepared.injector.run_until(deadline, done);
+        if !is_live {
             self.prepared.injector.idle_until(deadline);
         }
-        (!world::has_failed()).then_some(())
+        if world::has_failed() { None } else { Some(()) }
     }
 
-    /// Starts a task. The run halts when the cell gets its result.
+    /// Starts a task on a node. When it ends, its result is stored in the returned cell, and the run [halts](halt).
     pub fn spawn<T: 'static>(&self, node: NodeId, task: impl Future<Output = T> + 'static) -> Rc<RefCell<Option<T>>> {
         let result = Rc::new(RefCell::new(None));
         let shared = result.clone();
@@ -209,13 +232,15 @@ impl Attempt<'_, '_> {
         self.run_until(pause, &|| false)
     }
 
-    /// Returns a function with which the tap injects a fault at the write that it is looking at.
+    /// Returns a function that injects the fault. A [`Tap`] calls it, and the fault then acts on the write that the tap
+    /// has been shown.
     pub fn prepare_fault(&self, fault: &Fault<Vec<String>>, lasts: Duration) -> Box<dyn FnOnce()> {
         let _passthrough = Passthrough::begin();
         let mut rule = toml::toml! { name = NAME };
         rule.insert("do".to_owned(), toml::Value::try_from(fault).expect("a fault can be written as TOML"));
         rule.insert("for".to_owned(), Time::new(lasts).to_string().into());
         let rule = from_toml(rule).expect("the rule is valid");
+
         let injector = Rc::downgrade(&self.prepared.injector);
         Box::new(move || injector.upgrade().expect("the run is in progress").fire_at_write(rule))
     }
@@ -225,17 +250,7 @@ impl Attempt<'_, '_> {
     /// If the run fails during the work, or the work returns `None` or exceeds a limit, the run itself does the work,
     /// so that its trace and its report show what went wrong. The result is then `None`, and the run has failed.
     pub fn look_ahead<T: Serialize + DeserializeOwned>(&mut self, work: impl Fn(&Self) -> Option<T>) -> Option<T> {
-        let mut in_child = || {
-            // Dropping the recorder could flush records that the parent has too.
-            std::mem::forget(world::with(|world| world.kernel.recorder.take()));
-            self.prepared.injector.cancel_stop();
-            // The parent has these too, and freeing them would copy their pages.
-            std::mem::forget(world::with(|world| std::mem::take(&mut world.host.files)));
-            let result = work(self)?;
-            world::with(|world| {
-                bincode::serialize(&(result, &world.host.files)).ok().filter(|_| world.host.error.is_none())
-            })
-        };
+        let mut in_child = || self.work_in_child(&work);
         let Some(message) = snapshots::look_ahead(&self.prepared.run.worker, &mut in_child) else {
             work(self);
             let why = "a forked copy of the run has died, or has exceeded --timeout or --memory";
@@ -247,8 +262,23 @@ impl Attempt<'_, '_> {
         Some(result)
     }
 
-    /// Ends the setup. `places` has the position in the suite of each point's request. Returns `None` if the run is to
-    /// go no further.
+    /// Does the work of a lookahead in the forked process. Returns its result and the host files that it has read,
+    /// serialized for the parent.
+    fn work_in_child<T: Serialize>(&self, work: &impl Fn(&Self) -> Option<T>) -> Option<Vec<u8>> {
+        // Dropping the recorder could flush records that the parent has too.
+        std::mem::forget(world::with(|world| world.kernel.recorder.take()));
+        self.prepared.injector.cancel_stop();
+        // The parent knows the files that were read so far, and freeing the list would copy its pages.
+        std::mem::forget(world::with(|world| std::mem::take(&mut world.host.files)));
+
+        let result = work(self)?;
+        if world::with(|world| world.host.error.is_some()) {
+            return None;
+        }
+        world::with(|world| bincode::serialize(&(result, &world.host.files)).ok())
+    }
+
+    /// Ends the setup, and begins the attempt. For each point, `places` has the position of its request in the suite.
     pub fn begin(&mut self, places: &[usize]) -> Option<()> {
         if self.scope != Scope::AllPhases {
             return None;
@@ -257,23 +287,31 @@ impl Attempt<'_, '_> {
         phases::end_setup();
         self.prepared.attempt = Some(Notes::default());
         self.prepared.injector.begin_attempt();
+
         match snapshots::after_baseline(&|request| place_of(request, places)) {
             Some(request) => self.continue_as(&request),
             None => Some(()),
         }
     }
 
-    /// Says that the suite has reached the request of this run's point, and that nothing depends on the point yet.
-    /// Returns false if the process has become a run whose point belongs to a later request.
+    /// Declares that the suite has reached the request of this run's point, which is the last moment that the run
+    /// shares with other attempts.
+    ///
+    /// Returns true if the point is to be tried now. Returns false if the process is a snapshot that has turned into
+    /// another run, whose point belongs to a later request.
     pub fn part_from_others(&mut self, places: &[usize]) -> Option<bool> {
         let reached = places[self.index(places.len())];
         match snapshots::at_request(&|request| place_of(request, places) > reached) {
             AtRequest::Same => Some(true),
-            AtRequest::Continue(request) => self.continue_as(&request).map(|()| true),
+            AtRequest::Continue(request) => {
+                self.continue_as(&request)?;
+                Some(true)
+            }
             AtRequest::Advance(request) => {
-                // From its start, that run would not have looked ahead here.
+                // The other run would not have looked ahead at this request, so it does not depend on these files.
                 self.files = HostFiles::default();
-                self.continue_as(&request).map(|()| false)
+                self.continue_as(&request)?;
+                Some(false)
             }
         }
     }
@@ -281,9 +319,10 @@ impl Attempt<'_, '_> {
     fn continue_as(&mut self, request: &Request) -> Option<()> {
         self.error = self.prepared.continue_as(request).err();
         self.prepared.injector.clear_rules();
-        self.error.is_none().then_some(())
+        if self.error.is_some() { None } else { Some(()) }
     }
 
+    /// Adds the host files that the lookaheads have read to those of the run.
     fn keep_files(&mut self) {
         let files = std::mem::take(&mut self.files);
         world::with(|world| world.host.files.include(&files));
@@ -306,12 +345,15 @@ impl Attempt<'_, '_> {
     }
 }
 
-fn index(number: u64, points: usize) -> usize {
+fn point_index(number: u64, points: usize) -> usize {
+    assert!(points > 0, "a suite without points has no attempts");
     (number % points as u64) as usize
 }
 
+/// Returns the position in the suite at which the requested run has its point.
 fn place_of(request: &Request, places: &[usize]) -> usize {
-    places[index(request.point.expect("only an attempt has the origin of an attempt"), places.len())]
+    let number = request.point.expect("the snapshot of an attempt serves only attempts");
+    places[point_index(number, places.len())]
 }
 
 /// Fails the run, unless it has failed already.

@@ -1,4 +1,7 @@
 //! A branch: an execution that leaves its scenario at a moment, so that the user can look inside a node.
+//!
+//! The run is executed as usual up to a [`BreakAt`]. The caller then gets a [`Branch`], with which it can copy the
+//! files of the node, print its stacks, or run a command on it. Such an execution is never judged.
 
 use std::cell::Cell;
 use std::io;
@@ -45,6 +48,7 @@ pub struct Unreached {
     pub nodes: Vec<String>,
 }
 
+/// The function that receives the branch, on the thread of the run.
 pub(super) type Visit = Box<dyn FnOnce(Result<Branch<'_>, Unreached>) + Send>;
 
 /// See [`RunOptions::branch`](crate::RunOptions::branch).
@@ -54,7 +58,7 @@ pub(super) struct Request {
     pub visit: Visit,
 }
 
-/// A node of a run that has stopped. An error of a method is a sentence that says what to do.
+/// A node of a run that has stopped. The errors of the methods are messages for the user.
 pub struct Branch<'a> {
     prepared: &'a Prepared<'a>,
     node: NodeId,
@@ -67,23 +71,26 @@ impl Prepared<'_> {
             BreakAt::Time { at_ns } => self.injector.stop_at(at_ns),
             BreakAt::Event { name, nth } => self.stop_at_event(&name, nth),
         }
-        self.phases(super::Scope::AllPhases)?;
+        self.run_until_end(super::Scope::AllPhases)?;
 
         let index = self.nodes.iter().position(|known| known.name == node);
-        if let Some(index) = index.filter(|_| self.injector.has_stopped()) {
-            visit(Ok(Branch { prepared: &self, node: NodeId::new(index as u16) }));
-        } else {
-            visit(Err(world::with(|world| {
-                let mut events = world.probes.named_events.clone();
-                events.extend(world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)));
-                Unreached {
-                    end_ns: world.kernel.now,
-                    events,
-                    nodes: self.nodes.iter().map(|node| node.name.clone()).collect(),
-                }
-            })));
+        match index {
+            Some(index) if self.injector.has_stopped() => {
+                visit(Ok(Branch { prepared: &self, node: NodeId::new(index as u16) }))
+            }
+            _ => visit(Err(self.describe_unreached())),
         }
         Ok(())
+    }
+
+    /// Collects what the user needs in order to choose a moment and a node that the run does have.
+    fn describe_unreached(&self) -> Unreached {
+        let nodes = self.nodes.iter().map(|node| node.name.clone()).collect();
+        world::with(|world| {
+            let mut events = world.probes.named_events.clone();
+            events.extend(world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)));
+            Unreached { end_ns: world.kernel.now, events, nodes }
+        })
     }
 
     fn stop_at_event(&self, name: &str, nth: u64) {
@@ -127,7 +134,10 @@ impl Branch<'_> {
     pub fn stacks(&self) -> Result<String, String> {
         self.require_up()?;
         let stacks = String::from_iter(world::programs(self.node).iter().map(|program| program.stacks()));
-        Ok(if stacks.is_empty() { world::with(|world| world.kernel.describe_tasks(self.node)) } else { stacks })
+        if stacks.is_empty() {
+            return Ok(world::with(|world| world.kernel.describe_tasks(self.node)));
+        }
+        Ok(stacks)
     }
 
     /// Runs a command beside the node's program, and returns its exit code, or 128 plus the number of its signal.
@@ -152,10 +162,14 @@ impl Branch<'_> {
             world::with(|world| world.kernel.halted = true);
         };
         world::spawn_on(self.node, Box::pin(task));
+
         while world::with(|world| world.kernel.is_up(self.node) && world.host.error.is_none()) {
             world::with(|world| world.kernel.halted = false);
             world::run_to(world::now() + SLICE_NS);
-            for failure in world::with(|world| std::mem::take(&mut world.failures.found)) {
+
+            // A failure would end an ordinary run. Here it is only mentioned, and the command continues.
+            let failures = world::with(|world| std::mem::take(&mut world.failures.found));
+            for failure in failures {
                 user.note(&format!("on this branch, {}", failure.explanation.lines().next().unwrap_or_default()));
             }
             if let Some(result) = result.take() {

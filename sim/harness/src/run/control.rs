@@ -23,8 +23,10 @@ thread_local! {
     static REQUESTS: RefCell<Vec<Request>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A run between two steps.
-pub struct Control<'a>(&'a Prepared<'a>);
+/// Access to a run between two of its steps.
+pub struct Control<'a> {
+    prepared: &'a Prepared<'a>,
+}
 
 /// The rules of one call of [`Control::inject`].
 #[derive(Clone)]
@@ -33,16 +35,17 @@ pub struct Rules(Range<usize>);
 /// Who has chosen the faults of a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Choice {
-    /// The workload. The budget does not apply, and shrinking keeps them.
+    /// The workload has asked for exactly these faults. The budget does not apply, and shrinking keeps them.
     Workload,
-    /// The seed, with the n-th such request.
+    /// The faults are drawn from the seed. The number counts such requests within the run.
     Seed(u64),
 }
 
 /// Does some work after the current poll, and returns its result.
 pub async fn between_steps<T: 'static>(work: impl FnOnce(&Control<'_>) -> T + 'static) -> T {
     let (sender, result) = oneshot::channel();
-    REQUESTS.with_borrow_mut(|requests| requests.push(Box::new(|control| _ = sender.send(work(control)))));
+    let request: Request = Box::new(|control| _ = sender.send(work(control)));
+    REQUESTS.with_borrow_mut(|requests| requests.push(request));
     world::with(|world| world.kernel.halted = true);
     result.await.expect("a request is dropped only when no task is polled any more")
 }
@@ -66,7 +69,7 @@ impl Prepared<'_> {
     pub(super) fn serve_requests(&self) {
         for request in REQUESTS.take() {
             if !world::has_failed() {
-                request(&Control(self));
+                request(&Control { prepared: self });
             }
         }
     }
@@ -75,10 +78,14 @@ impl Prepared<'_> {
 impl Control<'_> {
     /// Adds a node without code, in the group of its role.
     pub fn add_node(&self, name: &str, role: &str) -> NodeId {
-        let mut nodes = self.0.injector.nodes();
+        let mut nodes = self.prepared.injector.nodes();
+        let index = nodes.len();
         nodes.push(NodeSpec { name: name.to_owned(), role: role.to_owned(), group: role.to_owned() });
-        self.0.injector.set_nodes(nodes, self.0.run.plan.run.zones);
-        world::with(|world| world.add_node(name, role, role))
+        self.prepared.injector.set_nodes(nodes, self.prepared.run.plan.run.zones);
+
+        let id = world::with(|world| world.add_node(name, role, role));
+        assert_eq!(id.index(), index, "the world and the injector number their nodes alike");
+        id
     }
 
     /// Kills what runs on a node, and boots it with this code.
@@ -90,7 +97,7 @@ impl Control<'_> {
 
     /// Boots a node, even if a fault holds it down. Returns false if it is running.
     pub fn boot(&self, node: NodeId) -> bool {
-        self.0.injector.boot(node)
+        self.prepared.injector.boot(node)
     }
 
     /// Lets a node restart after an exit or a panic, which would otherwise fail the run.
@@ -111,7 +118,7 @@ impl Control<'_> {
         number: usize,
         choice: Choice,
     ) -> Result<Rules, ScenarioError> {
-        let Prepared { run, injector, .. } = self.0;
+        let Prepared { run, injector, .. } = self.prepared;
         let seed = Seed(run.seed).key(Purpose::Nemesis, "request").draw(0, number as u64).0;
 
         // Runs are usually planned outside of the simulator.
@@ -120,8 +127,10 @@ impl Control<'_> {
         let description = system.description();
         let mut plan = scenario.plan_for(system, &description, seed)?;
         scenario::check(&scenario, &plan, &description, &injector.nodes())?;
-        // Breakpoints are set when a program is loaded. A swarm does without them.
-        let needs_breakpoint = |rule: &FaultRule| rule.triggers().any(|(_, when, _)| when.function.is_some());
+
+        // A trigger at a function needs a breakpoint, which can only be set when a program is loaded. Such a rule is an
+        // error if the user has written it, and is dropped if the swarm has generated it.
+        let needs_breakpoint = |rule: &FaultRule| rule.triggers().any(|trigger| trigger.when.function.is_some());
         if scenario.plan(seed)?.faults.iter().any(needs_breakpoint) {
             let problem = Diagnostic::error("a cluster test cannot wait for a `function`");
             return Err(scenario.error(vec![problem.help("wait for an event or a system call")]));
@@ -138,11 +147,11 @@ impl Control<'_> {
 
     /// If none of these rules has fired, says why.
     pub fn why_not_fired(&self, rules: &Rules) -> Option<String> {
-        self.0.injector.why_not_fired(rules.0.clone())
+        self.prepared.injector.why_not_fired(rules.0.clone())
     }
 
     /// Ends these rules, and undoes their faults.
     pub fn heal(&self, rules: &Rules) {
-        self.0.injector.heal_rules(rules.0.clone());
+        self.prepared.injector.heal_rules(rules.0.clone());
     }
 }

@@ -12,7 +12,7 @@ use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, panics};
 
 use super::control;
-use super::judge::of_violation;
+use super::judge::failure_for_violation;
 use super::prepare::Prepared;
 use crate::system::obligations::uncounted;
 
@@ -85,7 +85,7 @@ impl Prepared<'_> {
         let harmless = self.run.plan.expect.harmless_signatures();
         let failure = checks.find_map(|it| match panics::catch(|| (it.check)(&so_far)) {
             Ok(Ok(Verdict::Fail(found))) => {
-                let mut failures = found.iter().map(|violation| of_violation(it.name, violation, &so_far));
+                let mut failures = found.iter().map(|violation| failure_for_violation(it.name, violation, &so_far));
                 failures.find(|failure| !failure.matches_any(&harmless))
             }
             _ => None,

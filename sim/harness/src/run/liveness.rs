@@ -1,6 +1,9 @@
-//! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
+//! Checks liveness: runs the world until the clients have made progress, and fails the run if they do not in time.
+//!
+//! The explanation of such a failure lists the operations that each client has tried, the nodes that have answered it,
+//! and what the programs are doing.
 
-use seedbed_core::api::history::{self, Entry, History, OpClass};
+use seedbed_core::api::history::{self, Entry, OpClass};
 use seedbed_core::base::{Failure, FailureKind, NodeId, Phase, Time};
 use seedbed_core::world;
 
@@ -8,25 +11,33 @@ use super::clients::Running;
 use super::prepare::Prepared;
 use crate::system::faults::quiet_ends_ns;
 
+/// The number of programs that an explanation describes.
+const MAX_PROGRAMS: usize = 5;
+
+/// The number of clients that an explanation describes. Further ones are only counted.
+const MAX_CLIENTS: usize = 8;
+
 /// Waits until all of `running` are done; a timeout is a liveness failure. The workloads may
 /// [extend](crate::system::extend_quiet) the deadline.
 pub(super) fn await_workloads(run: &Prepared<'_>, mut deadline: u64, running: &Running, phase: Phase) {
     let watch = Watch::begin();
     let bound = deadline.saturating_sub(world::now());
     let is_done = || running.left.get() == 0;
-    let mut live = run.run_until(deadline, &is_done);
-    while let Some(later) =
-        quiet_ends_ns().filter(|later| *later > deadline && live && !is_done() && !world::has_failed())
-    {
-        deadline = later;
-        live = run.run_until(deadline, &is_done);
+
+    let mut is_live = run.run_until(deadline, &is_done);
+    while is_live && !is_done() && !world::has_failed() {
+        let Some(extended) = quiet_ends_ns().filter(|ends| *ends > deadline) else { break };
+        deadline = extended;
+        is_live = run.run_until(deadline, &is_done);
     }
-    if running.left.get() == 0 || world::has_failed() {
+    if is_done() || world::has_failed() {
         return;
     }
-    if !live {
-        return deadlock(running.left.get(), &running.clients.borrow());
+    if !is_live {
+        fail_with_deadlock(running.left.get(), &running.clients.borrow());
+        return;
     }
+
     let left = running.clients.borrow().clone();
     let tried = watch.describe(&left);
     let clients = names(&left);
@@ -43,16 +54,18 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
         history::peek(|history| clients.iter().copied().filter(|&node| !history.has_ok_since(node, healed)).collect())
     };
     let watch = Watch::begin();
-    let live = run_watching_progress(run, healed + quiet.nanos(), &|| waiting().is_empty());
-    let without = waiting();
-    if without.is_empty() || world::has_failed() {
+    let is_live = run_watching_progress(run, healed + quiet.nanos(), &|| waiting().is_empty());
+    let stuck = waiting();
+    if stuck.is_empty() || world::has_failed() {
         return;
     }
-    if !live {
-        return deadlock(without.len(), &without);
+    if !is_live {
+        fail_with_deadlock(stuck.len(), &stuck);
+        return;
     }
-    let tried = watch.describe(&without);
-    let clients = names(&without);
+
+    let tried = watch.describe(&stuck);
+    let clients = names(&stuck);
     let who = clients.join(", ");
     let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
     fail(FailureKind::NoProgress { clients }, text);
@@ -60,25 +73,30 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
 
 /// After the heal a write must succeed, if the clients that are still running have written before and keep trying.
 pub(super) fn await_write(run: &Prepared<'_>, healed: u64, deadline: u64, main: &Running) {
-    let writes = |history: &History, clients: &[NodeId], wanted: &dyn Fn(&Entry) -> bool| {
-        let mut entries = history.after_setup().map(|(_, entry)| entry);
-        entries.any(|entry| entry.class() == OpClass::Write && clients.contains(&entry.node) && wanted(entry))
-    };
     let clients = main.clients.borrow().clone();
-    let has_writes = |wanted: &dyn Fn(&Entry) -> bool| history::peek(|history| writes(history, &clients, wanted));
-    let is_done = || main.left.get() == 0 || has_writes(&|entry| entry.is_ok() && entry.invoked >= healed);
-    if world::has_failed() || !has_writes(&Entry::is_ok) || is_done() {
+    let is_done = || main.left.get() == 0 || has_write(&clients, |write| write.is_ok() && write.invoked >= healed);
+    if world::has_failed() || !has_write(&clients, Entry::is_ok) || is_done() {
         return;
     }
+
     let watch = Watch::begin();
     run_watching_progress(run, deadline, &is_done);
-    if is_done() || world::has_failed() || !has_writes(&|entry| entry.invoked >= healed) {
+    if is_done() || world::has_failed() || !has_write(&clients, |write| write.invoked >= healed) {
         return;
     }
+
     let tried = watch.describe(&clients);
     let quiet = Time::from_nanos(deadline - healed);
     let text = format!("no write succeeded within {quiet:#} after everything was healed\n{tried}");
     fail(FailureKind::NoProgress { clients: names(&clients) }, text);
+}
+
+/// Whether one of the clients has invoked a write after the setup that satisfies a condition.
+fn has_write(clients: &[NodeId], condition: impl Fn(&Entry) -> bool) -> bool {
+    history::peek(|history| {
+        let mut entries = history.after_setup().map(|(_, entry)| entry);
+        entries.any(|entry| entry.class() == OpClass::Write && clients.contains(&entry.node) && condition(entry))
+    })
 }
 
 /// As [`Prepared::run_until`], and also asks `done` after each successful operation.
@@ -98,14 +116,14 @@ fn fail(kind: FailureKind, text: String) {
 }
 
 /// Fails the run because nothing can happen any more.
-fn deadlock(pending: usize, clients: &[NodeId]) {
-    let programs = programs(clients);
+fn fail_with_deadlock(pending: usize, clients: &[NodeId]) {
+    let programs = describe_programs(clients);
     let text = format!("nothing is runnable and no timer is set, but {pending} workloads have not finished{programs}");
     fail(FailureKind::Deadlock { clients: names(clients) }, text);
 }
 
-/// What the programs are doing: those of the clients that wait, and those of other roles.
-fn programs(clients: &[NodeId]) -> String {
+/// Describes what the programs are doing: first on some of the waiting clients, then on the nodes of other roles.
+fn describe_programs(clients: &[NodeId]) -> String {
     let others: Vec<NodeId> = world::with(|world| {
         let role = clients.first().map(|client| &world.nodes[client.index()].role);
         world.nodes.iter().filter(|node| Some(&node.role) != role).map(|node| node.id).collect()
@@ -113,6 +131,7 @@ fn programs(clients: &[NodeId]) -> String {
     let nodes = clients.iter().take(MAX_PROGRAMS / 2).chain(&others);
     let processes =
         nodes.flat_map(|&node| world::programs(node).into_iter().filter_map(move |process| process.describe(node)));
+
     // A server that is restarted again and again is mostly down, and has no threads to show.
     let exits: Vec<String> = world::with(|world| {
         let exits = world.nodes.iter().filter_map(|node| node.last_exit.as_ref());
@@ -121,15 +140,10 @@ fn programs(clients: &[NodeId]) -> String {
     processes.chain(exits).take(MAX_PROGRAMS).map(|text| format!("\n{text}")).collect()
 }
 
-const MAX_PROGRAMS: usize = 5;
-
-/// Further clients are only counted.
-const MAX_CLIENTS: usize = 8;
-
 /// Observes clients from a point in time on.
 struct Watch {
     since: u64,
-    /// The number of datagrams on each link at that time.
+    /// The number of datagrams on each link at that time, indexed by sender and then by receiver.
     sent: Vec<Vec<u64>>,
 }
 
@@ -142,14 +156,15 @@ impl Watch {
     /// One line for each client: its operations since the watch began.
     fn describe(&self, clients: &[NodeId]) -> String {
         let now = world::with(|world| world.net.sent());
-        let mut lines: Vec<String> = clients.iter().take(MAX_CLIENTS).map(|&client| self.line(client, &now)).collect();
+        let mut lines: Vec<String> =
+            clients.iter().take(MAX_CLIENTS).map(|&client| self.describe_client(client, &now)).collect();
         if clients.len() > MAX_CLIENTS {
             lines.push(format!("  and {} more", clients.len() - MAX_CLIENTS));
         }
-        lines.join("\n") + &programs(clients)
+        lines.join("\n") + &describe_programs(clients)
     }
 
-    fn line(&self, client: NodeId, now: &[Vec<u64>]) -> String {
+    fn describe_client(&self, client: NodeId, now: &[Vec<u64>]) -> String {
         let mut answers: Vec<String> = Vec::new();
         for (from, (before, now)) in self.sent.iter().zip(now).enumerate() {
             let count = now[client.index()] - before[client.index()];
@@ -157,15 +172,16 @@ impl Watch {
                 answers.push(format!("{} ({count})", NodeId::new(from as u16).name()));
             }
         }
-        let answers = match answers.is_empty() {
-            true => "no node sent it anything".to_owned(),
-            false => format!("datagrams came from {}", answers.join(", ")),
+        let answers = if answers.is_empty() {
+            "no node sent it anything".to_owned()
+        } else {
+            format!("datagrams came from {}", answers.join(", "))
         };
-        format!("  {} tried {}; {answers}", client.name(), self.tried(client))
+        format!("  {} tried {}; {answers}", client.name(), self.describe_operations(client))
     }
 
     /// The operations of a client that had not ended when the watch began.
-    fn tried(&self, client: NodeId) -> String {
+    fn describe_operations(&self, client: NodeId) -> String {
         history::peek(|history| {
             let is_tried = |entry: &Entry| entry.node == client && entry.ended.is_none_or(|(at, _)| at >= self.since);
             let entries = history.entries().iter().enumerate();

@@ -5,24 +5,29 @@
 //! | stage | result | |
 //! |---|---|---|
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
-//! | `phases` | `Ended` | runs workloads and faults, with `interim` checks; drops all code under test, and opens the crash `images` |
+//! | `phases` | `Ended` | runs workloads and faults, with `interim` checks; drops all code under test, and opens the `crash_states` |
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds the digest, the counts of `obligations`, and what the `options` ask for |
 //!
-//! Most runs are one execution. A run that restarts a node on its crash states has one more for each image. A run that
-//! does not pass may have further ones, which tell a bug from an error in its `start`. In a worker, `snapshots` save
-//! runs of programs the part that they have in common with an earlier one. A `branch` leaves its phases at a moment.
-//! An `attempt` replaces the phases after the setup.
+//! Most runs consist of one such execution. These modules handle the exceptions:
+//!
+//! - `crash_states` adds an execution for each crash state on which a node is restarted.
+//! - `start` repeats the setup of a failed run with other seeds, to tell a bug from an error in the scenario.
+//! - `snapshots` skips the part of a run that an earlier run of the same worker has executed already.
+//! - `branch` stops a run at a given moment, so that the user can look inside a node.
+//! - `attempt` replaces the phases after the setup by a test suite with one fault.
 
 pub mod attempt;
 mod availability;
 pub(crate) mod branch;
 mod clients;
 pub mod control;
-mod images;
+mod crash_states;
+mod ended;
 pub(crate) mod injector;
 mod interim;
 mod judge;
+mod known;
 mod liveness;
 pub(crate) mod obligations;
 pub(crate) mod options;
@@ -36,7 +41,7 @@ pub(crate) mod timeline;
 pub(crate) mod vacuous;
 mod warnings;
 
-use images::restart::{Noted, Restart};
+use crash_states::restart::{Noted, Restart};
 use options::{Capture, RunOptions};
 use prepare::Run;
 use report::Report;
@@ -63,8 +68,8 @@ pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunO
     let RunOptions { variant, capture, worker } = options;
     let run = Run::plan(system, scenario, seed, variant, worker)?;
 
-    let executed = if run.restarts_on_images() {
-        run.execute_for_each_image(capture)?
+    let executed = if run.restarts_on_crash_states() {
+        run.execute_for_each_crash_state(capture)?
     } else {
         match run.try_snapshot(&capture)? {
             Beginning::Continued(executed) => *executed,
@@ -89,7 +94,8 @@ impl Run<'_> {
         for executable in &self.description.executables {
             executable.prepare()?;
         }
-        let _held = self.before()?;
+        // The system may need resources that live as long as the execution.
+        let _resources = self.before_run()?;
         let subscriber = capture.recorder.is_some().then(world::log::subscriber);
 
         boundary::enter(self.world(capture.recorder.take()), || {
@@ -101,8 +107,8 @@ impl Run<'_> {
             }
 
             let mut ended = prepared.run_phases(execution.scope)?;
-            ended.open_images();
-            let noted = ended.note_images();
+            ended.open_crash_states();
+            let noted = ended.note_crash_states();
             if let Some(sink) = capture.on_history.take() {
                 sink(ended.history(), crate::system::recording::for_export());
             }
@@ -119,9 +125,9 @@ impl Run<'_> {
 #[derive(Default)]
 struct Execution<'a> {
     scope: Scope,
-    /// The crash states on which it restarts a node.
+    /// The power loss, if the execution restarts a node on a crash state.
     restart: Option<Restart<'a>>,
-    /// The snapshot that it leaves.
+    /// The snapshot that the execution is to leave for later runs.
     snapshot: Option<Origin>,
 }
 
@@ -132,16 +138,16 @@ enum Scope {
     AllPhases,
     /// The phases that show whether the servers start: the setup if it has a workload, and otherwise all.
     Start,
-    /// The same, but the setup must not [skip its trial](crate::system::skip_trial).
-    StartWithTrial,
+    /// The same, but the setup must not [skip its smoke test](crate::system::skip_smoke_test).
+    StartWithSmokeTest,
 }
 
 /// The result of one execution: its report, and what decides whether others must follow.
 #[derive(Serialize, Deserialize)]
 struct Executed {
     report: Report,
-    /// Whether the setup has [skipped its trial](crate::system::skip_trial).
-    has_skipped_trial: bool,
+    /// Whether the setup has [skipped its smoke test](crate::system::skip_smoke_test).
+    has_skipped_smoke_test: bool,
     /// The error that takes the place of the report if the server does not start with other seeds either.
     #[serde(skip)]
     start_error: Option<Diagnostic>,

@@ -1,19 +1,22 @@
-//! The obligations of a run, with their counts, and the excuses that the run has used.
+//! Collects the obligations of a run, and the excuses that it has used.
 //!
-//! A single run need not meet any of them. A sweep adds them up, and requires that each has taken effect.
+//! An *obligation* is something that a scenario declares, such as a fault, a workload or a check. Each run counts how
+//! often it was *attempted*, and how many attempts *took effect*: a partition, for example, takes effect if it stops a
+//! message. A single run need not meet any obligation. A sweep adds up the counts, and requires an effect for each
+//! obligation that is not optional.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use seedbed_core::api::history::Entry;
-use seedbed_core::base::{FailureKind, NodeId, Phase};
+use seedbed_core::base::{FailureKind, Phase};
 use seedbed_core::fault::Fault;
 use seedbed_core::observation::assertion::PREFIX;
 use seedbed_core::world;
 use serde::{Deserialize, Serialize};
 
+use super::ended::Ended;
 use super::judge::Judged;
-use super::phases::Ended;
 use crate::scenario::counters::STATES_OPENED;
 use crate::scenario::plan::{FaultRule, Panics, What, WorkloadTable};
 use crate::system::obligations::{Attempts, Ledger, take_ledger};
@@ -63,53 +66,61 @@ impl Obligation {
             reason: None,
         }
     }
+
+    fn optional_if(self, is_optional: bool) -> Obligation {
+        Obligation { is_optional, ..self }
+    }
+
+    fn is_failed_action(&self) -> bool {
+        self.kind == ObligationKind::Action && self.attempts > 0 && self.effects == 0
+    }
 }
 
 /// A line for each action that was started, and never succeeded.
 pub(super) fn failed_actions(obligations: &[Obligation]) -> impl Iterator<Item = String> {
-    let failed =
-        obligations.iter().filter(|it| it.kind == ObligationKind::Action && it.attempts > 0 && it.effects == 0);
-    failed.map(|it| format!("the action {} was started, but never succeeded", it.name))
+    let failed = obligations.iter().filter(|obligation| obligation.is_failed_action());
+    failed.map(|action| format!("the action {} was started, but never succeeded", action.name))
 }
 
 /// Whether a `[[fault]]` entry can start an action.
-fn starts(rule: &FaultRule, action: &str) -> bool {
+fn can_start(rule: &FaultRule, action: &str) -> bool {
     let is_action = |what: &What| matches!(what, What::Fault(Fault::Action { name, .. }) if name == action);
     rule.what.get_ref().all().into_iter().any(is_action)
 }
 
 impl Judged<'_> {
     /// The obligations and the excuses of the run. It can be called only once.
-    pub(super) fn account(&self) -> (Vec<Obligation>, Excuses) {
+    pub(super) fn take_obligations(&self) -> (Vec<Obligation>, Excuses) {
         let Ledger { attempts, mut excuses, inapplicable } = take_ledger();
         let ended = &self.ended;
         let run = ended.prepared.run;
 
-        let mut all = ended.of_system(attempts);
+        let mut all = ended.system_obligations(attempts);
         if ended.prepared.attempt.is_some() {
-            // It has neither the faults nor the workloads of its scenario, and ends early.
+            // An attempt has neither the faults nor the workloads of its scenario, and ends early.
             all.retain(|obligation| obligation.effects > 0);
         } else {
-            all.extend(ended.of_faults());
-            all.extend(ended.of_settings());
-            all.extend(run.plan.workloads.iter().map(|workload| ended.of_workload(workload)));
+            all.extend(ended.fault_obligations());
+            all.extend(ended.obligations_of_settings());
+            all.extend(run.plan.workloads.iter().map(|workload| ended.workload_obligation(workload)));
         }
-        let has_passed = self.failures.is_empty() && self.declared.is_none() && self.vacuous.is_none();
-        let check = |name: &String| {
-            let has_found = self
-                .failures
-                .iter()
-                .any(|it| matches!(&it.kind, FailureKind::Violation { oracle, .. } if oracle == name));
-            let checked = Attempts { made: 1, effective: u64::from(has_passed || has_found) };
-            Obligation { is_optional: true, ..Obligation::new(ObligationKind::Check, name, checked) }
-        };
-        let is_counted = |name: &&String| all.iter().any(|it| it.kind == ObligationKind::Check && it.name == **name);
-        let checks = Vec::from_iter(run.description.checks.iter().filter(|name| !is_counted(name)).map(check));
-        all.extend(checks.into_iter().filter(|check| !inapplicable.contains(&check.name.as_str())));
-        all.extend(ended.of_assertions());
+
+        // The system may have counted the evaluations of a check itself.
+        let is_counted = |name: &str| all.iter().any(|other| other.kind == ObligationKind::Check && other.name == name);
+        let mut checks = Vec::new();
+        for name in &run.description.checks {
+            if !is_counted(name) && !inapplicable.contains(&name.as_str()) {
+                checks.push(self.check_obligation(name));
+            }
+        }
+        all.extend(checks);
+        all.extend(ended.assertion_obligations());
+
         // A declared failure is what its scenario is about, and ends the run early.
         if self.declared.is_some() {
-            all.iter_mut().for_each(|obligation| obligation.is_optional = true);
+            for obligation in &mut all {
+                obligation.is_optional = true;
+            }
         }
 
         let uses = [
@@ -119,6 +130,15 @@ impl Judged<'_> {
         ];
         excuses.extend(uses.into_iter().filter(|(_, uses)| *uses > 0));
         (all, excuses)
+    }
+
+    /// Returns the obligation of a check. It takes effect if the run passes, or if this check finds a violation.
+    fn check_obligation(&self, name: &str) -> Obligation {
+        let has_passed = self.failures.is_empty() && self.declared.is_none() && self.vacuous.is_none();
+        let mut kinds = self.failures.iter().map(|failure| &failure.kind);
+        let has_found = kinds.any(|kind| matches!(kind, FailureKind::Violation { oracle, .. } if oracle == name));
+        let attempts = Attempts { made: 1, effective: u64::from(has_passed || has_found) };
+        Obligation::new(ObligationKind::Check, name, attempts).optional_if(true)
     }
 }
 
@@ -136,9 +156,11 @@ impl Ended<'_> {
 
     /// Gives an obligation the place that declares it.
     fn declared_at(&self, span: Option<Range<usize>>, obligation: Obligation) -> Obligation {
+        let Some(span) = span else { return obligation };
         let source = self.prepared.run.scenario.draft().source();
-        let (path, line) = span.map(|span| source.line_of(&span)).unzip();
-        Obligation { line, base: path.filter(|path| *path != source.path()).map(str::to_owned), ..obligation }
+        let (path, line) = source.line_of(&span);
+        let base = (path != source.path()).then(|| path.to_owned());
+        Obligation { line: Some(line), base, ..obligation }
     }
 
     /// Whether `[expect]` has a bound on a counter, which then replaces the obligation that the counter measures.
@@ -147,47 +169,60 @@ impl Ended<'_> {
         expect.run.contains_key(counter) || expect.sweep.contains_key(counter)
     }
 
-    /// What the system has declared or counted, its actions, and the kinds of operation that clients have invoked.
-    fn of_system(&self, mut counts: BTreeMap<(ObligationKind, String), Attempts>) -> Vec<Obligation> {
-        let run = self.prepared.run;
+    /// Returns the obligations that the system has declared or counted, and one for each kind of operation.
+    fn system_obligations(&self, mut counts: BTreeMap<(ObligationKind, String), Attempts>) -> Vec<Obligation> {
+        for (kind, attempts) in self.attempts_by_operation() {
+            counts.insert((ObligationKind::Operation, kind.to_owned()), attempts);
+        }
+
+        let mut all = Vec::new();
+        for declared in &self.prepared.run.description.obligations {
+            let attempts = counts.remove(&(declared.kind, declared.name.clone())).unwrap_or_default();
+            let obligation = Obligation::new(declared.kind, &declared.name, attempts).optional_if(declared.is_optional);
+            let obligation = self.declared_at(self.span_in_system(&declared.key), obligation);
+            if declared.kind == ObligationKind::Action {
+                all.extend(self.action_obligation(obligation));
+            } else {
+                all.push(obligation);
+            }
+        }
+
+        // The remaining counts were not declared. Only actions and operations can be required nevertheless.
+        for ((kind, name), attempts) in counts {
+            let obligation = Obligation::new(kind, &name, attempts);
+            all.push(match kind {
+                ObligationKind::Action => match self.span_that_requires(&name) {
+                    Some(span) => self.declared_at(Some(span), obligation),
+                    None => obligation.optional_if(true),
+                },
+                ObligationKind::Operation => obligation.optional_if(self.has_bound(&format!("op.{name}.ok"))),
+                _ => obligation.optional_if(true),
+            });
+        }
+        all
+    }
+
+    /// Counts the invocations and the successes of each kind of operation after the setup.
+    fn attempts_by_operation(&self) -> BTreeMap<&str, Attempts> {
         let mut operations = BTreeMap::<&str, Attempts>::new();
         for (_, entry) in self.finished.history.after_setup() {
             let attempts = operations.entry(entry.kind).or_default();
             attempts.made += 1;
             attempts.effective += u64::from(entry.is_ok());
         }
-        counts.extend(operations.into_iter().map(|(kind, it)| ((ObligationKind::Operation, kind.to_owned()), it)));
+        operations
+    }
 
-        let mut all = Vec::new();
-        for declared in &run.description.obligations {
-            let attempts = counts.remove(&(declared.kind, declared.name.clone())).unwrap_or_default();
-            let path = Vec::from_iter(["system"].into_iter().chain(declared.key.split('.')));
-            let draft = run.scenario.draft();
-            let span = (1..=path.len()).rev().find_map(|len| draft.span_of(&path[..len]));
-            let obligation = Obligation::new(declared.kind, &declared.name, attempts);
-            let obligation = self.declared_at(span, Obligation { is_optional: declared.is_optional, ..obligation });
-            all.extend(if declared.kind == ObligationKind::Action {
-                self.of_action(obligation)
-            } else {
-                Some(obligation)
-            });
-        }
-        for ((kind, name), attempts) in counts {
-            let span = if kind == ObligationKind::Action { self.span_that_requires(&name) } else { None };
-            let is_required =
-                span.is_some() || kind == ObligationKind::Operation && !self.has_bound(&format!("op.{name}.ok"));
-            all.push(
-                self.declared_at(
-                    span,
-                    Obligation { is_optional: !is_required, ..Obligation::new(kind, &name, attempts) },
-                ),
-            );
-        }
-        all
+    /// The span of a dotted key below `[system]`, or else that of its nearest ancestor in the file.
+    fn span_in_system(&self, key: &str) -> Option<Range<usize>> {
+        let mut path = vec!["system"];
+        path.extend(key.split('.'));
+        let draft = self.prepared.run.scenario.draft();
+        (1..=path.len()).rev().find_map(|len| draft.span_of(&path[..len]))
     }
 
     /// The assertions `always` of programs, which include the guarantees of client programs.
-    fn of_assertions(&self) -> Vec<Obligation> {
+    fn assertion_obligations(&self) -> Vec<Obligation> {
         let mut all = Vec::new();
         world::with(|world| {
             let assertions = &world.probes.of_programs;
@@ -205,18 +240,22 @@ impl Ended<'_> {
         all
     }
 
-    /// The obligation for an action that the system has declared, in view of the entries that start it.
-    fn of_action(&self, obligation: Obligation) -> Option<Obligation> {
+    /// Adjusts the obligation of a declared action to the `[[fault]]` entries that start it. Returns `None` if this run
+    /// has no such obligation.
+    fn action_obligation(&self, obligation: Obligation) -> Option<Obligation> {
         if self.span_that_requires(&obligation.name).is_some() {
             return Some(obligation);
         }
         let plan = &self.prepared.run.plan;
         let is_left_to_swarm = self.prepared.run.scenario.draft().span_of(&["swarm"]).is_some();
-        if plan.faults.iter().any(|rule| rule.optional && starts(rule, &obligation.name)) {
-            Some(Obligation { is_optional: true, ..obligation })
+        if plan.faults.iter().any(|rule| rule.optional && can_start(rule, &obligation.name)) {
+            Some(obligation.optional_if(true))
         } else if is_left_to_swarm {
             // A swarm need not draw the action, but the action must work if it does.
-            Some(self.declared_at(None, obligation)).filter(|it| it.attempts > 0)
+            if obligation.attempts == 0 {
+                return None;
+            }
+            Some(Obligation { line: None, base: None, ..obligation })
         } else {
             Some(obligation)
         }
@@ -225,79 +264,97 @@ impl Ended<'_> {
     /// The span of the first `[[fault]]` entry that starts this action, and is not optional.
     fn span_that_requires(&self, action: &str) -> Option<Range<usize>> {
         let required = self.prepared.run.plan.faults.iter().filter(|rule| !rule.optional);
-        let mut starting = required.filter(|rule| starts(rule, action));
+        let mut starting = required.filter(|rule| can_start(rule, action));
         starting.find_map(|rule| self.span_of_entry(rule.name.as_ref()?.span()))
     }
 
     /// The triggers and the faults of the `[[fault]]` entries. Those of the swarm share the name `swarm`.
-    fn of_faults(&self) -> Vec<Obligation> {
+    fn fault_obligations(&self) -> Vec<Obligation> {
         let mut all = Vec::new();
         let mut of_swarm = Attempts::default();
         for (rule, obligations) in self.prepared.run.plan.faults.iter().zip(self.prepared.injector.obligations()) {
             let span = rule.name.as_ref().and_then(|name| self.span_of_entry(name.span()));
             for obligation in obligations {
                 if span.is_some() {
-                    all.push(self.declared_at(span.clone(), Obligation { is_optional: rule.optional, ..obligation }));
+                    all.push(self.declared_at(span.clone(), obligation.optional_if(rule.optional)));
                 } else if obligation.kind != ObligationKind::Trigger {
                     of_swarm.made += obligation.attempts;
                     of_swarm.effective += obligation.effects;
                 }
             }
         }
-        let of_swarm = Obligation { is_optional: true, ..Obligation::new(ObligationKind::Fault, "swarm", of_swarm) };
-        all.extend(Some(of_swarm).filter(|it| it.attempts > 0));
+        if of_swarm.made > 0 {
+            all.push(Obligation::new(ObligationKind::Fault, "swarm", of_swarm).optional_if(true));
+        }
         all
     }
 
     /// The settings that cause faults without a `[[fault]]` entry, as far as the file itself has them.
-    fn of_settings(&self) -> impl Iterator<Item = Obligation> {
+    fn obligations_of_settings(&self) -> Vec<Obligation> {
         let plan = &self.prepared.run.plan;
-        let draft = self.prepared.run.scenario.draft();
         let network = plan.network.get_ref();
         let disk = &plan.disk;
         let settings = [
-            ("crash_states", plan.crash_states.is_some(), STATES_OPENED),
-            ("run.failpoints", plan.run.failpoints, "failpoints.fired"),
-            ("network.loss", network.loss > 0.0, "net.lost"),
-            ("disk.read_error", disk.read_error > 0.0, "disk.read_errors"),
-            ("disk.write_error", disk.write_error > 0.0, "disk.write_errors"),
-            ("disk.sync_error", disk.sync_error > 0.0, "disk.sync_errors"),
-            ("disk.corrupt_read", disk.corrupt_read > 0.0, "disk.corrupt_reads"),
-            ("disk.misdirect", disk.misdirect > 0.0, "disk.misdirected"),
+            self.setting_obligation("crash_states", plan.crash_states.is_some(), STATES_OPENED),
+            self.setting_obligation("run.failpoints", plan.run.failpoints, "failpoints.fired"),
+            self.setting_obligation("network.loss", network.loss > 0.0, "net.lost"),
+            self.setting_obligation("disk.read_error", disk.read_error > 0.0, "disk.read_errors"),
+            self.setting_obligation("disk.write_error", disk.write_error > 0.0, "disk.write_errors"),
+            self.setting_obligation("disk.sync_error", disk.sync_error > 0.0, "disk.sync_errors"),
+            self.setting_obligation("disk.corrupt_read", disk.corrupt_read > 0.0, "disk.corrupt_reads"),
+            self.setting_obligation("disk.misdirect", disk.misdirect > 0.0, "disk.misdirected"),
         ];
-        settings.into_iter().filter(|(_, is_set, _)| *is_set).filter_map(move |(key, _, counter)| {
-            let span = draft.span_of(&Vec::from_iter(key.split('.')))?;
-            let kind = if counter == STATES_OPENED { ObligationKind::CrashState } else { ObligationKind::RandomFault };
-            let attempts = Attempts { made: self.count(counter), effective: self.count(counter) };
-            let obligation =
-                Obligation { is_optional: self.has_bound(counter), ..Obligation::new(kind, key, attempts) };
-            Some(self.declared_at(Some(span), obligation))
-        })
+        settings.into_iter().flatten().collect()
+    }
+
+    /// Returns the obligation of the setting `key`, if it is enabled in the file itself. `counter` counts its effects.
+    fn setting_obligation(&self, key: &str, is_enabled: bool, counter: &str) -> Option<Obligation> {
+        if !is_enabled {
+            return None;
+        }
+        let span = self.prepared.run.scenario.draft().span_of(&Vec::from_iter(key.split('.')))?;
+        let kind = if counter == STATES_OPENED { ObligationKind::CrashState } else { ObligationKind::RandomFault };
+        let attempts = Attempts { made: self.count(counter), effective: self.count(counter) };
+        let obligation = Obligation::new(kind, key, attempts).optional_if(self.has_bound(counter));
+        Some(self.declared_at(Some(span), obligation))
     }
 
     /// A workload is attempted on each of its clients. It takes effect unless that client has invoked operations in the
     /// workload's phase, and none has succeeded.
-    fn of_workload(&self, workload: &WorkloadTable) -> Obligation {
-        let history = &self.finished.history;
+    fn workload_obligation(&self, workload: &WorkloadTable) -> Obligation {
         let nodes = &self.prepared.nodes;
-        let (setup, later) = history.entries().split_at(history.entries().len() - history.after_setup().count());
-        let entries = match workload.phase {
+        let mut clients = of_role(nodes, self.prepared.instance.client_role().as_deref());
+        clients.retain(|client| workload.runs_on(&nodes[client.index()]));
+
+        let mut attempts = Attempts::default();
+        if let Some(operations) = self.operations_for_phase(workload.phase) {
+            for client in clients {
+                let has_invoked = operations.iter().any(|entry| entry.node == client);
+                let has_succeeded = operations.iter().any(|entry| entry.node == client && entry.is_ok());
+                attempts.made += 1;
+                attempts.effective += u64::from(has_succeeded || !has_invoked);
+            }
+        }
+
+        let span = self.span_of_entry(workload.name.span());
+        let is_optional = workload.optional || span.is_none();
+        let obligation = Obligation::new(ObligationKind::Workload, workload.name.get_ref(), attempts);
+        self.declared_at(span, obligation.optional_if(is_optional))
+    }
+
+    /// Returns the operations that the workloads of a phase may have invoked, or `None` if the phase never began.
+    fn operations_for_phase(&self, phase: Phase) -> Option<&[Entry]> {
+        let history = &self.finished.history;
+        let in_setup = history.entries().len() - history.after_setup().count();
+        let (setup, later) = history.entries().split_at(in_setup);
+        match phase {
             Phase::Setup => Some(setup),
             Phase::Main => history.has_ended_setup().then_some(later),
             Phase::Final => {
-                self.finished.healed_ns.map(|healed| &later[later.partition_point(|it| it.invoked < healed)..])
+                let healed = self.finished.healed_ns?;
+                let first = later.partition_point(|entry| entry.invoked < healed);
+                Some(&later[first..])
             }
-        };
-        let mut attempts = Attempts::default();
-        let clients = of_role(nodes, self.prepared.instance.client_role().as_deref());
-        let is_chosen = |client: &NodeId| workload.runs_on(&nodes[client.index()]);
-        for (entries, client) in entries.into_iter().cycle().zip(clients.into_iter().filter(is_chosen)) {
-            let mut own = entries.iter().filter(|entry| entry.node == client).peekable();
-            attempts.made += 1;
-            attempts.effective += u64::from(own.peek().is_none() || own.any(Entry::is_ok));
         }
-        let span = self.span_of_entry(workload.name.span());
-        let obligation = Obligation::new(ObligationKind::Workload, workload.name.get_ref(), attempts);
-        self.declared_at(span.clone(), Obligation { is_optional: workload.optional || span.is_none(), ..obligation })
     }
 }

@@ -47,12 +47,13 @@ pub(super) struct Capture {
 
 type HistorySink = Box<dyn FnOnce(Vec<history::Line>, Option<Recording>) + Send>;
 
-/// What a process that makes many runs applies to all their executions.
+/// The options of a process that makes many runs. They apply to each execution of a run.
 #[derive(Clone, Default)]
 pub(super) struct Worker {
     pub code_meter: Option<Arc<CodeMeter>>,
     pub snapshots: Option<Arc<Snapshots>>,
-    /// What limits a lookahead. A worker has it even if its snapshots are disabled.
+    /// The source of the time and memory limits for forked children. Unlike `snapshots`, it is set even if snapshots
+    /// are disabled.
     pub supervisor: Option<Arc<Snapshots>>,
     pub on_progress: Option<fn()>,
 }

@@ -9,48 +9,23 @@
 //!
 //! The first failure ends the run early.
 
-use seedbed_core::api::history::{self, History};
-use seedbed_core::api::probe::ProbeKind;
-use seedbed_core::base::collections::Map;
-use seedbed_core::base::{Counters, NodeId, Phase};
-use seedbed_core::check::Finished;
+use seedbed_core::base::{NodeId, Phase};
 use seedbed_core::trace::{Kind, Payload};
 use seedbed_core::world;
 
 use super::clients::{Clients, Running};
-use super::images::PowerLoss;
+use super::ended::Ended;
 use super::liveness::{await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
-use super::report::ProgramsReport;
-use super::{Scope, snapshots, warnings};
-use crate::scenario::when::prefix_in;
+use super::{Scope, snapshots};
+use crate::scenario::when::{Trigger, prefix_in};
 use crate::scenario::{self, Diagnostic, FaultRule, ScenarioError};
 use crate::system;
-
-/// A run whose code under test has been dropped.
-pub(super) struct Ended<'a> {
-    pub prepared: Prepared<'a>,
-    pub finished: Finished,
-    /// The digest of the world before its teardown, and the number of events in the digest.
-    pub world: u128,
-    pub events: u64,
-    pub counters: Counters,
-    pub held_probes: Vec<String>,
-    pub warnings: Vec<String>,
-    pub programs: ProgramsReport,
-}
-
-impl Ended<'_> {
-    /// The client operations, without their types.
-    pub(super) fn history(&self) -> Vec<history::Line> {
-        self.finished.history.lines(|node| self.finished.name_of(node))
-    }
-}
 
 impl<'a> Prepared<'a> {
     /// Runs the phases of an execution.
     pub(super) fn run_phases(mut self, scope: Scope) -> Result<Ended<'a>, ScenarioError> {
-        let healed_ns = self.phases(scope)?;
+        let healed_ns = self.run_until_end(scope)?;
         self.check_reconfigurations()?;
         if healed_ns.is_some() {
             self.check_functions()?;
@@ -59,16 +34,18 @@ impl<'a> Prepared<'a> {
     }
 
     /// Runs the phases, and leaves the world as it is. Returns the time of the heal, if the run gets there.
-    pub(super) fn phases(&mut self, scope: Scope) -> Result<Option<u64>, ScenarioError> {
+    pub(super) fn run_until_end(&mut self, scope: Scope) -> Result<Option<u64>, ScenarioError> {
         let is_only_setup = scope != Scope::AllPhases && self.run.has_setup();
-        let healed_ns = match self.set_up(scope)? {
-            Some(clients) if !is_only_setup => {
-                self.reach_main_phase()?;
-                self.later_phases(&clients)?
-            }
-            _ => None,
-        };
-        // A workload may have added some.
+        let clients = self.set_up(scope)?;
+        let mut healed_ns = None;
+        if let Some(clients) = clients
+            && !is_only_setup
+        {
+            self.reach_main_phase()?;
+            healed_ns = self.run_later_phases(&clients)?;
+        }
+
+        // A cluster test may have added nodes.
         self.nodes = self.injector.nodes();
         if let Some(problem) = system::setup::take_refusal() {
             return Err(self.run.refusal(problem));
@@ -96,7 +73,7 @@ impl<'a> Prepared<'a> {
     fn check_functions(&self) -> Result<(), ScenarioError> {
         let Some(runtime) = self.run.description.runtime() else { return Ok(()) };
         let mut problems = Vec::new();
-        for (_, when, span) in self.run.plan.faults.iter().flat_map(FaultRule::triggers) {
+        for Trigger { when, span, .. } in self.run.plan.faults.iter().flat_map(FaultRule::triggers) {
             let Some(name) = &when.function else { continue };
             let is_known = match prefix_in(name) {
                 // A swarm asks this of any program, including one that has no symbols.
@@ -116,12 +93,13 @@ impl<'a> Prepared<'a> {
         let table = &self.run.plan.run;
         world::begin_phase(Phase::Setup);
         system::setup::set_setup_end(Some(world::now() + table.setup_timeout.nanos()));
-        let clients = self.boot()?;
+        let clients = self.boot_nodes()?;
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
             record_phase("setup", Payload::Phase(Phase::Setup));
             await_workloads(self, world::now() + table.setup_timeout.nanos(), &setup, Phase::Setup);
         }
+
         self.make_attempt(scope)?;
         if world::has_failed() || self.attempt.is_some() {
             return Ok(None);
@@ -130,7 +108,8 @@ impl<'a> Prepared<'a> {
         Ok(Some(clients))
     }
 
-    /// Up to here, the run may be the same as others. This is where they part.
+    /// Ends the part of the run that it may share with other runs. A snapshot is taken here, and its children continue
+    /// from here, each as a different run.
     fn reach_main_phase(&mut self) -> Result<(), ScenarioError> {
         if let Some(request) = snapshots::at_main_phase() {
             self.continue_as(&request)?;
@@ -138,6 +117,7 @@ impl<'a> Prepared<'a> {
         if self.run.shares_setup() {
             self.injector.leave_shared_setup();
         } else if self.run.has_snapshots() && self.run.plan.frozen().is_none() {
+            // The report says how much time a shared setup would save.
             let _passthrough = world::Passthrough::begin();
             self.setup_cpu = world::snapshot::cpu_time_of_thread().unwrap_or_default();
         }
@@ -145,14 +125,14 @@ impl<'a> Prepared<'a> {
     }
 
     /// Runs the main phase and the quiet one. Returns the time of the heal, if the run gets there.
-    fn later_phases(&self, clients: &Clients) -> Result<Option<u64>, ScenarioError> {
+    fn run_later_phases(&self, clients: &Clients) -> Result<Option<u64>, ScenarioError> {
         let table = &self.run.plan.run;
         let injector = &self.injector;
         world::begin_phase(Phase::Main);
         system::faults::begin_main(self.has_background_faults());
         injector.begin_main(table.main.nanos());
         let main = clients.start(Phase::Main, self)?;
-        self.main(world::now() + table.main.nanos());
+        self.run_main_phase(world::now() + table.main.nanos());
         if world::has_failed() || self.points.as_ref().is_some_and(|points| points.is_only_for_forks()) {
             return Ok(None);
         }
@@ -168,10 +148,13 @@ impl<'a> Prepared<'a> {
         if let Some(loss) = self.loss() {
             loss.reboot();
         }
+
         let healed = world::now();
         system::faults::begin_quiet(healed + table.quiet.nanos());
-        self.quiet(clients, &main, healed)?;
-        self.end_lines();
+        self.run_quiet_phase(clients, &main, healed)?;
+        self.flush_partial_lines();
+
+        // For a check of crash states, the end of the run is a crash point too.
         if let Some(points) = self.points.as_ref().filter(|points| points.check().is_some()) {
             points.visit_all();
         }
@@ -187,19 +170,31 @@ impl<'a> Prepared<'a> {
         links.iter().chain(&disks).any(|probability| *probability > 0.0)
     }
 
-    fn main(&self, ends: u64) {
-        match self.points.as_ref().filter(|points| points.check().is_none()) {
-            Some(points) if points.run_main(ends) => return world::drop_deferred(),
-            Some(points) => points.loss().into_iter().for_each(PowerLoss::miss),
+    /// Runs the main phase until the time `ends`, or until the power loss for a crash state cuts it short.
+    fn run_main_phase(&self, ends: u64) {
+        // Crash states without a check are tested by restarting the node.
+        if let Some(points) = &self.points
+            && points.check().is_none()
+        {
+            let is_cut_short = points.run_main(ends);
+            if is_cut_short {
+                world::drop_deferred();
+                return;
+            }
+            if let Some(loss) = points.loss() {
+                loss.fail_as_missed();
+            }
+        } else {
             // An idle world is not a deadlock yet, because paused and crashed nodes continue after the heal.
-            None => _ = self.run_until(ends, &|| false),
+            self.run_until(ends, &|| false);
         }
+
         if !world::has_failed() {
             self.injector.idle_until(ends);
         }
     }
 
-    fn boot(&self) -> Result<Clients, ScenarioError> {
+    fn boot_nodes(&self) -> Result<Clients, ScenarioError> {
         let clients = Clients::new(system::of_role(&self.nodes, self.instance.client_role().as_deref()));
         for (index, node) in self.nodes.iter().enumerate() {
             let id = NodeId::new(index as u16);
@@ -211,7 +206,8 @@ impl<'a> Prepared<'a> {
         Ok(clients)
     }
 
-    fn quiet(&self, clients: &Clients, main: &Running, healed: u64) -> Result<(), ScenarioError> {
+    /// Waits for the progress that the system must make after the heal, and runs the final workloads.
+    fn run_quiet_phase(&self, clients: &Clients, main: &Running, healed: u64) -> Result<(), ScenarioError> {
         let plan = &self.run.plan;
         let mut deadline = healed + plan.run.quiet.nanos();
         let has_final = plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
@@ -223,19 +219,21 @@ impl<'a> Prepared<'a> {
                 deadline += plan.run.quiet.nanos();
             }
         }
+
         main.stop.set(true);
         if !world::has_failed() {
             await_workloads(self, deadline, main, Phase::Main);
         }
         if has_final && !world::has_failed() {
             record_phase("final", Payload::Phase(Phase::Final));
-            await_workloads(self, deadline, &clients.start(Phase::Final, self)?, Phase::Final);
+            let running = clients.start(Phase::Final, self)?;
+            await_workloads(self, deadline, &running, Phase::Final);
         }
         Ok(())
     }
 
     /// Passes the servers' last unterminated lines of output to the invariants, which would otherwise never see them.
-    fn end_lines(&self) {
+    fn flush_partial_lines(&self) {
         for node in (0..self.nodes.len() as u16).map(NodeId::new) {
             for process in world::programs(node).into_iter().filter(|process| process.has_abandoned_line()) {
                 let ending = process.clone();
@@ -249,62 +247,6 @@ impl<'a> Prepared<'a> {
             }
         }
     }
-
-    /// Collects the results, then tears the world down: the teardown is not part of digest, counters or history.
-    fn end(self, healed_ns: Option<u64>) -> Ended<'a> {
-        let returned = warnings::returned(self.instance.client_role().as_deref());
-        world::drop_deferred();
-        let ended = world::with(|world| {
-            let history = std::mem::take(&mut world.history);
-            let mut counters: Counters =
-                world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
-            counters.append(&mut world.probes.named_events);
-            let mut warnings = warnings::all(&self.run.description, &returned, &counters, &history);
-            warnings.extend(self.undeclared_messages());
-            warnings.extend(self.attempt.iter().flat_map(|notes| notes.warnings.clone()));
-            if world.failures.found.is_empty() {
-                warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
-                warnings.extend(warnings::missed_preemption(&world.preemptions));
-                warnings.extend(healed_ns.and_then(|healed| self.untested_writes(&history, healed)));
-            }
-
-            // The warnings have seen only the counters of events. The others follow.
-            world.effects.add_to(&mut counters);
-            if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.fired {
-                counters.insert("planted".to_owned(), fired);
-            }
-            self.injector.add_to(&mut counters);
-            if self.points.as_ref().is_some_and(|points| points.has_struck()) {
-                *counters.entry("crash".to_owned()).or_default() += 1;
-            }
-            count_operations(&history, &mut counters);
-            if let Some(healed) = healed_ns.filter(|_| self.loss().is_none()) {
-                self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut counters);
-            }
-            let nodes = self.nodes.clone();
-            let budget = self.run.plan.run.check_budget;
-            let held_probes = world.probes.held();
-
-            // A probe is a counter only if an expectation names it.
-            let expect = &self.run.plan.expect;
-            let is_expected = |probe: &&String| expect.run.contains_key(*probe) || expect.sweep.contains_key(*probe);
-            counters.extend(held_probes.iter().filter(is_expected).map(|probe| (probe.clone(), 1)));
-
-            Ended {
-                prepared: self,
-                finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },
-                world: world.kernel.digest.value(),
-                events: world.kernel.digest.events(),
-                counters,
-                held_probes,
-                warnings,
-                programs: ProgramsReport::at_end(world),
-            }
-        });
-        world::assert_invariants();
-        world::end();
-        ended
-    }
 }
 
 pub(super) fn end_setup() {
@@ -315,17 +257,4 @@ pub(super) fn end_setup() {
 
 fn record_phase(name: &'static str, payload: Payload) {
     world::with(|world| world.record_with(NodeId::HOST, Kind::Phase, |_| (name.to_owned(), payload)));
-}
-
-/// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok` for each kind that was invoked.
-fn count_operations(history: &History, counters: &mut Counters) {
-    let mut counts = Map::<_, u64>::new();
-    for entry in history.entries() {
-        let how = entry.ended.map_or(history::Ended::Unknown, |(_, how)| how);
-        *counts.entry((entry.kind, how.name())).or_default() += 1;
-    }
-    for ((kind, how), count) in counts {
-        *counters.entry(format!("ops_{how}")).or_default() += count;
-        *counters.entry(format!("op.{kind}.ok")).or_default() += if how == "ok" { count } else { 0 };
-    }
 }

@@ -11,9 +11,9 @@ use seedbed_core::fault::Fault;
 use seedbed_core::kernel::{CpuModel, PreemptionPlan};
 use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::trace::Recorder;
-use seedbed_core::world::{self, Config, Passthrough};
+use seedbed_core::world::{self, Config, Passthrough, World};
 
-use super::images::{Points, PowerLoss};
+use super::crash_states::{Points, PowerLoss};
 use super::injector::{Injector, watch_of};
 use super::interim::Interim;
 use super::options::{Variant, Worker};
@@ -58,14 +58,18 @@ impl Prepared<'_> {
         self.points.as_ref()?.loss()
     }
 
-    /// Goes on as another run with the same setup. Only the child of a snapshot does that, which ends with this run.
+    /// Turns this run into another one with the same setup. Only a process forked for a snapshot does this. The new
+    /// scenario and plan are leaked, because they must live as long as the ones that they replace.
     pub(super) fn continue_as(&mut self, request: &Request) -> Result<(), ScenarioError> {
         // Runs are usually planned outside of the simulator, where a system may look at the host.
         let passthrough = Passthrough::begin();
-        let scenario = Box::leak(Box::new(Scenario::of(&Draft::new(request.source.clone()))?));
+        let draft = Draft::new(request.source.clone());
+        let scenario = Scenario::of(&draft)?;
+        let scenario = Box::leak(Box::new(scenario));
         let mut run =
             Run::plan(self.run.system, scenario, request.seed, self.run.variant.clone(), self.run.worker.clone())?;
         drop(passthrough);
+
         // An option of the run may have replaced the file system.
         run.plan.disk = self.run.plan.disk;
         run.check(self.instance.as_ref(), &self.nodes)?;
@@ -115,7 +119,7 @@ impl<'a> Run<'a> {
     }
 
     /// Calls [`System::before_run`](crate::System::before_run).
-    pub(super) fn before(&self) -> Result<Box<dyn Any>, ScenarioError> {
+    pub(super) fn before_run(&self) -> Result<Box<dyn Any>, ScenarioError> {
         let held = self.system.before_run(&|| self.plan.system_params(), self.plan.run.date);
         held.map_err(|problem| self.scenario.system_error(&self.plan, &problem.into()))
     }
@@ -149,13 +153,14 @@ impl<'a> Run<'a> {
 
     /// Populates the world that this thread has entered.
     pub(super) fn prepare(&self, execution: &Execution<'_>) -> Result<Prepared<'_>, ScenarioError> {
-        if execution.scope == Scope::StartWithTrial {
-            setup::require_trial();
+        if execution.scope == Scope::StartWithSmokeTest {
+            setup::require_smoke_test();
         }
         snapshots::ON_PROGRESS.set(self.worker.on_progress);
         if self.plan.run.point.is_some() {
-            attempt::invite();
+            attempt::mark_as_wanted();
         }
+
         // A snapshot also serves runs whose triggers wait for other occurrences.
         let mut watch = Watch::default();
         if let (Some(snapshots), Some(origin)) = (&self.worker.snapshots, &execution.snapshot) {
@@ -170,28 +175,15 @@ impl<'a> Run<'a> {
         let nodes = instance.nodes();
         let client_role = instance.client_role();
         self.check(instance.as_ref(), &nodes)?;
-        world::with(|world| {
-            for node in &nodes {
-                let id = world.add_node(&node.name, &node.role, &node.group);
-                let is_client = Some(&node.role) == client_role.as_ref();
-                if is_client {
-                    world.net.mark_as_client(id);
-                }
-                let is_server = !is_client && node.role != OPERATOR;
-                world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
-                world.node(id).allows_panics = plan.run.panics == Panics::Allow;
-            }
-            world.host.code_meter.clone_from(&self.worker.code_meter);
-            if plan.run.failpoints {
-                world.probes.enable_failpoints(world.seed);
-            }
-        });
+        world::with(|world| self.populate(world, &nodes, client_role.as_deref()));
+
         // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.
         instance.install_invariants();
         let measures = instance.install_measures();
         let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
         watch.add(&watch_of(&plan.faults));
         world::watch(watch);
+
         let strike = execution.restart.as_ref().map(|restart| restart.strike.clone());
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
         let interim = Interim::new();
@@ -199,15 +191,38 @@ impl<'a> Run<'a> {
         Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, setup_cpu, attempt: None })
     }
 
+    /// Adds the nodes to the world, and applies the settings that are not a part of its [`Config`].
+    fn populate(&self, world: &mut World, nodes: &[NodeSpec], client_role: Option<&str>) {
+        let panics = self.plan.run.panics;
+        for (index, node) in nodes.iter().enumerate() {
+            let id = world.add_node(&node.name, &node.role, &node.group);
+            assert_eq!(id.index(), index, "the id of a node is its position in the cluster");
+
+            let is_client = client_role == Some(node.role.as_str());
+            if is_client {
+                world.net.mark_as_client(id);
+            }
+            let is_server = !is_client && node.role != OPERATOR;
+            world.node(id).is_supervised = is_server && panics == Panics::Restart;
+            world.node(id).allows_panics = panics == Panics::Allow;
+        }
+
+        world.host.code_meter.clone_from(&self.worker.code_meter);
+        if self.plan.run.failpoints {
+            world.probes.enable_failpoints(world.seed);
+        }
+    }
+
     /// Checks the names and arguments that this seed has drawn.
     fn check(&self, instance: &dyn Instance, nodes: &[NodeSpec]) -> Result<(), ScenarioError> {
         let Run { scenario, plan, .. } = self;
         scenario::check(scenario, plan, &self.description, nodes)?;
         for workload in &plan.workloads {
-            let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
+            let args = workload.given_args();
             let read = instance.workload_args(workload.name.get_ref(), args);
             read.map_err(|error| scenario.workload_error(workload, &error))?;
         }
+
         // A fault with unreadable arguments would otherwise restart nodes and change nothing, or do nothing at all.
         for rule in &plan.faults {
             for what in rule.what.get_ref().all() {

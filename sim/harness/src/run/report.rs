@@ -12,11 +12,11 @@ use seedbed_core::world::{self, World};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
-use super::images::restart::Noted;
+use super::crash_states::restart::Noted;
+use super::ended::Ended;
 use super::judge::Judged;
 use super::obligations::{Obligation, failed_actions};
 use super::options::Capture;
-use super::phases::Ended;
 use super::prepare::{Prepared, Run};
 use super::{Executed, Execution};
 use crate::metric::Metrics;
@@ -192,8 +192,12 @@ impl Report {
     /// Counts the known and the declared failures among the excuses.
     #[doc(hidden)]
     pub fn count_expected_failures(&mut self) {
-        let uses = [(Excuse::KnownFailure, self.known.len()), (Excuse::DeclaredFailure, self.declared.iter().len())];
-        self.excuses.extend(uses.into_iter().filter(|(_, uses)| *uses > 0).map(|(excuse, uses)| (excuse, uses as u64)));
+        if !self.known.is_empty() {
+            self.excuses.insert(Excuse::KnownFailure, self.known.len() as u64);
+        }
+        if self.declared.is_some() {
+            self.excuses.insert(Excuse::DeclaredFailure, 1);
+        }
     }
 
     /// Whether the run had programs, which always read files of the host.
@@ -220,58 +224,36 @@ impl Report {
 impl Judged<'_> {
     /// Sums up the execution.
     pub(super) fn conclude(self, execution: &Execution<'_>, capture: &Capture, noted: Noted) -> Executed {
-        let frozen = capture.freeze.then(|| self.freeze(execution.restart.as_ref().map(|restart| restart.faults)));
+        let faults_of_first_execution = execution.restart.as_ref().map(|restart| restart.faults);
+        let frozen = capture.freeze.then(|| self.freeze(faults_of_first_execution));
         let history = capture.history.then(|| self.ended.history());
         let start_error = self.start_error();
         let loss = self.ended.prepared.loss().cloned();
 
         let mut report = Report { frozen, history, ..self.report() };
         if let Some(loss) = loss {
-            loss.name_in(&mut report);
+            loss.mention_in(&mut report);
         }
-        Executed { report, has_skipped_trial: crate::system::setup::has_skipped_trial(), start_error, noted }
+        Executed { report, has_skipped_smoke_test: crate::system::setup::has_skipped_smoke_test(), start_error, noted }
     }
 
     /// The report, without frozen scenario and history.
-    fn report(self) -> Report {
-        let (obligations, excuses) = self.account();
-        let Ended {
-            prepared: Prepared { run, injector, setup_cpu, attempt, .. },
-            finished,
-            world,
-            events,
-            counters,
-            held_probes,
-            warnings,
-            mut programs,
-        } = self.ended;
+    fn report(mut self) -> Report {
+        let (obligations, excuses) = self.take_obligations();
+        let outcome = self.outcome();
+        let programs = self.take_programs_report();
+
+        let Ended { prepared, finished, world, events, counters, held_probes, warnings, .. } = self.ended;
+        let Prepared { run, injector, setup_cpu, .. } = prepared;
         let faults = injector.lines();
         let mut failures = self.failures.into_iter();
         let failure = failures.next();
-        let has_failed = failure.is_some() || self.declared.is_some();
-        programs.releases = releases();
-        programs.points = attempt.and_then(|notes| notes.points);
-        programs.unmatched_replies = finished.history.unmatched_replies();
-        world::with(|world| {
-            programs.breakpoint_hits = world.host.breakpoint_hits;
-            programs.choices = world.host.choices;
-            programs.hints = std::mem::take(&mut world.host.hints);
-            programs.declined = world.host.declined.drain(..).collect();
-            programs.probed = std::mem::take(&mut world.host.probed);
-            if has_failed {
-                programs.preemptions = world.preemptions.take_happened();
-            }
-        });
+
         Report {
             scenario: run.scenario.path().to_owned(),
             system: run.plan.system_name().to_owned(),
             seed: run.seed,
-            outcome: match &failure {
-                None if self.vacuous.is_some() => Outcome::Unknown,
-                None => Outcome::Pass,
-                Some(failure) if failure.kind.is_inconclusive() => Outcome::Unknown,
-                Some(_) => Outcome::Fail,
-            },
+            outcome,
             failure: failure.or_else(|| self.vacuous.clone()),
             vacuous: self.vacuous,
             later_failures: failures.collect(),
@@ -303,6 +285,39 @@ impl Judged<'_> {
         }
     }
 
+    fn outcome(&self) -> Outcome {
+        assert!(self.declared.is_none() || self.failures.is_empty(), "a declared failure hides an undeclared one");
+        match self.failures.first() {
+            None if self.vacuous.is_some() => Outcome::Unknown,
+            None => Outcome::Pass,
+            Some(failure) if failure.kind.is_inconclusive() => Outcome::Unknown,
+            Some(_) => Outcome::Fail,
+        }
+    }
+
+    /// Completes the part of the report that [`ProgramsReport::at_end`] has begun.
+    fn take_programs_report(&mut self) -> ProgramsReport {
+        let mut programs = std::mem::take(&mut self.ended.programs);
+        programs.releases = releases();
+        programs.unmatched_replies = self.ended.finished.history.unmatched_replies();
+        if let Some(notes) = &mut self.ended.prepared.attempt {
+            programs.points = notes.points.take();
+        }
+
+        let has_failed = !self.failures.is_empty() || self.declared.is_some();
+        world::with(|world| {
+            programs.breakpoint_hits = world.host.breakpoint_hits;
+            programs.choices = world.host.choices;
+            programs.hints = std::mem::take(&mut world.host.hints);
+            programs.declined = world.host.declined.drain(..).collect();
+            programs.probed = std::mem::take(&mut world.host.probed);
+            if has_failed {
+                programs.preemptions = world.preemptions.take_happened();
+            }
+        });
+        programs
+    }
+
     /// The run as a scenario without randomness. `faults` replace those of this execution.
     fn freeze(&self, faults: Option<&[FrozenFault]>) -> String {
         let Ended { prepared: Prepared { run, instance, injector, .. }, world, counters, .. } = &self.ended;
@@ -310,18 +325,22 @@ impl Judged<'_> {
         let replay = Replay { seed: run.seed, planted: run.variant.planted.clone(), frozen, ..Replay::default() };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
         plan.run.firings = injector.drawn_firings();
+
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.
-        plan.expect.run.retain(|name, bounds| {
+        for (name, bounds) in &mut plan.expect.run {
             let is_unmet =
                 self.failures.iter().chain(&self.declared).any(|failure| failure.kind.counter() == Some(name));
             if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.min) {
                 bounds.min = 0;
             }
-            !bounds.always_hold()
-        });
+        }
+        plan.expect.run.retain(|_, bounds| !bounds.always_hold());
+
         // A rate belongs to the faults that the original scenario draws.
-        plan.expect.known.iter_mut().for_each(|known| known.rate = None);
+        for known in &mut plan.expect.known {
+            known.rate = None;
+        }
         scenario::freeze(run.scenario, &plan, &replay, faults.unwrap_or(&injector.frozen_faults()))
     }
 }
@@ -333,6 +352,8 @@ fn digest(run: &Run<'_>, world: u128, faults: &[String]) -> u128 {
     hasher.write(&run.seed.to_le_bytes());
     let draws = run.plan.draws.iter().flat_map(|(path, value)| [path, "=", value, "\0"]);
     let faults = faults.iter().flat_map(|line| [line, "\0"]);
-    draws.chain(faults).for_each(|text| hasher.write(text.as_bytes()));
+    for text in draws.chain(faults) {
+        hasher.write(text.as_bytes());
+    }
     hasher.finish_128()
 }

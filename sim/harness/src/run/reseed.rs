@@ -26,7 +26,7 @@ pub struct Reseed {
 pub enum Stream {
     /// Latency, loss and duplication of messages.
     Network,
-    /// Latency and errors of disks, and the outcomes of crashes and of drawn images.
+    /// Latency and errors of disks, and the outcomes of crashes and of drawn crash states.
     Disk,
     /// The order in which tasks are woken, and the delays of their wake-ups.
     Schedule,

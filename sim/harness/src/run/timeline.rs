@@ -63,7 +63,7 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
 /// occurrence of each triggered rule. `begins` is the start of the main phase; see [`main_begins`].
 pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
     let seed = plan.frozen().map_or(seed, |frozen| frozen.seed);
-    let rules = Rule::all(&plan.faults, Seed(seed));
+    let rules = Rule::from_entries(&plan.faults, Seed(seed));
     let main = plan.run.main.nanos();
     let mut times: Map<&str, Vec<u64>> = Map::new();
     // A rule may wait for a later rule. One pass for each rule resolves every chain.
@@ -88,24 +88,24 @@ pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
 /// The due times of a rule that are known in advance.
 fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &Map<&str, Vec<u64>>) -> Vec<u64> {
     // A skipped occurrence does not count, so the rule may fire at any of its times.
-    let may_fire = if rule.rule.during.is_some() { u64::MAX } else { rule.times() };
+    let may_fire = if rule.entry.during.is_some() { u64::MAX } else { rule.max_firings() };
     let most = usize::try_from(may_fire).unwrap_or(MAX_OCCURRENCES).min(MAX_OCCURRENCES);
     let mut known = Vec::new();
-    if let Some(first) = rule.first() {
+    if let Some(first) = rule.first_due() {
         let mut at = first;
         while at < main && known.len() < most {
             known.push(at);
-            match rule.again(known.len() as u64) {
+            match rule.interval_after(known.len() as u64) {
                 Some(later) => at = at.saturating_add(later),
                 None => break,
             }
         }
-    } else if let (Some(after), None) = (&rule.rule.after, &rule.rule.when)
+    } else if let (Some(after), None) = (&rule.entry.after, &rule.entry.when)
         && let Some(other) = rules.iter().find(|other| other.name == *after.get_ref())
     {
         let starts = times.get(other.name.as_str()).into_iter().flatten().enumerate();
         let ends = starts.filter_map(|(i, at)| Some(at.saturating_add(length(other, i as u64)?)));
-        known.extend(ends.map(|at| at.saturating_add(rule.rule.delay.nanos())).filter(|at| *at < main));
+        known.extend(ends.map(|at| at.saturating_add(rule.entry.delay.nanos())).filter(|at| *at < main));
         // A later fault may end sooner.
         sort::ascending(&mut known);
         known.truncate(most);
@@ -118,7 +118,7 @@ fn length(rule: &Rule, i: u64) -> Option<u64> {
     let Some((_, what)) = rule.alternative(i) else { return Some(0) };
     match what {
         What::Fault(fault) if fault.is_momentary() => Some(0),
-        _ if rule.rule.until.is_some() => None,
+        _ if rule.entry.until.is_some() => None,
         What::Fault(_) => Some(rule.lasts(i).unwrap_or(0)),
         What::Nemesis(nemesis) if nemesis.takes_time() => rule.lasts(i),
         // The number of its steps depends on the cluster.
@@ -134,19 +134,19 @@ fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
         None => Action::NOTHING.to_owned(),
     };
     let mut waits: Vec<String> = Vec::new();
-    if let Some(when) = &rule.rule.when {
+    if let Some(when) = &rule.entry.when {
         waits.push(when.get_ref().to_string());
-        waits.extend(rule.rule.at.as_ref().map(|at| format!("from {} on", at.get_ref())));
-        waits.extend(rule.rule.every.as_ref().map(|every| format!("at intervals of {}", every.get_ref())));
+        waits.extend(rule.entry.at.as_ref().map(|at| format!("from {} on", at.get_ref())));
+        waits.extend(rule.entry.every.as_ref().map(|every| format!("at intervals of {}", every.get_ref())));
     }
     if at_ns.is_none() {
-        waits.extend(rule.rule.after.as_ref().map(|after| format!("the end of `{}`", after.get_ref())));
-        if rule.rule.delay > Time::ZERO {
-            waits.push(format!("and {} more", rule.rule.delay));
+        waits.extend(rule.entry.after.as_ref().map(|after| format!("the end of `{}`", after.get_ref())));
+        if rule.entry.delay > Time::ZERO {
+            waits.push(format!("and {} more", rule.entry.delay));
         }
     }
-    waits.extend(rule.rule.during.as_ref().map(|during| format!("while `{}` is active", during.get_ref())));
+    waits.extend(rule.entry.during.as_ref().map(|during| format!("while `{}` is active", during.get_ref())));
     let waits_for = (!waits.is_empty()).then(|| waits.join(", "));
-    let until = rule.rule.until.as_ref().map(|until| until.get_ref().to_string());
+    let until = rule.entry.until.as_ref().map(|until| until.get_ref().to_string());
     Planned { rule: rule.name.clone(), at_ns, lasts_ns: rule.lasts(i), until, waits_for, what }
 }

@@ -4,7 +4,7 @@ use seedbed_core::api::history::{Entry, OpClass};
 use seedbed_core::base::failure::Requirement;
 use seedbed_core::base::{Failure, FailureKind, OPERATOR, Phase};
 
-use super::phases::Ended;
+use super::ended::Ended;
 
 /// Returns whether more than half of a scenario's runs are vacuous, in which case the runs as a whole do not pass.
 ///

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 
 use super::error::{Diagnostic, suggest};
-use super::source::{self, Source};
-use super::{merge, paths, translate};
+use super::source::{self, Source, SpanOrigin};
+use super::{merge, paths, renamed, translate};
 use crate::document::{self, Table, Value};
 
 /// The scenarios that `extends` can name without a path, and the files that they include, by their relative paths. The
@@ -31,25 +31,41 @@ impl Presets {
 
 type Result<T> = std::result::Result<T, Vec<Diagnostic>>;
 
-/// Returns the source of the whole scenario and its tree. If there are problems, the tree may lack parts. The path of
-/// `source` is relative to `home`.
-pub(super) fn compose(source: Source, home: &Path, presets: &Presets) -> (Source, Table, Vec<Diagnostic>) {
+/// A scenario together with the files that it names.
+pub(super) struct Composed {
+    pub source: Source,
+    /// The tree of the source's text. It may lack parts if there are problems.
+    pub tree: Table,
+    pub problems: Vec<Diagnostic>,
+}
+
+/// Parses a scenario, and merges the files that it names into it. The path of `source` is relative to `home`.
+pub(super) fn compose(source: Source, home: &Path, presets: &Presets) -> Composed {
     let (tree, problems) = translate::parse(source.text(), 0);
     if !problems.is_empty() {
-        return (source, tree, problems);
+        return Composed { source, tree, problems };
     }
+
     let mut composer = Composer { home, presets, files: vec![source.clone()], chain: Vec::new() };
-    let (text, whole, spans, problems) = match composer.resolve(Path::new(source.path()), tree) {
-        Ok(tree) if composer.files.len() == 1 => return (source, tree, Vec::new()),
-        Ok(tree) => {
-            let text = document::write(&tree);
-            let whole = document::parse(&text, 0).0;
-            let spans = paths::all_spans(&whole).into_iter().zip(paths::all_spans(&tree)).collect();
-            (text, whole, spans, Vec::new())
+    let merged = match composer.resolve(Path::new(source.path()), tree) {
+        Ok(merged) => merged,
+        Err(problems) => {
+            let source = Source::composed(source.path(), source.text(), composer.files, Vec::new());
+            return Composed { source, tree: Table::new(), problems };
         }
-        Err(problems) => (source.text().to_owned(), Table::new(), Vec::new(), problems),
     };
-    (Source::composed(source.path(), &text, composer.files, spans), whole, problems)
+    if composer.files.len() == 1 {
+        return Composed { source, tree: merged, problems: Vec::new() };
+    }
+
+    // The merged tree has spans in the original files. Parsing its text gives the same tree with spans in that text, so
+    // the spans of the two trees correspond one to one.
+    let text = document::write(&merged);
+    let (tree, _) = document::parse(&text, 0);
+    let pairs = paths::all_spans(&tree).into_iter().zip(paths::all_spans(&merged));
+    let spans = pairs.map(|(composed, original)| SpanOrigin { composed, original }).collect();
+    let source = Source::composed(source.path(), &text, composer.files, spans);
+    Composed { source, tree, problems: Vec::new() }
 }
 
 struct Composer<'a> {
@@ -68,8 +84,16 @@ impl Composer<'_> {
         for value in tree.values_mut() {
             self.include(directory, value.get_mut(), false)?;
         }
-        let Some(extends) = tree.remove("extends") else { return Ok(tree) };
-        let (name, removals) = extends.get_ref().as_array().and_then(<[_]>::split_first).unwrap_or((&extends, &[]));
+
+        // `extends` is the name of the base, or a list of that name and the keys to omit: `["etcd", "-swarm"]`.
+        let Some(extends) = tree.remove("extends") else {
+            renamed::replace_old_names(&mut tree, &Table::new());
+            return Ok(tree);
+        };
+        let (name, removals) = match extends.get_ref().as_array() {
+            Some([name, removals @ ..]) => (name, removals),
+            _ => (&extends, &[][..]),
+        };
         let base_path = self.path_of_base(directory, name).map_err(|problem| vec![problem.at(name.span())])?;
 
         self.chain.push(self.canonical(path));
@@ -77,21 +101,20 @@ impl Composer<'_> {
             let problem = Diagnostic::error(format!("`{}` extends itself", base_path.display()));
             return Err(vec![problem.at(name.span()).label("this forms a cycle").help("remove one of the `extends`")]);
         }
+
         let offset = source::offset_after(&self.files);
-        let (base, problems) = translate::parse(self.read(&base_path, name)?.text(), offset);
+        let base_file = self.read(&base_path, name)?;
+        let (base, problems) = translate::parse(base_file.text(), offset);
         if !problems.is_empty() {
             return Err(problems);
         }
+
         let mut base = self.resolve(&base_path, base)?;
         for removal in removals {
             merge::remove(&mut base, removal.get_ref()).map_err(|problem| vec![problem.at(removal.span())])?;
         }
-        // It identifies a run of the base. A frozen run needs its seed, however, and stays frozen like an edited copy.
-        match base.get_mut("replay").and_then(|replay| replay.get_mut().as_table_mut()) {
-            Some(replay) if replay.contains_key("frozen") => replay.remove("digest"),
-            _ => base.remove("replay"),
-        };
-        base.remove("inputs");
+        forget_saved_run(&mut base);
+        renamed::replace_old_names(&mut tree, &base);
         merge::overlay(&mut base, tree, "");
         Ok(base)
     }
@@ -111,17 +134,25 @@ impl Composer<'_> {
     }
 
     /// Replaces `include = PATH` by `include = [PATH, TEXT]` in the entries of `files` and `settings`, also in draws.
+    /// `is_entry` says whether `value` is inside such an entry.
     fn include(&mut self, directory: &Path, value: &mut Value, is_entry: bool) -> Result<()> {
         if let Value::Array(array) = value {
             return array.iter_mut().try_for_each(|element| self.include(directory, element.get_mut(), is_entry));
         }
-        for (key, value) in value.as_table_mut().into_iter().flatten() {
+        let Some(table) = value.as_table_mut() else { return Ok(()) };
+        for (key, value) in table {
             let key = key.get_ref();
-            if let Some(file) = value.get_ref().as_str().filter(|_| is_entry && key == "include") {
+            if is_entry
+                && key == "include"
+                && let Some(file) = value.get_ref().as_str()
+            {
                 let path = if file.starts_with(Presets::DIRECTORY) { file.into() } else { directory.join(file) };
-                let text = Value::String(self.read(&path, value)?.text().to_owned());
+                let included = self.read(&path, value)?;
+                let text = Value::String(included.text().to_owned());
                 *value.get_mut() = Value::Array(vec![value.clone(), Spanned::new(value.span(), text)]);
-            } else if let Some(settings) = value.get_mut().as_table_mut().filter(|_| key == "settings") {
+            } else if key == "settings"
+                && let Some(settings) = value.get_mut().as_table_mut()
+            {
                 for setting in settings.values_mut() {
                     self.include(directory, setting.get_mut(), true)?;
                 }
@@ -151,4 +182,14 @@ impl Composer<'_> {
     fn canonical(&self, path: &Path) -> PathBuf {
         self.home.join(path).canonicalize().unwrap_or_else(|_| path.to_owned())
     }
+}
+
+/// Removes the keys that identify a run of the base, which the extending scenario will not repeat.
+fn forget_saved_run(base: &mut Table) {
+    match base.get_mut("replay").and_then(|replay| replay.get_mut().as_table_mut()) {
+        // A frozen run needs its seed, and stays frozen just as an edited copy would.
+        Some(replay) if replay.contains_key("frozen") => replay.remove("digest"),
+        _ => base.remove("replay"),
+    };
+    base.remove("inputs");
 }

@@ -12,9 +12,10 @@ use super::check::{unknown_names, unmet_preconditions};
 use super::draw::Choices;
 use super::error::{Diagnostic, ScenarioError};
 use super::locate::{Places, alternative};
-use super::parse::{Draft, Findings, MAX_PASSES, Sample, Scenario, args_span};
+use super::parse::{DistinctProblems, Draft, MAX_PASSES, Sample, Scenario, args_span};
 use super::plan::{Plan, What};
 use super::recovery::Suppressed;
+use super::renamed;
 use super::warnings::Warnings;
 use crate::document::{ErrorKind, ReadError, Step, Table};
 use crate::system::{Description, DynSystem, Instance, check_replaced};
@@ -37,7 +38,7 @@ const MAX_ERRORS: usize = 50;
 /// Validates a draft against its system. Without a system, only the checks that apply to every scenario are made.
 pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
     let description = system.map(DynSystem::description);
-    let mut findings = Findings::default();
+    let mut findings = DistinctProblems::default();
     let tree = draft.tree();
     let places = Places::of(tree);
     let mut warnings = Warnings::new(tree, &places);
@@ -67,7 +68,8 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
         return Examined { scenario: None, findings: draft.error(findings.all) };
     }
     let scenario = draft.read(Choices::Pass(0), None).plan.map(|plan| Scenario::validated(draft, plan));
-    let warnings = if system.is_some() { warnings.all() } else { Vec::new() };
+    let mut warnings = if system.is_some() { warnings.all() } else { Vec::new() };
+    warnings.extend(renamed::warnings(tree, draft.source()));
     Examined { scenario, findings: draft.error(warnings) }
 }
 

@@ -1,4 +1,7 @@
-//! How a scenario changes the one that it extends. "Extending a scenario" in the Seedbed book states the rules.
+//! Merges a scenario with the *base* that it extends. "Extending a scenario" in the Seedbed book states the rules.
+//!
+//! In short, tables are merged key by key, and the scenario's *own* values replace the *inherited* ones. An entry of
+//! `[[fault]]` or `[[workload]]` is merged with the inherited entry of the same name, and is otherwise appended.
 
 use std::mem;
 
@@ -16,13 +19,16 @@ pub(super) fn remove(base: &mut Table, removal: &Value) -> Result<(), Diagnostic
         let help = "a scenario has one base, which the keys to omit may follow, as in [\"etcd\", \"-swarm\"]";
         return Err(Diagnostic::error(format!("expected `-` and a key, found {removal}")).help(help));
     };
+
+    // Descend to the table that has the last key. `table` is `None` if the previous key has led to another type.
     let mut table = Some(base);
     for (depth, key) in keys.iter().enumerate() {
         let missing = || Diagnostic::error(format!("the base has no key `{}`", keys[..=depth].join(".")));
         let parent = table.ok_or_else(|| missing().help("only the keys of a table can be omitted"))?;
         if !parent.contains_key(key.as_str()) {
             return Err(missing().help(suggest(key, "keys", parent.keys().map(|key| key.get_ref().as_str()))));
-        } else if depth + 1 == keys.len() {
+        }
+        if depth + 1 == keys.len() {
             parent.remove(key.as_str());
             break;
         }
@@ -36,51 +42,61 @@ pub(super) fn overlay(base: &mut Table, own: Table, parent: &str) {
     for (key, mut value) in own {
         // The key is inserted again, so that it has the span of the new value.
         if let Some(inherited) = base.remove(&key) {
-            let name = key.get_ref().as_str();
-            let is_whole = parent == "files" || (parent == "fault" && matches!(name, "do" | "when" | "until"));
-            match (inherited.into_inner(), value.get_mut()) {
-                (Value::Array(inherited), Value::Array(own)) if parent.is_empty() && !own.is_empty() => {
-                    *own = overlay_entries(inherited, mem::take(own), name);
-                }
-                // A user's own entry must not bring back the failures that a preset knows.
-                (Value::Array(inherited), Value::Array(own))
-                    if parent == "expect" && name == "known" && !own.is_empty() =>
-                {
-                    own.extend(inherited)
-                }
-                (inherited, own) if !is_whole => overlay_value(inherited, own, name),
-                _ => {}
-            }
+            inherit(inherited.into_inner(), value.get_mut(), parent, key.get_ref());
         }
         base.insert(key, value);
     }
 }
 
+/// Adds to `own` what it keeps of the inherited value of `key`, in the table `parent`.
+fn inherit(inherited: Value, own: &mut Value, parent: &str, key: &str) {
+    // A file, a fault and a trigger are replaced as a whole.
+    if parent == "files" || (parent == "fault" && matches!(key, "do" | "when" | "until")) {
+        return;
+    }
+
+    match (inherited, own) {
+        // An empty list clears the inherited one.
+        (Value::Array(inherited), Value::Array(own)) if !own.is_empty() => {
+            if parent.is_empty() {
+                *own = overlay_entries(inherited, mem::take(own), key);
+            } else if parent == "expect" && key == "known" {
+                // A user's own entry must not bring back the failures that a preset knows.
+                own.extend(inherited);
+            }
+        }
+        (inherited, own) => overlay_value(inherited, own, key),
+    }
+}
+
 /// Completes `own` with the keys of `inherited`, if both are tables of keys rather than single values.
 fn overlay_value(mut inherited: Value, own: &mut Value, key: &str) {
+    if is_single_value(&inherited) || is_single_value(own) {
+        return;
+    }
+    let Some(merged) = inherited.as_table_mut() else { return };
+    let Some(own) = own.as_table_mut() else { return };
+    overlay(merged, mem::take(own), key);
+    *own = mem::take(merged);
+}
+
+/// Whether a table stands for one value, as a draw and a latency distribution do.
+fn is_single_value(value: &Value) -> bool {
     let is_distribution =
         |table: &Table| table.len() == 1 && DISTRIBUTIONS.iter().any(|kind| table.contains_key(*kind));
-    let is_single = |value: &Value| draw::is_draw(value) || value.as_table().is_some_and(is_distribution);
-    if !is_single(&inherited)
-        && !is_single(own)
-        && let (Some(base), Some(own)) = (inherited.as_table_mut(), own.as_table_mut())
-    {
-        overlay(base, mem::take(own), key);
-        mem::swap(base, own);
-    }
+    draw::is_draw(value) || value.as_table().is_some_and(is_distribution)
 }
 
 type Entries = Vec<toml::Spanned<Value>>;
 
 /// Combines the entries of `[[fault]]` or `[[workload]]`. The inherited ones keep their positions, and so their draws.
 fn overlay_entries(mut all: Entries, own: Entries, list: &str) -> Entries {
-    let identity =
-        |entry: &Value| Some((entry.get("name")?.get_ref().as_str()?.to_owned(), entries::phase(entry.as_table()?)));
-    let mut unchanged: Vec<_> = all.iter().map(|entry| identity(entry.get_ref())).collect();
+    // The positions of the inherited entries that no own entry has changed yet.
+    let mut unchanged: Vec<usize> = (0..all.len()).collect();
     for mut entry in own {
-        let wanted = identity(entry.get_ref());
-        if let Some(at) = unchanged.iter().position(|inherited| inherited.is_some() && *inherited == wanted) {
-            unchanged[at] = None;
+        let found = unchanged.iter().position(|&at| is_same_entry(all[at].get_ref(), entry.get_ref()));
+        if let Some(found) = found {
+            let at = unchanged.remove(found);
             overlay_value(all[at].get_ref().clone(), entry.get_mut(), list);
             all[at] = entry;
         } else {
@@ -88,4 +104,14 @@ fn overlay_entries(mut all: Entries, own: Entries, list: &str) -> Entries {
         }
     }
     all
+}
+
+/// Whether two entries have the same name and phase. An entry without a name equals no other.
+fn is_same_entry(a: &Value, b: &Value) -> bool {
+    let phase = |entry: &Value| entry.as_table().and_then(entries::phase);
+    name_of(a).is_some() && name_of(a) == name_of(b) && phase(a) == phase(b)
+}
+
+fn name_of(entry: &Value) -> Option<&str> {
+    entry.get("name")?.get_ref().as_str()
 }

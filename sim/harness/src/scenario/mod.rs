@@ -26,6 +26,7 @@ pub(crate) mod plan;
 pub(crate) mod point;
 mod read;
 mod recovery;
+mod renamed;
 pub(crate) mod roster;
 mod rules;
 mod schema;
@@ -57,6 +58,8 @@ pub use plan::{
     Weighted, What, WorkloadTable,
 };
 pub use read::read;
+#[doc(hidden)]
+pub use renamed::{RENAMED_KEYS, RenamedKey};
 pub use schema::schema;
 pub use seedbed_core::base::{Diagnostic, Level};
 pub use source::Source;

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::compose::{Presets, compose};
+use super::compose::{Composed, Presets, compose};
 use super::draw::{self, Choices};
 use super::error::{Diagnostic, ScenarioError};
 use super::plan::{FaultRule, Plan, WorkloadTable};
@@ -43,6 +43,9 @@ pub(super) struct Sample {
 /// The limit on validation passes. Later alternatives of a longer `one_of` are validated only when a seed draws them.
 pub(super) const MAX_PASSES: usize = 64;
 
+/// The number of validation passes with which a swarm reaches both ends of each range that the system declares.
+const SWARM_PASSES: usize = 4;
+
 impl Draft {
     /// Parses a text, and reads the files that it extends or includes. Errors are reported later, by
     /// [`super::examine()`].
@@ -52,7 +55,7 @@ impl Draft {
 
     /// Like [`Draft::new`], for a text that may extend one of the `presets`, and whose path is relative to `home`.
     pub fn compose(source: Source, home: &Path, presets: &Presets) -> Draft {
-        let (source, tree, problems) = compose(source, home, presets);
+        let Composed { source, tree, problems } = compose(source, home, presets);
         Draft { source, tree: Arc::new(tree), problems: problems.into() }
     }
 
@@ -109,39 +112,49 @@ impl Draft {
                 widest: 1,
             };
         }
+
         let mut tree = Table::clone(&self.tree);
-        let seeds_per_setup = locate::value_at(&self.tree, &["run", "seeds_per_setup"]);
+
         let choices = choices.sharing(self.seeds_per_setup());
         let mut draws = draw::resolve(&mut tree, choices);
-        if let Some(drawn) = seeds_per_setup.filter(|value| value.get_ref().as_table().is_some()) {
-            let problem = Diagnostic::error("expected a number for `seeds_per_setup`, found a table");
-            draws.problems.push(problem.at(drawn.span()).help("it decides the other draws, so it cannot be drawn"));
-        }
+        draws.problems.extend(self.check_seeds_per_setup());
+
+        // Invalid parts are removed from the tree, so that the errors in the other parts are found too.
         let mut recovery = Recovery::default();
         recovery.remove_draws(&mut tree, draws.problems);
         let mut phases = entries::phases(&tree);
         recovery.problems.extend(entries::remove_disabled(&mut tree));
+
         let mut faults_off = Vec::new();
-        if let (Some((system, description)), Some(mut swarm)) = (system, Generator::of(&mut tree, choices)) {
+        if let Some((system, description)) = system
+            && let Some(mut swarm) = Generator::new(&mut tree, choices)
+        {
             swarm.generate(system, description, &mut phases);
             draws.made.extend(swarm.made);
             faults_off = swarm.faults_off;
-            // The passes then reach both ends of each declared range.
-            draws.widest = draws.widest.max(4);
+            draws.widest = draws.widest.max(SWARM_PASSES);
             recovery.problems.extend(swarm.problems);
         }
+
         let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, faults_off, phases, ..plan });
         let Recovery { mut problems, suppressed, .. } = recovery;
         if let Some(plan) = &plan {
-            problems.extend(
-                rules::problems(plan, &tree, &suppressed).into_iter().filter(|problem| !suppressed.hides(problem)),
-            );
+            let found = rules::problems(plan, &tree, &suppressed);
+            problems.extend(found.into_iter().filter(|problem| !suppressed.hides(problem)));
         }
         let plan = match system {
             Some((_, description)) => plan.map(|plan| plan.with_suggested(description)),
             None => plan,
         };
         Sample { plan, problems, suppressed, widest: draws.widest }
+    }
+
+    /// Returns an error if `seeds_per_setup` is a draw.
+    fn check_seeds_per_setup(&self) -> Option<Diagnostic> {
+        let written = locate::value_at(&self.tree, &["run", "seeds_per_setup"]);
+        let draw = written.filter(|value| value.get_ref().as_table().is_some())?;
+        let problem = Diagnostic::error("expected a number for `seeds_per_setup`, found a table");
+        Some(problem.at(draw.span()).help("it decides the other draws, so it cannot be drawn"))
     }
 
     /// The tree of the text, before any draw.
@@ -151,13 +164,7 @@ impl Draft {
 
     /// Locates an error of the table at `span` by its path. Systems read their tables without spans.
     pub(super) fn in_table(&self, span: Range<usize>, error: &ReadError) -> Diagnostic {
-        let place = locate::table_at(&self.tree, &span).and_then(|table| {
-            let key =
-                paths::key_span(table, &error.path).filter(|_| matches!(*error.kind, ErrorKind::UnknownKey { .. }));
-            // A path into a drawn value leads only as far as the draw.
-            let mut prefixes = (1..=error.path.len()).rev().map(|len| &error.path[..len]);
-            key.or_else(|| prefixes.find_map(|path| paths::value(table, path)).map(toml::Spanned::span))
-        });
+        let place = locate::table_at(&self.tree, &span).and_then(|table| span_of_error(table, error));
         translate::diagnostic(error).at(place.unwrap_or(span))
     }
 }
@@ -203,14 +210,14 @@ impl Scenario {
     /// Fails like [`Scenario::parse`].
     pub fn of(draft: &Draft) -> Result<Scenario, ScenarioError> {
         let first = draft.read(Choices::Pass(0), None);
-        let mut findings = Findings::default();
-        findings.add(first.problems);
+        let mut problems = DistinctProblems::default();
+        problems.add(first.problems);
         for pass in 1..first.widest.min(MAX_PASSES) {
-            findings.add(draft.read(Choices::Pass(pass), None).problems);
+            problems.add(draft.read(Choices::Pass(pass), None).problems);
         }
         match first.plan {
-            Some(plan) if findings.all.is_empty() => Ok(Scenario::validated(draft, plan)),
-            _ => Err(draft.error(findings.all)),
+            Some(plan) if problems.all.is_empty() => Ok(Scenario::validated(draft, plan)),
+            _ => Err(draft.error(problems.all)),
         }
     }
 
@@ -259,7 +266,10 @@ impl Scenario {
 
     fn draw(&self, seed: u64, system: Option<(&dyn DynSystem, &Description)>) -> Result<Plan, ScenarioError> {
         let Sample { plan, problems, .. } = self.draft.read((self.choices)(seed), system);
-        plan.filter(|_| problems.is_empty()).ok_or_else(|| self.error(problems))
+        match plan {
+            Some(plan) if problems.is_empty() => Ok(plan),
+            _ => Err(self.error(problems)),
+        }
     }
 
     /// Returns this scenario with its draws pinned to their extremes, which ordinary seeds rarely combine.
@@ -321,12 +331,12 @@ impl Scenario {
 
 /// The problems of several samples of a draft. Each span is reported once, because drawn values vary the message.
 #[derive(Default)]
-pub(super) struct Findings {
+pub(super) struct DistinctProblems {
     /// The problems so far.
     pub all: Vec<Diagnostic>,
 }
 
-impl Findings {
+impl DistinctProblems {
     /// Adds the problems of another sample.
     pub(super) fn add(&mut self, problems: Vec<Diagnostic>) {
         let known = |problem: &Diagnostic| match &problem.span {
@@ -341,4 +351,16 @@ impl Findings {
 /// The span of a workload's arguments, or else of its name.
 pub(super) fn args_span(workload: &WorkloadTable) -> Range<usize> {
     workload.args.as_ref().map_or(workload.name.span(), toml::Spanned::span)
+}
+
+/// The span of the key or the value in `table` that an error is about.
+fn span_of_error(table: &Table, error: &ReadError) -> Option<Range<usize>> {
+    if matches!(*error.kind, ErrorKind::UnknownKey { .. })
+        && let Some(key) = paths::key_span(table, &error.path)
+    {
+        return Some(key);
+    }
+    // A path into a drawn value leads only as far as the draw.
+    let mut prefixes = (1..=error.path.len()).rev().map(|len| &error.path[..len]);
+    prefixes.find_map(|path| paths::value(table, path)).map(toml::Spanned::span)
 }

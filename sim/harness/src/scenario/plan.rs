@@ -1,8 +1,10 @@
 //! The plan of one run: a scenario with the draws of one seed.
+//!
+//! The types in this file mirror the tables of a scenario. The comments of their fields become the JSON schema, and the
+//! index of keys in the book.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::Range;
 
 use schemars::JsonSchema;
 use seedbed_core::api::fs::DiskConfig;
@@ -22,7 +24,7 @@ use super::max_down::MaxDown;
 use super::point::PointTable;
 use super::schema;
 use super::target::Targets;
-use super::when::{Edge, Until, When};
+use super::when::{Edge, Trigger, Until, When};
 use crate::system::{Description, Instance, NodeSpec, Swarm};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
@@ -121,10 +123,13 @@ impl Plan {
         for event in system.events.iter().filter(|event| event.is_required) {
             self.expect.run.entry(event.name.clone()).or_insert(Bounds::at_least(1));
         }
+        if self.frozen().is_some() {
+            return self;
+        }
+
         // Errors of a suggested workload point to `[system]`.
         let place = self.system.span();
-        let is_frozen = self.frozen().is_some();
-        for suggested in system.suggested.iter().filter(|_| !is_frozen) {
+        for suggested in &system.suggested {
             if !self.phases.contains(&suggested.phase) {
                 self.workloads.push(WorkloadTable {
                     name: Spanned::new(place.clone(), suggested.workload.clone()),
@@ -150,6 +155,7 @@ impl Plan {
                 names.insert(format!("{prefix}{key}"));
             }
         }
+
         let mut names = BTreeSet::new();
         add(&mut names, "", self.system.get_ref());
         for WorkloadTable { name, args, .. } in &self.workloads {
@@ -255,7 +261,7 @@ pub struct RunTable {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_budget: Option<u64>,
     /// Whether to skip faults that would destroy the last copy of data that the system declares as protected.
-    pub protect: bool,
+    pub protect_data: bool,
     /// What happens when the system's code panics: the run fails, the server is restarted, or programs handle their own
     /// panics. Only servers are restarted, so a panic on a client or an operator still fails the run.
     pub panics: Panics,
@@ -287,8 +293,8 @@ impl Default for RunTable {
         let cpu = seedbed_core::kernel::CpuModel::default();
         RunTable {
             setup_timeout: Time::from_secs(30),
-            main: Time::from_nanos(6_000_000_000),
-            quiet: Time::from_nanos(15_000_000_000),
+            main: Time::from_secs(6),
+            quiet: Time::from_secs(15),
             seeds_per_setup: 1,
             date: Date::default(),
             schedule: Policy::default(),
@@ -302,7 +308,7 @@ impl Default for RunTable {
             spin_loops: Vec::new(),
             max_down: MaxDown::default(),
             restart_budget: None,
-            protect: true,
+            protect_data: true,
             panics: Panics::default(),
             zones: 3,
             failpoints: false,
@@ -442,21 +448,24 @@ pub struct FaultRule {
 }
 
 impl FaultRule {
-    /// The trigger of `when` or of `until`, with its span.
-    pub(crate) fn trigger(&self, edge: Edge) -> Option<(&When, Range<usize>)> {
+    /// Returns the trigger in `when` or in `until`, if the rule has one there.
+    pub(crate) fn trigger(&self, edge: Edge) -> Option<Trigger<'_>> {
         match edge {
-            Edge::When => self.when.as_ref().map(|when| (when.get_ref(), when.span())),
-            Edge::Until => self.until.as_ref().and_then(|until| match until.get_ref() {
-                Until::Match(when) => Some((&**when, until.span())),
-                Until::Fault(_) => None,
-            }),
+            Edge::When => {
+                let when = self.when.as_ref()?;
+                Some(Trigger { edge, when: when.get_ref(), span: when.span() })
+            }
+            Edge::Until => {
+                let until = self.until.as_ref()?;
+                let Until::Match(when) = until.get_ref() else { return None };
+                Some(Trigger { edge, when, span: until.span() })
+            }
         }
     }
 
-    /// All triggers. That of `until` comes first, so that the match which starts a fault does not also end it.
-    pub(crate) fn triggers(&self) -> impl Iterator<Item = (Edge, &When, Range<usize>)> {
-        let each = |edge| self.trigger(edge).map(|(when, span)| (edge, when, span));
-        [Edge::Until, Edge::When].into_iter().filter_map(each)
+    /// Returns all triggers. `until` comes first, so that the match which starts a fault does not also end it.
+    pub(crate) fn triggers(&self) -> impl Iterator<Item = Trigger<'_>> {
+        [Edge::Until, Edge::When].into_iter().filter_map(|edge| self.trigger(edge))
     }
 }
 
@@ -513,6 +522,7 @@ impl<'de> Deserialize<'de> for Every {
         struct Drawn {
             draw: (Time, Time),
         }
+
         struct EveryVisitor;
         impl<'de> Visitor<'de> for EveryVisitor {
             type Value = Every;
@@ -530,6 +540,7 @@ impl<'de> Deserialize<'de> for Every {
                 Ok(Every::Drawn { draw })
             }
         }
+
         deserializer.deserialize_any(EveryVisitor)
     }
 }

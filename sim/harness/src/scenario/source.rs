@@ -1,4 +1,7 @@
 //! The path and the text of a scenario file.
+//!
+//! A scenario that extends or includes other files is *composed* into one text. A diagnostic must still point into the
+//! file that the user wrote, so a composed source also keeps the original files, and the origin of each span.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -22,8 +25,16 @@ pub struct Source {
     text: Arc<str>,
     /// The files of which the text is composed, or none.
     files: Arc<[Source]>,
-    /// The span of each key and value in the text, with its span in `files`. Without any, the two are the same.
-    spans: Arc<[(Range<usize>, Range<usize>)]>,
+    /// The origin of each key and value in the text. If this is empty, all spans refer to the original files already.
+    spans: Arc<[SpanOrigin]>,
+}
+
+/// The place from which a key or a value of a composed text comes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SpanOrigin {
+    pub composed: Range<usize>,
+    /// The span in the original files, counted as if their texts followed each other: see [`offset_after`].
+    pub original: Range<usize>,
 }
 
 impl Source {
@@ -32,12 +43,7 @@ impl Source {
         Source::composed(path, text, Vec::new(), Vec::new())
     }
 
-    pub(super) fn composed(
-        path: &str,
-        text: &str,
-        files: Vec<Source>,
-        spans: Vec<(Range<usize>, Range<usize>)>,
-    ) -> Source {
+    pub(super) fn composed(path: &str, text: &str, files: Vec<Source>, spans: Vec<SpanOrigin>) -> Source {
         Source { path: path.into(), text: text.into(), files: files.into(), spans: spans.into() }
     }
 
@@ -74,22 +80,38 @@ impl Source {
     pub fn replacing(&self, span: Range<usize>, new: &str) -> Source {
         let text = [&self.text[..span.start], new, &self.text[span.end..]].concat();
         let moved = |at: usize| if at < span.end { at } else { at + new.len() - span.len() };
-        let spans = self.spans.iter().map(|(own, original)| (moved(own.start)..moved(own.end), original.clone()));
+        let spans = self.spans.iter().map(|SpanOrigin { composed, original }| SpanOrigin {
+            composed: moved(composed.start)..moved(composed.end),
+            original: original.clone(),
+        });
         Source::composed(&self.path, &text, self.files.to_vec(), spans.collect())
     }
 
     /// The file from which a span of the text comes, and the span in that file.
     pub(super) fn locate(&self, span: &Range<usize>) -> (&Source, Range<usize>) {
-        // A list such as `[[fault]]` has the span of its first entry, which comes after it and must win.
-        let around = self.spans.iter().rev().filter(|(own, _)| own.start <= span.start && span.end <= own.end);
-        let span = match around.min_by_key(|(own, _)| own.len()) {
-            _ if self.spans.is_empty() => span.clone(),
-            Some((_, original)) if !span.is_empty() => original.clone(),
+        let span = self.original_span(span);
+        for (index, file) in self.files.iter().enumerate().rev() {
+            let offset = offset_after(&self.files[..index]);
+            if offset <= span.start {
+                return (file, span.start - offset..span.end - offset);
+            }
+        }
+        (self, span)
+    }
+
+    /// Returns the original span of the smallest key or value that contains a span of the text.
+    fn original_span(&self, span: &Range<usize>) -> Range<usize> {
+        if self.spans.is_empty() {
+            return span.clone();
+        }
+
+        // A list such as `[[fault]]` has the same span as its first entry. Searching backwards prefers the entry.
+        let contains = |origin: &&SpanOrigin| origin.composed.start <= span.start && span.end <= origin.composed.end;
+        let smallest = self.spans.iter().rev().filter(contains).min_by_key(|origin| origin.composed.len());
+        match smallest {
+            Some(origin) if !span.is_empty() => origin.original.clone(),
             _ => 0..0,
-        };
-        let mut files = self.files.iter().enumerate().map(|(index, file)| (file, offset_after(&self.files[..index])));
-        let (file, offset) = files.rfind(|(_, offset)| *offset <= span.start).unwrap_or((self, 0));
-        (file, span.start - offset..span.end - offset)
+        }
     }
 
     /// The path of the file in which a span of the text begins, and its line there, from 1.
@@ -113,7 +135,8 @@ pub(super) fn read_regular(path: &Path) -> io::Result<String> {
 fn read_text(path: &Path) -> io::Result<String> {
     let limit = MAX_MIB << 20;
     let mut bytes = Vec::new();
-    if File::open(path)?.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+    File::open(path)?.take(limit + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit {
         return Err(io::Error::other(format!("expected at most {MAX_MIB} MiB, found more")));
     }
     String::from_utf8(bytes).map_err(io::Error::other)

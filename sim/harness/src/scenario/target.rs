@@ -144,16 +144,21 @@ impl Target {
         }
     }
 
-    /// Whether the target matches the node by name, role or group. Parts that depend on the state of the run match no
-    /// node, with or without `!`.
-    fn has(&self, node: &NodeSpec) -> Option<bool> {
+    /// Whether the target matches the node by name, role or group, or `None` if that depends on the state of the run.
+    fn matches_statically(&self, node: &NodeSpec) -> Option<bool> {
         match self {
             Target::All => Some(true),
             Target::Name(known) => Some(
                 *known == node.name || *known == node.role || *known == node.group || glob_matches(known, &node.name),
             ),
-            Target::Not(of) => of.has(node).map(|is_named| !is_named),
-            Target::And(terms) => terms.iter().map(|term| term.has(node)).reduce(|a, b| Some(a? && b?)).flatten(),
+            Target::Not(of) => of.matches_statically(node).map(|is_named| !is_named),
+            Target::And(terms) => {
+                let mut is_in_all = true;
+                for term in terms {
+                    is_in_all &= term.matches_statically(node)?;
+                }
+                Some(is_in_all)
+            }
             Target::Rest | Target::This | Target::Reference(..) | Target::Group(_) | Target::Random { .. } => None,
         }
     }
@@ -167,7 +172,7 @@ impl Targets {
 
     /// Whether a target matches the node by name, role or group. Selectors and draws match no node here.
     pub(crate) fn names(&self, node: &NodeSpec) -> bool {
-        self.0.iter().any(|target| target.has(node).unwrap_or(false))
+        self.0.iter().any(|target| target.matches_statically(node).unwrap_or(false))
     }
 }
 
@@ -179,11 +184,8 @@ impl FromStr for Target {
 
     fn from_str(text: &str) -> Result<Target, Diagnostic> {
         let terms = split(text, '&').into_iter().map(|term| parse_term(term, text));
-        let terms: Vec<Target> = terms.collect::<Result<_, _>>()?;
-        match <[Target; 1]>::try_from(terms) {
-            Ok([one]) => Ok(one),
-            Err(terms) => Ok(Target::And(terms)),
-        }
+        let mut terms: Vec<Target> = terms.collect::<Result<_, _>>()?;
+        if terms.len() == 1 { Ok(terms.remove(0)) } else { Ok(Target::And(terms)) }
     }
 }
 
@@ -207,11 +209,13 @@ fn split(text: &str, separator: char) -> Vec<&str> {
     parts
 }
 
+/// Parses one `term` of the grammar of [`Target`]. `whole` is the expression around it, for error messages.
 fn parse_term(term: &str, whole: &str) -> Result<Target, Diagnostic> {
     if let Some(of) = term.trim().strip_prefix('!') {
         return Ok(Target::Not(Box::new(parse_term(of, whole)?)));
     }
-    let Some((function, rest)) = term.split_once('(') else { return plain(term) };
+    let Some((function, rest)) = term.split_once('(') else { return parse_name(term) };
+
     let function = function.trim();
     let functions = || DRAWS.into_iter().chain([GROUP]).chain(Party::ALL.map(Party::name));
     if functions().all(|known| known != function) {
@@ -224,41 +228,56 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, Diagnostic> {
     if let Some(party) = Party::ALL.into_iter().find(|party| party.name() == function) {
         return Ok(Target::Reference(party, arguments.trim().to_owned()));
     }
-    let (count, of) = match (function, &split(arguments, ',')[..]) {
-        (GROUP, [of]) => return Ok(Target::Group(Box::new(of.parse()?))),
-        ("random", [_]) => (Count::Nodes(1), arguments),
-        ("random", [count, of]) => match count.trim().parse() {
-            Ok(count) if count > 0 => (Count::Nodes(count), *of),
-            _ => {
-                return Err(Diagnostic::error(format!("`{}` is not a number of nodes", count.trim()))
-                    .help("for example: random(2, server)"));
-            }
-        },
-        ("minority", [_]) => (Count::Minority, arguments),
-        ("majority", [_]) => (Count::Majority, arguments),
+
+    match (function, &split(arguments, ',')[..]) {
+        (GROUP, [members]) => {
+            let members = members.parse()?;
+            Ok(Target::Group(Box::new(members)))
+        }
+        ("random", [pool]) => parse_draw(function, Count::Nodes(1), pool),
+        ("random", [count, pool]) => {
+            let count = parse_count(count.trim())?;
+            parse_draw(function, count, pool)
+        }
+        ("minority", [pool]) => parse_draw(function, Count::Minority, pool),
+        ("majority", [pool]) => parse_draw(function, Count::Majority, pool),
         _ => {
-            return Err(Diagnostic::error(format!("`{function}` takes one target"))
-                .help(format!("for example: {function}(server)")));
+            let problem = Diagnostic::error(format!("`{function}` takes one target"));
+            Err(problem.help(format!("for example: {function}(server)")))
         }
-    };
-    match of.parse::<Target>()? {
-        of @ (Target::Rest | Target::This) => {
-            Err(Diagnostic::error(format!("`{of}` cannot be drawn from"))
-                .help(format!("for example: {function}(server)")))
-        }
-        of if of.parts().iter().any(|part| matches!(part, Target::Random { .. })) => {
-            Err(Diagnostic::error(format!("`{of}` is already a draw"))
-                .help(format!("draws cannot be nested; use a single one, as in {function}(server)")))
-        }
-        of if of.parts().len() > 1 && of.parts().into_iter().any(Target::is_zones) => {
-            Err(Diagnostic::error(format!("`{of}` cannot be drawn from"))
-                .help(format!("draw the zones separately, as in random({ZONES}) & server")))
-        }
-        of => Ok(Target::Random { count, of: Box::new(of) }),
     }
 }
 
-fn plain(text: &str) -> Result<Target, Diagnostic> {
+fn parse_count(text: &str) -> Result<Count, Diagnostic> {
+    match text.parse::<u64>() {
+        Ok(count) if count > 0 => Ok(Count::Nodes(count)),
+        _ => {
+            Err(Diagnostic::error(format!("`{text}` is not a number of nodes")).help("for example: random(2, server)"))
+        }
+    }
+}
+
+/// Parses the target from which `function` draws, and returns the draw.
+fn parse_draw(function: &str, count: Count, pool: &str) -> Result<Target, Diagnostic> {
+    let pool: Target = pool.parse()?;
+    if matches!(pool, Target::Rest | Target::This) {
+        let help = format!("for example: {function}(server)");
+        return Err(Diagnostic::error(format!("`{pool}` cannot be drawn from")).help(help));
+    }
+
+    let parts = pool.parts();
+    if parts.iter().any(|part| matches!(part, Target::Random { .. })) {
+        let help = format!("draws cannot be nested; use a single one, as in {function}(server)");
+        return Err(Diagnostic::error(format!("`{pool}` is already a draw")).help(help));
+    }
+    if parts.len() > 1 && parts.iter().any(|part| part.is_zones()) {
+        let help = format!("draw the zones separately, as in random({ZONES}) & server");
+        return Err(Diagnostic::error(format!("`{pool}` cannot be drawn from")).help(help));
+    }
+    Ok(Target::Random { count, of: Box::new(pool) })
+}
+
+fn parse_name(text: &str) -> Result<Target, Diagnostic> {
     let name = text.trim();
     match name {
         "" => Err(Diagnostic::error("a target is empty").help("name a node, a role or a selector, such as \"server\"")),

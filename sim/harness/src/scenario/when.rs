@@ -1,6 +1,10 @@
-//! `when = ..` and `until = ..`: what a rule waits for.
+//! Triggers: the tables in the keys `when` and `until` of a `[[fault]]` rule.
+//!
+//! One key of a trigger names what it waits for, and the other keys narrow the matches. For example, `{ sent = "Vote",
+//! node = "leader", nth = 2 }` matches the second `Vote` that a leader sends.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use regex_lite::{Regex, RegexBuilder};
@@ -95,7 +99,7 @@ impl fmt::Display for Until {
     }
 }
 
-/// The two keys of a rule that can have a trigger.
+/// The two keys of a rule that can have a trigger: `when` begins the fault, and `until` ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
     When,
@@ -109,6 +113,13 @@ impl Edge {
             Edge::Until => "until",
         }
     }
+}
+
+/// The `when` or the `until` of a rule, with its place in the scenario.
+pub(crate) struct Trigger<'a> {
+    pub edge: Edge,
+    pub when: &'a When,
+    pub span: Range<usize>,
 }
 
 /// What a trigger waits for: the one key of [`When`] that does not narrow it.
@@ -133,7 +144,7 @@ pub(crate) fn prefix_in(name: &str) -> Option<&str> {
 }
 
 impl When {
-    /// All that it waits for. A valid trigger waits for exactly one thing.
+    /// Returns everything that the trigger waits for. A valid trigger waits for exactly one thing.
     pub(crate) fn awaited(&self) -> impl Iterator<Item = Awaited<'_>> {
         let all = [
             self.event.as_deref().map(Awaited::Event),
@@ -153,7 +164,7 @@ impl When {
         self.fields.iter().filter_map(|(key, value)| FieldReference::read(key, value))
     }
 
-    /// The pattern of the messages that it waits for.
+    /// The pattern in `sent` or `delivered`, if the trigger waits for a message.
     pub(crate) fn message(&self) -> Option<&MessagePattern> {
         self.sent.as_ref().or(self.delivered.as_ref())
     }
@@ -242,9 +253,10 @@ impl MessagePattern {
     }
 
     pub(crate) fn matches_bytes(&self, bytes: &[u8]) -> bool {
-        match str::from_utf8(bytes).ok().filter(|text| text.is_ascii()) {
-            Some(text) => self.anywhere.is_match(text),
-            None => self.anywhere.is_match(&bytes.iter().copied().map(char::from).collect::<String>()),
+        match str::from_utf8(bytes) {
+            // ASCII text already has one character for each byte, so it needs no copy.
+            Ok(text) if text.is_ascii() => self.anywhere.is_match(text),
+            _ => self.anywhere.is_match(&bytes.iter().copied().map(char::from).collect::<String>()),
         }
     }
 }

@@ -71,7 +71,7 @@ pub struct Description {
     pub invariants: Vec<String>,
     /// The checks of crash states, each with the role whose disks it opens.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub image_checks: BTreeMap<String, String>,
+    pub crash_state_checks: BTreeMap<String, String>,
     /// The obligations that it counts itself.
     #[serde(skip)]
     pub(crate) obligations: Vec<Declared>,

@@ -1,4 +1,7 @@
 //! The table of all retries and excuses. Nothing else may keep a failure from counting against its run.
+//!
+//! Each row has the variant of [`Excuse`], its name in reports, what it excuses, and the condition under which it does
+//! so. The book prints the table, and code that uses an excuse counts it with [`note_excuse`](super::note_excuse).
 
 use std::collections::BTreeMap;
 
@@ -63,7 +66,7 @@ excuses! {
         "A dequeue with an unknown outcome may have received it in time. Each excuses one message.";
     SingleUseConnections = "single-use-connections",
         "A connection that is lost in place of a second reply. The run does not reuse connections from then on.",
-        "It happens in the trial, or before the first fault of a run without one.";
+        "It happens in the smoke test, or before the first fault of a run without one.";
     RetriedStep = "retried-step",
         "The failure of a step after the setup. It is repeated.",
         "The step has `retry`, or belongs to the `init` or the `after_start` of a server.";

@@ -82,31 +82,41 @@ pub fn has_had_disk_fault(node: NodeId) -> bool {
 /// Notes a fault that has just been injected. `has_active` says whether any fault is active now.
 pub(crate) fn note_fault(fault: &Fault<Vec<NodeId>>, has_active: bool) {
     if matches!(fault, Fault::Action { .. }) {
-        return FAULTS.set(Faults { acted_ns: world::now().max(1), ..FAULTS.get() });
+        FAULTS.set(Faults { acted_ns: nonzero_now(), ..FAULTS.get() });
+        return;
     }
     note_change(has_active);
-    let nodes = match fault {
-        Fault::AbortJournal(nodes) | Fault::DiskFull { nodes, .. } => nodes,
-        Fault::Disk { nodes, set, .. } => {
-            let errors = [set.read_error, set.write_error, set.sync_error, set.corrupt_read];
-            if errors.into_iter().flatten().any(|chance| chance > 0.0) { nodes } else { fault.damages() }
-        }
-        Fault::Errno(_) => {
-            let call = world::with(|world| world.faults.call.clone());
-            let node = call.filter(|call| call.circumstances.contains(&Circumstance::OnDisk)).map(|call| call.node);
-            return WITH_DISK_FAULTS.with_borrow_mut(|known| known.extend(node));
-        }
-        // An empty disk is no excuse.
-        Fault::Wipe(_) => return,
-        _ => fault.damages(),
-    };
+    let nodes = nodes_with_disk_fault(fault);
     WITH_DISK_FAULTS.with_borrow_mut(|known| known.extend(nodes));
+}
+
+/// Returns the nodes for which this fault counts in [`has_had_disk_fault`].
+fn nodes_with_disk_fault(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
+    match fault {
+        Fault::AbortJournal(nodes) | Fault::DiskFull { nodes, .. } => nodes.clone(),
+        Fault::Disk { nodes, set, .. } => {
+            let chances = [set.read_error, set.write_error, set.sync_error, set.corrupt_read];
+            let has_errors = chances.into_iter().flatten().any(|chance| chance > 0.0);
+            if has_errors { nodes.clone() } else { fault.damages().to_vec() }
+        }
+        Fault::Errno(_) => match world::with(|world| world.faults.call.clone()) {
+            Some(call) if call.circumstances.contains(&Circumstance::OnDisk) => vec![call.node],
+            _ => Vec::new(),
+        },
+        // A server must be able to start with an empty disk.
+        Fault::Wipe(_) => Vec::new(),
+        _ => fault.damages().to_vec(),
+    }
+}
+
+/// The time to record for a fault. It is at least 1, because 0 means that there has been no fault.
+fn nonzero_now() -> u64 {
+    world::now().max(1)
 }
 
 /// Notes that a fault has begun or ended now.
 pub(crate) fn note_change(has_active: bool) {
-    // A fault at the very beginning must differ from none at all.
-    FAULTS.set(Faults { has_active, changed_ns: world::now().max(1), ..FAULTS.get() });
+    FAULTS.set(Faults { has_active, changed_ns: nonzero_now(), ..FAULTS.get() });
 }
 
 pub(crate) fn begin_main(has_background: bool) {

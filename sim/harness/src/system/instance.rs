@@ -8,7 +8,7 @@ use seedbed_core::base::{Date, Diagnostic};
 use seedbed_core::kernel::BoxFuture;
 use seedbed_core::world::RoleMain;
 
-use super::images::Snapshot;
+use super::crash_states::MakeOpener;
 use super::manifest::{Manifest, NamedCheck, Task};
 use super::read::{deserialize, read};
 use super::shared::{NamedSelector, Protections};
@@ -97,7 +97,7 @@ pub trait Instance: sealed::SealedInstance {
     fn install_invariants(&self);
     /// The snapshot takes the parameters that faults have replaced.
     #[doc(hidden)]
-    fn install_image_check(self: Rc<Self>, name: &str) -> Option<Snapshot<toml::Table>>;
+    fn install_crash_state_check(self: Rc<Self>, name: &str) -> Option<MakeOpener<toml::Table>>;
     #[doc(hidden)]
     fn install_measures(&self) -> Measures;
     #[doc(hidden)]
@@ -242,8 +242,8 @@ impl<S: System> Instance for Typed<S> {
         self.manifest.shared.invariants.iter().for_each(|install| install());
     }
 
-    fn install_image_check(self: Rc<Self>, name: &str) -> Option<Snapshot<toml::Table>> {
-        let (_, install) = self.manifest.image_checks.iter().find(|(known, _)| *known == name)?;
+    fn install_crash_state_check(self: Rc<Self>, name: &str) -> Option<MakeOpener<toml::Table>> {
+        let (_, install) = self.manifest.crash_state_checks.iter().find(|(known, _)| *known == name)?;
         let snapshot = install();
         Some(Box::new(move |with| {
             snapshot(self.params_with(Some(&with)).expect("the parameters of faults are validated"))

@@ -11,14 +11,14 @@ use seedbed_core::api::event::{Event, Scope, observe_named};
 use seedbed_core::api::history::Op;
 use seedbed_core::api::rpc::Service;
 use seedbed_core::base::{Diagnostic, Phase, message_type};
-use seedbed_core::check::{Check, Finished, ImageCheck, Invariant, Verdict};
+use seedbed_core::check::{Check, CrashStateCheck, Finished, Invariant, Verdict};
 use seedbed_core::kernel::BoxFuture;
 use seedbed_core::programs::DynExecutable;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::crash_states::{self, InstallCrashStateCheck};
 use super::description::Suggested;
-use super::images::{self, InstallImageCheck};
 use super::obligations::{ObligationKind, note_attempts, note_effects, note_excuse};
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
@@ -106,7 +106,7 @@ pub struct Manifest<S: System> {
     pub(super) actions: Vec<Task<S::Params>>,
     pub(super) preconditions: Vec<(String, Precondition<S::Params>)>,
     pub(super) checks: Vec<NamedCheck>,
-    pub(super) image_checks: Vec<(&'static str, InstallImageCheck<S::Params>)>,
+    pub(super) crash_state_checks: Vec<(&'static str, InstallCrashStateCheck<S::Params>)>,
     pub(super) recoveries: Vec<(&'static str, Install<Outcomes>)>,
     pub(super) work: Vec<&'static str>,
     pub(super) shares: Vec<(&'static str, [&'static str; 2])>,
@@ -122,7 +122,7 @@ impl<S: System> Manifest<S> {
             actions: Vec::new(),
             preconditions: Vec::new(),
             checks: Vec::new(),
-            image_checks: Vec::new(),
+            crash_state_checks: Vec::new(),
             recoveries: Vec::new(),
             work: Vec::new(),
             shares: Vec::new(),
@@ -356,10 +356,8 @@ impl<S: System> Manifest<S> {
     /// # fn describe<S: System>(m: &mut Manifest<S>) {
     /// m.precondition("only-writer", |cx, _: NoArgs| match cx.count {
     ///     1 => Ok(()),
-    ///     count => Err(Diagnostic::error(format!("`only-writer` needs one client, and has {count}")).help("set `on`")),
-    /// });
-    /// # }
-    /// ```
+    ///     count => Err(Diagnostic::error(format!("`only-writer` needs one client, and has {count}")).help("set
+    /// `on`")), }); # } ```
     pub fn precondition<A: DeserializeOwned + 'static>(
         &mut self,
         name: &str,
@@ -386,10 +384,10 @@ impl<S: System> Manifest<S> {
     }
 
     /// Declares a check that opens the crash states of the nodes of a role.
-    pub fn image_check<C: ImageCheck<S::Params>>(&mut self, role: &str) -> &mut Self {
+    pub fn crash_state_check<C: CrashStateCheck<S::Params>>(&mut self, role: &str) -> &mut Self {
         self.shared.description.checks.push(C::NAME.to_owned());
-        self.shared.description.image_checks.insert(C::NAME.to_owned(), role.to_owned());
-        self.image_checks.push((C::NAME, images::install::<S::Params, C>));
+        self.shared.description.crash_state_checks.insert(C::NAME.to_owned(), role.to_owned());
+        self.crash_state_checks.push((C::NAME, crash_states::install::<S::Params, C>));
         self
     }
 

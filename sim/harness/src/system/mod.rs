@@ -10,11 +10,11 @@
 
 pub(crate) mod client;
 pub(crate) mod cluster;
+mod crash_states;
 mod declined;
 mod description;
 mod excuses;
 pub(crate) mod faults;
-mod images;
 pub(crate) mod instance;
 pub(crate) mod manifest;
 mod named;
@@ -31,12 +31,12 @@ pub(crate) mod traits;
 
 use client::Client;
 use cluster::{Cluster, MAX_NODES};
+pub(crate) use crash_states::{MakeOpener, Opener};
 pub use description::{Description, EventInfo, Suggested};
 pub use excuses::{Excuse, Excuses};
 pub use faults::{
     extend_quiet, fault_free_since, has_failed_permanently, has_had_disk_fault, only_actions_since, quiet_time_left,
 };
-pub(crate) use images::{Opener, Snapshot};
 pub use instance::Schemas;
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};
@@ -52,7 +52,7 @@ pub use release::{Release, note_release};
 pub use seedbed_core::base::NodeSpec;
 pub(crate) use seedbed_core::base::{OPERATOR, of_role};
 pub(crate) use seedbed_core::world::RoleMain;
-pub use setup::{fail_as_not_ready, note_hint, refuse, run_on, setup_time_left, skip_trial, time_out_setup};
+pub use setup::{fail_as_not_ready, note_hint, refuse, run_on, setup_time_left, skip_smoke_test, time_out_setup};
 pub use shared::PerGroup;
 pub(crate) use shared::{NamedSelector, Protections};
 pub use swarm::{Affected, Swarm};

@@ -18,6 +18,9 @@ pub fn with_recording<T>(work: impl FnOnce(&mut Recording) -> T) -> T {
 
 /// A copy of the recording, if the run has one.
 pub(crate) fn for_export() -> Option<Recording> {
-    let has_operations = |it: &Recording| !it.requests.is_empty() || !it.printed.is_empty();
-    RECORDING.with_borrow(|it| (it.options.model.is_some() && has_operations(it)).then(|| it.clone()))
+    RECORDING.with_borrow(|recording| {
+        let has_operations = !recording.requests.is_empty() || !recording.printed.is_empty();
+        let is_checkable = recording.options.model.is_some() && has_operations;
+        is_checkable.then(|| recording.clone())
+    })
 }

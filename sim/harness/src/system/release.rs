@@ -22,7 +22,10 @@ impl Release {
     pub(crate) fn numbers(&self) -> Option<Version> {
         let dotted = self.version.split(|c: char| !c.is_ascii_digit() && c != '.').next()?;
         let mut numbers = dotted.split('.').map_while(|number| number.parse().ok());
-        Some(Version::new(numbers.next()?, numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)))
+        let major = numbers.next()?;
+        let minor = numbers.next().unwrap_or(0);
+        let patch = numbers.next().unwrap_or(0);
+        Some(Version::new(major, minor, patch))
     }
 }
 

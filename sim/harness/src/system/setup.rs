@@ -14,37 +14,37 @@ thread_local! {
     static SETUP_ENDS_NS: Cell<Option<u64>> = const { Cell::new(None) };
     static REFUSAL: RefCell<Option<Diagnostic>> = const { RefCell::new(None) };
     static TIMED_OUT: RefCell<Option<Diagnostic>> = const { RefCell::new(None) };
-    static TRIAL: Cell<Trial> = const { Cell::new(Trial::Optional) };
+    static SMOKE_TEST: Cell<SmokeTestState> = const { Cell::new(SmokeTestState::Optional) };
 }
 
-/// The state of the trial in one execution of a run. See [`skip_trial`].
+/// The state of the smoke test in one execution of a run. See [`skip_smoke_test`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Trial {
+enum SmokeTestState {
     Optional,
     Skipped,
     Required,
 }
 
-/// Asks whether the setup may skip its *trial*, and returns `true` if so. A trial is a part of the setup that shows
+/// Asks whether the setup may skip its *smoke test*, and returns `true` if so. A smoke test is a part of the setup that shows
 /// whether the scenario is right, and calls [`time_out_setup`] if it is not. Skipping it leaves the servers in their
 /// initial state, which has bugs of its own.
 ///
-/// If a run that has skipped its trial does not pass, [`run`](crate::run()) repeats its setup. This function then
+/// If a run that has skipped its smoke test does not pass, [`run`](crate::run()) repeats its setup. This function then
 /// returns `false`, so that an error in the scenario is reported as such, and not as a bug.
-pub fn skip_trial() -> bool {
-    let is_skipped = TRIAL.get() != Trial::Required;
+pub fn skip_smoke_test() -> bool {
+    let is_skipped = SMOKE_TEST.get() != SmokeTestState::Required;
     if is_skipped {
-        TRIAL.set(Trial::Skipped);
+        SMOKE_TEST.set(SmokeTestState::Skipped);
     }
     is_skipped
 }
 
-pub(crate) fn require_trial() {
-    TRIAL.set(Trial::Required);
+pub(crate) fn require_smoke_test() {
+    SMOKE_TEST.set(SmokeTestState::Required);
 }
 
-pub(crate) fn has_skipped_trial() -> bool {
-    TRIAL.get() == Trial::Skipped
+pub(crate) fn has_skipped_smoke_test() -> bool {
+    SMOKE_TEST.get() == SmokeTestState::Skipped
 }
 
 /// Returns the virtual time that remains of the scenario's `setup_timeout`, or `None` once the main phase has begun.

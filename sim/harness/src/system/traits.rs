@@ -48,7 +48,7 @@ pub trait System: Send + Sync + Sized + 'static {
     }
 
     /// Performs work outside the simulation before each run, such as building a
-    /// `program::DiskImage` that all seeds share. `params` returns the parameters of the
+    /// `program::InitialDisk` that all seeds share. `params` returns the parameters of the
     /// run, or `None` if they are invalid. The returned value is kept alive until the run has ended.
     ///
     /// # Errors

@@ -42,23 +42,10 @@ impl Tally<'_> {
 
     fn unmet_bound(&self, name: &str, expected: Bounds, found: u64) -> Shortfall {
         let is_exceeded = expected.is_exceeded(found);
+        // Further runs may still reach a minimum, but cannot undo an exceeded maximum.
         let needed =
             if self.is_strict || is_exceeded { 0 } else { self.expectations.runs_for_minimums.unwrap_or(SWEEP_SEEDS) };
-        let (consequence, remark) = if self.runs < needed {
-            (Consequence::TooFewRuns, format!("; not enforced: it needs {}", count(needed, "run")))
-        } else if is_exceeded && self.extent == Extent::Time && expected.max != Some(0) {
-            // On a host that is fast enough, a sum exceeds any maximum above 0.
-            (Consequence::NotEnforced, "; not enforced: it needs --seeds".to_owned())
-        } else if is_exceeded {
-            (Consequence::Fails, String::new())
-        } else if let Some(why) = self.why_counts_are_low {
-            (Consequence::NotEnforced, format!("; not enforced: {why}"))
-        } else if name == DECLARED || is_minimum_a_guarantee(name) {
-            // Most minimums only say how much must happen for a test to count, but these are claims about the system.
-            (Consequence::Fails, format!("; {}", self.reasons_for_low_count()))
-        } else {
-            (Consequence::Inconclusive, format!("; {}", self.reasons_for_low_count()))
-        };
+        let (consequence, remark) = self.consequence_of_bound(name, expected, is_exceeded, needed);
 
         let in_runs = count(self.runs, "run");
         let what = if name == DECLARED && expected == Bounds::at_least(1) {
@@ -73,6 +60,32 @@ impl Tally<'_> {
             consequence,
             runs_to_enforce: self.runs.max(needed),
             explanation: what + &remark,
+        }
+    }
+
+    /// Decides what an unmet bound means for the verdict, and returns that with a remark for the explanation. `needed`
+    /// is the number of runs from which the bound is enforced.
+    fn consequence_of_bound(
+        &self,
+        name: &str,
+        expected: Bounds,
+        is_exceeded: bool,
+        needed: u64,
+    ) -> (Consequence, String) {
+        if self.runs < needed {
+            (Consequence::TooFewRuns, format!("; not enforced: it needs {}", count(needed, "run")))
+        } else if is_exceeded && self.extent == Extent::Time && expected.max != Some(0) {
+            // On a host that is fast enough, a sum exceeds any maximum above 0.
+            (Consequence::NotEnforced, "; not enforced: it needs --seeds".to_owned())
+        } else if is_exceeded {
+            (Consequence::Fails, String::new())
+        } else if let Some(why) = self.why_counts_are_low {
+            (Consequence::NotEnforced, format!("; not enforced: {why}"))
+        } else if name == DECLARED || is_minimum_a_guarantee(name) {
+            // Most minimums only say how much must happen for a test to count, but these are claims about the system.
+            (Consequence::Fails, format!("; {}", self.reasons_for_low_count()))
+        } else {
+            (Consequence::Inconclusive, format!("; {}", self.reasons_for_low_count()))
         }
     }
 

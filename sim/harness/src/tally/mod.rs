@@ -37,11 +37,13 @@ impl Expectations {
     /// The expectations of a scenario, given the plan of any of its seeds.
     pub fn of(plan: &Plan) -> Expectations {
         let expect = &plan.expect;
+        let known_rates =
+            expect.known.iter().filter_map(|known| known.rate.map(|rate| (known.signature.clone(), rate)));
         let mut expectations = Expectations {
             bounds: plan.expect_sweep(),
             runs_for_minimums: expect.sweep_seeds,
             fails: expect.fails.clone(),
-            known_rates: expect.known.iter().filter_map(|it| Some((it.signature.clone(), it.rate?))).collect(),
+            known_rates: known_rates.collect(),
         };
         if plan.replay.as_ref().is_some_and(|replay| replay.is_saved_run()) {
             // The bounds are meant for many runs. But a run that is kept for its failure must still have it.
@@ -111,11 +113,11 @@ pub enum Consequence {
     Fails,
     /// Too little has been tested.
     Inconclusive,
-    /// Nothing yet: with so few runs, it may be bad luck.
+    /// The verdict is not affected, because with so few runs the shortfall may be bad luck.
     TooFewRuns,
-    /// Nothing yet, but it is a check that no run has evaluated, and so is always named.
+    /// The verdict is not affected, but reports always mention a check that no run has evaluated.
     UnevaluatedCheck,
-    /// Nothing, for another reason, which the explanation gives.
+    /// The verdict is not affected, for a reason that the explanation gives.
     NotEnforced,
 }
 
@@ -141,7 +143,7 @@ impl Tally<'_> {
     }
 }
 
-/// `1 run`, `2 runs`
+/// Formats a number with its noun: `1 run`, `2 runs`.
 fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

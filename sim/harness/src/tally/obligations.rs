@@ -1,5 +1,7 @@
 //! The obligations that have never taken effect. They make a sweep inconclusive, unless that may be bad luck.
 
+use std::cmp::Ordering;
+
 use seedbed_core::observation::assertion::PREFIX;
 use serde::{Deserialize, Serialize};
 
@@ -9,10 +11,10 @@ use crate::scenario::Bounds;
 use crate::system::ObligationKind;
 
 /// The number of runs, or of futile attempts, after which an obligation is enforced.
-const ENOUGH: u64 = 20;
+const MIN_SAMPLES: u64 = 20;
 
 /// The number of runs with a futile attempt that are unlikely to be bad luck.
-const SEVERAL: u64 = 5;
+const MIN_FUTILE_RUNS: u64 = 5;
 
 /// The obligations of some runs of one scenario, sorted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -22,21 +24,31 @@ impl Obligations {
     /// Adds the obligations of other runs. The result does not depend on their order.
     pub fn add(&mut self, others: &[Obligation]) {
         for other in others {
-            let key = (other.kind, &other.name, other.line, &other.base);
-            match self.0.binary_search_by_key(&key, |it| (it.kind, &it.name, it.line, &it.base)) {
-                Err(at) => self.0.insert(at, other.clone()),
-                Ok(at) => {
-                    let sum = &mut self.0[at];
-                    sum.is_optional &= other.is_optional;
-                    sum.runs += other.runs;
-                    sum.attempts += other.attempts;
-                    sum.effects += other.effects;
-                    sum.effective_runs += other.effective_runs;
-                    let reasons = sum.reason.iter().chain(&other.reason);
-                    sum.reason = reasons.max().filter(|_| sum.effects == 0).cloned();
-                }
+            match self.0.binary_search_by(|known| compare(known, other)) {
+                Ok(index) => add_counts(&mut self.0[index], other),
+                Err(index) => self.0.insert(index, other.clone()),
             }
         }
+    }
+}
+
+/// Orders obligations by their kind, name and place. Those that compare as equal are the same one in different runs.
+fn compare(a: &Obligation, b: &Obligation) -> Ordering {
+    (a.kind, &a.name, a.line, &a.base).cmp(&(b.kind, &b.name, b.line, &b.base))
+}
+
+fn add_counts(sum: &mut Obligation, other: &Obligation) {
+    sum.is_optional &= other.is_optional;
+    sum.runs += other.runs;
+    sum.attempts += other.attempts;
+    sum.effects += other.effects;
+    sum.effective_runs += other.effective_runs;
+
+    // Any reason will do. The greatest is kept, so that the choice does not depend on the order of the runs.
+    if sum.effects > 0 {
+        sum.reason = None;
+    } else if other.reason > sum.reason {
+        sum.reason.clone_from(&other.reason);
     }
 }
 
@@ -46,11 +58,17 @@ impl Tally<'_> {
         if self.extent == Extent::OneRun {
             return Vec::new();
         }
-        // If the counts are low for another reason, the sweep has a more important finding.
-        let is_required = |it: &Obligation| !it.is_optional && self.why_counts_are_low.is_none();
-        let is_unevaluated = |it: &Obligation| it.kind == ObligationKind::Check && it.attempts == 0;
-        let unmet = self.obligations.0.iter().filter(|it| it.effects == 0 && (is_required(it) || is_unevaluated(it)));
-        unmet.map(|it| self.unmet_obligation(it, is_required(it))).collect()
+
+        let mut unmet = Vec::new();
+        for obligation in self.obligations.0.iter().filter(|obligation| obligation.effects == 0) {
+            // If the counts are low for another reason, the sweep has a more important finding.
+            let is_required = !obligation.is_optional && self.why_counts_are_low.is_none();
+            let is_unevaluated = obligation.kind == ObligationKind::Check && obligation.attempts == 0;
+            if is_required || is_unevaluated {
+                unmet.push(self.unmet_obligation(obligation, is_required));
+            }
+        }
+        unmet
     }
 
     /// Whether the runs suffice to conclude that an obligation does not take effect.
@@ -58,21 +76,23 @@ impl Tally<'_> {
         let runs = self.runs;
         let Obligation { kind, line, attempts, .. } = *obligation;
         if attempts == 0 {
-            return obligation.runs >= ENOUGH;
+            return obligation.runs >= MIN_SAMPLES;
         }
-        let is_enough = runs.max(attempts) >= ENOUGH;
+
+        let is_enough = runs.max(attempts) >= MIN_SAMPLES;
         // Each seed draws from many alternatives and operations, so one of them is often unlucky.
         if kind == ObligationKind::Alternative || line.is_none() {
-            return is_enough && obligation.runs >= SEVERAL;
+            return is_enough && obligation.runs >= MIN_FUTILE_RUNS;
         }
+
         // The attempts of one run tend to fail for one reason, so they count once.
         let independent = attempts.min(obligation.runs);
         // Other faults can be in the way in a few runs. Without any, one run shows as much as many.
         let is_disturbed = self.faults().any(|(name, times)| name != "action" && *times > 0);
         match self.extent {
-            Extent::Time => is_enough && independent >= SEVERAL,
-            _ if is_disturbed => independent >= SEVERAL,
-            _ => independent >= SEVERAL.min(runs),
+            Extent::Time => is_enough && independent >= MIN_FUTILE_RUNS,
+            _ if is_disturbed => independent >= MIN_FUTILE_RUNS,
+            _ => independent >= MIN_FUTILE_RUNS.min(runs),
         }
     }
 
@@ -91,6 +111,7 @@ impl Tally<'_> {
             format!("never took effect in {}", count(*attempts, "attempt"))
         };
         let reason = reason.as_ref().map_or(String::new(), |reason| format!("; in one run, {reason}"));
+
         let (consequence, next) = if is_required && self.has_enough_runs_for(obligation) {
             (Consequence::Inconclusive, format!("; {}", remedy(obligation)))
         } else if is_check {
@@ -103,7 +124,7 @@ impl Tally<'_> {
             expected: Bounds::at_least(1),
             found: 0,
             consequence,
-            runs_to_enforce: if consequence.is_enforced() { self.runs } else { self.runs.max(ENOUGH) },
+            runs_to_enforce: if consequence.is_enforced() { self.runs } else { self.runs.max(MIN_SAMPLES) },
             explanation: format!("the {} `{name}`{place} {what}{reason}{next}", kind.noun()),
         }
     }

@@ -8,7 +8,7 @@ use seedbed_core::driver::Sim;
 use seedbed_core::driver::simulation::SimulationBuilder;
 use seedbed_core::world::panics;
 
-use super::{Ran, Test, describe, first_failure};
+use super::{RunResult, Test, describe, first_failure};
 
 /// How long an `async fn` may take in virtual time, unless its test has a `timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -89,7 +89,7 @@ impl Test {
     }
 }
 
-fn run(world: SimulationBuilder, program: Program<'_>) -> Ran {
+fn run(world: SimulationBuilder, program: Program<'_>) -> RunResult {
     let simulated = world.build().expect("the seed makes no world invalid").run(|sim| {
         // Caught here, since a failure in the world is often the cause of the panic, and must not be lost.
         panics::catch(|| program(sim)).map_err(|panic| format!("the test panicked: {}", panic.message()))??;
@@ -102,8 +102,8 @@ fn run(world: SimulationBuilder, program: Program<'_>) -> Ran {
         Ok(run) => {
             let reasons: Vec<String> = run.failures.iter().map(describe).chain(run.value.err()).collect();
             let failure = (!reasons.is_empty()).then(|| reasons.join("\n"));
-            Ran { digest: format!("{:032x}", run.digest), failure, is_vacuous: false }
+            RunResult { digest: format!("{:032x}", run.digest), failure, is_vacuous: false }
         }
-        Err(error) => Ran::error(error),
+        Err(error) => RunResult::error(error),
     }
 }

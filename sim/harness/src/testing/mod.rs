@@ -35,24 +35,24 @@ pub struct Test {
 }
 
 /// The result of one run.
-struct Ran {
+struct RunResult {
     /// Empty if the run could not be made.
     digest: String,
     /// Why the run failed, if it did.
     failure: Option<String>,
-    /// Whether it has not passed only because it has tested nothing.
+    /// Whether the only thing wrong with the run is that it has tested nothing.
     is_vacuous: bool,
 }
 
-impl Ran {
+impl RunResult {
     /// A run that could not be made.
-    fn error(error: impl ToString) -> Ran {
-        Ran { digest: String::new(), failure: Some(error.to_string()), is_vacuous: false }
+    fn error(error: impl ToString) -> RunResult {
+        RunResult { digest: String::new(), failure: Some(error.to_string()), is_vacuous: false }
     }
 }
 
 /// The first seed that did not pass.
-struct Failed {
+struct FailedSeed {
     seed: u64,
     why: String,
     /// False if two runs of the seed differed.
@@ -70,7 +70,9 @@ impl Test {
     #[doc(hidden)]
     pub fn in_module(module: &str, function: &str, seeds: NonZeroU64) -> Test {
         // libtest leaves out the name of the crate.
-        Test::new(module.split("::").skip(1).chain([function]).collect::<Vec<_>>().join("::"), seeds)
+        let mut path: Vec<&str> = module.split("::").skip(1).collect();
+        path.push(function);
+        Test::new(path.join("::"), seeds)
     }
 
     /// The seeds that the test and the environment ask for.
@@ -79,7 +81,7 @@ impl Test {
     }
 
     /// The command that repeats a failure, from any directory of the workspace.
-    fn command(&self, failed: &Failed, is_ignored: bool) -> String {
+    fn command(&self, failed: &FailedSeed, is_ignored: bool) -> String {
         let verify = if failed.is_repeatable { "" } else { " DST_VERIFY=1" };
         // Cargo and nextest set it. Neither says which target of the package this is.
         let package = std::env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
@@ -95,7 +97,7 @@ impl Test {
 }
 
 /// Makes the run of each seed, until one fails. Vacuous runs are a failure only if most runs are.
-fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> Ran) -> Option<Failed> {
+fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> RunResult) -> Option<FailedSeed> {
     let mut runs = 0;
     let mut vacuous = 0;
     let mut first_vacuous = None;
@@ -104,28 +106,31 @@ fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> Ran) -> Option
         if Settings::of_process().verify {
             let second = run(seed);
             if second.digest != first.digest || second.failure.is_some() != first.failure.is_some() {
-                return Some(Failed { seed, why: difference(&first, &second), is_repeatable: false });
+                return Some(FailedSeed { seed, why: describe_difference(&first, &second), is_repeatable: false });
             }
         }
+
         runs += 1;
         let Some(why) = first.failure else { continue };
         if !first.is_vacuous {
-            return Some(Failed { seed, why, is_repeatable: true });
+            return Some(FailedSeed { seed, why, is_repeatable: true });
         }
         vacuous += 1;
         first_vacuous.get_or_insert((seed, why));
     }
+
     let (seed, why) = first_vacuous?;
     let why = format!("{why}\n{vacuous} of {runs} runs tested nothing");
     if !is_mostly_vacuous(vacuous, runs) {
         eprintln!("note: seed {seed} does not count: {why}");
         return None;
     }
-    Some(Failed { seed, why, is_repeatable: true })
+    Some(FailedSeed { seed, why, is_repeatable: true })
 }
 
-fn difference(first: &Ran, second: &Ran) -> String {
-    let line = |ran: &Ran| format!("digest {}: {}", ran.digest, ran.failure.as_deref().unwrap_or("passed"));
+fn describe_difference(first: &RunResult, second: &RunResult) -> String {
+    let line =
+        |result: &RunResult| format!("digest {}: {}", result.digest, result.failure.as_deref().unwrap_or("passed"));
     let help =
         "look for state that outlives a run, such as a `static`, and for calls that `seedbed::boundary` passes through";
     format!("not deterministic: two runs differ\n  {}\n  {}\nhelp: {help}", line(first), line(second))

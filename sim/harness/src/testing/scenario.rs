@@ -8,7 +8,7 @@ use std::{fs, io};
 use check::sort;
 use seedbed_core::base::Counters;
 
-use super::{Ran, Test, describe, first_failure, quoted};
+use super::{FailedSeed, RunResult, Test, describe, first_failure, quoted};
 use crate::run::options::RunOptions;
 use crate::run::report::Report;
 use crate::run::{run, validate};
@@ -45,54 +45,78 @@ impl Test {
     }
 
     fn try_scenario(&self, systems: &[&dyn DynSystem], home: &Path, file: &str) -> Result<(), String> {
-        let text = fs::read_to_string(home.join(file)).map_err(|error| format!("cannot read `{file}`: {error}"))?;
-        let draft = Draft::compose(Source::new(file, &text), home, &Presets::default());
-        let scenario = Scenario::of(&draft).map_err(|error| error.to_string())?;
-        let names: Vec<String> = systems.iter().map(|system| system.description().name).collect();
-        let Some(system) = names.iter().position(|name| name == scenario.system()).map(|at| systems[at]) else {
-            let found = scenario.system();
-            let expected = names.join(", ");
-            return Err(format!("`{file}` names the system `{found}`, expected one of the test's systems: {expected}"));
-        };
+        let scenario = load(home, file)?;
+        let system = find_system(systems, scenario.system(), file)?;
         validate(system, &scenario).map_err(|error| error.to_string())?;
 
         let plan = scenario.plan(0).map_err(|error| error.to_string())?;
         let saved_run = plan.replay.as_ref().filter(|replay| replay.is_saved_run());
         let seeds = saved_run.map_or_else(|| self.seeds(), |replay| replay.seed..=replay.seed);
         let planted = saved_run.map_or(&[][..], |replay| &replay.planted);
+
         let sums = RefCell::new(Sums::default());
         let run_seed = |seed| match run(system, &scenario, seed, RunOptions::default().planted(planted)) {
             Ok(report) => {
                 sums.borrow_mut().add(&plan, &report);
-                Ran {
+                RunResult {
                     failure: report.failure.as_ref().map(describe),
                     is_vacuous: report.is_only_vacuous(),
                     digest: report.digest,
                 }
             }
-            Err(error) => Ran::error(error),
+            Err(error) => RunResult::error(error),
         };
         let mut failed = first_failure(seeds, &run_seed);
         let mut extent = if saved_run.is_some() { Extent::OneRun } else { Extent::Seeds };
+
         // A saved run that has changed may have missed its bug.
         let recorded = saved_run.and_then(|replay| replay.digest.as_ref());
         if failed.is_none() && recorded.is_some_and(|digest| *digest != sums.borrow().last_digest) {
             failed = first_failure(FURTHER_SEEDS, &run_seed);
             extent = Extent::Seeds;
         }
-        let Some(failed) = failed else { return sums.borrow().judge(file, &plan, extent) };
-        let (with, seed) = match extent {
-            Extent::OneRun => Default::default(),
-            _ => (" with seed", format!(" {}", failed.seed)),
-        };
-        let mut text = format!("FAIL {file}{with}{seed}: {}\n\nrepeat:  {}", failed.why, self.command(&failed, false));
+
+        match failed {
+            Some(failed) => Err(self.describe_failed_seed(file, &failed, extent)),
+            None => sums.into_inner().judge(file, &plan, extent),
+        }
+    }
+
+    /// Formats the failure of a scenario, with the commands that investigate it.
+    fn describe_failed_seed(&self, file: &str, failed: &FailedSeed, extent: Extent) -> String {
+        let mut title = file.to_owned();
+        let mut arguments = quoted(file);
+        // A saved run has its seed in the file.
+        if extent != Extent::OneRun {
+            title += &format!(" with seed {}", failed.seed);
+            arguments += &format!(" {}", failed.seed);
+        }
+
+        let mut text = format!("FAIL {title}: {}\n\nrepeat:  {}", failed.why, self.command(failed, false));
         if failed.is_repeatable {
             for command in ["replay", "shrink", "explain"] {
-                text += &format!("\n{:9}cargo dst {command} {}{seed}", format!("{command}:"), quoted(file));
+                let label = format!("{command}:");
+                text += &format!("\n{label:9}cargo dst {command} {arguments}");
             }
         }
-        Err(text)
+        text
     }
+}
+
+fn load(home: &Path, file: &str) -> Result<Scenario, String> {
+    let text = fs::read_to_string(home.join(file)).map_err(|error| format!("cannot read `{file}`: {error}"))?;
+    let draft = Draft::compose(Source::new(file, &text), home, &Presets::default());
+    Scenario::of(&draft).map_err(|error| error.to_string())
+}
+
+/// Returns the system with the name that the scenario `file` specifies.
+fn find_system<'a>(systems: &[&'a dyn DynSystem], name: &str, file: &str) -> Result<&'a dyn DynSystem, String> {
+    let names: Vec<String> = systems.iter().map(|system| system.description().name).collect();
+    let Some(index) = names.iter().position(|known| known == name) else {
+        let expected = names.join(", ");
+        return Err(format!("`{file}` names the system `{name}`, expected one of the test's systems: {expected}"));
+    };
+    Ok(systems[index])
 }
 
 /// The sums over the runs of a test.

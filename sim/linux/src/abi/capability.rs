@@ -15,7 +15,8 @@ const CAP_NET_BIND_SERVICE: u64 = 1 << 10;
 pub(crate) const CAP_LAST_CAP: usize = 40;
 
 /// The capabilities that follow the file system user id.
-pub(crate) const FOR_FILES: u64 = CAP_CHOWN | CAP_DAC_OVERRIDE | CAP_FOWNER | CAP_FSETID;
+pub(crate) const FILE_CAPABILITIES: u64 = CAP_CHOWN | CAP_DAC_OVERRIDE | CAP_FOWNER | CAP_FSETID;
 
-/// Those that Docker grants by default, without the ones for calls that are not simulated, such as chroot(2).
-pub(crate) const OF_ROOT: u64 = FOR_FILES | CAP_KILL | CAP_SETGID | CAP_SETUID | CAP_SETPCAP | CAP_NET_BIND_SERVICE;
+/// The capabilities of root: Docker's defaults, except those for calls that are not simulated, such as chroot(2).
+pub(crate) const ROOT_CAPABILITIES: u64 =
+    FILE_CAPABILITIES | CAP_KILL | CAP_SETGID | CAP_SETUID | CAP_SETPCAP | CAP_NET_BIND_SERVICE;

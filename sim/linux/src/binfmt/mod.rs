@@ -3,30 +3,30 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `breakpoints` | chooses the breakpoints of a new program |
 //! | `script` | parses the `#!` line of a script |
 
+mod breakpoints;
 mod script;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use loader::{
-    AccessFilter, AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Sanitizer, Selection, SiteFilter,
-};
+pub(crate) use breakpoints::watched_functions;
+use loader::{AddressSpace, Exec, LoadError, MappedFile, ProcessIds, SLOTS, Sanitizer};
 pub(crate) use script::{MAX_SCRIPTS, interpreter};
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
-use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::programs::Executables;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough, fatal};
 use twox_hash::XxHash3_128;
 
 use crate::host::files::{self, to_path, to_text};
-use crate::paths::{installation, links, lower, mounts, normalize};
+use crate::paths::{installation, links, lower, mounts, normalize, search};
 use crate::process::credentials::Credentials;
 use crate::process::{Exe, ExecFile, Loaded, ProcessTree, Spawn, random_words};
 
@@ -47,21 +47,23 @@ const ASAN_DEFAULTS: &[u8] = b"detect_leaks=0:";
 pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
     if program.root_directory.is_none() && installation::needs_own_path(&program.host, &program.path) {
         let file = links::resolve_on_host(&program.host, &program.path);
-        program.started_as = Some(std::mem::replace(&mut program.path, file));
+        program.started_as = Some(program.path);
+        program.path = file;
     }
+
     let mut tree = ProcessTree::new(program);
     lower::set_up(&tree);
     mounts::place(&mut tree);
 
     if let Some(root) = &tree.program.root_directory {
         let command = to_text(&tree.program.path);
-        let (named, real) = lower::find_command(&tree, &command).ok_or_else(|| {
+        let found = search::find_command(&tree, &command).ok_or_else(|| {
             let help = "give its absolute path within that directory, or add it there";
             LoadError::Program(format!("the root directory `{}` has no command `{command}`: {help}", root.display()))
         })?;
         let program = ProcessTree::settings(&mut tree);
-        program.started_as = Some(named);
-        program.path = real;
+        program.started_as = Some(found.named);
+        program.path = found.real;
     }
     Ok(tree)
 }
@@ -80,29 +82,41 @@ impl Invocation {
     /// the host's files, and not on the node's disk.
     pub(crate) fn of_program(tree: &ProcessTree) -> Result<Invocation, LoadError> {
         let program = &tree.program;
-        let (name, file, named, args) = if let Some(name) = program.command.first() {
-            let missing = || format!("the node has no command `{name}`; correct the name, or start it with `sh -c`");
-            let (named, _) = lower::find_command(tree, name).ok_or_else(|| LoadError::Program(missing()))?;
-            let named = to_text(&named);
-            (name, below_disk(tree, &named)?, named, program.command.clone())
-        } else {
-            let file = of_host(program, mounts::executable_path(program), program.path.clone())?;
-            // A script sees the path by which it was found, and may choose its behaviour by the name of that link.
-            let named = mounts::path_as_started(program).unwrap_or_else(|| format!("/{}", file.path));
-            (&program.name, file, named, mounts::command_line(program))
+        let mut invocation = match program.command.first() {
+            Some(name) => Invocation::of_command(tree, name)?,
+            None => Invocation::of_executable(program)?,
         };
-        let bytes = |texts: &[String]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();
-        let exe = Exe { name: name.as_str().into(), file, env: bytes(&program.env) };
-        let mut invocation = Invocation { exe, named, args: bytes(&args) };
 
+        // The interpreter of a script may itself be a script.
         let script = program.command.first().map_or(program.path.as_path(), Path::new);
         let in_script = |why| LoadError::Program(format!("{} is a script, and {why}", script.display()));
         for _ in 0..=MAX_SCRIPTS {
             let Some(interpreter) = invocation.pass_to_interpreter() else { return Ok(invocation) };
-            invocation.exe.file = below_disk(tree, &interpreter)
+            invocation.exe.file = open_off_disk(tree, &interpreter)
                 .map_err(|error| in_script(format!("its interpreter {error}; install it, or correct the `#!` line")))?;
         }
         Err(in_script("so is each of its interpreters: specify a binary after `#!`".to_owned()))
+    }
+
+    /// The invocation of [`Spawn::command`], whose first word is `name`.
+    fn of_command(tree: &ProcessTree, name: &str) -> Result<Invocation, LoadError> {
+        let Some(found) = search::find_command(tree, name) else {
+            let why = format!("the node has no command `{name}`; correct the name, or start it with `sh -c`");
+            return Err(LoadError::Program(why));
+        };
+        let named = to_text(&found.named);
+        let file = open_off_disk(tree, &named)?;
+        let exe = Exe { name: name.into(), file, env: to_bytes(&tree.program.env) };
+        Ok(Invocation { exe, named, args: to_bytes(&tree.program.command) })
+    }
+
+    /// The invocation of the program's own executable.
+    fn of_executable(program: &Spawn) -> Result<Invocation, LoadError> {
+        let file = open_host_file(program, mounts::executable_path(program), program.path.clone())?;
+        // A script sees the path by which it was found, and may choose its behaviour by the name of that link.
+        let named = mounts::path_as_started(program).unwrap_or_else(|| format!("/{}", file.path));
+        let exe = Exe { name: program.name.as_str().into(), file, env: to_bytes(&program.env) };
+        Ok(Invocation { exe, named, args: to_bytes(&mounts::command_line(program)) })
     }
 
     /// If the file is a script, rewrites the arguments for its interpreter, and returns the interpreter's path. The
@@ -118,14 +132,13 @@ impl Invocation {
     /// Checks that the file is an executable, and opens its dynamic linker unless it is static.
     pub(crate) fn linker(&self, tree: &ProcessTree) -> Result<Option<Arc<MappedFile>>, LoadError> {
         let program = &tree.program;
-        let open = |linker: &str| {
-            if program.root_directory.is_some() || mounts::real_path(program, &normalize(linker)).is_some() {
-                below_disk(tree, linker).map(|file| file.contents)
-            } else {
-                read(&program.host, linker.as_ref())
-            }
-        };
-        self.exe.file.contents.interpreter()?.map(open).transpose()
+        let Some(path) = self.exe.file.contents.interpreter()? else { return Ok(None) };
+        let node_has_own = program.root_directory.is_some() || mounts::real_path(program, &normalize(path)).is_some();
+        if node_has_own {
+            let file = open_off_disk(tree, path)?;
+            return Ok(Some(file.contents));
+        }
+        read(&program.host, path.as_ref()).map(Some)
     }
 
     /// Loads the executable into a new address space of the running node. `stream` is the random stream that its main
@@ -155,16 +168,21 @@ impl Invocation {
             args: &self.args,
             env: &self.exe.env,
             stack_limit,
-            user: [credentials.user.real, credentials.user.effective],
-            group: [credentials.group.real, credentials.group.effective],
+            user: ProcessIds { real: credentials.user.real, effective: credentials.user.effective },
+            group: ProcessIds { real: credentials.group.real, effective: credentials.group.effective },
             random: std::array::from_fn(|_| random.next().expect("the stream has three more words")),
-            breakpoints: Rc::new(breakpoints()),
+            breakpoints: Rc::new(breakpoints::select()),
             meter: meter.as_deref(),
         })?;
         Ok(Loaded { exe: self.exe, space, context, credentials })
     }
 }
 
+fn to_bytes(texts: &[String]) -> Vec<Vec<u8>> {
+    texts.iter().map(|text| text.as_bytes().to_vec()).collect()
+}
+
+/// Puts [`ASAN_DEFAULTS`] at the start of the variable `ASAN_OPTIONS`, which is created if necessary.
 fn add_asan_defaults(env: &mut Vec<Vec<u8>>) {
     match env.iter_mut().find(|variable| variable.starts_with(ASAN_OPTIONS)) {
         Some(given) => {
@@ -175,40 +193,7 @@ fn add_asan_defaults(env: &mut Vec<Vec<u8>>) {
     }
 }
 
-/// The breakpoints that the plan of the run asks for.
-fn breakpoints() -> Selection {
-    let functions = watched_functions();
-    world::with(|world| {
-        let preemptions = &world.preemptions;
-        let choice = || Box::new(preemptions.choice_of_breakpoints()) as SiteFilter;
-        let listed = preemptions.plan.preemptions.iter().flatten();
-        // A listed preemption may be at a plain load or store, which then needs a breakpoint.
-        let named = Vec::from_iter(listed.map(|preemption| preemption.at.clone()));
-        let has_accesses = preemptions.plan.memory_breakpoints > 0.0 || !named.is_empty();
-        let accesses = || AccessFilter { is_chosen: Box::new(preemptions.choice_of_accesses()), named };
-        Selection {
-            accesses: has_accesses.then(accesses),
-            synchronization: preemptions.are_at_sites().then(choice),
-            spin_loops: preemptions.plan.spin_loops.clone(),
-            functions,
-        }
-    })
-}
-
-/// The functions that the triggers of this run wait for. All of its programs share the value.
-pub(crate) fn watched_functions() -> Option<Rc<Functions>> {
-    // Each run has a thread of its own.
-    thread_local!(static WATCHED: OnceCell<Option<Rc<Functions>>> = const { OnceCell::new() });
-    let select = || {
-        let Watch { functions, first_calls, .. } = world::with(|world| world.listeners.watch.clone());
-        if functions.is_empty() && first_calls.is_empty() {
-            return None;
-        }
-        Some(Rc::new(Functions::new(functions, first_calls)))
-    };
-    WATCHED.with(|watched| watched.get_or_init(select).clone())
-}
-
+/// Reads an executable of the host, and notes that the run depends on it.
 fn read(host: &Executables, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
     let unreadable = |error| LoadError::Program(format!("{} cannot be read: {error}", path.display()));
     match files::open(host, path).map_err(unreadable)? {
@@ -218,21 +203,23 @@ fn read(host: &Executables, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
 }
 
 /// Opens the host's file `real` for execution. Programs see it at `path`, which is normalized and has no links.
-pub(crate) fn of_host(program: &Spawn, path: String, real: PathBuf) -> Result<ExecFile, LoadError> {
+pub(crate) fn open_host_file(program: &Spawn, path: String, real: PathBuf) -> Result<ExecFile, LoadError> {
     Ok(ExecFile { path, contents: read(&program.host, &real)?, real: Some(real) })
 }
 
-/// The executable that a mount or the lower layer has at a path. Its links are followed, since a program looks for its
-/// libraries and its data beside the file itself.
-fn below_disk(tree: &ProcessTree, path: &str) -> Result<ExecFile, LoadError> {
+/// Opens the executable that a mount or the lower layer has at a path. Links are followed, since a program looks for
+/// its libraries and its data beside the file itself.
+fn open_off_disk(tree: &ProcessTree, path: &str) -> Result<ExecFile, LoadError> {
     let unreadable = |error| LoadError::Program(format!("{path} cannot be read: {}", std::io::Error::from(error)));
-    let (path, real) = lower::find_executable(tree, path).map_err(unreadable)?;
-    of_host(&tree.program, mounts::visible_path(&tree.program, &real).unwrap_or(path), real)
+    let found = search::find_executable(tree, path).map_err(unreadable)?;
+    let visible = mounts::visible_path(&tree.program, &found.real).unwrap_or(found.path);
+    open_host_file(&tree.program, visible, found.real)
 }
 
 /// Prepares a file for execution that exists only on the node. The loader needs a file of the host, so the bytes are
 /// copied to one in memory. All processes that execute the same file share that copy.
-pub(crate) fn of_node(path: &str, bytes: &[u8]) -> Result<ExecFile, LoadError> {
+pub(crate) fn open_node_file(path: &str, bytes: &[u8]) -> Result<ExecFile, LoadError> {
+    // The copies, by the path and the hash of the contents.
     thread_local!(static COPIES: RefCell<BTreeMap<(String, u128), Arc<MappedFile>>> = RefCell::default());
     let _passthrough = Passthrough::begin();
     let path = path.trim_start_matches('/').to_owned();

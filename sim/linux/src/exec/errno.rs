@@ -1,4 +1,8 @@
-//! The fault `errno`: which errors fit a call, and what else Linux does when it returns them.
+//! Fails system calls for the fault `errno`.
+//!
+//! The fault injects only errors that Linux could return: `ENOSPC` fits a write to the disk, for example, but not a
+//! write to a socket. So [`describe`] first lists the [circumstances](Circumstance) of a call for the injector. If the
+//! injector chooses an error, [`fail`] returns it, with the side effects that the error has on Linux.
 
 use seedbed_core::api::node;
 use seedbed_core::base::Errno;
@@ -20,27 +24,45 @@ const TCP_CLOSE: u8 = 7;
 pub(super) fn describe(thread: &Thread, call: Sysno, args: [usize; 6]) -> EnteredCall {
     let mut circumstances = Vec::new();
     if let Some(&PathArg { at, path }) = files_in(call, args).first() {
-        match read_path(thread, path).ok() {
-            Some(path) => circumstances.extend(is_on_disk(&path).then_some(Circumstance::OnDisk)),
-            None => circumstances.extend(thread.file(at).iter().flat_map(|file| circumstances_of(file))),
+        if let Ok(path) = read_path(thread, path) {
+            if is_on_disk(&path) {
+                circumstances.push(Circumstance::OnDisk);
+            }
+        } else if let Ok(file) = thread.file(at) {
+            // Without a path, the call acts on the descriptor.
+            circumstances = circumstances_of(&file);
         }
     }
+    if may_create_file(call, args) {
+        circumstances.push(Circumstance::Writing);
+    }
+    EnteredCall { node: node::this(), name: call.name(), circumstances, error: None }
+}
+
+fn may_create_file(call: Sysno, args: [usize; 6]) -> bool {
     let flags = match call {
         Sysno::creat => libc::O_CREAT,
         Sysno::open => args[1] as i32,
         Sysno::openat => args[2] as i32,
         _ => 0,
     };
-    circumstances.extend((flags & libc::O_CREAT != 0).then_some(Circumstance::Writing));
-    EnteredCall { node: node::this(), name: call.name(), circumstances, error: None }
+    flags & libc::O_CREAT != 0
 }
 
 fn is_on_disk(path: &str) -> bool {
     !["/dev/", "/proc/", "/sys/"].iter().any(|top| path.starts_with(top))
 }
 
+/// The state of the connection, if the file is a TCP socket.
+fn tcp_state(file: &OpenFile) -> Option<u8> {
+    let socket = &file.downcast::<InetSocket>()?.0;
+    let info = socket.tcp_info().ok()?;
+    Some(info.state)
+}
+
+/// The circumstances of a call that acts on an open file.
 fn circumstances_of(file: &OpenFile) -> Vec<Circumstance> {
-    let state = file.downcast::<InetSocket>().and_then(|socket| socket.0.tcp_info().ok()).map(|info| info.state);
+    let state = tcp_state(file);
     let is_stored = matches!(file.object, Object::Regular(_) | Object::ReadOnly(_) | Object::Directory(_));
     let all = [
         (Circumstance::OnDisk, is_stored && file.opened_as.get().is_none_or(|path| is_on_disk(path))),
@@ -57,8 +79,13 @@ fn circumstances_of(file: &OpenFile) -> Vec<Circumstance> {
 #[cold]
 pub(super) async fn fail(thread: &Thread, call: Sysno, args: [usize; 6], name: &str) -> Result {
     let error = errno::named(name).expect("the injector has checked the name");
-    // close(2) releases the descriptor whatever it returns. On a broken connection, the call itself raises `SIGPIPE`.
-    if call == Sysno::close || break_connection(thread, Fd(args[0] as i32), error) {
+    let must_perform_call = match call {
+        // close(2) releases the descriptor whatever it returns.
+        Sysno::close => true,
+        // On a broken connection, the call itself raises `SIGPIPE` where Linux would.
+        _ => break_connection(thread, Fd(args[0] as i32), error),
+    };
+    if must_perform_call {
         dispatch(thread, call, args).await?;
     }
     Err(error)
@@ -66,7 +93,14 @@ pub(super) async fn fail(thread: &Thread, call: Sysno, args: [usize; 6], name: &
 
 /// Ends the connection of a descriptor if the error says that it is lost, and returns whether it has done so.
 fn break_connection(thread: &Thread, descriptor: Fd, error: Errno) -> bool {
-    let file = thread.file(descriptor).ok().filter(|_| [ECONNRESET, EPIPE, ETIMEDOUT].contains(&error));
-    let socket = file.as_ref().and_then(|file| file.downcast::<InetSocket>());
-    socket.is_some_and(|socket| socket.0.peer_addr().is_ok() && socket.0.break_with(error).is_ok())
+    if ![ECONNRESET, EPIPE, ETIMEDOUT].contains(&error) {
+        return false;
+    }
+    let Ok(file) = thread.file(descriptor) else { return false };
+    let Some(InetSocket(socket)) = file.downcast::<InetSocket>() else { return false };
+    let is_connected = socket.peer_addr().is_ok();
+    if !is_connected {
+        return false;
+    }
+    socket.break_with(error).is_ok()
 }

@@ -1,11 +1,15 @@
-//! Switches the threads of an interpreter between two bytecodes.
+//! Switches between the threads of an interpreter such as CPython, at the boundary of two bytecodes.
 //!
-//! Such threads take turns with a global lock, and one that waits asks the holder to yield only after a timeout.
-//! Computation takes no virtual time, so that would never happen by itself. The jumps that dispatch the bytecodes are
-//! therefore sites, and a preemption there lets the timeout expire.
+//! These threads take turns holding a global lock. A thread that waits for the lock asks the holder to yield only after
+//! a timeout. In the simulator, computation takes no virtual time, so that timeout would never expire by itself.
 //!
-//! CPython's timeout is 5 ms, and a node can afford only a few preemptions of that length. So its wait is ended early,
-//! which has the same effect as a smaller `sys.setswitchinterval` (`take_gil` in CPython 3.11).
+//! A *dispatch* is a jump with which the interpreter goes on to the next bytecode. The loader sets breakpoints on
+//! dispatches, which makes them [sites](Site) at which a thread can be preempted. Virtual time passes during such a
+//! preemption, and so the timeout can expire. A breakpoint is removed after a limited number of hits, and must then be
+//! *armed* again.
+//!
+//! CPython's timeout is 5 ms, and a node can afford only a few preemptions of that length. So the simulator ends the
+//! wait early, which has the same effect as a smaller `sys.setswitchinterval` (`take_gil` in CPython 3.11).
 
 use std::time::Duration;
 
@@ -19,6 +23,10 @@ use super::slices::Slices;
 use crate::process::Thread;
 use crate::process::memory::VirtualMemory;
 
+/// The breakpoints are armed after each of a thread's first calls, up to this number. For the next so many calls the
+/// chance is 1/2, then 1/3, and so on. With several other threads, the chance falls proportionally faster.
+const CALLS_PER_STAGE: u64 = 4;
+
 /// Handles the hit of the dispatch with this name.
 pub(super) fn hit_dispatch(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, name: &str) {
     let process = &thread.process;
@@ -26,20 +34,25 @@ pub(super) fn hit_dispatch(thread: &Thread, memory: &VirtualMemory, slices: &mut
     if process.blocked_threads() + 1 == process.thread_count() {
         return;
     }
-    let runtime = memory.space().and_then(|space| space.python_runtime(thread.context().instruction()));
-    let kind = if runtime.is_some() { SiteKind::Bytecode } else { SiteKind::Own };
-    if let (Some(lasts), Some(runtime)) = (slices.hit(thread, Site { name, kind }), runtime) {
-        let futexes = process.futexes.clone();
-        let id = process.id;
-        task::spawn(async move {
-            // A thread that has just been woken needs a moment to begin its wait.
-            time::sleep(Duration::from_nanos(lasts / 2)).await;
-            futexes.expire(id, &runtime);
-        });
-    }
+
+    // The addresses of CPython's global state, which includes its lock. Other interpreters have `None`.
+    let python_state = memory.space().and_then(|space| space.python_runtime(thread.context().instruction()));
+    let kind = if python_state.is_some() { SiteKind::Bytecode } else { SiteKind::Own };
+    let preemption = slices.hit(thread, Site { name, kind });
+    let Some(preemption_ns) = preemption else { return };
+    let Some(python_state) = python_state else { return };
+
+    // The waits for the lock expire halfway through the preemption. They cannot expire at once, because a thread that
+    // has just been woken needs a moment to begin its wait.
+    let futexes = process.futexes.clone();
+    let process_id = process.id;
+    task::spawn(async move {
+        time::sleep(Duration::from_nanos(preemption_ns / 2)).await;
+        futexes.expire(process_id, &python_state);
+    });
 }
 
-/// Sets the breakpoints at the jumps that dispatch bytecodes, because the process is about to get another thread.
+/// Arms the breakpoints of the dispatches, because the process is about to get another thread.
 pub(super) fn prepare_for_thread(thread: &Thread, memory: &VirtualMemory) {
     if thread.process.thread_count() == 1 {
         world::with(|world| world.preemptions.renew_bytecode_allowance(world.kernel.here()));
@@ -47,17 +60,23 @@ pub(super) fn prepare_for_thread(thread: &Thread, memory: &VirtualMemory) {
     arm(memory);
 }
 
-/// Sets those breakpoints again after some system calls, since their hits may have been used up long before a race.
-/// The chance falls with the number of `calls` that the thread has made beside others, which bounds the cost. With
-/// one other thread, it is 1 for the first four calls, 1/2 for the next four, and so on.
+/// Arms the breakpoints again after some system calls, since their hits may have been used up long before a race.
+///
+/// `calls` counts the calls that the thread has made while its process had other threads. The chance falls as that
+/// number grows, which bounds the cost.
 pub(super) fn after_call(thread: &Thread, memory: &VirtualMemory, calls: &mut u64) {
     let others = thread.process.thread_count().saturating_sub(1) as u64;
-    if others > 0 && memory.space().is_some_and(|space| space.has_dispatches()) {
-        *calls += 1;
-        // The steps differ between seeds. A draw would also change with a reseeding, and renumber the listed hits.
-        if hash_bytes(&thread.cpu.steps.get().to_le_bytes()).is_multiple_of((*calls * others).div_ceil(4)) {
-            arm(memory);
-        }
+    if others == 0 || !memory.space().is_some_and(|space| space.has_dispatches()) {
+        return;
+    }
+    *calls += 1;
+
+    // A hash of the thread's step count replaces a random draw, as it differs between seeds too. A real draw would
+    // change when a run is reseeded, and the hits that its listed preemptions refer to would get other numbers.
+    let pseudorandom = hash_bytes(&thread.cpu.steps.get().to_le_bytes());
+    let one_in = (*calls * others).div_ceil(CALLS_PER_STAGE);
+    if pseudorandom.is_multiple_of(one_in) {
+        arm(memory);
     }
 }
 

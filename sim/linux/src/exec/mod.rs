@@ -3,6 +3,8 @@
 //! | file | contents |
 //! |---|---|
 //! | `run` | the loop that resumes a thread and handles its traps |
+//! | `call` | everything that happens before and after the handler of a system call |
+//! | `breakpoints` | handles a thread that has stopped at a breakpoint |
 //! | `interpreters` | switches the threads of an interpreter between bytecodes |
 //! | `errno` | the calls that the fault `errno` fails |
 //! | `occurrences` | announces system calls and functions to the triggers of faults |
@@ -13,6 +15,8 @@
 //! | `attach` | runs a command of the user beside a node's program |
 
 pub(crate) mod attach;
+mod breakpoints;
+mod call;
 mod errno;
 mod interpreters;
 mod occurrences;
@@ -41,7 +45,7 @@ use crate::process::{Process, ProcessTable, ProcessTree, Spawn, Thread, random_s
 
 /// Starts a program on the running node, and returns its main process.
 pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
-    let mounted = program.mounts.iter().map(|(directory, _)| directory);
+    let mounted = program.mounts.iter().map(|mount| &mount.real);
     for directory in mounted.chain(&program.root_directory).chain(program.volumes.values().flatten()) {
         let missing = |error| format!("cannot mount `{}`: {error}; correct the path", directory.display());
         files::open(&program.host, directory).map_err(|error| LoadError::Host(missing(error)))?;

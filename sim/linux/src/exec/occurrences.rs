@@ -1,4 +1,7 @@
-//! Announces the system calls and the functions of a thread to the triggers that wait for them.
+//! Announces the system calls and the functions of a thread to the triggers of faults that wait for them.
+//!
+//! A trigger should fire however the program performs an operation. One system call can therefore count as several: a
+//! `write` to a file with `O_DSYNC` is also announced as an `fsync`, and a `read` from a socket as a `recvfrom`.
 
 use std::future::pending;
 
@@ -20,74 +23,112 @@ use crate::syscalls::files_in;
 /// The families of the calls that act on a symbolic link itself, and not on its target.
 const KEEP_LINKS: [&str; 8] = ["rename", "link", "symlink", "readlink", "unlink", "mkdir", "mknod", "rmdir"];
 
-/// Describes the call that a thread is about to make, and the calls whose work it does too, as far as triggers wait for
-/// them. The paths are resolved before the call, because it may close or rename the files that its arguments refer to.
+/// A system call as which the actual call is announced.
+struct Equivalent {
+    call: Sysno,
+    /// The descriptor to which it applies. With `None`, it applies to all files of the actual call.
+    descriptor: Option<Fd>,
+}
+
+impl Equivalent {
+    fn on_all_files(call: Sysno) -> Equivalent {
+        Equivalent { call, descriptor: None }
+    }
+
+    fn on_descriptor(call: Sysno, descriptor: Fd) -> Equivalent {
+        Equivalent { call, descriptor: Some(descriptor) }
+    }
+}
+
+/// Describes the call that a thread is about to make, once for each name under which a trigger waits for it.
+///
+/// The paths are resolved before the call, because it may close or rename the files that its arguments refer to.
 #[cold]
 pub(super) fn watched_calls(thread: &Thread, call: Sysno, args: [usize; 6]) -> Vec<SeenCall> {
     // The calls of the dynamic linker depend on the host.
     if thread.is_in_linker() {
         return Vec::new();
     }
-    let describe = |(seen, descriptor): (Sysno, Option<Fd>)| {
-        let name = seen.name();
-        let mut patterns = world::with(|world| {
-            let watch = &world.listeners.watch;
-            watch.syscalls.iter().any(|call| call == name).then(|| watch.paths.clone())
-        })?;
-        if !patterns.is_empty() {
-            patterns = operands(thread, call, args, descriptor).matching(thread, patterns);
+
+    let mut watched = Vec::new();
+    let actual = Equivalent::on_all_files(call);
+    for equivalent in std::iter::once(actual).chain(implied_calls(thread, call, args)) {
+        let name = equivalent.call.name();
+        let is_watched = world::with(|world| world.listeners.watch.syscalls.iter().any(|call| call == name));
+        if !is_watched {
+            continue;
         }
-        Some(SeenCall { name, patterns })
-    };
-    [(call, None)].into_iter().chain(implied_calls(thread, call, args)).filter_map(describe).collect()
+        let mut patterns = world::with(|world| world.listeners.watch.paths.clone());
+        if !patterns.is_empty() {
+            patterns = operands(thread, call, args, equivalent.descriptor).matching(thread, patterns);
+        }
+        watched.push(SeenCall { name, patterns });
+    }
+    watched
 }
 
-/// The calls of other families whose work a call does, each with its descriptor if that is only one of the operands. A
-/// write with `O_DSYNC`, for example, is also an `fsync`.
-fn implied_calls(thread: &Thread, call: Sysno, args: [usize; 6]) -> Vec<(Sysno, Option<Fd>)> {
-    let descriptor = |index: usize| Some(Fd(args[index] as i32));
-    let (source, target) = match call {
-        Sysno::read | Sysno::readv | Sysno::preadv2 => (descriptor(0), None),
-        Sysno::write | Sysno::writev | Sysno::pwrite64 | Sysno::pwritev | Sysno::pwritev2 => (None, descriptor(0)),
-        Sysno::sendfile => (descriptor(1), descriptor(0)),
-        Sysno::splice | Sysno::copy_file_range => (descriptor(0), descriptor(2)),
-        Sysno::sync | Sysno::syncfs => return vec![(Sysno::fsync, None)],
-        Sysno::msync if args[2] as i32 & libc::MS_SYNC != 0 => return vec![(Sysno::fsync, None)],
-        Sysno::unlinkat if args[2] as i32 & libc::AT_REMOVEDIR != 0 => return vec![(Sysno::rmdir, None)],
-        _ => return Vec::new(),
-    };
+/// The calls of other families whose work this call does.
+fn implied_calls(thread: &Thread, call: Sysno, args: [usize; 6]) -> Vec<Equivalent> {
+    let fd = |index: usize| Fd(args[index] as i32);
+    match call {
+        Sysno::read | Sysno::readv | Sysno::preadv2 => Vec::from_iter(implied_by_read(thread, fd(0))),
+        Sysno::write | Sysno::writev | Sysno::pwrite64 | Sysno::pwritev | Sysno::pwritev2 => {
+            let asks_for_sync = call == Sysno::pwritev2 && args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
+            Vec::from_iter(implied_by_write(thread, fd(0), asks_for_sync))
+        }
+        Sysno::sendfile => implied_by_copy(thread, fd(1), fd(0)),
+        Sysno::splice | Sysno::copy_file_range => implied_by_copy(thread, fd(0), fd(2)),
+        Sysno::sync | Sysno::syncfs => vec![Equivalent::on_all_files(Sysno::fsync)],
+        Sysno::msync if args[2] as i32 & libc::MS_SYNC != 0 => vec![Equivalent::on_all_files(Sysno::fsync)],
+        Sysno::unlinkat if args[2] as i32 & libc::AT_REMOVEDIR != 0 => vec![Equivalent::on_all_files(Sysno::rmdir)],
+        _ => Vec::new(),
+    }
+}
 
-    let mut implied = Vec::new();
-    if source.is_some() && target.is_some() {
-        implied.extend([(Sysno::read, source), (Sysno::write, target)]);
+fn implied_by_read(thread: &Thread, source: Fd) -> Option<Equivalent> {
+    let is_socket = thread.file(source).is_ok_and(|file| file.socket().is_ok());
+    is_socket.then_some(Equivalent::on_descriptor(Sysno::recvfrom, source))
+}
+
+fn implied_by_write(thread: &Thread, target: Fd, asks_for_sync: bool) -> Option<Equivalent> {
+    let file = thread.file(target).ok()?;
+    let is_synchronous = asks_for_sync || file.has(libc::O_DSYNC);
+    match file.object {
+        Object::Socket(_) => Some(Equivalent::on_descriptor(Sysno::sendto, target)),
+        Object::Regular(_) if is_synchronous => Some(Equivalent::on_descriptor(Sysno::fsync, target)),
+        _ => None,
     }
-    let [from, to] = [source, target].map(|fd| thread.file(fd?).ok());
-    if from.is_some_and(|file| file.socket().is_ok()) {
-        implied.push((Sysno::recvfrom, source));
-    }
-    let asks_for_sync = call == Sysno::pwritev2 && args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
-    match to.as_ref().map(|file| (&file.object, file.has(libc::O_DSYNC) || asks_for_sync)) {
-        Some((Object::Socket(_), _)) => implied.push((Sysno::sendto, target)),
-        Some((Object::Regular(_), true)) => implied.push((Sysno::fsync, target)),
-        _ => {}
-    }
+}
+
+/// A copy between two descriptors counts as a read and a write, and as the calls that these imply.
+fn implied_by_copy(thread: &Thread, source: Fd, target: Fd) -> Vec<Equivalent> {
+    let read = Equivalent::on_descriptor(Sysno::read, source);
+    let write = Equivalent::on_descriptor(Sysno::write, target);
+    let mut implied = vec![read, write];
+    implied.extend(implied_by_read(thread, source));
+    implied.extend(implied_by_write(thread, target, false));
     implied
 }
 
-/// The files on which a call acts, or only that of one of its descriptors.
+/// The file of `descriptor` if that is given, and otherwise all files on which the call acts.
 fn operands(thread: &Thread, call: Sysno, args: [usize; 6], descriptor: Option<Fd>) -> Operands {
-    match (call, descriptor) {
-        (_, Some(at)) => Operands::of_arguments(thread, vec![PathArg { at, path: Ptr::NULL }], false),
-        (Sysno::sync | Sysno::syncfs, _) => Operands::of_disk(),
-        (Sysno::msync | Sysno::munmap, _) => {
+    if let Some(at) = descriptor {
+        return Operands::of_arguments(thread, vec![PathArg { at, path: Ptr::NULL }], false);
+    }
+    match call {
+        Sysno::sync | Sysno::syncfs => Operands::of_disk(),
+        Sysno::msync | Sysno::munmap => {
+            let [address, len, ..] = args;
             let mut operands = Operands::default();
-            let mappings = thread.process.memory().mappings.within(&pages(args[0], args[1]));
-            mappings.iter().for_each(|mapping| operands.add_open(&mapping.open));
+            for mapping in thread.process.memory().mappings.within(&pages(address, len)) {
+                operands.add_open(&mapping.open);
+            }
             operands
         }
         _ => {
-            let keeps_links = KEEP_LINKS.contains(&&*family_of(call.name())[0]);
-            Operands::of_arguments(thread, files_in(call, args), keeps_links)
+            let family = family_of(call.name());
+            let family_name: &str = &family[0];
+            Operands::of_arguments(thread, files_in(call, args), KEEP_LINKS.contains(&family_name))
         }
     }
 }
@@ -95,13 +136,14 @@ fn operands(thread: &Thread, call: Sysno, args: [usize; 6], descriptor: Option<F
 /// Announces an occurrence, and lets a fault that it triggers take effect before the thread goes on. After a crash of
 /// the node, it never returns.
 pub(super) async fn announce(thread: &Thread, occurrence: Occurrence<'_>, slices: &mut Slices) {
-    let (node, faults_before) = world::with(|world| (world.kernel.here(), world.faults.injected));
+    let node = world::with(|world| world.kernel.here());
+    let faults_before = injected_faults();
     world::announce_occurrence(node, occurrence);
-    obey_faults(thread, faults_before, slices).await;
+    yield_to_faults(thread, faults_before, slices).await;
 }
 
-/// Announces the entry of a call as each of the `watched` ones, until the process dies. Returns the name of the error
-/// that a fault has chosen for the call.
+/// Announces the entry of a call under each of its `watched` names, unless the process dies first. Returns the name of
+/// the error that a fault has chosen for the call.
 pub(super) async fn announce_entry(
     thread: &Thread,
     call: Sysno,
@@ -111,11 +153,15 @@ pub(super) async fn announce_entry(
 ) -> Option<String> {
     let mut entered = Some(errno::describe(thread, call, args));
     for seen in watched {
-        let (node, faults_before) = world::with(|world| (world.kernel.here(), world.faults.injected));
+        let node = world::with(|world| world.kernel.here());
+        let faults_before = injected_faults();
+
+        // The description is lent to the world, where the fault `errno` can read it and store an error in it.
         world::with(|world| world.faults.call = entered);
         world::announce_occurrence(node, Occurrence::SyscallEntry(seen));
         entered = world::with(|world| world.faults.call.take());
-        obey_faults(thread, faults_before, slices).await;
+
+        yield_to_faults(thread, faults_before, slices).await;
         if thread.task.has_exited() || thread.process.is_dying() {
             break;
         }
@@ -123,16 +169,21 @@ pub(super) async fn announce_entry(
     entered?.error
 }
 
-async fn obey_faults(thread: &Thread, faults_before: u32, slices: &mut Slices) {
-    let (is_alive, faults) = world::with(|world| (world.kernel.current.alive, world.faults.injected));
+/// Lets any new faults take effect. `faults_before` is the number of injected faults before the announcement.
+async fn yield_to_faults(thread: &Thread, faults_before: u32, slices: &mut Slices) {
+    let is_alive = world::with(|world| world.kernel.current.alive);
     if !is_alive {
         pending::<()>().await;
     }
-    // The occurrence has triggered a fault. A pause takes effect only between two polls of a task, so the thread
-    // yields.
-    if faults != faults_before {
+
+    // A pause takes effect only between two polls of a task, so the thread yields after a fault.
+    if injected_faults() != faults_before {
         preempt::await_end(thread).await;
         task::yield_now().await;
         slices.resume();
     }
+}
+
+fn injected_faults() -> u32 {
+    world::with(|world| world.faults.injected)
 }

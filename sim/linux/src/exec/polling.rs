@@ -39,7 +39,7 @@ const MAX_STATES: usize = 128;
 /// The least number of consecutive steps that must repeat known states, however short the loop is.
 const MIN_REPEATS: usize = 8;
 
-/// The check of the memory passes if the memory is back to its snapshot after any of this many rounds. Each round may
+/// The check of the memory passes if the memory matches its fingerprint after any of this many rounds. Each round may
 /// hash all resident pages again.
 const MAX_ROUNDS: usize = 4;
 
@@ -90,8 +90,8 @@ pub(super) enum Verdict {
     Computes,
 }
 
-/// The memory of a process in one state of a loop. It is compared with the memory whenever that state recurs.
-struct Snapshot {
+/// The hashed memory of a process in one state of a loop. It is compared with the memory whenever that state recurs.
+struct Fingerprint {
     /// The hash of the state in which it was taken.
     state: u64,
     /// The address and the hash of each resident page.
@@ -121,7 +121,7 @@ pub(super) struct Probe {
     /// hold a lock at some of them.
     random: usize,
     /// Present while the memory is being checked.
-    snapshot: Option<Snapshot>,
+    fingerprint: Option<Fingerprint>,
     /// The number of probes that have found a loop since the last check of the memory.
     probes_since_check: u32,
     /// The next check is due after this many, but not before [`FIRST_CHECK_INTERVAL`].
@@ -146,7 +146,7 @@ impl Probe {
         self.states.clear();
         self.places.clear();
         self.repeats = 0;
-        self.snapshot = None;
+        self.fingerprint = None;
     }
 
     /// Records the state of the thread after one more step. Returns `None` if the probe needs further steps.
@@ -157,8 +157,8 @@ impl Probe {
             self.forget_states();
         }
         let state = self.hash_state(thread);
-        if let Some(snapshot) = self.snapshot.take() {
-            return self.check_memory(thread, state, snapshot);
+        if let Some(fingerprint) = self.fingerprint.take() {
+            return self.check_memory(thread, state, fingerprint);
         }
 
         if !self.states.contains(&state) {
@@ -187,29 +187,29 @@ impl Probe {
         // A check of the memory is due. It takes the following steps.
         let resident = thread.process.memory().space().map_or(Vec::new(), |space| space.resident_pages());
         let pages = resident.into_iter().map(|page| (page, self.hash_page(thread, page))).collect();
-        self.snapshot = Some(Snapshot { state, pages, rounds: 0, steps: 0 });
+        self.fingerprint = Some(Fingerprint { state, pages, rounds: 0, steps: 0 });
         None
     }
 
     /// Performs one step of the check of the memory.
     ///
-    /// Only the pages of the snapshot are compared. Which other pages have become resident depends on the host, and a
-    /// loop that moves on to new pages also changes its pointer to them.
-    fn check_memory(&mut self, thread: &Thread, state: u64, mut snapshot: Snapshot) -> Option<Verdict> {
-        snapshot.steps += 1;
-        if state == snapshot.state {
-            let is_unchanged = snapshot.pages.iter().all(|(page, hash)| self.hash_page(thread, *page) == *hash);
+    /// Only the pages of the fingerprint are compared. Which other pages have become resident depends on the host, and
+    /// a loop that moves on to new pages also changes its pointer to them.
+    fn check_memory(&mut self, thread: &Thread, state: u64, mut fingerprint: Fingerprint) -> Option<Verdict> {
+        fingerprint.steps += 1;
+        if state == fingerprint.state {
+            let is_unchanged = fingerprint.pages.iter().all(|(page, hash)| self.hash_page(thread, *page) == *hash);
             if is_unchanged {
                 self.check_interval = (2 * self.probes_since_check).min(MAX_CHECK_INTERVAL);
                 self.probes_since_check = 0;
                 return Some(Verdict::Polls);
             }
-            snapshot.rounds += 1;
+            fingerprint.rounds += 1;
         }
 
-        // The limit on the steps ends the check if the state of the snapshot never recurs.
-        if snapshot.rounds < MAX_ROUNDS && snapshot.steps < MAX_ROUNDS * MAX_STATES {
-            self.snapshot = Some(snapshot);
+        // The limit on the steps ends the check if the state of the fingerprint never recurs.
+        if fingerprint.rounds < MAX_ROUNDS && fingerprint.steps < MAX_ROUNDS * MAX_STATES {
+            self.fingerprint = Some(fingerprint);
             return None;
         }
 

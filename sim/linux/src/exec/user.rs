@@ -1,4 +1,7 @@
 //! Looks up the user of a program in passwd(5) and group(5), by the rules of Docker's `--user`.
+//!
+//! The user is given as `USER[:GROUP]`, where each part is a name or a number. Without a group, the program gets the
+//! primary group of its account, and all groups that list the user as a member.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -14,6 +17,8 @@ use crate::process::credentials::Credentials;
 pub(super) fn set_up(tree: &mut Rc<ProcessTree>) -> Result<(), String> {
     let tree = Rc::get_mut(tree).expect("no process has started");
     let Some(user) = &tree.program.user else { return Ok(()) };
+
+    // The generated databases are the default, unless the program has a root directory of its own.
     let [passwd, groups] = generated::ACCOUNTS.map(|(path, default)| {
         let default = if tree.program.root_directory.is_some() { "" } else { default };
         paths::links::read_off_disk(tree, path).unwrap_or_else(|| default.to_owned())
@@ -32,30 +37,60 @@ pub(super) fn set_up(tree: &mut Rc<ProcessTree>) -> Result<(), String> {
     Ok(())
 }
 
-/// The lines of a database that have `N` fields.
-fn records<const N: usize>(text: &str) -> impl Iterator<Item = [&str; N]> {
-    text.lines().filter_map(|line| Vec::from_iter(line.split(':')).try_into().ok())
+/// A line of `/etc/passwd`, such as `redis:x:999:999::/home/redis:/bin/sh`.
+struct Account<'a> {
+    name: &'a str,
+    user_id: &'a str,
+    group_id: &'a str,
+    home: &'a str,
 }
 
-/// Returns the credentials and the home directory for `USER[:GROUP]`.
-fn look_up<'a>(given: &'a str, passwd: &'a str, groups: &str) -> Result<(Credentials, &'a str), String> {
-    let (user, group) = given.split_once(':').unwrap_or((given, ""));
-    let user = if user.is_empty() { "0" } else { user };
-    let account = records::<7>(passwd).find(|[name, _, id, ..]| [*name, *id].contains(&user));
-    // A number needs no account.
-    let [name, _, user_id, mut group_id, _, home, _] = account.unwrap_or([user, "", user, "0", "", "/", ""]);
+fn parse_account(line: &str) -> Option<Account<'_>> {
+    let fields: Vec<&str> = line.split(':').collect();
+    let [name, _password, user_id, group_id, _comment, home, _shell] = fields[..] else { return None };
+    Some(Account { name, user_id, group_id, home })
+}
 
-    let mut supplementary = BTreeSet::new();
-    if group.is_empty() {
-        let joined = records::<4>(groups).filter(|[.., members]| members.split(',').any(|member| member == name));
-        supplementary.extend(joined.filter_map(|[_, _, id, _]| id.parse::<u32>().ok()));
+/// A line of `/etc/group`, such as `ssl-cert:x:101:postgres,redis`.
+struct Group<'a> {
+    name: &'a str,
+    id: &'a str,
+    members: Vec<&'a str>,
+}
+
+fn parse_group(line: &str) -> Option<Group<'_>> {
+    let fields: Vec<&str> = line.split(':').collect();
+    let [name, _password, id, members] = fields[..] else { return None };
+    Some(Group { name, id, members: members.split(',').collect() })
+}
+
+/// Returns the credentials and the home directory for `USER[:GROUP]`, given the texts of the two databases.
+fn look_up<'a>(given: &'a str, passwd: &'a str, groups: &str) -> Result<(Credentials, &'a str), String> {
+    let (user, given_group) = given.split_once(':').unwrap_or((given, ""));
+    let user = if user.is_empty() { "0" } else { user };
+
+    // A number needs no account. An unknown name is treated like a number here, and then fails to parse.
+    let mut accounts = passwd.lines().filter_map(parse_account);
+    let account = accounts.find(|account| account.name == user || account.user_id == user);
+    let account = account.unwrap_or(Account { name: user, user_id: user, group_id: "0", home: "/" });
+    let user_id = account.user_id.parse().map_err(|_| format!("its /etc/passwd has no user `{user}`"))?;
+
+    let groups: Vec<Group> = groups.lines().filter_map(parse_group).collect();
+    let primary_group = if given_group.is_empty() {
+        account.group_id
+    } else if let Some(group) = groups.iter().find(|group| group.name == given_group) {
+        group.id
     } else {
-        group_id = records::<4>(groups).find(|[name, ..]| *name == group).map_or(group, |[_, _, id, _]| id);
-    }
-    let ids = Owner {
-        user: user_id.parse().map_err(|_| format!("its /etc/passwd has no user `{user}`"))?,
-        group: group_id.parse().map_err(|_| format!("its /etc/group has no group `{group_id}`"))?,
+        given_group
     };
-    supplementary.insert(ids.group);
-    Ok((Credentials::new(ids, supplementary.into_iter().collect()), home))
+    let group_id: u32 = primary_group.parse().map_err(|_| format!("its /etc/group has no group `{primary_group}`"))?;
+
+    let mut supplementary = BTreeSet::from([group_id]);
+    if given_group.is_empty() {
+        let joined = groups.iter().filter(|group| group.members.contains(&account.name));
+        supplementary.extend(joined.filter_map(|group| group.id.parse::<u32>().ok()));
+    }
+
+    let ids = Owner { user: user_id, group: group_id };
+    Ok((Credentials::new(ids, supplementary.into_iter().collect()), account.home))
 }

@@ -1,4 +1,7 @@
-//! The standard streams of a command that is attached to those of the user.
+//! The standard streams of a command that the user runs on a node, as with `docker exec`.
+//!
+//! Output goes directly to the user's real streams. Input is fetched from the user by `exec::attach`, and is kept here
+//! until the command reads it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -11,11 +14,12 @@ use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when}
 use crate::abi::Result;
 use crate::abi::errno::{EAGAIN, EPIPE};
 
-/// What the three streams share.
+/// The connection to the user, which standard input, output and error share.
 pub(crate) struct Attachment {
     user: Rc<dyn UserStreams>,
-    /// The input that has not been read. An empty one is an end of file, which is read once, as on a terminal.
+    /// The input that has not been read. An empty buffer is an end of file, which is read once, as on a terminal.
     input: RefCell<Option<Vec<u8>>>,
+    /// The threads that wait for input.
     pub readers: WaitQueue,
 }
 
@@ -34,17 +38,18 @@ impl Attachment {
         self.input.borrow().is_some()
     }
 
+    /// Makes input from the user available for reading.
     pub(crate) fn provide(&self, input: Vec<u8>) {
         self.input.replace(Some(input));
         announce(&self.readers, IN);
     }
 }
 
-/// One of the streams.
+/// Standard input, output or error of the command.
 #[derive(Clone)]
 pub(crate) struct Attached {
     pub attachment: Rc<Attachment>,
-    /// The descriptor of the real stream.
+    /// The descriptor of the real stream: 0, 1 or 2.
     pub number: usize,
     pub is_terminal: bool,
 }
@@ -55,7 +60,9 @@ impl Pollable for Attached {
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {
-        (self.number == 0 || self.is_terminal).then_some(&self.attachment.readers)
+        // A terminal can be read through any of its descriptors.
+        let is_readable = self.number == 0 || self.is_terminal;
+        is_readable.then_some(&self.attachment.readers)
     }
 
     fn readable_bytes(&self) -> Result {
@@ -71,7 +78,9 @@ impl Stream for Attached {
     fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         let mut input = self.attachment.input.take().ok_or(EAGAIN)?;
         into.extend(input.drain(..limit.min(input.len())));
-        self.attachment.input.replace(Some(input).filter(|rest| !rest.is_empty()));
+        if !input.is_empty() {
+            self.attachment.input.replace(Some(input));
+        }
         Ok(())
     }
 

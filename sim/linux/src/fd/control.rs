@@ -22,8 +22,8 @@ seedbed_core::node_local! {
     static HANDLER: RefCell<Option<Handler>> = RefCell::new(None);
 }
 
-/// Gives the programs of the running node the device, until the node goes down. `handler` is called with each request,
-/// within the system call that has written it.
+/// Creates the device on the running node, where it exists until the node goes down. `handler` is called with each
+/// request, within the system call that has written it.
 pub fn handle_requests(handler: impl Fn(&str, &Replies) + 'static) {
     HANDLER.with(|slot| slot.replace(Some(Rc::new(handler))));
 }
@@ -33,10 +33,11 @@ pub(crate) fn exists() -> bool {
     HANDLER.with(|slot| slot.borrow().is_some())
 }
 
-/// The way back to the open file of a request.
+/// Sends replies to the open file through which a request has arrived.
 #[derive(Clone, Default)]
 pub struct Replies(Rc<Unread>);
 
+/// The replies that the program has not read yet, and the threads that wait for them.
 #[derive(Default)]
 struct Unread {
     bytes: RefCell<VecDeque<u8>>,
@@ -54,6 +55,7 @@ impl Replies {
 /// An open file of the device.
 pub(crate) struct Control {
     handler: Handler,
+    /// The start of a request whose line break has not been written yet.
     unfinished: RefCell<Vec<u8>>,
     replies: Replies,
 }
@@ -82,7 +84,8 @@ impl Stream for Control {
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
             self.unfinished.borrow_mut().extend(part);
             if part.ends_with(b"\n") {
-                (self.handler)(&String::from_utf8_lossy(&self.unfinished.take()), &self.replies);
+                let line = self.unfinished.take();
+                (self.handler)(&String::from_utf8_lossy(&line), &self.replies);
             }
         }
         Ok(bytes.len())

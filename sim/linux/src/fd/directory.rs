@@ -27,7 +27,7 @@ pub(crate) struct Directory {
     place: Place,
     /// The copy on the disk of a directory that was opened off the disk, once it has been bound to that copy.
     copy: Cell<Option<DirNo>>,
-    /// A snapshot of the entries, taken whenever the directory is read from its beginning.
+    /// A copy of the entries, taken whenever the directory is read from its beginning.
     pub entries: RefCell<Vec<Dirent>>,
 }
 

@@ -36,14 +36,14 @@ seedbed_core::node_local! {
 
 /// The file that an event is about, together with the name by which it was reached.
 #[derive(Clone)]
-pub(crate) struct Subject {
+pub(crate) struct AffectedFile {
     pub inode: u64,
     pub is_directory: bool,
     /// The inode of its directory, and its name there.
     pub entry: Option<(u64, String)>,
 }
 
-impl Subject {
+impl AffectedFile {
     /// `IN_ISDIR` for a directory, and otherwise 0.
     fn directory_flag(&self) -> u32 {
         if self.is_directory { IN_ISDIR } else { 0 }
@@ -81,13 +81,13 @@ impl Instances {
     }
 
     /// Reports an event to the watchers of a file's directory, and then to those of the file.
-    pub(crate) fn notify(&self, subject: &Subject, mask: u32) {
+    pub(crate) fn notify(&self, subject: &AffectedFile, mask: u32) {
         self.notify_directory(subject, mask, 0);
         self.notify_file(subject, mask | subject.directory_flag());
     }
 
     /// Reports an event to the watchers of a file's directory.
-    pub(crate) fn notify_directory(&self, subject: &Subject, mask: u32, cookie: u32) {
+    pub(crate) fn notify_directory(&self, subject: &AffectedFile, mask: u32, cookie: u32) {
         let mask = mask | subject.directory_flag();
         if let Some((directory, name)) = &subject.entry {
             self.each(|instance| instance.report(*directory, mask, cookie, name));
@@ -95,12 +95,12 @@ impl Instances {
     }
 
     /// Reports an event to the watchers of a file itself.
-    pub(crate) fn notify_file(&self, subject: &Subject, mask: u32) {
+    pub(crate) fn notify_file(&self, subject: &AffectedFile, mask: u32) {
         self.each(|instance| instance.report(subject.inode, mask, 0, ""));
     }
 
     /// Reports that a file has lost its last name, and removes its watches.
-    pub(crate) fn notify_deletion(&self, subject: &Subject) {
+    pub(crate) fn notify_deletion(&self, subject: &AffectedFile) {
         self.notify_file(subject, libc::IN_DELETE_SELF);
         self.each(|instance| instance.remove_watch_of(subject.inode));
     }
@@ -109,7 +109,7 @@ impl Instances {
 /// Reports the closing of an open file when it is dropped together with that file.
 pub(crate) struct CloseNotice {
     pub instances: Rc<Instances>,
-    pub subject: Subject,
+    pub subject: AffectedFile,
     /// `IN_CLOSE_WRITE` or `IN_CLOSE_NOWRITE`.
     pub mask: u32,
 }

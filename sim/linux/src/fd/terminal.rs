@@ -25,21 +25,25 @@ impl Terminal {
     /// Gives the terminal a size, and the settings of Linux's `tty_std_termios`.
     pub(crate) fn make_interactive(&self, [rows, columns]: [u16; 2]) {
         use libc::{ECHO, ECHOCTL, ECHOE, ECHOK, ECHOKE, ICANON, ICRNL, IEXTEN, ISIG, IXON, ONLCR, OPOST};
-        /// The line discipline, and `INIT_C_CC`.
+        /// The line discipline, followed by Linux's default control characters, `INIT_C_CC`.
         const CHARACTERS: &[u8; 20] = b"\0\x03\x1c\x7f\x15\x04\0\x01\0\x11\x13\x1a\0\x12\x0f\x17\x16\0\0\0";
 
-        let [input, output, _, local, characters @ ..] = &self.settings;
+        let [input, output, _control, local, characters @ ..] = &self.settings;
         input.set(ICRNL | IXON);
         output.set(OPOST | ONLCR);
         local.set(ISIG | ICANON | ECHO | ECHOE | ECHOK | ECHOCTL | ECHOKE | IEXTEN);
-        for (word, bytes) in characters.iter().zip(CHARACTERS.as_chunks().0) {
+        let (chunks, _) = CHARACTERS.as_chunks();
+        for (word, bytes) in characters.iter().zip(chunks) {
             word.set(u32::from_le_bytes(*bytes));
         }
+
+        // The first word of the size holds `ws_row` and `ws_col`.
         self.size[0].set(u32::from(columns) << 16 | u32::from(rows));
     }
 
+    /// The flags that decide how the user's real terminal edits and echoes input.
     pub(crate) fn input_modes(&self) -> InputModes {
-        let [input, _, _, local, ..] = &self.settings;
+        let [input, _output, _control, local, ..] = &self.settings;
         InputModes { input: input.get(), local: local.get() }
     }
 }

@@ -4,6 +4,9 @@
 //! report of a run lists the files that it has read or only looked up. From [`Copies`] of them, the run can be
 //! replayed after they have changed, or on another host.
 //!
+//! A lookup passes through [`status`], which caches it for the run, and [`find`], which notes it. The answer comes from
+//! [`look_up_copy`] in a replay from copies, and otherwise from [`look_up_on_host`].
+//!
 //! To *void* a run means to end it with an error of the harness in place of a verdict, because the host is at fault.
 
 use std::cell::RefCell;
@@ -22,17 +25,6 @@ use seedbed_core::programs::{Copies, Executables, Fallback, HostFiles, HostLink}
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
-
-/// Voids the run if it may not ask this host, and the nearest known ancestor of a path is a directory whose entries are
-/// unknown. The copies then cannot tell whether the path exists on the original host.
-fn check_listed(host: &Executables, path: &Path) {
-    let Some(Copies { files, fallback: Fallback::None, .. }) = host.copies.as_deref() else { return };
-    let Some(known) = path.ancestors().find(|ancestor| files.below(ancestor).next().is_some()) else { return };
-    let is_directory = files.read.get(known).is_some_and(|hash| hash == HostFiles::DIRECTORY);
-    if is_directory && !files.listed.contains(known) && !files.absent.contains_key(path) {
-        world::host::fail_not_copied(known);
-    }
-}
 
 /// Converts a path from the simulator's representation as text to the host's.
 pub(crate) fn to_path(text: &str) -> PathBuf {
@@ -54,6 +46,7 @@ pub(crate) struct File {
     contents: Option<Arc<Contents>>,
 }
 
+/// The bytes of a file, which all runs of the process share.
 struct Contents {
     real: PathBuf,
     /// The file is mapped at its first read, because a program may list thousands of files without reading them.
@@ -102,7 +95,10 @@ impl File {
                 None => world::host::fail_not_copied(path),
             }
         }
-        self.contents.as_ref().ok_or_else(|| io::Error::from_raw_os_error(libc::EIO))?.mapped()
+        match &self.contents {
+            Some(contents) => contents.mapped(),
+            None => Err(io::Error::from_raw_os_error(libc::EIO)),
+        }
     }
 }
 
@@ -150,6 +146,10 @@ impl Found {
         Attributes::new(mode, self.modified)
     }
 
+    pub(crate) fn is_link(&self) -> bool {
+        matches!(self.entry, Entry::Link(_))
+    }
+
     /// The target, if it is a symbolic link.
     pub(crate) fn target(&self) -> Option<String> {
         if let Entry::Link(target) = &self.entry { Some(to_text(target)) } else { None }
@@ -159,11 +159,12 @@ impl Found {
 /// Which symbolic links in a path the host may follow.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Links {
-    /// All.
+    /// The host follows all links, like stat(2).
     Follow,
-    /// All but one in the last component.
+    /// The host does not follow a link in the last component, like lstat(2).
     Keep,
-    /// None in this many components at the end. One before the last gives `EXDEV`, as with `RESOLVE_BENEATH`.
+    /// The host follows no link in this many components at the end. If any of them but the last is a link, the lookup
+    /// fails with `EXDEV`, as with `RESOLVE_BENEATH`.
     KeepLast(usize),
 }
 
@@ -196,9 +197,13 @@ pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Fo
         return seen;
     }
 
-    if let (Links::KeepLast(count), Some(parent)) = (links, path.parent()) {
-        let above = if count > 2 { Links::KeepLast(count - 1) } else { Links::Keep };
-        if status(host, parent, above)?.target().is_some() {
+    // The host's kernel would follow a link among the parent directories, so these are checked first, recursively.
+    if let Links::KeepLast(count) = links
+        && let Some(parent) = path.parent()
+    {
+        let parent_links = if count > 2 { Links::KeepLast(count - 1) } else { Links::Keep };
+        let parent = status(host, parent, parent_links)?;
+        if parent.is_link() {
             return Err(Errno(libc::EXDEV));
         }
     }
@@ -208,9 +213,11 @@ pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Fo
         let _passthrough = Passthrough::begin();
         check_listed(host, path);
     }
+
+    // Outside a run, the result is neither noted nor cached.
     world::try_with(|world| {
         if let Ok(found) = &found
-            && found.target().is_none()
+            && !found.is_link()
         {
             world.host.files.modified.insert(path.to_owned(), found.modified);
             if found.is_executable && matches!(found.entry, Entry::File(_)) {
@@ -224,11 +231,12 @@ pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Fo
 
 /// Looks a path up, and notes the result for the report.
 fn find(host: &Executables, path: &Path, links: Links) -> io::Result<Found> {
-    let on_host = || look_up(path, &host.places.project.join(path), links);
+    let on_host = || look_up_on_host(path, &host.places.project.join(path), links);
     let found = match &host.copies {
         Some(copies) => look_up_copy(copies, path, links, &on_host),
         None => on_host(),
     };
+
     world::try_with(|world| {
         let files = &mut world.host.files;
         match &found {
@@ -243,7 +251,7 @@ fn find(host: &Executables, path: &Path, links: Links) -> io::Result<Found> {
     found
 }
 
-/// Answers a lookup as the original host did.
+/// Answers a lookup as the original host did. `on_host` performs the same lookup on this host, as a fallback.
 fn look_up_copy(
     copies: &Copies,
     path: &Path,
@@ -257,27 +265,40 @@ fn look_up_copy(
     {
         return Ok(Found { entry: Entry::Link(target.clone()), modified: *modified, is_executable: true });
     }
+
     let modified = files.modified.get(path).copied().unwrap_or(0);
-    let file = |entry| Found { entry, modified, is_executable: files.runnable.contains(path) };
+    let is_executable = files.runnable.contains(path);
     if let Some(copy) = copies.copy_of(path) {
-        let vanished = |error: &_| world::fail_host(format!("cannot read the copy {}: {error}", copy.display()));
-        return Ok(file(look_up(path, &copy, Links::Follow).inspect_err(vanished)?.entry));
+        let found = look_up_on_host(path, &copy, Links::Follow);
+        if let Err(error) = &found {
+            world::fail_host(format!("cannot read the copy {}: {error}", copy.display()));
+        }
+        return found.map(|found| Found { entry: found.entry, modified, is_executable });
     }
+
+    // A path that was read, but has no copy, is a directory.
     if files.read.contains_key(path) {
         return Ok(Found { modified, ..Found::ANCESTOR });
     }
+
+    // If a file was only looked up, just its length was saved. This host's file stands in if it has that length.
     if let Some(&len) = files.unread.get(path) {
-        let contents = match (copies.fallback == Fallback::Host).then(on_host) {
-            Some(Ok(Found { entry: Entry::File(current), .. })) if current.len == len => current.contents,
-            _ => None,
-        };
-        return Ok(file(Entry::File(File { path: Some(path.into()), len, contents })));
+        let mut contents = None;
+        if copies.fallback == Fallback::Host
+            && let Ok(Found { entry: Entry::File(current), .. }) = on_host()
+            && current.len == len
+        {
+            contents = current.contents;
+        }
+        let file = File { path: Some(path.into()), len, contents };
+        return Ok(Found { entry: Entry::File(file), modified, is_executable });
     }
+
     if let Some(&errno) = files.absent.get(path) {
         return Err(io::Error::from_raw_os_error(errno));
     }
 
-    // No saved run has made this lookup.
+    // No saved run has made this lookup. If one has listed the parent directory, the name is known not to exist.
     let is_missing_from_listing = link.is_none()
         && path.file_name().is_some()
         && path.parent().is_some_and(|parent| files.listed.contains(parent));
@@ -290,29 +311,44 @@ fn look_up_copy(
 
 /// Asks the host's file system about `real`, which the report knows as `path`. Devices, FIFOs and sockets give
 /// `EACCES`.
-fn look_up(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
+fn look_up_on_host(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
     let _passthrough = Passthrough::begin();
-    let found = if links == Links::Follow { fs::metadata(real) } else { fs::symlink_metadata(real) };
-    let found = found.inspect_err(|error| fail_if_host_error(real, error))?;
-    let modified = found.mtime().saturating_mul(1_000_000_000).saturating_add(found.mtime_nsec());
-    if found.is_dir() || found.is_symlink() {
-        let entry = if found.is_dir() { Entry::Directory } else { Entry::Link(fs::read_link(real)?) };
-        return Ok(Found { entry, modified, is_executable: true });
+    let metadata = if links == Links::Follow { fs::metadata(real) } else { fs::symlink_metadata(real) };
+    let metadata = metadata.inspect_err(|error| fail_if_host_error(real, error))?;
+    let modified = metadata.mtime().saturating_mul(1_000_000_000).saturating_add(metadata.mtime_nsec());
+
+    if metadata.is_dir() {
+        Ok(Found { entry: Entry::Directory, modified, is_executable: true })
+    } else if metadata.is_symlink() {
+        let target = fs::read_link(real)?;
+        Ok(Found { entry: Entry::Link(target), modified, is_executable: true })
+    } else if metadata.is_file() {
+        let contents = shared_contents(real, &metadata);
+        let file = File { path: Some(path.into()), len: metadata.len(), contents: Some(contents) };
+        Ok(Found { entry: Entry::File(file), modified, is_executable: metadata.mode() & libc::S_IXUSR != 0 })
+    } else {
+        Err(io::Error::from_raw_os_error(libc::EACCES))
     }
-    if !found.is_file() {
-        return Err(io::Error::from_raw_os_error(libc::EACCES));
+}
+
+/// Returns the contents of a file from [`OPENED`], and adds them there if the file is new or has changed.
+fn shared_contents(real: &Path, metadata: &fs::Metadata) -> Arc<Contents> {
+    let version = Version {
+        inode: metadata.ino(),
+        len: metadata.len(),
+        ctime: metadata.ctime(),
+        ctime_nsec: metadata.ctime_nsec(),
+    };
+    let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((known_version, contents)) = opened.get(real)
+        && *known_version == version
+    {
+        return contents.clone();
     }
 
-    let version =
-        Version { inode: found.ino(), len: found.len(), ctime: found.ctime(), ctime_nsec: found.ctime_nsec() };
-    let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
-    if opened.get(real).is_none_or(|(known, _)| *known != version) {
-        let contents = Contents { real: real.to_owned(), mapped: OnceLock::new(), hash: OnceLock::new() };
-        opened.insert(real.to_owned(), (version, Arc::new(contents)));
-    }
-    let (_, contents) = &opened[real];
-    let file = File { path: Some(path.into()), len: found.len(), contents: Some(contents.clone()) };
-    Ok(Found { entry: Entry::File(file), modified, is_executable: found.mode() & libc::S_IXUSR != 0 })
+    let contents = Arc::new(Contents { real: real.to_owned(), mapped: OnceLock::new(), hash: OnceLock::new() });
+    opened.insert(real.to_owned(), (version, contents.clone()));
+    contents
 }
 
 /// The names in a directory, sorted. A link that the host may not follow has none.
@@ -323,6 +359,7 @@ pub(crate) fn list(host: &Executables, path: &Path, links: Links) -> io::Result<
         Ok(Found { entry: Entry::Directory, .. }) => {}
         Err(Errno(errno)) => return Err(io::Error::from_raw_os_error(errno)),
     }
+
     let _passthrough = Passthrough::begin();
     check_listed(host, path);
     let mut names: Vec<String> = match &host.copies {
@@ -331,9 +368,7 @@ pub(crate) fn list(host: &Executables, path: &Path, links: Links) -> io::Result<
         }
         _ => {
             let real = host.places.project.join(path);
-            let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
-            let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
-            names.inspect_err(|error| fail_if_host_error(&real, error))?
+            list_on_host(&real).inspect_err(|error| fail_if_host_error(&real, error))?
         }
     };
     names.sort_unstable();
@@ -344,6 +379,26 @@ pub(crate) fn list(host: &Executables, path: &Path, links: Links) -> io::Result<
         _ = status(host, &path.join(to_path(name)), Links::Keep);
     }
     Ok(names)
+}
+
+fn list_on_host(directory: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let name = entry?.file_name();
+        names.push(to_text(name.as_ref()));
+    }
+    Ok(names)
+}
+
+/// Voids a run that may use only copies, if these cannot tell what the original host had at a path. That is the case if
+/// the nearest known ancestor of the path is a directory that no saved run has listed.
+fn check_listed(host: &Executables, path: &Path) {
+    let Some(Copies { files, fallback: Fallback::None, .. }) = host.copies.as_deref() else { return };
+    let Some(known) = path.ancestors().find(|ancestor| files.below(ancestor).next().is_some()) else { return };
+    let is_directory = files.read.get(known).is_some_and(|hash| hash == HostFiles::DIRECTORY);
+    if is_directory && !files.listed.contains(known) && !files.absent.contains_key(path) {
+        world::host::fail_not_copied(known);
+    }
 }
 
 /// Voids the run if an error says something about the state of the host, and not about the file.

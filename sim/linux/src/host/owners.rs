@@ -17,8 +17,15 @@ use super::files::{self, Entry, Found, Links};
 /// affected.
 pub const OWNERS: &str = ".seedbed-owners";
 
-/// The permissions and the owner of each normalized path.
-pub(crate) type Owners = BTreeMap<String, (u32, Owner)>;
+/// The table of a root directory, by normalized path.
+pub(crate) type Owners = BTreeMap<String, Ownership>;
+
+/// The record of one file in the table.
+#[derive(Clone, Copy)]
+pub(crate) struct Ownership {
+    pub permissions: u32,
+    pub owner: Owner,
+}
 
 /// Reads the table of a root directory, if it has one.
 pub(crate) fn read(host: &Executables, root: &Path) -> Result<Option<Arc<Owners>>, String> {
@@ -30,22 +37,32 @@ pub(crate) fn read(host: &Executables, root: &Path) -> Result<Option<Arc<Owners>
     let unreadable = |error| format!("cannot read `{}`: {error}", path.display());
     let contents = file.read().map_err(unreadable)?;
     let hash = file.hash().map_err(unreadable)?;
+
     let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = parsed.get(&hash) {
         return Ok(Some(known.clone()));
     }
 
-    let invalid =
-        |record| format!("expected `MODE UID GID PATH` in `{}`, found {record:?}; correct it", path.display());
-    let records = contents.bytes().split(|byte| *byte == 0).filter(|record| !record.is_empty()).map(path_from_bytes);
-    let owners = records.map(|record| parse(&record).ok_or_else(|| invalid(record))).collect::<Result<_, _>>()?;
-    Ok(Some(parsed.entry(hash).or_insert(Arc::new(owners)).clone()))
+    let mut owners = Owners::new();
+    for record in contents.bytes().split(|byte| *byte == 0).filter(|record| !record.is_empty()) {
+        let record = path_from_bytes(record);
+        let Some((name, ownership)) = parse_record(&record) else {
+            return Err(format!("expected `MODE UID GID PATH` in `{}`, found {record:?}; correct it", path.display()));
+        };
+        owners.insert(name.to_owned(), ownership);
+    }
+
+    let owners = Arc::new(owners);
+    parsed.insert(hash, owners.clone());
+    Ok(Some(owners))
 }
 
-fn parse(record: &str) -> Option<(String, (u32, Owner))> {
+/// Parses a record such as `750 999 999 var/lib/redis` into its path and the rest.
+fn parse_record(record: &str) -> Option<(&str, Ownership)> {
     let mut fields = record.splitn(4, ' ');
-    let mut number = |radix| u32::from_str_radix(fields.next()?, radix).ok();
-    let mode = number(8)? & 0o7777;
-    let owner = Owner { user: number(10)?, group: number(10)? };
-    Some((fields.next()?.to_owned(), (mode, owner)))
+    let mode = u32::from_str_radix(fields.next()?, 8).ok()?;
+    let user = fields.next()?.parse().ok()?;
+    let group = fields.next()?.parse().ok()?;
+    let path = fields.next()?;
+    Some((path, Ownership { permissions: mode & 0o7777, owner: Owner { user, group } }))
 }

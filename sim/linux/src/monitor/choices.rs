@@ -1,8 +1,11 @@
-//! Notices what the seed can vary in a test: its schedule, and the values that it draws.
+//! Records whether a test depends on the seed, in the run's [`Choices`].
 //!
-//! A test framework starts threads and fills hash tables for itself, which says nothing about the test. So what libtest
-//! does on its main thread, and what Go's runtime and its `testing` package do, is left out. In any other program,
-//! everything counts.
+//! The seed can vary a test in two ways. It decides the *schedule* once the test has several threads or timers, and it
+//! provides the random values that the test *draws*.
+//!
+//! A test framework also starts threads and fills hash tables for itself, which says nothing about the test. So this
+//! file ignores the main thread of Rust's libtest, Go's runtime, and Go's `testing` package. In any other program, all
+//! calls count.
 
 use loader::TestEvent;
 use seedbed_core::api::sync::oneshot;
@@ -24,30 +27,46 @@ const CURRENT_THREAD_SCHEDULER: &str = "tokio::runtime::scheduler::current_threa
 pub(crate) fn before_atomic(thread: &Thread, site: &str) {
     // The name of a method may begin with `<`.
     if thread.process.tree.test.is_some() && site.trim_start_matches('<').starts_with(CURRENT_THREAD_SCHEDULER) {
-        note(|it| it.has_fixed_task_order = true);
+        note(|choices| choices.has_fixed_task_order = true);
     }
 }
 
-/// Notes what a system call that is about to be made lets the seed vary. Before the first choice of a schedule, it
-/// holds the thread if that was asked for.
+/// Notes whether the system call that a test is about to make depends on the seed.
+///
+/// If `Child::hold_before_schedule` has asked for it, the thread waits here before the first call that can vary the
+/// schedule.
 pub(crate) async fn before_call(thread: &Thread, test: &TestState, call: Sysno, args: [usize; 6]) {
     use Sysno::*;
+
+    // Memory that is both writable and executable indicates a just-in-time compiler.
     const GENERATED_CODE: usize = (libc::PROT_WRITE | libc::PROT_EXEC) as usize;
     if matches!(call, mmap | mprotect) && args[2] & GENERATED_CODE == GENERATED_CODE {
-        note(|it| it.has_generated_code = true);
+        note(|choices| choices.has_generated_code = true);
     }
+
     // A file may be `/dev/urandom`, and the latency of the disk is drawn too.
     if matches!(call, getrandom | getdents64 | openat | bind) && is_of_test(thread, test, call, args) {
-        note(|it| it.has_drawn = true);
+        note(|choices| choices.has_drawn = true);
     }
-    if varies_schedule(call, args) && is_of_test(thread, test, call, args) {
+
+    if !varies_schedule(call, args) {
+        return;
+    }
+    if is_of_test(thread, test, call, args) {
         note_schedule();
-        if let Some(holder) = test.hold.take() {
-            let (release, released) = oneshot::channel();
-            drop(holder.send(release));
-            _ = released.await;
-        }
+        wait_if_held(test).await;
+    } else if starts_thread(call, args) && !thread.process.exe().file.contents.is_go() {
+        // libtest has started the thread on which the test will run.
+        test.has_thread_of_test.set(true);
     }
+}
+
+/// If the test is to be held, sends its holder a handle, and waits until that handle is dropped.
+async fn wait_if_held(test: &TestState) {
+    let Some(holder) = test.hold.take() else { return };
+    let (handle, released) = oneshot::channel();
+    drop(holder.send(handle));
+    _ = released.await;
 }
 
 /// Whether a call starts something that runs beside its thread, or waits for a timer. Runtimes probe for sockets and
@@ -58,6 +77,7 @@ fn varies_schedule(call: Sysno, args: [usize; 6]) -> bool {
         clone | fork | vfork | connect | sendto | sendmsg => true,
         nanosleep | clock_nanosleep | alarm | setitimer | timer_settime | timerfd_settime => true,
         select | pselect6 | ppoll | epoll_pwait2 => true,
+        // These calls wait only if their timeout is not 0.
         poll => args[2] as i32 != 0,
         epoll_wait | epoll_pwait => args[3] as i32 != 0,
         // Without another thread, only a timeout can end the wait.
@@ -69,17 +89,32 @@ fn varies_schedule(call: Sysno, args: [usize; 6]) -> bool {
 /// Whether a call is made for the test, and not for its framework.
 fn is_of_test(thread: &Thread, test: &TestState, call: Sysno, args: [usize; 6]) -> bool {
     let process = &thread.process;
-    let starts_thread = call == Sysno::clone && args[0] & libc::CLONE_THREAD as usize != 0;
     if process.exe().file.contents.is_go() {
-        let is_of_runtime = starts_thread || matches!(call, Sysno::nanosleep | Sysno::futex | Sysno::epoll_pwait);
-        return !is_of_runtime && (test.initial_goroutines.borrow().is_some() || !process.is_main());
+        let waits = matches!(call, Sysno::nanosleep | Sysno::futex | Sysno::epoll_pwait);
+        let is_of_runtime = waits || starts_thread(call, args);
+        let is_initializing = process.is_main() && !has_begun_go_tests(test);
+        return !is_of_runtime && !is_initializing;
     }
-    let is_libtest = thread.id == process.id && process.memory().space().is_some_and(|space| space.has_atomic_sites());
-    // With a second thread, libtest runs several tests together.
-    !is_libtest || (starts_thread && test.has_thread_of_test.replace(true))
+
+    // An executable with counted atomics was built by Cargo, so its main thread runs libtest.
+    let is_main_thread = thread.id == process.id;
+    let is_libtest = is_main_thread && process.memory().space().is_some_and(|space| space.has_atomic_sites());
+    if is_libtest {
+        // If libtest starts a second thread, it runs several tests together, and their schedule matters.
+        return starts_thread(call, args) && test.has_thread_of_test.get();
+    }
+    true
 }
 
-/// Handles the entry of a Go function that lets the seed vary something. `test` is present in the main process.
+fn starts_thread(call: Sysno, [flags, ..]: [usize; 6]) -> bool {
+    call == Sysno::clone && flags & libc::CLONE_THREAD as usize != 0
+}
+
+fn has_begun_go_tests(test: &TestState) -> bool {
+    test.initial_goroutines.borrow().is_some()
+}
+
+/// Handles the entry of a Go function that varies the schedule or draws. `test` is present in the main process.
 ///
 /// The breakpoint is needed only until the test has been seen to make such a call. It is charged nothing, so its
 /// removal does not change the run.
@@ -92,18 +127,25 @@ pub(crate) fn before_go_function(thread: &Thread, test: Option<&TestState>, even
         let caller = space.go_caller(&context).unwrap_or_default();
         let is_of_framework = GO_FRAMEWORK.iter().any(|package| caller.starts_with(package.as_bytes()));
         // The standard library iterates over maps while its packages are initialised.
-        let is_early = event == TestEvent::Draw && test.initial_goroutines.borrow().is_none();
+        let is_early = event == TestEvent::Draw && !has_begun_go_tests(test);
         if is_of_framework || is_early {
             return;
         }
-        if event == TestEvent::Draw { note(|it| it.has_drawn = true) } else { note_schedule() }
+        if event == TestEvent::Draw {
+            note(|choices| choices.has_drawn = true);
+        } else {
+            note_schedule();
+        }
     }
     space.disarm(context.instruction());
 }
 
+/// Notes how much work the run had done when its schedule could first vary.
 fn note_schedule() {
     let work = world::with(|world| world.work());
-    note(|it| _ = it.work_before_schedule.get_or_insert(work));
+    note(|choices| {
+        choices.work_before_schedule.get_or_insert(work);
+    });
 }
 
 fn note(change: impl FnOnce(&mut Choices)) {

@@ -78,11 +78,11 @@ pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
         ExitStatus::Exited(code) => {
             let output = flush_and_last_lines(process);
             // A cause that the scenario names fails the node even if exits are restarted.
-            let known_cause = process.program().causes.iter().find(|(text, _)| output.contains(text));
+            let known_cause = process.program().causes.iter().find(|cause| output.contains(&cause.text));
             if process.program().restarts_on_exit && known_cause.is_none() {
                 return restart_after_exit(process, code);
             }
-            let how = ProgramFailure::Exited { code, cause: known_cause.map(|(_, cause)| cause.clone()) };
+            let how = ProgramFailure::Exited { code, cause: known_cause.map(|cause| cause.name.clone()) };
             let is_daemon = code == 0 && process.tree.process_count() > 0;
             let help =
                 if is_daemon { ", leaving other processes behind: run the daemon in the foreground" } else { "" };

@@ -1,7 +1,7 @@
 //! Detects the crash reports of Go, the JVM and CPython: panics, fatal errors and uncaught exceptions.
 //!
-//! Each begins with a write that only the runtime makes in this form. The rest is what the same thread writes until it
-//! exits or waits.
+//! A report begins with a write that only the runtime makes in this form. [`collect`] then keeps all further output of
+//! that thread. When the thread exits or waits, [`before_call`] parses the report, and fails the node.
 
 use seedbed_core::base::failure::{ProgramFailure, short};
 
@@ -45,7 +45,7 @@ struct Frame<'a> {
 #[derive(Debug, PartialEq)]
 struct CrashReport<'a> {
     kind: ProgramFailure,
-    /// What the identity adds to the signature.
+    /// The line or the function that is blamed. It becomes a part of the identity of the failure.
     place: Option<String>,
     /// What has happened, as the rest of a sentence that begins with the program's name.
     what: String,
@@ -55,35 +55,25 @@ struct CrashReport<'a> {
 /// Keeps these bytes of output if they begin or continue a report.
 pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
     let mut report = thread.unfinished.report.borrow_mut();
-    let begins_go = bytes == GO_PANIC.as_bytes() || bytes == GO_FATAL.as_bytes();
-    let begins_java = bytes.starts_with(JAVA_EXCEPTION.as_bytes()) && bytes.ends_with(b"\" ");
-    let begins_python =
-        bytes.strip_prefix(PYTHON_EXCEPTION.as_bytes()).is_some_and(|rest| rest.is_empty() || rest.ends_with(b":\n"));
-    let is_in_report = begins_go || begins_java || begins_python || !report.is_empty();
+    let is_in_report = !report.is_empty() || begins_report(bytes);
     if is_in_report && report.len() < MAX_REPORT && !thread.process.program().allows_panics {
         report.push_str(&String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REPORT)]));
     }
 }
 
+fn begins_report(write: &[u8]) -> bool {
+    let is_go = write == GO_PANIC.as_bytes() || write == GO_FATAL.as_bytes();
+    let is_java = write.starts_with(JAVA_EXCEPTION.as_bytes()) && write.ends_with(b"\" ");
+    let after_python_prefix = write.strip_prefix(PYTHON_EXCEPTION.as_bytes());
+    let is_python = after_python_prefix.is_some_and(|rest| rest.is_empty() || rest.ends_with(b":\n"));
+    is_go || is_java || is_python
+}
+
 /// Fails the node if the call that the thread is about to make ends its report.
 #[cold]
-pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [usize; 6]) {
+pub(crate) fn before_call(thread: &Thread, call: Sysno, args: [usize; 6]) {
     let report = without_colors(&thread.unfinished.report.borrow());
-    let crash = if report.starts_with(JAVA_EXCEPTION) {
-        let exits = matches!(call, Sysno::exit | Sysno::exit_group);
-        // The main thread of a JVM does not exit, but waits for the others.
-        let operation = second as i32 & libc::FUTEX_CMD_MASK;
-        let waits = call == Sysno::futex && [libc::FUTEX_WAIT, libc::FUTEX_WAIT_BITSET].contains(&operation);
-        let has_stack_trace = || report.contains("\n\tat ") && report.ends_with('\n');
-        if exits || (waits && has_stack_trace()) { parse_java(&report) } else { None }
-    } else if call == Sysno::exit {
-        parse_python(&report)
-    } else if call == Sysno::exit_group && first as u8 == GO_EXIT_CODE {
-        parse_go(&report)
-    } else {
-        None
-    };
-    let Some(CrashReport { kind, place, what, frames }) = crash else { return };
+    let Some(CrashReport { kind, place, what, frames }) = parse_if_complete(&report, call, args) else { return };
 
     let lines: Vec<String> = what.lines().take(MAX_FRAMES).map(shown_line).collect();
     let mut text = lines.join("\n  ");
@@ -92,6 +82,24 @@ pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [us
     }
     fail_node_without_output(&thread.process, kind, place.as_deref(), &text);
     thread.process.end(ExitStatus::Exited(GO_EXIT_CODE));
+}
+
+/// Parses a report, if the next call of its thread shows that the runtime has finished it.
+fn parse_if_complete(report: &str, call: Sysno, args: [usize; 6]) -> Option<CrashReport<'_>> {
+    let is_java = report.starts_with(JAVA_EXCEPTION);
+    match call {
+        Sysno::exit | Sysno::exit_group if is_java => parse_java(report),
+        // The main thread of a JVM does not exit, but waits for the others.
+        Sysno::futex if is_java => {
+            let operation = args[1] as i32 & libc::FUTEX_CMD_MASK;
+            let waits = [libc::FUTEX_WAIT, libc::FUTEX_WAIT_BITSET].contains(&operation);
+            let has_stack_trace = report.contains("\n\tat ") && report.ends_with('\n');
+            if waits && has_stack_trace { parse_java(report) } else { None }
+        }
+        Sysno::exit => parse_python(report),
+        Sysno::exit_group if args[0] as u8 == GO_EXIT_CODE => parse_go(report),
+        _ => None,
+    }
 }
 
 /// The innermost frame whose function has none of the prefixes in `runtime`.
@@ -111,27 +119,33 @@ fn parse_go_frame<'a>(call: &'a str, place: &'a str) -> Frame<'a> {
 
 /// Parses the report of a panic or a fatal error of Go. The message is followed by the stacks of goroutines, of which
 /// only the first is used.
+///
+/// ```text
+/// panic: the log is closed
+///
+/// goroutine 7 [running]:
+/// main.(*Log).Append(0x0)
+///     kv/log.go:12 +0x1d
+/// ```
 fn parse_go(report: &str) -> Option<CrashReport<'_>> {
     let (message, stacks) = report.split_once("\ngoroutine ").unwrap_or((report, ""));
     let stack: Vec<&str> = stacks.lines().skip(1).take_while(|line| !line.is_empty()).collect();
     let line_pairs = stack.windows(2).filter(|pair| pair[1].starts_with('\t'));
     let frames: Vec<Frame> = line_pairs.map(|pair| parse_go_frame(pair[0], pair[1])).collect();
 
-    let culprit = first_outside(&frames, &GO_RUNTIME).or(frames.first()).and_then(|frame| frame.site.rsplit_once(':'));
-    let (kind, place, what) = match message.strip_prefix(GO_PANIC) {
-        Some(message) => {
-            let kind = ProgramFailure::Panicked(culprit.map(|(file, _)| short(file).to_owned()));
-            (kind, culprit.map(|(_, line)| line.to_owned()), format!("panicked: {}", message.trim_end()))
-        }
-        None => {
-            let message = message.strip_prefix(GO_FATAL)?.lines().next()?;
-            let words: Vec<&str> =
-                message.split(|c: char| !c.is_ascii_alphabetic()).filter(|it| !it.is_empty()).collect();
-            let kind = ProgramFailure::FatalError(words.join("-").to_lowercase());
-            (kind, None, format!("had a fatal error: {message}"))
-        }
-    };
-    Some(CrashReport { kind, place, what, frames })
+    if let Some(message) = message.strip_prefix(GO_PANIC) {
+        let blamed = first_outside(&frames, &GO_RUNTIME).or(frames.first());
+        let (file, line) = blamed.and_then(|frame| frame.site.rsplit_once(':')).unzip();
+        let kind = ProgramFailure::Panicked(file.map(|file| short(file).to_owned()));
+        let place = line.map(str::to_owned);
+        return Some(CrashReport { kind, place, what: format!("panicked: {}", message.trim_end()), frames });
+    }
+
+    // A fatal error is named after the words of its message, as in `concurrent-map-writes`.
+    let message = message.strip_prefix(GO_FATAL)?.lines().next()?;
+    let words: Vec<&str> = message.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty()).collect();
+    let kind = ProgramFailure::FatalError(words.join("-").to_lowercase());
+    Some(CrashReport { kind, place: None, what: format!("had a fatal error: {message}"), frames })
 }
 
 /// Parses a frame of Java, `[MODULE/]METHOD(SITE)`, and leaves out the module.
@@ -148,9 +162,15 @@ fn parse_java(report: &str) -> Option<CrashReport<'_>> {
     let stack = rest[message.len()..].lines().skip(1).map_while(|line| line.strip_prefix("\tat "));
     let frames: Vec<Frame> = stack.filter_map(parse_java_frame).collect();
 
-    let class = message.split([':', '\n']).next().filter(|class| !class.is_empty() && !class.contains(' '))?;
-    let causes: String =
-        rest.lines().filter(|line| line.starts_with("Caused by: ")).map(|it| format!("\n{it}")).collect();
+    let class = message.split([':', '\n']).next()?;
+    if class.is_empty() || class.contains(' ') {
+        return None;
+    }
+
+    let mut causes = String::new();
+    for line in rest.lines().filter(|line| line.starts_with("Caused by: ")) {
+        causes += &format!("\n{line}");
+    }
     Some(CrashReport {
         kind: ProgramFailure::Exception(class.to_owned()),
         place: first_outside(&frames, &JAVA_RUNTIME).map(|frame| frame.function.to_owned()),
@@ -162,27 +182,46 @@ fn parse_java(report: &str) -> Option<CrashReport<'_>> {
 /// Removes the escape sequences with which CPython 3.13 and later colours a traceback on a terminal.
 fn without_colors(report: &str) -> String {
     let mut parts = report.split("\x1b[");
-    let first = parts.next();
-    first.into_iter().chain(parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text))).collect()
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        // The letter `m` ends a sequence.
+        plain += part.split_once('m').map_or(part, |(_, text)| text);
+    }
+    plain
 }
 
 /// Parses the report of an exception that has ended a thread of Python. Of a chain of exceptions, the last one counts.
+///
+/// ```text
+/// Exception in thread cleaner:
+/// Traceback (most recent call last):
+///   File "/app/cache.py", line 3, in clean
+///     del entries[key]
+/// KeyError: 'cursor'
+/// ```
 fn parse_python(report: &str) -> Option<CrashReport<'_>> {
     let (thread, rest) = report.strip_prefix(PYTHON_EXCEPTION)?.split_once(":\n")?;
-    // The lines of an exception group have a margin, and the tracebacks of its members follow its own.
-    let (traceback, margin) = match rest.split_once("+ Exception Group Traceback (most recent call last):\n") {
-        Some((_, traceback)) => (traceback, "  | "),
-        None => (rest.rsplit_once("Traceback (most recent call last):\n")?.1, ""),
-    };
-    let lines = Vec::from_iter(traceback.lines().map_while(|line| line.strip_prefix(margin)));
+    let lines = python_traceback(rest)?;
+    // Python prints the innermost frame last.
     let frames = Vec::from_iter(lines.iter().rev().copied().filter_map(parse_python_frame));
     let message = lines.iter().find(|line| !line.starts_with(' '))?;
+    let class = message.split(':').next()?;
     Some(CrashReport {
-        kind: ProgramFailure::Exception(message.split(':').next()?.to_owned()),
+        kind: ProgramFailure::Exception(class.to_owned()),
         place: frames.first().map(|frame| frame.function.to_owned()),
         what: format!("raised an uncaught exception in thread \"{thread}\": {message}"),
         frames,
     })
+}
+
+/// The lines that follow the heading of the traceback that counts.
+fn python_traceback(report: &str) -> Option<Vec<&str>> {
+    // The lines of an exception group have a margin, and the tracebacks of its members follow its own.
+    if let Some((_, group)) = report.split_once("+ Exception Group Traceback (most recent call last):\n") {
+        return Some(group.lines().map_while(|line| line.strip_prefix("  | ")).collect());
+    }
+    let (_, last) = report.rsplit_once("Traceback (most recent call last):\n")?;
+    Some(last.lines().collect())
 }
 
 /// Parses a frame of Python: `File "PATH", line N, in FUNCTION`.

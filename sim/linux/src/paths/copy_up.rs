@@ -4,7 +4,8 @@
 use seedbed_core::devices::disk::{Dentry, DirNo, Follow, ROOT};
 use seedbed_core::world;
 
-use super::{Resolved, lower, normalize, over_disk, walk_disk};
+use super::walk::walk_disk;
+use super::{Resolved, lower, normalize, over_disk};
 use crate::abi::Result;
 use crate::abi::errno::ENOENT;
 use crate::fd::metadata;

@@ -7,7 +7,8 @@
 use seedbed_core::devices::disk::{Attributes, Dentry, Follow};
 use seedbed_core::world;
 
-use super::{below, is_missing, lower, may_create, mounts, normalize, over_disk, parent_of, path_of_name};
+use super::walk::is_missing;
+use super::{below, lower, may_create, mounts, normalize, over_disk, parent_of, path_of_name};
 use crate::process::Thread;
 
 /// The standard directories with their modes.

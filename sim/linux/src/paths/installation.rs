@@ -1,4 +1,16 @@
-//! The files of the host that belong to an executable, and that a program therefore sees without asking for them.
+//! Finds the *installation* of an executable: the files of the host that belong to it, and that a program therefore
+//! sees without asking for them.
+//!
+//! The installation is guessed from the path. A *prefix* is a directory with conventional entries such as `bin` and
+//! `lib`, as for `configure --prefix`.
+//!
+//! | executable | installation |
+//! |---|---|
+//! | `/usr/bin/redis-server` | `/usr` |
+//! | `/opt/kafka/bin/start` | `/opt/kafka` |
+//! | `/srv/jdk/bin/java` | all of the prefix `/srv/jdk`, which has one of the [`MARKERS`] |
+//! | `/srv/app/bin/server` | only the conventional entries of the prefix, such as `/srv/app/lib` |
+//! | `/srv/app/target/debug/server` | none |
 
 use std::path::{Path, PathBuf};
 
@@ -30,47 +42,56 @@ const MARKERS: [&[&str]; 6] = [
 /// The directories in which unrelated files lie side by side, besides the home directories in `/home`.
 const SHARED: [&str; 7] = ["/", "/home", "/opt", "/root", "/tmp", "/var", "/var/tmp"];
 
-/// The *installation* of an executable, which is empty unless its path shows one. It is `/usr`, the executable's
-/// directory in `/opt`, or else what belongs to its prefix. A virtual environment includes the Python that it is made
-/// from. Some of the paths may not exist.
-pub(crate) fn of(host: &Executables, executable: &Path) -> Vec<PathBuf> {
+/// Returns the installation of an executable. That of a virtual environment includes the Python from which the
+/// environment was made. Some of the paths may not exist.
+pub(crate) fn paths_of(host: &Executables, executable: &Path) -> Vec<PathBuf> {
     let mut paths = own_files(host, executable);
     if is_in_virtual_environment(host, executable) {
-        // Its interpreter is a link to that Python, or else a copy.
-        let linked = resolve_on_host(host, &executable.with_file_name("python"));
-        let copied = home_of_python(host, executable).map(|home| home.join("python"));
-        paths.extend([linked].into_iter().chain(copied).flat_map(|python| own_files(host, &python)));
+        // The interpreter of the environment is either a link to the original Python, or a copy of it.
+        let link_target = resolve_on_host(host, &executable.with_file_name("python"));
+        let home = home_of_python(host, executable);
+        paths.extend(own_files(host, &link_target));
+        if let Some(home) = home {
+            paths.extend(own_files(host, &home.join("python")));
+        }
     }
     paths
 }
 
+/// As [`paths_of`], without the original Python of a virtual environment.
 fn own_files(host: &Executables, executable: &Path) -> Vec<PathBuf> {
     if executable.starts_with("/usr") {
         return vec!["/usr".into()];
     }
-    let directories = || executable.ancestors().skip(1);
-    if let Some(package) = directories().find(|directory| directory.parent() == Some(Path::new("/opt"))) {
+    let mut directories = executable.ancestors().skip(1);
+    if let Some(package) = directories.find(|directory| directory.parent() == Some(Path::new("/opt"))) {
         return vec![package.to_owned()];
     }
 
-    // The prefix is the parent of a directory such as `bin` that is at most two levels above the executable.
-    let has_executables = |directory: &&Path| EXECUTABLE_DIRECTORIES.iter().any(|name| directory.ends_with(name));
-    let is_prefix = |it: &&Path| it.is_absolute() && it.parent().is_some() && *it != Path::new("/var");
-    let Some(prefix) = directories().take(2).find(has_executables).and_then(Path::parent).filter(is_prefix) else {
-        return Vec::new();
-    };
-    // It may just as well be a project or a home directory.
+    let Some(prefix) = prefix_of(executable) else { return Vec::new() };
     if MARKERS.iter().any(|marker| marker.iter().all(|name| exists(host, &prefix.join(name)))) {
         return vec![prefix.to_owned()];
     }
+    // Without a marker, the prefix may be a project or a home directory, whose other files must stay hidden.
     EXECUTABLE_DIRECTORIES.iter().chain(&DATA_DIRECTORIES).map(|name| prefix.join(name)).collect()
+}
+
+/// The parent of a directory such as `bin` that is at most two levels above the executable.
+fn prefix_of(executable: &Path) -> Option<&Path> {
+    let mut nearest = executable.ancestors().skip(1).take(2);
+    let bin = nearest.find(|directory| EXECUTABLE_DIRECTORIES.iter().any(|name| directory.ends_with(name)))?;
+    let prefix = bin.parent()?;
+    // `/bin` and `/var/lib` have conventional names, but do not belong to one package.
+    let is_system_directory = prefix == Path::new("/") || prefix == Path::new("/var");
+    if prefix.is_absolute() && !is_system_directory { Some(prefix) } else { None }
 }
 
 /// The directory of an executable, unless that is known to hold unrelated files.
 pub(crate) fn own_directory(executable: &Path) -> Option<&Path> {
-    let is_shared =
-        |it: &Path| SHARED.iter().any(|shared| it == Path::new(shared)) || it.parent() == Some("/home".as_ref());
-    executable.parent().filter(|directory| !is_shared(directory))
+    let directory = executable.parent()?;
+    let is_home = directory.parent() == Some(Path::new("/home"));
+    let is_shared = SHARED.iter().any(|shared| directory == Path::new(shared));
+    if is_home || is_shared { None } else { Some(directory) }
 }
 
 /// Whether an executable must be started by this path, even if that is a link. Python finds its virtual environment by
@@ -83,7 +104,7 @@ pub(crate) fn needs_own_path(host: &Executables, executable: &Path) -> bool {
     if own_files(host, executable).is_empty() {
         return false;
     }
-    let is_link = files::status(host, executable, Links::Keep).is_ok_and(|found| found.target().is_some());
+    let is_link = files::status(host, executable, Links::Keep).is_ok_and(|found| found.is_link());
     is_link && is_script(host, &resolve_on_host(host, executable))
 }
 
@@ -94,15 +115,22 @@ fn is_script(host: &Executables, path: &Path) -> bool {
 
 /// Whether an executable is in the `bin` of a virtual environment.
 fn is_in_virtual_environment(host: &Executables, executable: &Path) -> bool {
-    let bin = executable.parent().filter(|it| it.is_absolute() && it.ends_with("bin") && *it != Path::new("/usr/bin"));
-    bin.is_some_and(|bin| exists(host, &bin.with_file_name(VIRTUAL_ENVIRONMENT)))
+    let Some(directory) = executable.parent() else { return false };
+    let is_candidate = directory.is_absolute() && directory.ends_with("bin") && directory != Path::new("/usr/bin");
+    is_candidate && exists(host, &directory.with_file_name(VIRTUAL_ENVIRONMENT))
 }
 
 /// The directory of the Python from which the virtual environment of an executable was made.
 fn home_of_python(host: &Executables, executable: &Path) -> Option<PathBuf> {
-    let file = files::open(host, &executable.parent()?.with_file_name(VIRTUAL_ENVIRONMENT)).ok()??;
-    let mut settings = str::from_utf8(file.read().ok()?.bytes()).ok()?.lines().filter_map(|line| line.split_once('='));
-    settings.find(|(key, _)| key.trim() == "home").map(|(_, home)| home.trim().into())
+    let path = executable.parent()?.with_file_name(VIRTUAL_ENVIRONMENT);
+    let Ok(Some(file)) = files::open(host, &path) else { return None };
+    let contents = file.read().ok()?;
+    let text = str::from_utf8(contents.bytes()).ok()?;
+
+    // The file has a line such as `home = /usr/bin`.
+    let mut settings = text.lines().filter_map(|line| line.split_once('='));
+    let (_, home) = settings.find(|(key, _)| key.trim() == "home")?;
+    Some(home.trim().into())
 }
 
 fn exists(host: &Executables, path: &Path) -> bool {

@@ -6,7 +6,8 @@ use loader::Sanitizer;
 use seedbed_core::devices::disk::{Entry, Follow};
 
 use super::generated::OWN_EXECUTABLE;
-use super::{Resolved, from_root, links, mounts, normalize, start_of, walk_disk};
+use super::walk::{start_of, walk_disk};
+use super::{Resolved, from_root, links, mounts, normalize};
 use crate::abi::errno::ENOENT;
 use crate::abi::{Fd, Result};
 use crate::fd::directory::Directory;
@@ -21,62 +22,86 @@ pub(super) const PRELOADED: &str = "/seedbed/preload.so";
 
 const PRELOAD_LIST: &str = "/etc/ld.so.preload";
 
+/// Resolves a path in a system call of the dynamic linker.
 pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
-    let preloaded = || files::preloaded_library().ok_or(ENOENT);
-    let has_address_sanitizer = || thread.process.exe().file.contents.sanitizer() == Some(Sanitizer::Address);
+    let has_root_directory = thread.process.program().root_directory.is_some();
     match path {
-        // AddressSanitizer replaces many of the same functions. Ours would hide its checks, and call into it by names
-        // that it cannot pass on to the C library.
-        PRELOAD_LIST if has_address_sanitizer() => return Err(ENOENT),
-        PRELOAD_LIST => {
-            // The list exists only if the library that it names does.
-            preloaded()?;
-            return Ok(Resolved::File(ReadOnly::generated(&path[1..], PRELOADED)));
+        PRELOAD_LIST => preload_list(thread),
+        PRELOADED => {
+            let file = files::preloaded_library().ok_or(ENOENT)?;
+            library(path, file)
         }
-        PRELOADED => return Ok(Resolved::File(ReadOnly::library(path, preloaded()?)?)),
-        // With the host's copy, no assertion would reach the simulator.
-        assertions::LIBRARY => return Err(ENOENT),
-        _ if thread.process.program().root_directory.is_some() => {
-            return super::resolve_on_node(thread, at, path, follow);
-        }
-        // The linker reads this link to expand `$ORIGIN`, so it needs the path on the host. If the executable is in a
-        // mount, the linker finds the libraries through that mount.
-        OWN_EXECUTABLE if follow != Follow::Always => {
-            let file = &thread.process.exe().file;
-            let real = file.real.as_deref().filter(|real| real.is_absolute() && !is_mounted(thread, &file.path));
-            let target = real.map_or_else(|| format!("/{}", file.path), to_text);
-            return Ok(Resolved::Link { path: path.to_owned(), target, owner: None });
-        }
-        _ => {}
+        // With the host's copy of this library, no assertion would reach the simulator.
+        assertions::LIBRARY => Err(ENOENT),
+        _ if has_root_directory => super::resolve_on_node(thread, at, path, follow),
+        OWN_EXECUTABLE if follow != Follow::Always => Ok(link_to_executable(thread)),
+        _ => resolve_on_node_or_host(thread, at, path, follow),
     }
+}
 
+/// Generates `/etc/ld.so.preload`.
+fn preload_list(thread: &Thread) -> Result<Resolved> {
+    // AddressSanitizer replaces many of the same functions. The preloaded ones would hide its checks, and call into it
+    // by names that it cannot pass on to the C library.
+    if thread.process.exe().file.contents.sanitizer() == Some(Sanitizer::Address) {
+        return Err(ENOENT);
+    }
+    // The list exists only if the library that it names does.
+    if files::preloaded_library().is_none() {
+        return Err(ENOENT);
+    }
+    Ok(Resolved::File(ReadOnly::generated(&normalize(PRELOAD_LIST), PRELOADED)))
+}
+
+/// The link `/proc/self/exe`, which the linker reads to expand `$ORIGIN`. It leads to the executable's path on the
+/// host, unless the executable is in a mount. The linker then finds the libraries through that mount.
+fn link_to_executable(thread: &Thread) -> Resolved {
+    let file = &thread.process.exe().file;
+    let target = match &file.real {
+        Some(real) if real.is_absolute() && !is_mounted(thread, &file.path) => to_text(real),
+        _ => format!("/{}", file.path),
+    };
+    Resolved::Link { path: OWN_EXECUTABLE.to_owned(), target, owner: None }
+}
+
+/// Looks for a library or a directory on the disk, then in the mounts, and then anywhere on the host.
+fn resolve_on_node_or_host(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
     let (dir, from_dir) = start_of(thread, at, path)?;
     if let Ok(dentry) = walk_disk(thread, dir, &from_dir, follow)
         && let Ok(Entry::File(_)) = dentry.found()
     {
         return Ok(Resolved::Disk(dentry));
     }
+
     if from_root(thread, at, path).is_some_and(|path| leads_through_mount(thread, &path)) {
-        return Ok(match super::resolve_on_node(thread, at, path, follow)? {
-            Resolved::File(ReadOnly { contents: Contents::Host(file), .. }) => {
-                Resolved::File(ReadOnly::library(path, file)?)
-            }
-            resolved => resolved,
-        });
+        return resolve_in_mount(thread, at, path, follow);
     }
 
-    let real = path.starts_with('/').then(|| to_path(path));
-    match real.map(|real| files::open(&thread.process.program().host, &real)) {
-        Some(Ok(Some(file))) => Ok(Resolved::File(ReadOnly::library(path, file)?)),
-        Some(Ok(None)) => Ok(directory(path)),
-        // A directory that only the node has must be found too. The linker never again searches a directory that it
-        // has once found missing.
-        _ if walk_disk(thread, dir, &from_dir, follow).is_ok_and(|dentry| dentry.directory().is_ok()) => {
-            Ok(directory(path))
-        }
-        Some(Err(error)) => Err(error.into()),
-        None => Err(ENOENT),
+    let on_host = open_on_host(thread, path);
+    // A directory that only the node has must be found too. The linker never again searches a directory that it has
+    // once found missing.
+    if on_host.is_err() && walk_disk(thread, dir, &from_dir, follow).is_ok_and(|dentry| dentry.directory().is_ok()) {
+        return Ok(directory(path));
     }
+    match on_host? {
+        Some(file) => library(path, file),
+        None => Ok(directory(path)),
+    }
+}
+
+fn resolve_in_mount(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
+    match super::resolve_on_node(thread, at, path, follow)? {
+        Resolved::File(ReadOnly { contents: Contents::Host(file), .. }) => library(path, file),
+        resolved => Ok(resolved),
+    }
+}
+
+/// Returns the host's file at an absolute path, or `None` for a directory. A relative path refers only to the node.
+fn open_on_host(thread: &Thread, path: &str) -> Result<Option<files::File>> {
+    if !path.starts_with('/') {
+        return Err(ENOENT);
+    }
+    Ok(files::open(&thread.process.program().host, &to_path(path))?)
 }
 
 fn is_mounted(thread: &Thread, path: &str) -> bool {
@@ -85,8 +110,15 @@ fn is_mounted(thread: &Thread, path: &str) -> bool {
 
 /// Whether an absolute path names something in a mount, as it is written or as it resolves.
 fn leads_through_mount(thread: &Thread, path: &str) -> bool {
-    let is_resolved_to_mount = || links::resolve_on_node(thread, path, true).is_ok_and(|it| is_mounted(thread, &it));
-    !thread.process.program().mounts.is_empty() && (is_mounted(thread, &normalize(path)) || is_resolved_to_mount())
+    if thread.process.program().mounts.is_empty() {
+        return false;
+    }
+    is_mounted(thread, &normalize(path))
+        || links::resolve_on_node(thread, path, true).is_ok_and(|resolved| is_mounted(thread, &resolved))
+}
+
+fn library(path: &str, file: files::File) -> Result<Resolved> {
+    ReadOnly::library(path, file).map(Resolved::File)
 }
 
 fn directory(path: &str) -> Resolved {

@@ -8,28 +8,41 @@ use std::path::{Path, PathBuf};
 use seedbed_core::devices::disk::{Follow, ROOT};
 use seedbed_core::programs::Executables;
 
-use super::{MAX_SYMLINKS, Resolved, follow_link, is_missing, link_at, lower, mounts, normalize, walk_disk};
+use super::walk::{follow_link, is_missing, link_at, walk_disk};
+use super::{MAX_SYMLINKS, Resolved, lower, mounts, normalize};
 use crate::abi::Result;
 use crate::abi::errno::ELOOP;
 use crate::host::files::{self, Found, Links, to_path, to_text};
 use crate::process::{ProcessTree, Thread};
 
 /// Returns the normalized path without links. `target_of` reads the link at a normalized path, if there is one. The
-/// path need not exist.
+/// path need not exist. A link in its last component is followed only with `follows_last`.
 pub(super) fn resolve(path: &str, follows_last: bool, target_of: impl Fn(&str) -> Option<String>) -> Result<String> {
     let mut path = path.to_owned();
     for _ in 0..=MAX_SYMLINKS {
-        let mut ends = path.match_indices('/').map(|(end, _)| end).chain(follows_last.then_some(path.len()));
-        let followed = ends.find_map(|end| {
-            let link = normalize(&path[..end]);
-            Some(follow_link(&link, &target_of(&link)?, &path[end..]))
-        });
-        match followed {
+        match follow_first_link(&path, follows_last, &target_of) {
             Some(next) => path = next,
             None => return Ok(normalize(&path)),
         }
     }
     Err(ELOOP)
+}
+
+/// Replaces the first link in a path by its target. Returns `None` if the path has no link to follow.
+fn follow_first_link(path: &str, follows_last: bool, target_of: &impl Fn(&str) -> Option<String>) -> Option<String> {
+    let mut component_ends: Vec<usize> = path.match_indices('/').map(|(end, _)| end).collect();
+    if follows_last {
+        component_ends.push(path.len());
+    }
+
+    for end in component_ends {
+        let (prefix, rest) = path.split_at(end);
+        let prefix = normalize(prefix);
+        if let Some(target) = target_of(&prefix) {
+            return Some(follow_link(&prefix, &target, rest));
+        }
+    }
+    None
 }
 
 /// Resolves a path as a process would, but changes nothing on the disk.
@@ -45,7 +58,7 @@ pub(crate) fn resolve_off_disk(tree: &ProcessTree, path: &str, follows_last: boo
     resolve(path, follows_last, |link| find_off_disk(tree, link)?.target())
 }
 
-/// What a mount or the lower layer has at a normalized path without links.
+/// Looks up a normalized path without links in the mounts, and then in the lower layer.
 pub(super) fn find_off_disk(tree: &ProcessTree, path: &str) -> Option<Found> {
     mounts::find(tree, path).or_else(|| lower::find(tree, path))?.ok()
 }
@@ -64,5 +77,8 @@ pub(crate) fn read_off_disk(tree: &ProcessTree, path: &str) -> Option<String> {
 pub(crate) fn resolve_on_host(host: &Executables, path: &Path) -> PathBuf {
     let absolute = |path: &str| to_path(&format!("/{path}"));
     let target_of = |link: &str| files::status(host, &absolute(link), Links::Keep).ok()?.target();
-    resolve(&to_text(path), true, target_of).map_or_else(|_| path.to_owned(), |path| absolute(&path))
+    match resolve(&to_text(path), true, target_of) {
+        Ok(resolved) => absolute(&resolved),
+        Err(_) => path.to_owned(),
+    }
 }

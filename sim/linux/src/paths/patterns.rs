@@ -2,13 +2,16 @@
 //!
 //! The program and the trigger may each reach a file by any of its names. So a pattern is compared, as it is written
 //! and as it resolves, with the path that the program has used and with every other path of the file on the disk.
+//!
+//! For example, if `/data` is a link to `/mnt/db`, the patterns `/data/*.log` and `/mnt/db/*.log` both match a write to
+//! `/mnt/db/1.log`.
 
 use std::collections::BTreeSet;
 
 use seedbed_core::base::glob_matches;
 use seedbed_core::world;
 
-use super::{PathArg, below, from_root, links, normalize, parent_of, path_of_descriptor, path_of_file, read_path};
+use super::{PathArg, below, from_root, links, normalize, parent_of, path_of_file, read_path};
 use crate::abi::Fd;
 use crate::fd::OpenFile;
 use crate::process::Thread;
@@ -29,7 +32,9 @@ impl Operands {
     pub(crate) fn of_arguments(thread: &Thread, arguments: Vec<PathArg>, keeps_links: bool) -> Operands {
         let mut operands = Operands { keeps_links, ..Operands::default() };
         for PathArg { at, path } in arguments {
-            if let Some(path) = read_path(thread, path).ok().and_then(|path| from_root(thread, at, &path)) {
+            if let Ok(written) = read_path(thread, path)
+                && let Some(path) = from_root(thread, at, &written)
+            {
                 operands.add_named(&path);
                 operands.resolved.extend(links::resolve_on_node(thread, &path, !keeps_links).ok());
             } else if let Ok(file) = thread.file(at) {
@@ -56,53 +61,85 @@ impl Operands {
     }
 
     fn add_named(&mut self, path: &str) {
-        // Where `..` leads depends on the links before it.
+        // A path with `..` cannot be normalized by its text, because its meaning depends on the links before the `..`.
         if !path.split('/').any(|name| name == "..") {
             self.named.push(normalize(path));
         }
     }
 
-    /// Those of the patterns that match one of the files.
+    /// Returns the patterns that match one of the files.
     pub(crate) fn matching(&self, thread: &Thread, mut patterns: Vec<String>) -> Vec<String> {
         if self.named.is_empty() && self.resolved.is_empty() {
             return Vec::new();
         }
-        let all = self.named.iter().chain(&self.resolved).cloned().chain(self.other_names(thread));
-        let paths = Vec::from_iter(all.map(|path| format!("/{path}")));
-        let matches = |pattern: &str| paths.iter().any(|path| glob_matches(pattern, path));
-        patterns.retain(|pattern| matches(pattern) || self.resolve(thread, pattern).is_some_and(|it| matches(&it)));
+
+        let other_names = self.other_names(thread);
+        let all_names = self.named.iter().chain(&self.resolved).chain(&other_names);
+        let paths: Vec<String> = all_names.map(|path| format!("/{path}")).collect();
+        patterns.retain(|pattern| {
+            if matches_any(pattern, &paths) {
+                return true;
+            }
+            self.resolve_pattern(thread, pattern).is_some_and(|resolved| matches_any(&resolved, &paths))
+        });
         patterns
     }
 
     /// Resolves the part of a pattern that precedes its first wildcard. A relative pattern begins at the working
     /// directory, unless it begins with a wildcard.
-    fn resolve(&self, thread: &Thread, pattern: &str) -> Option<String> {
-        let start = match pattern.chars().next()? {
-            '/' => String::new(),
-            '*' => return Some(normalize(pattern)),
-            _ => path_of_descriptor(thread, Fd::CWD)?,
-        };
-        // No link has a wildcard in its name, so the rest stays as it is.
-        Some(format!("/{}", links::resolve_on_node(thread, &format!("{start}/{pattern}"), !self.keeps_links).ok()?))
+    fn resolve_pattern(&self, thread: &Thread, pattern: &str) -> Option<String> {
+        if pattern.is_empty() {
+            return None;
+        }
+        if pattern.starts_with('*') {
+            return Some(normalize(pattern));
+        }
+
+        let absolute = from_root(thread, Fd::CWD, pattern)?;
+        // No link has a wildcard in its name, so the rest of the pattern stays as it is.
+        let resolved = links::resolve_on_node(thread, &absolute, !self.keeps_links).ok()?;
+        Some(format!("/{resolved}"))
     }
 
     /// The hard links of the files, and the paths that lead to them through a symbolic link of the disk.
     fn other_names(&self, thread: &Thread) -> Vec<String> {
         let files = world::with(|world| world.disk().namespace().files());
-        let own = files.iter().filter(|(path, _)| !self.keeps_links && self.resolved.contains(path));
-        let inodes = BTreeSet::from_iter(own.map(|(_, status)| status.inode));
+
+        // A call such as unlink(2) acts on one name, and does not affect the other hard links of the file.
+        let mut inodes = BTreeSet::new();
+        if !self.keeps_links {
+            let operands = files.iter().filter(|(path, _)| self.resolved.contains(path));
+            inodes.extend(operands.map(|(_, status)| status.inode));
+        }
+
         let mut names = Vec::new();
         for (name, status) in files {
             if status.is_symlink()
                 && let Ok(target) = links::resolve_on_node(thread, &name, true)
             {
-                let rests = self.resolved.iter().filter_map(|path| below(path, &target));
-                let rests = rests.filter(|rest| !self.keeps_links || !rest.is_empty());
-                names.extend(rests.map(|rest| normalize(&format!("{name}/{rest}"))));
+                names.extend(self.names_through_link(&name, &target));
             } else if inodes.contains(&status.inode) {
                 names.push(name);
             }
         }
         names
     }
+
+    /// The paths that reach the files through one symbolic link, whose resolved target is given.
+    fn names_through_link(&self, link: &str, target: &str) -> Vec<String> {
+        let mut names = Vec::new();
+        for path in &self.resolved {
+            let Some(rest) = below(path, target) else { continue };
+            // The link would be the last component, which this call does not follow.
+            if rest.is_empty() && self.keeps_links {
+                continue;
+            }
+            names.push(normalize(&format!("{link}/{rest}")));
+        }
+        names
+    }
+}
+
+fn matches_any(pattern: &str, paths: &[String]) -> bool {
+    paths.iter().any(|path| glob_matches(pattern, path))
 }

@@ -12,9 +12,12 @@ use seedbed_core::world;
 
 use super::Thread;
 use crate::abi::USER;
-use crate::abi::capability::{CAP_DAC_OVERRIDE, CAP_FOWNER, FOR_FILES, OF_ROOT};
+use crate::abi::capability::{CAP_DAC_OVERRIDE, CAP_FOWNER, FILE_CAPABILITIES, ROOT_CAPABILITIES};
 use crate::abi::signal::SigInfo;
 use crate::abi::socket::Ucred;
+
+/// The user id of root.
+const ROOT: u32 = 0;
 
 /// The user ids or the group ids of a thread.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -36,6 +39,7 @@ impl Ids {
     }
 }
 
+/// The five capability sets of a thread, each with one bit for each capability.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Capabilities {
     pub effective: u64,
@@ -43,7 +47,7 @@ pub(crate) struct Capabilities {
     pub inheritable: u64,
     pub bounding: u64,
     pub ambient: u64,
-    /// `PR_SET_KEEPCAPS`.
+    /// Whether the permitted set survives when the thread gives up root: `PR_SET_KEEPCAPS`.
     pub are_kept: bool,
 }
 
@@ -57,17 +61,18 @@ pub(crate) struct Credentials {
 }
 
 impl Default for Credentials {
-    /// Those of a program that was given no user.
+    /// The credentials of a program that was given no user.
     fn default() -> Credentials {
         Credentials::new(Owner { user: USER, group: USER }, Rc::default())
     }
 }
 
 impl Credentials {
-    /// Those of a program that the simulator starts.
+    /// The credentials of a program that the simulator starts.
     pub(crate) fn new(Owner { user, group }: Owner, groups: Rc<[u32]>) -> Credentials {
-        let permitted = if user == 0 { OF_ROOT } else { 0 };
-        let capabilities = Capabilities { permitted, effective: permitted, bounding: OF_ROOT, ..Default::default() };
+        let permitted = if user == ROOT { ROOT_CAPABILITIES } else { 0 };
+        let capabilities =
+            Capabilities { permitted, effective: permitted, bounding: ROOT_CAPABILITIES, ..Default::default() };
         Credentials { user: Ids::all(user), group: Ids::all(group), groups, capabilities }
     }
 
@@ -75,28 +80,35 @@ impl Credentials {
     pub(crate) fn set_user(&mut self, new: Ids) {
         let old = std::mem::replace(&mut self.user, new);
         let sets = &mut self.capabilities;
-        if old.has(0) && !new.has(0) {
+
+        // A thread that can no longer return to root loses its capabilities.
+        if old.has(ROOT) && !new.has(ROOT) {
             sets.ambient = 0;
             if !sets.are_kept {
                 sets.permitted = 0;
                 sets.effective = 0;
             }
         }
-        match ((old.effective, new.effective), (old.file_system, new.file_system)) {
-            ((0, 1..), _) => sets.effective = 0,
-            ((1.., 0), _) => sets.effective = sets.permitted,
-            (_, (0, 1..)) => sets.effective &= !FOR_FILES,
-            (_, (1.., 0)) => sets.effective |= sets.permitted & FOR_FILES,
-            _ => {}
+
+        // The effective set follows the effective id. If only the file system id changes to or from root, just the
+        // capabilities for files follow it.
+        if old.effective == ROOT && new.effective != ROOT {
+            sets.effective = 0;
+        } else if old.effective != ROOT && new.effective == ROOT {
+            sets.effective = sets.permitted;
+        } else if old.file_system == ROOT && new.file_system != ROOT {
+            sets.effective &= !FILE_CAPABILITIES;
+        } else if old.file_system != ROOT && new.file_system == ROOT {
+            sets.effective |= sets.permitted & FILE_CAPABILITIES;
         }
     }
 
-    /// Those with which access(2) checks a path.
+    /// The credentials with which access(2) checks a path.
     pub(crate) fn of_real_user(&self) -> Credentials {
         let mut real = self.clone();
         real.user.file_system = self.user.real;
         real.group.file_system = self.group.real;
-        real.capabilities.effective = if self.user.real == 0 { self.capabilities.permitted } else { 0 };
+        real.capabilities.effective = if self.user.real == ROOT { self.capabilities.permitted } else { 0 };
         real
     }
 }
@@ -108,6 +120,7 @@ impl Thread {
 
     pub(crate) fn change_credentials(&self, change: impl FnOnce(&mut Credentials)) {
         change(&mut self.credentials.borrow_mut());
+        // The process keeps the ids of its main thread, since a zombie has no threads.
         if self.id == self.process.id {
             self.process.user.set(self.credentials().user);
         }
@@ -121,28 +134,41 @@ impl Thread {
         self.credentials().capabilities.effective & capability != 0
     }
 
-    /// The credentials that it has once it has executed a file. No file has capabilities of its own.
+    /// The credentials that the thread has once it has executed a file. No file has capabilities of its own.
     pub(crate) fn credentials_after_exec(&self, file: Attributes) -> Credentials {
         let mut new = self.credentials().clone();
         let may_gain = self.process.setting(libc::PR_SET_NO_NEW_PRIVS) == 0;
-        let owner_if = |bits: u32| file.owner.filter(|_| may_gain && file.mode & bits == bits);
-        let user = owner_if(S_ISUID).map_or(new.user.effective, |owner| owner.user);
-        let group = owner_if(S_ISGID | S_IXGRP).map_or(new.group.effective, |owner| owner.group);
 
+        // The set-user-ID and set-group-ID bits change the effective ids. The latter counts only if the group may
+        // execute the file.
+        let mut user = new.user.effective;
+        let mut group = new.group.effective;
+        if may_gain && let Some(owner) = file.owner {
+            if file.mode & S_ISUID != 0 {
+                user = owner.user;
+            }
+            if file.mode & S_ISGID != 0 && file.mode & S_IXGRP != 0 {
+                group = owner.group;
+            }
+        }
+
+        // Root regains its capabilities. Any other user keeps only the ambient ones, and only if its ids stay the same.
         let sets = &mut new.capabilities;
-        if (user, group) != (new.user.effective, new.group.effective) {
+        if user != new.user.effective || group != new.group.effective {
             sets.ambient = 0;
         }
-        let granted = if user == 0 || new.user.real == 0 { sets.bounding | sets.inheritable } else { sets.ambient };
+        let is_root = user == ROOT || new.user.real == ROOT;
+        let granted = if is_root { sets.bounding | sets.inheritable } else { sets.ambient };
         sets.permitted = if may_gain { granted } else { granted & sets.permitted };
-        sets.effective = if user == 0 { sets.permitted } else { sets.ambient };
+        sets.effective = if user == ROOT { sets.permitted } else { sets.ambient };
         sets.are_kept = false;
+
         new.user = Ids { real: new.user.real, ..Ids::all(user) };
         new.group = Ids { real: new.group.real, ..Ids::all(group) };
         new
     }
 
-    /// The credentials and the current time, with which it accesses files.
+    /// The credentials and the current time, with which the thread accesses files.
     pub(crate) fn caller(&self) -> Caller {
         let Credentials { user, group, groups, .. } = &*self.credentials();
         Caller {
@@ -155,19 +181,19 @@ impl Thread {
         }
     }
 
-    /// What `SO_PEERCRED` reports of it.
+    /// The ids that `SO_PEERCRED` reports for the thread.
     pub(crate) fn as_peer(&self) -> Ucred {
         let Credentials { user, group, .. } = *self.credentials();
         Ucred { process: self.process.id, user: user.effective, group: group.effective }
     }
 
-    /// What `SCM_CREDENTIALS` reports of it.
+    /// The ids that `SCM_CREDENTIALS` reports for the thread.
     pub(crate) fn as_sender(&self) -> Ucred {
         let Credentials { user, group, .. } = *self.credentials();
         Ucred { process: self.process.id, user: user.real, group: group.real }
     }
 
-    /// The information of a signal that it sends. The code is `SI_USER` or `SI_TKILL`.
+    /// The information of a signal that the thread sends. The code is `SI_USER` or `SI_TKILL`.
     pub(crate) fn signal_info(&self, signal: i32, code: i32) -> SigInfo {
         SigInfo::from_process(signal, code, self.process.id, self.credentials().user.real)
     }

@@ -19,15 +19,15 @@ use crate::fd::stream::with_aliases;
 
 /// Something that ends the wait of a thread, other than a signal that interrupts it, or its deadline.
 pub(crate) enum Awaited {
-    /// One of these events. The reference is weak, because it must not keep the file open.
+    /// One of these events on a file. The reference is weak, because it must not keep the file open.
     File(Weak<OpenFile>, Events),
-    /// Its removal from the waiters for futexes.
+    /// The thread's removal from the waiters for futexes.
     Futex,
     /// The end of the child with this id, or of any child.
     Exit(Option<i32>),
     /// The release of all locks that conflict with this one.
     Lock(Lock),
-    /// One of these signals, which it may have blocked.
+    /// One of these signals, which the thread may have blocked.
     Signal(SignalSet),
 }
 
@@ -55,7 +55,8 @@ impl ProcessTable {
         Waiters::of_node().assert_invariants(self);
         locks::assert_invariants();
         for process in self.select(|_| true) {
-            process.assert_relations(self);
+            process.assert_memberships(self);
+            process.assert_parent(self);
             process.descriptors.borrow().assert_invariants();
             // A stopped process takes no input, and all its threads are woken when it continues.
             if !process.is_stopped() {
@@ -66,7 +67,8 @@ impl ProcessTable {
 }
 
 impl Process {
-    fn assert_relations(&self, table: &ProcessTable) {
+    /// Checks the process against its group, its session and its program.
+    fn assert_memberships(&self, table: &ProcessTable) {
         let id = self.id;
         let relations = &self.relations;
         let group = relations.group.get();
@@ -74,9 +76,15 @@ impl Process {
         let is_in_one_session = table.group(group).iter().all(|member| member.relations.session.get() == session);
         assert!(is_in_one_session, "the process group {group} is in several sessions");
         assert!(session != id || group == id, "process {id} leads a session, but not a group");
+
         let is_member = self.tree.processes().iter().any(|member| member.id == id);
         assert!(is_member != self.has_ended(), "process {id} and its program disagree on whether it has ended");
+    }
 
+    /// Checks that a zombie can be reaped, and that a running process has a living parent or was adopted by init.
+    fn assert_parent(&self, table: &ProcessTable) {
+        let id = self.id;
+        let relations = &self.relations;
         let parent = table.get(relations.parent.get()).ok().filter(|parent| !parent.has_ended());
         if let Some(status) = self.exit_status.get() {
             let is_released = self.thread_count() == 0 && self.descriptors.borrow().files().next().is_none();
@@ -95,23 +103,41 @@ impl Process {
 
     fn assert_no_lost_wake_up(&self) {
         let (asleep, awake): (Vec<_>, Vec<_>) = self.threads().into_iter().partition(|thread| thread.is_asleep());
-        // A signal for the process wakes only one of the threads that could take it.
-        let unclaimed = awake.iter().fold(self.signals.pending_set(), |set, thread| set & thread.blocked());
+
+        // A signal for the process wakes only one of the threads that could take it. So it is unclaimed only if all
+        // threads that are awake have blocked it.
+        let mut unclaimed_signals = self.signals.pending_set();
+        for thread in &awake {
+            unclaimed_signals &= thread.blocked();
+        }
+
         for thread in asleep {
-            let call = thread.call.number.get().map_or("a call", |call| call.name());
-            let lost = |why| format!("thread {} on {} still sleeps in {call}, {why}", thread.id, node::this().name());
-            let deliverable = (thread.own_pending_signals() | unclaimed) & !thread.blocked();
-            assert!(deliverable == 0, "{}", lost("although it has a signal"));
-            let is_ready = thread.call.awaited.borrow().iter().any(|awaited| awaited.has_happened(&thread));
-            assert!(!is_ready, "{}", lost("although the call can continue"));
-            // The kernel's own invariants ensure that no timer is overdue. The node's clock may drift past one.
-            let has_timer = || world::with(|world| world.kernel.has_timer(&thread.task.waker.borrow()));
-            assert!(!thread.call.has_deadline.get() || has_timer(), "{}", lost("without a timer for its deadline"));
+            if let Some(why) = thread.lost_wake_up(unclaimed_signals) {
+                let call = thread.call.number.get().map_or("a call", |call| call.name());
+                panic!("thread {} on {} still sleeps in {call}, {why}", thread.id, node::this().name());
+            }
         }
     }
 }
 
 impl Thread {
+    /// If this sleeping thread has missed a wake-up, or will miss one, returns the end of a sentence that says why.
+    fn lost_wake_up(&self, unclaimed_signals: SignalSet) -> Option<&'static str> {
+        let deliverable = (self.own_pending_signals() | unclaimed_signals) & !self.blocked();
+        if deliverable != 0 {
+            return Some("although it has a signal");
+        }
+        if self.call.awaited.borrow().iter().any(|awaited| awaited.has_happened(self)) {
+            return Some("although the call can continue");
+        }
+        // The deadline is not compared with the node's clock, which may drift past it. The kernel's own invariants
+        // ensure that no timer is overdue.
+        if self.call.has_deadline.get() && !world::with(|world| world.kernel.has_timer(&self.task.waker.borrow())) {
+            return Some("without a timer for its deadline");
+        }
+        None
+    }
+
     /// Whether it is blocked in [`Thread::wait`], and has not been woken.
     fn is_asleep(&self) -> bool {
         self.call.is_blocked.get() && world::with(|world| world.kernel.is_asleep(&self.task.waker.borrow()))
@@ -145,16 +171,20 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
+    /// The id of the first process of a node.
+    const SHELL: i32 = 100;
+
     /// Starts a shell on the node `a`, and calls `tamper` with its thread when that has been blocked for a while.
     fn start(sim: &Sim, script: &'static str, tamper: fn(&Thread)) -> seedbed_core::base::NodeId {
         sim.node("a", move || async move {
             let mut child = Program::new("/bin/sh").args(["-c", script]).spawn();
             sleep(SECOND).await;
-            tamper(&ProcessTable::of_node().thread(100).unwrap());
+            tamper(&ProcessTable::of_node().thread(SHELL).unwrap());
             child.wait().await;
         })
     }
 
+    /// Runs [`start`] until nothing happens, and returns the message of the invariant that is then violated.
     fn error_of(script: &'static str, tamper: fn(&Thread)) -> String {
         let run = simulate(1, |sim| {
             start(sim, script, tamper);
@@ -166,6 +196,7 @@ mod tests {
         }
     }
 
+    /// Removes a thread from a wait queue, so that it misses its wake-up.
     fn forget(thread: &Thread, queue: &WaitQueue) {
         queue.forget(&thread.task.waker.borrow());
     }
@@ -176,6 +207,7 @@ mod tests {
 
     #[test]
     fn a_lost_wake_up_is_an_error_of_the_harness() {
+        // In each case, the thread misses another kind of event: input, the exit of a child, a signal, or its deadline.
         let input = error_of("exec cat", |thread| {
             forget(thread, thread.file(Fd(0)).unwrap().pollable().unwrap().wait_queue().unwrap());
             write_input(thread);
@@ -207,8 +239,8 @@ mod tests {
             let waiter = Waiter {
                 key,
                 bits: ANY_BITS,
-                process: 100,
-                thread: 100,
+                process: SHELL,
+                thread: SHELL,
                 has_timeout: false,
                 has_expired: false,
                 waker,
@@ -220,15 +252,15 @@ mod tests {
     }
 
     #[test]
-    fn relatives_must_agree() {
+    fn inconsistent_parents_and_sessions_are_errors_of_the_harness() {
         fn child() -> Rc<Process> {
-            ProcessTable::of_node().get(101).unwrap()
+            ProcessTable::of_node().get(SHELL + 1).unwrap()
         }
         let orphan = error_of("cat; true", |_| child().relations.parent.set(7));
         assert!(orphan.contains("process 101 has lost its parent"), "{orphan}");
         let thread = error_of("cat; true", |_| child().relations.parent_thread.set(7));
         assert!(thread.contains("process 101 is the child of thread 7"), "{thread}");
-        let session = error_of("cat; true", |_| child().relations.session.set(101));
+        let session = error_of("cat; true", |_| child().relations.session.set(SHELL + 1));
         assert!(session.contains("the process group 100 is in several sessions"), "{session}");
     }
 
@@ -264,6 +296,7 @@ mod tests {
     #[test]
     fn a_paused_node_and_a_stopped_process_may_have_input() {
         let run = simulate(1, |sim| {
+            // The run halts right after the write, so that the node is paused before the woken thread can read.
             let node = start(sim, "exec cat", |thread| {
                 write_input(thread);
                 world::with(|world| world.kernel.halted = true);

@@ -45,10 +45,10 @@ pub(crate) use lifecycle::{Exe, ExecFile, Loaded};
 use memory::VirtualMemory;
 pub(crate) use relations::StateChange;
 use seedbed_core::base::wait_queue::IN;
-pub(crate) use spawn::{Spawn, VolumeCopy};
+pub(crate) use spawn::{ExitCause, GivenFile, Mount, Spawn, VolumeCopy};
 pub(crate) use table::ProcessTable;
-pub(crate) use thread::{FollowUp, Scheduling, Thread, random_stream, random_words};
-pub(crate) use tree::ProcessTree;
+pub(crate) use thread::{FollowUp, MAX_THREAD_NAME, Scheduling, Thread, random_stream, random_words};
+pub(crate) use tree::{LowerEntry, ProcessTree};
 
 use crate::abi::errno::ESRCH;
 use crate::abi::{Fd, Result};
@@ -62,6 +62,16 @@ use crate::fd::{Object, OpenFile, inotify};
 pub(crate) enum ExitStatus {
     Exited(u8),
     Signaled(i32),
+}
+
+impl ExitStatus {
+    /// The status as a shell reports it: the exit code, or 128 plus the number of the signal.
+    pub(crate) fn shell_code(self) -> i32 {
+        match self {
+            ExitStatus::Exited(code) => code.into(),
+            ExitStatus::Signaled(signal) => 128 + signal,
+        }
+    }
 }
 
 pub(crate) struct Process {

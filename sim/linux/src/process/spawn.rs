@@ -10,29 +10,29 @@ use seedbed_core::programs::Executables;
 
 use crate::fd::console::StdoutUse;
 
-/// What a program is started with.
+/// The settings of a program. Most are set by the methods of [`Program`](crate::program::Program), which describe them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Spawn {
     /// The name in its arguments, and in failures.
     pub name: String,
-    /// The executable on the host, and where all paths of the host are looked up.
+    /// The path of the executable on the host.
     pub path: PathBuf,
+    /// The source of the host's files, which is either this host or the copies of a saved run.
     pub host: Executables,
     /// The absolute path of the command as it was written, if `argv[0]` must keep its links.
     pub started_as: Option<PathBuf>,
     pub args: Vec<String>,
     /// Unless it is empty, a command line that runs in place of the executable, and sees the same files.
     pub command: Vec<String>,
-    /// `NAME=VALUE`.
+    /// The environment variables, as `NAME=VALUE`.
     pub env: Vec<String>,
-    /// Directories of the host, each with the path at which the program sees it.
-    pub mounts: Vec<(PathBuf, String)>,
+    pub mounts: Vec<Mount>,
     /// Directories of the host that lie below the disk, at their own paths.
     pub overlays: Vec<PathBuf>,
     /// A directory of the host that lies below all of the disk, in place of the host's own software.
     pub root_directory: Option<PathBuf>,
-    /// What lies over the root directory and below the disk, by absolute path: a path of the host, or else the root
-    /// directory's own files.
+    /// The volumes over the root directory, by absolute path. The value is the host's path for a bind mount, and `None`
+    /// for a volume that begins with the root directory's own files.
     pub volumes: BTreeMap<String, Option<PathBuf>>,
     /// The copies that other nodes have of its volumes.
     pub volume_copies: Vec<VolumeCopy>,
@@ -46,8 +46,7 @@ pub(crate) struct Spawn {
     pub user: Option<String>,
     /// The working directory, if it is not the root.
     pub directory: Option<String>,
-    /// Read-only files: the absolute path and the text of each.
-    pub files: Vec<(String, Vec<u8>)>,
+    pub files: Vec<GivenFile>,
     /// Ports for which a bind to loopback is a bind to all addresses.
     pub published: Vec<u16>,
     pub cpus: usize,
@@ -57,8 +56,7 @@ pub(crate) struct Spawn {
     pub is_test: bool,
     /// How much work the run may do while the test stays blocked, before that counts as a deadlock.
     pub patience: Option<u64>,
-    /// Pairs of a text and a name. If the last output contains the text, the name is added to the signature of an exit.
-    pub causes: Vec<(String, String)>,
+    pub causes: Vec<ExitCause>,
     /// Whether it is the node's server.
     pub is_server: bool,
     /// Whether a supervisor restarts the node when its server exits.
@@ -72,6 +70,30 @@ pub(crate) struct Spawn {
     pub allows_crashes: bool,
     /// Whether its standard output has a reader.
     pub is_read: bool,
+}
+
+/// A file or a directory of the host that the program can read.
+#[derive(Clone, Debug)]
+pub(crate) struct Mount {
+    /// The absolute path on the node.
+    pub at: String,
+    /// The path on the host.
+    pub real: PathBuf,
+}
+
+/// A read-only file that is not stored on the disk.
+#[derive(Clone, Debug)]
+pub(crate) struct GivenFile {
+    /// The absolute path on the node.
+    pub at: String,
+    pub contents: Vec<u8>,
+}
+
+/// A reason for which a server exits. If its last output contains `text`, `name` is added to the failure's signature.
+#[derive(Clone, Debug)]
+pub(crate) struct ExitCause {
+    pub name: String,
+    pub text: String,
 }
 
 /// The copy that another node has of a shared volume.

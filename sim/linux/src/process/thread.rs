@@ -20,6 +20,9 @@ use crate::abi::{Fd, Ptr, Result, Sysno};
 use crate::fd::OpenFile;
 use crate::time::{Deadline, Steps, Wakeup};
 
+/// The longest name of a thread in bytes. Linux's `TASK_COMM_LEN` is 16, including the NUL.
+pub(crate) const MAX_THREAD_NAME: usize = 15;
+
 thread_local!(static RUNNING: RefCell<Weak<Thread>> = const { RefCell::new(Weak::new()) });
 
 pub(crate) struct Thread {
@@ -112,10 +115,11 @@ pub(crate) struct Call {
     pub number: Cell<Option<Sysno>>,
     /// Whether the dynamic linker has made the call.
     pub is_in_linker: Cell<bool>,
-    /// Whether it waits with a timeout.
+    /// Whether the call waits with a timeout.
     pub has_deadline: Cell<bool>,
-    /// Whether it is in [`Thread::wait`], and what the last attempt of that wait has lacked.
+    /// Whether the thread is in [`Thread::wait`].
     pub(super) is_blocked: Cell<bool>,
+    /// The events that would end that wait, as noted by its latest attempt.
     pub(super) awaited: RefCell<Vec<Awaited>>,
     pub follow_up: Cell<Option<FollowUp>>,
     /// A buffer that reads and writes reuse.
@@ -136,7 +140,7 @@ pub(crate) enum FollowUp {
 pub(crate) struct UnfinishedLines {
     /// A line of output, or the report of a panic.
     pub output: Cell<String>,
-    /// A crash report of Go or the JVM.
+    /// A crash report of Go, the JVM or CPython.
     pub report: RefCell<String>,
     /// The report of a sanitizer.
     pub sanitizer_report: RefCell<String>,
@@ -152,8 +156,8 @@ pub(crate) fn random_stream(thread: i32, execs: u32) -> u32 {
 
 /// The words of a random stream from an index on. Each incarnation has its own streams.
 pub(crate) fn random_words(stream: u32, from: u64) -> impl Iterator<Item = u64> {
-    let (key, incarnation) =
-        world::with(|world| (world.node(world.kernel.here()).random, world.kernel.current.incarnation));
+    let key = world::with(|world| world.node(world.kernel.here()).random);
+    let incarnation = world::with(|world| world.kernel.current.incarnation);
     // A draw is a pure function of the node's key, an entity and an index, so the stream needs no state.
     let entity = u64::from(incarnation) << 32 | u64::from(stream);
     (from..=u64::MAX).map(move |index| key.draw(entity, index).0)
@@ -271,19 +275,23 @@ impl Thread {
         self.call.is_blocked.set(true);
         let result = poll_fn(|cx| {
             self.call.awaited.borrow_mut().clear();
+
             // A process that is stopped or killed takes no more input.
             if self.process.is_stopped() {
-                Poll::Pending
-            } else if !self.process.is_dying()
-                && let Some(result) = attempt(cx.waker())
-            {
-                Poll::Ready(result.map(Some))
-            } else if self.is_interrupted() {
-                Poll::Ready(Err(ERESTARTSYS))
-            } else if let Some(sleep) = &mut sleep {
-                Pin::new(sleep).poll(cx).map(|()| Ok(None))
-            } else {
-                Poll::Pending
+                return Poll::Pending;
+            }
+            let outcome = if self.process.is_dying() { None } else { attempt(cx.waker()) };
+
+            // A result takes precedence over a signal, and a signal over the deadline.
+            if let Some(result) = outcome {
+                return Poll::Ready(result.map(Some));
+            }
+            if self.is_interrupted() {
+                return Poll::Ready(Err(ERESTARTSYS));
+            }
+            match &mut sleep {
+                Some(sleep) => Pin::new(sleep).poll(cx).map(|()| Ok(None)),
+                None => Poll::Pending,
             }
         })
         .await;
@@ -297,9 +305,10 @@ impl Thread {
         self.call.awaited.borrow_mut().push(awaited);
     }
 
-    /// What would end its wait, if it is blocked and has noted anything.
+    /// The events that would end the current wait, if the thread is blocked and has noted anything.
     pub(crate) fn awaited(&self) -> Option<Ref<'_, Vec<Awaited>>> {
-        Some(self.call.awaited.borrow()).filter(|awaited| self.call.is_blocked.get() && !awaited.is_empty())
+        let awaited = self.call.awaited.borrow();
+        if self.call.is_blocked.get() && !awaited.is_empty() { Some(awaited) } else { None }
     }
 
     /// The process for whose record lock it is waiting.
@@ -358,12 +367,12 @@ impl Thread {
         Ok(self.memory.write_bytes(pointer.address, bytes)?)
     }
 
-    /// The name that prctl(2) and `/proc` show. It has at most 15 bytes.
+    /// The name that prctl(2) and `/proc` show.
     pub(crate) fn command_name(&self) -> String {
         let own = self.name.borrow();
         let of_process = self.process.name();
         let name = if own.is_empty() { &*of_process } else { &**own };
-        name[..name.floor_char_boundary(15)].to_owned()
+        name[..name.floor_char_boundary(MAX_THREAD_NAME)].to_owned()
     }
 
     /// The processors that it may run on, one bit for each.
@@ -392,10 +401,10 @@ impl Thread {
 
     /// How a failure names the thread.
     pub(crate) fn title(&self) -> String {
-        if self.id == self.process.id {
-            return if self.process.is_main() { "the main thread".to_owned() } else { format!("process {}", self.id) };
-        }
-        match &**self.name.borrow() {
+        let is_leader = self.id == self.process.id;
+        match self.name.borrow().as_str() {
+            _ if is_leader && self.process.is_main() => "the main thread".to_owned(),
+            _ if is_leader => format!("process {}", self.id),
             "" => format!("thread {}", self.id),
             name => format!("thread {} ({name})", self.id),
         }

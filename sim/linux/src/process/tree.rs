@@ -29,9 +29,8 @@ pub(crate) struct ProcessTree {
     pub sent_by_faults: Cell<SignalSet>,
     /// The number of its system calls that have blocked or had an effect. It stands still in a livelock.
     pub progress: Cell<u64>,
-    /// The [lower layer](crate::paths::lower), as pairs of a path that the program sees, without the leading `/`, and
-    /// the path on the host that provides it.
-    pub lower: RefCell<Vec<(String, PathBuf)>>,
+    /// The [lower layer](crate::paths::lower). The first entry that covers a path provides it.
+    pub lower: RefCell<Vec<LowerEntry>>,
     /// The owners and the modes in the lower layer, if it states them.
     pub owners: Option<Arc<Owners>>,
     /// Those with which the main process starts.
@@ -40,6 +39,14 @@ pub(crate) struct ProcessTree {
     pub test: Option<TestState>,
     /// The processes that have not ended, oldest first.
     pub(super) members: RefCell<Vec<Weak<Process>>>,
+}
+
+/// A file or a directory tree of the host in the lower layer.
+pub(crate) struct LowerEntry {
+    /// The normalized path at which the program sees it.
+    pub at: String,
+    /// Its path on the host.
+    pub real: PathBuf,
 }
 
 impl ProcessTree {

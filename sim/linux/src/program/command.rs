@@ -1,38 +1,21 @@
 //! Starting a program on a node.
 
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
-use std::rc::Rc;
-use std::task::Poll;
 use std::time::Duration;
 
-use libc::{SIGKILL, SIGTERM};
 use loader::LoadError;
-use seedbed_core::api::sync::oneshot;
-use seedbed_core::api::{event, node, time};
 use seedbed_core::base::NodeId;
-use seedbed_core::base::failure::ProgramFailure;
-use seedbed_core::base::{Failure, FailureKind};
 use seedbed_core::programs::Executables;
 use seedbed_core::trace::OutputStream;
-use seedbed_core::world::{self, Crash};
+use seedbed_core::world;
 
+use super::child::{Child, loaded_or_fail};
 use super::executable::file_name;
-use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
-use crate::monitor::{assertions, failures};
-use crate::paths::{installation, lower};
-use crate::process::VolumeCopy;
-use crate::process::{ExitStatus, Process, Spawn};
-
-/// The time after which a server that `kill_process` has ended is started again, as with the default of systemd.
-const RESTART_DELAY: Duration = Duration::from_millis(100);
-
-/// A [note](seedbed_core::api::event::note) that the `kill_process` fault has killed the server of a node. The node
-/// stays up, but the restarted server has lost everything that the old one held in memory.
-#[derive(Clone, Copy, Debug)]
-pub struct MainProcessKilled;
+use crate::monitor::assertions;
+use crate::paths::{installation, search};
+use crate::process::{ExitCause, GivenFile, Mount, Spawn, VolumeCopy};
 
 /// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
 #[derive(Clone, Debug)]
@@ -45,7 +28,7 @@ impl Program {
         let path = executable.as_ref().to_owned();
         Program(Spawn { name: file_name(&path), path, cpus: 2, is_read: true, ..Spawn::default() })
             .env(assertions::VARIABLE, assertions::PATH)
-            .env("PATH", lower::PATH)
+            .env("PATH", search::PATH)
     }
 
     /// Adds an argument.
@@ -93,7 +76,7 @@ impl Program {
     /// If `directory` is relative, it is resolved from the working directory of the command or test that performs the
     /// run.
     pub fn mount(mut self, directory: impl Into<PathBuf>, at: &str) -> Program {
-        self.0.mounts.push((directory.into(), at.to_owned()));
+        self.0.mounts.push(Mount { at: at.to_owned(), real: directory.into() });
         self
     }
 
@@ -196,7 +179,7 @@ impl Program {
     /// file is not stored on the disk, so faults do not affect it. Writes to it fail with `EROFS`. If it begins with
     /// `#!`, it is executable.
     pub fn file(mut self, at: &str, contents: impl Into<Vec<u8>>) -> Program {
-        self.0.files.push((at.to_owned(), contents.into()));
+        self.0.files.push(GivenFile { at: at.to_owned(), contents: contents.into() });
         self
     }
 
@@ -249,7 +232,7 @@ impl Program {
     /// let server = seedbed_programs::program::Program::new("server").exit_cause("bad-log", "cannot read the log");
     /// ```
     pub fn exit_cause(mut self, cause: &str, text: &str) -> Program {
-        self.0.causes.push((text.to_owned(), cause.to_owned()));
+        self.0.causes.push(ExitCause { name: cause.to_owned(), text: text.to_owned() });
         self
     }
 
@@ -336,14 +319,16 @@ impl Program {
     ///
     /// Panics if it is called outside a node's task.
     pub fn spawn(mut self) -> Child {
+        // A fault may have crashed the node earlier in this poll.
         if !world::with(|world| world.kernel.current.alive) {
-            return Child(None);
+            return Child { main: None };
         }
+
         self.0.host = Executables::provided();
         self.0.allows_panics |= world::with(|world| world.node(world.kernel.here()).allows_panics);
         let name = self.0.name.clone();
         let process = self.find_executables().and_then(|()| exec::spawn(self.0));
-        Child(loaded_or_fail(&name, process))
+        Child { main: loaded_or_fail(&name, process) }
     }
 
     /// Replaces the names of the executables by their paths on the host. Those of a root directory are found later.
@@ -352,239 +337,39 @@ impl Program {
         if program.root_directory.is_some() {
             return Ok(());
         }
-        let find = |name: &PathBuf| match program.host.paths.get(&*name.to_string_lossy()) {
-            Some(path) => Some(path.clone()),
-            None if name.is_absolute() => Some(name.clone()),
-            None => None,
+
+        let Some(path) = path_on_host(&program.host, &program.path) else {
+            let why = format!("no executable is named `{}`: declare it with `executable` in `describe`", program.name);
+            return Err(LoadError::Program(why));
         };
-        let undeclared =
-            || format!("no executable is named `{}`: declare it with `executable` in `describe`", program.name);
-        program.path = find(&program.path).ok_or_else(|| LoadError::Program(undeclared()))?;
-        let is_installed = |executable: &PathBuf| !installation::of(&program.host, executable).is_empty();
-        program.installed = program.installed.iter().filter_map(find).filter(is_installed).collect();
+        program.path = path;
+
+        program.installed = program.installed.iter().filter_map(|name| path_on_host(&program.host, name)).collect();
+        program.installed.retain(|executable| !installation::paths_of(&program.host, executable).is_empty());
 
         add_installed_to_path(program);
         Ok(())
     }
 }
 
+/// The path of the declared executable with this name. An absolute path needs no declaration.
+fn path_on_host(host: &Executables, name: &Path) -> Option<PathBuf> {
+    match host.paths.get(&*name.to_string_lossy()) {
+        Some(path) => Some(path.clone()),
+        None if name.is_absolute() => Some(name.to_owned()),
+        None => None,
+    }
+}
+
 /// Puts the directories of the [installed](Program::install) executables first in `PATH`, in their order, unless the
 /// caller has changed that variable.
 fn add_installed_to_path(program: &mut Spawn) {
-    let default = format!("PATH={}", lower::PATH);
+    let default = format!("PATH={}", search::PATH);
     let Some(variable) = program.env.iter_mut().find(|variable| **variable == default) else { return };
     let value_start = "PATH=".len();
     for directory in program.installed.iter().rev().filter_map(|executable| executable.parent()?.to_str()) {
         if !variable[value_start..].split(':').any(|known| known == directory) {
             variable.insert_str(value_start, &format!("{directory}:"));
         }
-    }
-}
-
-/// Returns the process that was started, or fails the run if the program could not be loaded.
-fn loaded_or_fail(name: &str, result: Result<Rc<Process>, LoadError>) -> Option<Rc<Process>> {
-    match result {
-        Ok(process) => Some(process),
-        Err(why) => {
-            fail_to_load(name, why);
-            None
-        }
-    }
-}
-
-fn fail_to_load(name: &str, why: LoadError) {
-    if let LoadError::Host(why) = why {
-        return world::fail_host(why);
-    }
-    let text = format!("{} cannot start {name}: {why}", node::this().name());
-    let kind = FailureKind::Program { name: name.to_owned(), how: ProgramFailure::CannotLoad };
-    world::with(|world| world.fail(Failure::new(kind, world.kernel.now, text)));
-}
-
-/// A running program. The process and all its descendants are killed when this value is dropped or the node crashes.
-///
-/// As for a server, a panic, a fault or an abort in the program fails its node. The caller is responsible for checking
-/// the exit code.
-#[must_use = "dropping it kills the process"]
-pub struct Child(Option<Rc<Process>>);
-
-impl Child {
-    /// Writes a line to standard input, followed by a line break. This method never blocks.
-    pub fn write_line(&mut self, line: &str) {
-        if let Some(process) = &self.0
-            && let Some(input) = &*process.tree.input.borrow()
-        {
-            input.push(&[line.as_bytes(), b"\n"].concat());
-        }
-    }
-
-    /// Calls `watcher` for each subsequent line of output, with colour codes removed, and with the stream to which the
-    /// line was written.
-    ///
-    /// The call is made during the program's `write`. A fault that the watcher triggers therefore takes effect before
-    /// the thread's next step, and an operation that it records begins before the request is sent.
-    ///
-    /// The watcher also receives the JSON lines for `setup_complete` and `send_event` from
-    /// [the Antithesis SDK](super#assertions), as if they had been written to standard error.
-    pub fn watch(&mut self, watcher: impl Fn(&str, OutputStream) + 'static) {
-        if let Some(process) = &self.0 {
-            process.tree.console.watcher.replace(Some(Rc::new(watcher)));
-        }
-    }
-
-    /// Closes standard input.
-    pub fn close_stdin(&mut self) {
-        if let Some(process) = &self.0 {
-            process.tree.input.take();
-        }
-    }
-
-    /// Returns the next line of standard output without its line break. Returns `None` once the program has terminated
-    /// and no descendant still has its standard output open. A line longer than 16 MiB is cut at that length. This
-    /// method is cancel-safe.
-    pub async fn next_line(&mut self) -> Option<String> {
-        self.process().await.next_line().await
-    }
-
-    /// Waits for the program to terminate, and returns its exit code, or 128 plus the signal number if a signal
-    /// terminated it. This method is cancel-safe.
-    pub async fn wait(&mut self) -> i32 {
-        let process = self.process().await;
-        match process.ended().await {
-            // The tests have passed, and the process has lived on only for the search for leaks. On a host it would
-            // have exited with 0 at that point, so whatever has happened since does not count.
-            _ if process.tree.test.as_ref().is_some_and(|test| test.has_ended.get()) => 0,
-            ExitStatus::Exited(code) => code.into(),
-            ExitStatus::Signaled(signal) => 128 + signal,
-        }
-    }
-
-    /// Returns the last lines of both output streams below a heading, to be appended to the explanation of a failure.
-    /// The text is empty if the program has printed nothing.
-    pub fn last_output(&self) -> String {
-        self.0.as_deref().map(failures::last_lines).unwrap_or_default()
-    }
-
-    /// Describes the goroutines that a [Go test](Program::as_test) has left blocked, with their stacks. The text begins
-    /// with `leaked`, so that it can follow the name of the test. Returns `None` if there are none, or if the program
-    /// has not terminated yet.
-    ///
-    /// To find them, a test executable that has passed lives on for up to 87 s of virtual time. That is shorter if its
-    /// goroutines end, or if they keep running.
-    pub fn leak(&self) -> Option<String> {
-        self.0.as_ref()?.tree.test.as_ref()?.leak.borrow().clone()
-    }
-
-    /// Calls `watcher` whenever a [Go test](Program::as_test) is marked as failed, which follows the output of its
-    /// message.
-    #[doc(hidden)]
-    pub fn watch_failures(&mut self, watcher: impl Fn() + 'static) {
-        if let Some(test) = self.0.as_ref().and_then(|process| process.tree.test.as_ref()) {
-            _ = test.on_failure.set(Box::new(watcher));
-        }
-    }
-
-    /// Waits until a [test](Program::as_test) is about to make the first call after which its schedule can vary, or has
-    /// terminated. The calling thread of the test is held until the result is dropped.
-    #[doc(hidden)]
-    pub async fn hold_before_schedule(&mut self) -> Option<oneshot::Sender<()>> {
-        let process = self.process().await;
-        let (holder, held) = oneshot::channel();
-        process.tree.test.as_ref()?.hold.set(Some(holder));
-        let mut held = pin!(held);
-        let mut ended = pin!(process.ended());
-        poll_fn(|cx| match held.as_mut().poll(cx) {
-            Poll::Ready(release) => Poll::Ready(release.ok()),
-            Poll::Pending => ended.as_mut().poll(cx).map(|_| None),
-        })
-        .await
-    }
-
-    /// Returns whether it was the main thread that called `exit`. Returns `None` if no thread did, or if the thread
-    /// says nothing about the caller: in a signal handler, and after an `exec`, which makes any thread the main one.
-    #[doc(hidden)]
-    pub fn has_main_thread_exited(&self) -> Option<bool> {
-        let process = self.0.as_ref().filter(|process| process.execs.get() == 0)?;
-        Some(process.exiting_thread.get()? == process.id)
-    }
-
-    /// Returns the names of the processes that the program has left running, such as a daemon. The list is empty until
-    /// the program itself has terminated.
-    pub fn orphans(&self) -> Vec<String> {
-        let Some(main) = &self.0 else { return Vec::new() };
-        let running = main.tree.processes();
-        if running.iter().any(|process| Rc::ptr_eq(process, main)) {
-            return Vec::new();
-        }
-        running.iter().map(|process| process.name().to_string()).collect()
-    }
-
-    /// Sends a signal to the program.
-    ///
-    /// # Panics
-    ///
-    /// Panics if `signal` is not between 1 and 64.
-    pub fn signal(&self, signal: i32) {
-        assert!((1..=64).contains(&signal), "expected a signal number from 1 to 64, found {signal}");
-        if let Some(process) = &self.0 {
-            process.send(SigInfo::from_init(signal));
-        }
-    }
-
-    /// Acts as the service manager of a server, until its node is down.
-    async fn supervise(&mut self) {
-        while let Some(main) = self.0.clone() {
-            let status = main.ended().await;
-            let tree = &main.tree;
-            let sent = tree.sent_by_faults.take();
-            let was_sent = |signal: i32| sent & set_of(signal) != 0;
-            // A shell reports the signal that has ended its child as the exit code 128 plus that signal.
-            let is_due_to = |signal: i32| {
-                was_sent(signal)
-                    && [ExitStatus::Signaled(signal), ExitStatus::Exited(128 + signal as u8)].contains(&status)
-            };
-
-            let has_terminated_on_request =
-                was_sent(SIGTERM) && (status == ExitStatus::Exited(0) || is_due_to(SIGTERM) || is_due_to(SIGKILL));
-            if has_terminated_on_request {
-                tree.terminate().await;
-                return world::crash(&[node::this()], Crash::Process);
-            }
-            if !is_due_to(SIGKILL) {
-                return failures::fail_ended(&main, status);
-            }
-
-            // The fault `kill_process` has ended the server.
-            if tree.program.is_read {
-                // The code that talks to the server through its pipes must start again too, so the whole node restarts.
-                let why = format!("{} was killed", main.name());
-                return world::with(|world| world.restart_later(world.kernel.here(), why));
-            }
-            event::note(MainProcessKilled);
-            time::sleep(RESTART_DELAY).await;
-            self.0 = loaded_or_fail(&tree.program.name, exec::start_main(tree));
-            self.close_stdin();
-        }
-    }
-
-    /// Returns the main process. If there is none, the run has failed or the node has crashed, so this never returns.
-    async fn process(&self) -> &Process {
-        if let Some(process) = &self.0 { process } else { pending().await }
-    }
-}
-
-impl Drop for Child {
-    fn drop(&mut self) {
-        if let Some(process) = &self.0 {
-            // The watcher must not get half a line.
-            process.tree.console.watcher.take();
-            process.tree.kill();
-        }
-    }
-}
-
-impl std::fmt::Debug for Child {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Child").finish_non_exhaustive()
     }
 }

@@ -1,4 +1,6 @@
-//! Executables: where they come from, and how the harness reaches this crate through them.
+//! The executables that a system declares. Each is built with Cargo or Go, or is found on the host, before any run.
+//!
+//! An executable also gives the harness its access to this crate, through the traits [`DynExecutable`] and [`Runtime`].
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -109,7 +111,7 @@ impl Executable {
     ///
     /// Fails if the executable does not build, is not installed, or cannot be loaded on this host.
     pub fn prepare(&self) -> Result<PathBuf, ExecutableError> {
-        // Builds have a lock of their own. Holding that of the table would block the runs on other threads.
+        // Builds have their own lock, because holding the lock of `Executables` would block the runs on other threads.
         static PREPARING: Mutex<()> = Mutex::new(());
         let known = || Executables::provided().paths.remove(&self.name);
         if let Some(path) = known() {
@@ -125,38 +127,69 @@ impl Executable {
         Ok(path)
     }
 
+    /// Does the work of [`Executable::prepare`], without its cache.
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
         Linux.check_host()?;
-        let path = match &self.source {
-            Source::Cargo(directory, bin, options) => build_binary(directory, bin, options, loader::ATOMICS_OBJECT)?,
-            Source::Tests(directory, flags) | Source::PlainTests(directory, flags) => {
-                let atomics = matches!(self.source, Source::Tests(..)).then_some(loader::ATOMICS_OBJECT);
-                let targets = TestTarget::build(directory, flags, atomics)?;
-                let found = targets.into_iter().find(|it| it.name == self.name);
-                found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
-            }
-            Source::GoTests(go, import_path) => go.build(import_path)?,
-            Source::GoHelper(go) => return go.build_helper(Path::new(&self.name)),
-            Source::Installed(path) if path.components().count() > 1 => path.clone(),
-            Source::Installed(name) => {
-                search(name).ok_or_else(|| ExecutableError(format!("`{}` is not in PATH: install it", self.name)))?
-            }
-            Source::FirstInstalled(candidates) => {
-                let found = candidates
-                    .iter()
-                    .find_map(|it| if it.contains('/') { newest_match(it) } else { search(it.as_ref()) });
-                found.ok_or_else(|| {
-                    ExecutableError(format!("cannot find {}: install it, or add it to PATH", self.name))
-                })?
-            }
-        };
-        let in_real_directory = path.parent().and_then(|it| it.canonicalize().ok()).map(|it| it.join(file_name(&path)));
-        if let Some(path) = in_real_directory.filter(|it| installation::needs_own_path(&Executables::default(), it)) {
-            return check(Spawn { path: path.clone(), ..Spawn::default() }).and(Ok(path));
+        let path = self.build_or_find()?;
+        // A helper may be a plugin, which cannot be loaded as a program.
+        if matches!(self.source, Source::GoHelper(_)) {
+            return Ok(path);
+        }
+
+        if let Some(link) = in_canonical_directory(&path)
+            && installation::needs_own_path(&Executables::default(), &link)
+        {
+            check_loadable(link.clone())?;
+            return Ok(link);
         }
         // Libraries are searched beside the file itself, not beside a link to it.
-        check(Spawn { path: path.canonicalize().unwrap_or(path), ..Spawn::default() })
+        check_loadable(path.canonicalize().unwrap_or(path))
     }
+
+    fn build_or_find(&self) -> Result<PathBuf, ExecutableError> {
+        let name = &self.name;
+        match &self.source {
+            Source::Cargo(directory, bin, options) => build_binary(directory, bin, options, loader::ATOMICS_OBJECT),
+            Source::Tests(directory, flags) => build_test(directory, flags, name, Some(loader::ATOMICS_OBJECT)),
+            Source::PlainTests(directory, flags) => build_test(directory, flags, name, None),
+            Source::GoTests(go, import_path) => go.build(import_path),
+            Source::GoHelper(go) => go.build_helper(Path::new(name)),
+            Source::Installed(path) if path.components().count() > 1 => Ok(path.clone()),
+            Source::Installed(command) => {
+                search(command).ok_or_else(|| ExecutableError(format!("`{name}` is not in PATH: install it")))
+            }
+            Source::FirstInstalled(candidates) => {
+                let found = candidates.iter().find_map(|candidate| find_candidate(candidate));
+                found.ok_or_else(|| ExecutableError(format!("cannot find {name}: install it, or add it to PATH")))
+            }
+        }
+    }
+}
+
+/// Builds the targets of `cargo test`, and returns the one with this name. `atomics` is the object file that is linked
+/// for counted atomics.
+fn build_test(
+    directory: &Path,
+    flags: &[String],
+    name: &str,
+    atomics: Option<&[u8]>,
+) -> Result<PathBuf, ExecutableError> {
+    let targets = TestTarget::build(directory, flags, atomics)?;
+    match targets.into_iter().find(|target| target.name == name) {
+        Some(target) => Ok(target.path),
+        None => Err(ExecutableError(format!("`cargo test` has no target `{name}`"))),
+    }
+}
+
+/// Resolves the links in all but the last component of a path.
+fn in_canonical_directory(path: &Path) -> Option<PathBuf> {
+    let directory = path.parent()?.canonicalize().ok()?;
+    Some(directory.join(file_name(path)))
+}
+
+/// Finds a candidate of [`Executable::first_installed`], which is either the pattern of a path or a name.
+fn find_candidate(candidate: &str) -> Option<PathBuf> {
+    if candidate.contains('/') { newest_match(candidate) } else { search(Path::new(candidate)) }
 }
 
 /// Looks a name up in `PATH`, and then where distributions put servers, since only root has that in its `PATH`.
@@ -166,7 +199,8 @@ fn search(name: &Path) -> Option<PathBuf> {
     directories.map(|directory| directory.join(name)).find(|path| path.is_file())
 }
 
-/// Of the files that match a pattern, the one whose path has the highest numbers.
+/// Of the files that match a pattern, the one whose path has the highest numbers: `postgresql/16` wins over
+/// `postgresql/9.6`.
 fn newest_match(pattern: &str) -> Option<PathBuf> {
     let numbers = |path: &PathBuf| -> Vec<u64> {
         path.to_string_lossy().split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
@@ -197,7 +231,7 @@ impl DynExecutable for Executable {
     }
 }
 
-/// This crate, as the harness knows it.
+/// The interface through which the harness calls this crate, on which it does not depend.
 struct Linux;
 
 impl Runtime for Linux {
@@ -239,7 +273,7 @@ pub fn code_map(executable: &Path) -> io::Result<CodeMap> {
 /// Returns the existing files and directories of the host that belong to the executable at an absolute path: its
 /// [installation](super#the-node), or else the directory in which it lies. Call this function outside a run.
 pub fn files_of(executable: &Path) -> Vec<PathBuf> {
-    let mut paths = installation::of(&Executables::default(), executable);
+    let mut paths = installation::paths_of(&Executables::default(), executable);
     if paths.is_empty() {
         paths.push(installation::own_directory(executable).unwrap_or(executable).to_owned());
     }
@@ -265,7 +299,8 @@ pub fn read_host_file(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Checks that a program can be loaded, and returns the path of its executable on the host.
-fn check(program: Spawn) -> Result<PathBuf, ExecutableError> {
+fn check_loadable(path: PathBuf) -> Result<PathBuf, ExecutableError> {
+    let program = Spawn { path, ..Spawn::default() };
     let checked = crate::binfmt::set_up(program).and_then(|tree| {
         crate::binfmt::Invocation::of_program(&tree)?.linker(&tree)?;
         Ok(tree.program.path.clone())

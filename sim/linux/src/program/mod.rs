@@ -271,15 +271,17 @@
 //! - A host process can execute only one run with programs at a time, because programs are loaded at fixed addresses.
 //!   Other runs wait for their turn.
 
+mod child;
 mod command;
 mod debugger;
 mod executable;
-mod image;
+mod initial_disk;
 
-pub use command::{Child, MainProcessKilled, Program};
+pub use child::{Child, MainProcessKilled};
+pub use command::Program;
 pub use debugger::{running_thread, stop_debugger};
 pub use executable::{Executable, code_map, files_of, interpreter_of, read_host_file};
-pub use image::DiskImage;
+pub use initial_disk::InitialDisk;
 pub use loader::ATOMICS_OBJECT;
 pub use seedbed_core::programs::ExecutableError;
 pub use toolchains::build::{BuildOptions, GoCommand, GoPackage, TestTarget};

@@ -1,4 +1,7 @@
 //! capget(2), capset(2), and the operations of prctl(2) on capabilities.
+//!
+//! The first two calls take a header, `[version, thread id]`, and an array with the sets. Each element of the array has
+//! 32 bits of each set, as `[effective, permitted, inheritable]`. The low bits come first.
 
 use crate::abi::capability::{CAP_LAST_CAP, CAP_SETPCAP};
 use crate::abi::errno::*;
@@ -12,68 +15,129 @@ const VERSION_1: i32 = 0x1998_0330;
 const VERSION_2: i32 = 0x2007_1026;
 const VERSION_3: i32 = 0x2008_0522;
 
-/// Returns the number of 32-bit words in a set, and the thread that the header names.
-fn read_header(thread: &Thread, header: Ptr<[i32; 2]>) -> Result<(usize, i32)> {
-    match thread.read(header)? {
-        [VERSION_1, id] => Ok((1, id)),
-        [VERSION_2 | VERSION_3, id] => Ok((2, id)),
-        // Linux replaces an unknown version by its own.
-        [_, id] => thread.write(header, [VERSION_3, id]).and(Err(EINVAL)),
+/// The set of all capabilities that Linux knows.
+const ALL_CAPABILITIES: u64 = (1 << (CAP_LAST_CAP + 1)) - 1;
+
+struct Header {
+    /// The number of 32-bit words in a set.
+    words: usize,
+    /// The thread that the call is about, or 0 for the caller.
+    thread_id: i32,
+}
+
+fn read_header(thread: &Thread, header: Ptr<[i32; 2]>) -> Result<Header> {
+    let [version, thread_id] = thread.read(header)?;
+    match version {
+        VERSION_1 => Ok(Header { words: 1, thread_id }),
+        VERSION_2 | VERSION_3 => Ok(Header { words: 2, thread_id }),
+        _ => {
+            // Linux replaces an unknown version by its own.
+            thread.write(header, [VERSION_3, thread_id])?;
+            Err(EINVAL)
+        }
     }
 }
 
 pub(super) fn capget(thread: &Thread, header: Ptr<[i32; 2]>, into: Ptr<[u32; 3]>) -> Result<()> {
-    let (words, id) = match read_header(thread, header) {
-        // A call without a buffer only asks for the version.
-        Ok(_) | Err(EINVAL) if into.is_null() => return Ok(()),
-        header => header?,
-    };
-    let sets = super::sched::target(thread, id)?.credentials().capabilities;
-    let sets = [sets.effective, sets.permitted, sets.inheritable];
-    (0..words).try_for_each(|word| thread.write(into.at(word), sets.map(|set| (set >> (32 * word)) as u32)))
+    let header = read_header(thread, header);
+    // A call without a buffer only asks for the version, so an unknown version is no error.
+    if into.is_null() && matches!(header, Ok(_) | Err(EINVAL)) {
+        return Ok(());
+    }
+    let Header { words, thread_id } = header?;
+
+    let sets = super::sched::target(thread, thread_id)?.credentials().capabilities;
+    for word in 0..words {
+        let element = [sets.effective, sets.permitted, sets.inheritable].map(|set| (set >> (32 * word)) as u32);
+        thread.write(into.at(word), element)?;
+    }
+    Ok(())
 }
 
 pub(super) fn capset(thread: &Thread, header: Ptr<[i32; 2]>, from: Ptr<[u32; 3]>) -> Result<()> {
-    let (words, id) = read_header(thread, header)?;
-    require([0, thread.id].contains(&id), EPERM)?;
+    let Header { words, thread_id } = read_header(thread, header)?;
+    require(thread_id == 0 || thread_id == thread.id, EPERM)?;
+
     let low = thread.read(from)?;
     let high = if words == 2 { thread.read(from.at(1))? } else { [0; 3] };
-    // Linux ignores the capabilities that it does not know.
-    let join = |set: usize| (u64::from(high[set]) << 32 | u64::from(low[set])) & ((2 << CAP_LAST_CAP) - 1);
-    let [effective, permitted, inheritable] = std::array::from_fn(join);
+    let effective = join_words(low[0], high[0]);
+    let permitted = join_words(low[1], high[1]);
+    let inheritable = join_words(low[2], high[2]);
 
+    // These are the rules of "Programmatically adjusting capability sets" in capabilities(7).
     let old = thread.credentials().capabilities;
     let addable = if thread.is_capable(CAP_SETPCAP) { old.bounding } else { old.bounding & old.permitted };
-    require(inheritable & !(old.inheritable | addable) == 0, EPERM)?;
-    require(permitted & !old.permitted == 0 && effective & !permitted == 0, EPERM)?;
-    let new = Capabilities { effective, permitted, inheritable, ambient: old.ambient & permitted & inheritable, ..old };
-    thread.change_credentials(|credentials| credentials.capabilities = new);
+    require(is_subset(inheritable, old.inheritable | addable), EPERM)?;
+    require(is_subset(permitted, old.permitted), EPERM)?;
+    require(is_subset(effective, permitted), EPERM)?;
+
+    // A capability stays ambient only while it is both permitted and inheritable.
+    let ambient = old.ambient & permitted & inheritable;
+    set_capabilities(thread, Capabilities { effective, permitted, inheritable, ambient, ..old });
     Ok(())
 }
 
 /// Performs an operation of prctl(2) on capabilities, and declines any other.
 pub(super) fn prctl(thread: &Thread, operation: i32, [first, second]: [usize; 2]) -> Result {
-    let set_of = |number: usize| require(number <= CAP_LAST_CAP, EINVAL).map(|()| 1_u64 << number);
-    let mut sets = thread.credentials().capabilities;
-    match (operation, first as i32) {
-        (libc::PR_GET_KEEPCAPS, _) => return Ok(sets.are_kept.into()),
-        (libc::PR_GET_SECUREBITS, _) => return Ok(if sets.are_kept { libc::SECBIT_KEEP_CAPS as usize } else { 0 }),
-        (libc::PR_SET_KEEPCAPS, 0 | 1) => sets.are_kept = first == 1,
-        (libc::PR_CAPBSET_READ, _) => return Ok((sets.bounding & set_of(first)? != 0).into()),
-        (libc::PR_CAPBSET_DROP, _) => {
+    let sets = thread.credentials().capabilities;
+    match operation {
+        libc::PR_GET_KEEPCAPS => Ok(sets.are_kept.into()),
+        libc::PR_GET_SECUREBITS => Ok(if sets.are_kept { libc::SECBIT_KEEP_CAPS as usize } else { 0 }),
+        libc::PR_SET_KEEPCAPS => {
+            require(matches!(first as i32, 0 | 1), EINVAL)?;
+            set_capabilities(thread, Capabilities { are_kept: first == 1, ..sets });
+            Ok(0)
+        }
+        libc::PR_CAPBSET_READ => {
+            let capability = capability_bit(first)?;
+            Ok(is_subset(capability, sets.bounding).into())
+        }
+        libc::PR_CAPBSET_DROP => {
             require(thread.is_capable(CAP_SETPCAP), EPERM)?;
-            sets.bounding &= !set_of(first)?;
+            let capability = capability_bit(first)?;
+            set_capabilities(thread, Capabilities { bounding: sets.bounding & !capability, ..sets });
+            Ok(0)
         }
-        (libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_IS_SET) => return Ok((sets.ambient & set_of(second)? != 0).into()),
-        (libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_RAISE) => {
-            require(sets.permitted & sets.inheritable & set_of(second)? != 0, EPERM)?;
-            sets.ambient |= set_of(second)?;
-        }
-        (libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_LOWER) => sets.ambient &= !set_of(second)?,
-        (libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_CLEAR_ALL) => sets.ambient = 0,
-        (libc::PR_CAP_AMBIENT | libc::PR_SET_KEEPCAPS, _) => return Err(EINVAL),
-        _ => return Err(decline(format_args!("prctl({})", names::PRCTL.show(operation)), EINVAL)),
+        libc::PR_CAP_AMBIENT => prctl_ambient(thread, first as i32, second),
+        _ => Err(decline(format_args!("prctl({})", names::PRCTL.show(operation)), EINVAL)),
     }
-    thread.change_credentials(|credentials| credentials.capabilities = sets);
+}
+
+/// Performs an operation of `PR_CAP_AMBIENT` on the capability with this number.
+fn prctl_ambient(thread: &Thread, operation: i32, number: usize) -> Result {
+    let mut sets = thread.credentials().capabilities;
+    match operation {
+        libc::PR_CAP_AMBIENT_IS_SET => {
+            let capability = capability_bit(number)?;
+            return Ok(is_subset(capability, sets.ambient).into());
+        }
+        libc::PR_CAP_AMBIENT_RAISE => {
+            let capability = capability_bit(number)?;
+            require(is_subset(capability, sets.permitted & sets.inheritable), EPERM)?;
+            sets.ambient |= capability;
+        }
+        libc::PR_CAP_AMBIENT_LOWER => sets.ambient &= !capability_bit(number)?,
+        libc::PR_CAP_AMBIENT_CLEAR_ALL => sets.ambient = 0,
+        _ => return Err(EINVAL),
+    }
+    set_capabilities(thread, sets);
     Ok(0)
+}
+
+fn set_capabilities(thread: &Thread, sets: Capabilities) {
+    thread.change_credentials(|credentials| credentials.capabilities = sets);
+}
+
+/// Joins the two halves of a set. Linux ignores the capabilities that it does not know.
+fn join_words(low: u32, high: u32) -> u64 {
+    ((u64::from(high) << 32) | u64::from(low)) & ALL_CAPABILITIES
+}
+
+fn capability_bit(number: usize) -> Result<u64> {
+    require(number <= CAP_LAST_CAP, EINVAL)?;
+    Ok(1 << number)
+}
+
+fn is_subset(part: u64, whole: u64) -> bool {
+    part & !whole == 0
 }

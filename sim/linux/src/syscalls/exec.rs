@@ -105,7 +105,8 @@ async fn read(thread: &Thread, mut resolved: Resolved, len: u64) -> Result<ExecF
     };
     let path = match &open.object {
         Object::ReadOnly(ReadOnly { path, contents: Contents::Host(file), .. }) => {
-            return binfmt::of_host(thread.process.program(), path.clone(), file.path().to_owned()).map_err(errno_of);
+            return binfmt::open_host_file(thread.process.program(), path.clone(), file.path().to_owned())
+                .map_err(errno_of);
         }
         Object::ReadOnly(generated) => generated.path.clone(),
         Object::Regular(regular) => regular.file.current_path().to_string(),
@@ -115,7 +116,7 @@ async fn read(thread: &Thread, mut resolved: Resolved, len: u64) -> Result<ExecF
     require(len <= MAX_COPY, ENOMEM)?;
     let mut bytes = Vec::new();
     open.read_at(0, len as usize, &mut bytes).await?;
-    binfmt::of_node(&path, &bytes).map_err(errno_of)
+    binfmt::open_node_file(&path, &bytes).map_err(errno_of)
 }
 
 /// The error for an executable that cannot be loaded. If the host is at fault, the run also ends with an error.

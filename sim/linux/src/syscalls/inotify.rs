@@ -18,7 +18,7 @@ use super::table::files_in;
 use crate::abi::errno::*;
 use crate::abi::{Fd, Ptr, Result, Sysno, require};
 use crate::fd::Object;
-use crate::fd::inotify::{CloseNotice, Inotify, Subject};
+use crate::fd::inotify::{AffectedFile, CloseNotice, Inotify};
 use crate::paths::copy_up::writable;
 use crate::paths::{self, PathArg, Resolved};
 use crate::process::Thread;
@@ -104,7 +104,7 @@ pub(crate) struct Observed {
 
 /// A file under one of its names, with its number of hard links.
 struct Named {
-    subject: Subject,
+    subject: AffectedFile,
     links: u32,
 }
 
@@ -125,7 +125,7 @@ fn look_up(thread: &Thread, path: &str, follow: Follow) -> Option<Named> {
         let parent = paths::resolve(thread, Fd::CWD, &format!("{parent}/"), Follow::Always).ok()?;
         Some((status_of(parent)?.inode, name.to_owned()))
     });
-    let subject = Subject { inode: status.inode, is_directory: status.is_dir(), entry };
+    let subject = AffectedFile { inode: status.inode, is_directory: status.is_dir(), entry };
     Some(Named { subject, links: status.links })
 }
 
@@ -205,7 +205,7 @@ impl Observed {
 
 /// The file that a descriptor refers to, or `None` if it has no path. This also arranges for its closing to be
 /// reported.
-fn open_file(thread: &Thread, fd: Fd) -> Option<Subject> {
+fn open_file(thread: &Thread, fd: Fd) -> Option<AffectedFile> {
     let file = thread.file(fd).ok()?;
     let path = match &file.object {
         Object::Memory(memory) => memory.path.clone(),
@@ -230,7 +230,7 @@ fn report_lost_name(thread: &Thread, Named { subject, links }: &Named) {
 }
 
 /// Reports the move of a file. `replaced` is the file that had the new name before.
-fn report_move(thread: &Thread, from: &Subject, to: Option<Subject>, replaced: Option<&Named>) {
+fn report_move(thread: &Thread, from: &AffectedFile, to: Option<AffectedFile>, replaced: Option<&Named>) {
     let Some(to) = to else { return };
     // A rename between two names of one file does nothing.
     if replaced.is_some_and(|replaced| replaced.subject.inode == from.inode) {

@@ -219,7 +219,7 @@ fn open_over_disk(thread: &Thread, resolved: Resolved, request: Request) -> Resu
         // A few files in `/proc` are settings that can be written.
         Resolved::File(file) if request.writes() && file.path.starts_with("proc/") => {
             let declined = || decline(format_args!("writing to /{}", file.path), EROFS);
-            Setting::at(thread, &file.path).map(Object::stream).ok_or_else(declined)
+            Setting::open(thread, &file.path).map(Object::stream).ok_or_else(declined)
         }
         Resolved::File(_) if request.writes() => Err(EROFS),
         Resolved::File(file) => {

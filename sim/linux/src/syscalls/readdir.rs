@@ -72,7 +72,7 @@ fn list_on_disk(dir: DirNo) -> Vec<Dirent> {
 pub(super) fn getdents(thread: &Thread, fd: Fd, into: Ptr<u8>, size: u32) -> Result {
     let open = thread.open_file(fd)?;
     let directory = open.directory()?;
-    // POSIX leaves it open whether a listing shows changes after opendir(3) or rewinddir(3), so a snapshot will do.
+    // POSIX leaves it open whether a listing shows changes after opendir(3) or rewinddir(3), so a copy will do.
     if open.offset.get() == 0 {
         directory.entries.replace(list(thread, directory)?);
     }

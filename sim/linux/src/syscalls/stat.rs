@@ -7,7 +7,7 @@ use seedbed_core::api::fs::{Metadata, names};
 use seedbed_core::devices::disk::{Attributes, FileSystem, Owner};
 use seedbed_core::world;
 
-use super::credentials::given;
+use super::credentials::optional_id;
 use crate::abi::capability::{CAP_CHOWN, CAP_FOWNER, CAP_FSETID};
 use crate::abi::errno::*;
 use crate::abi::stat::{BLOCK, SECOND, Stat, Statfs, Statx};
@@ -33,19 +33,25 @@ async fn status(thread: &Thread, name: PathArg, flags: i32) -> Result<Metadata> 
 }
 
 pub(super) async fn fstatat(thread: &Thread, name: PathArg, into: Ptr<Stat>, flags: i32) -> Result<()> {
-    thread.write(into, Stat::new(&status(thread, name, flags).await?, &thread.caller()))
+    let metadata = status(thread, name, flags).await?;
+    thread.write(into, Stat::new(&metadata, &thread.caller()))
 }
 
 pub(super) async fn statx(thread: &Thread, name: PathArg, flags: i32, into: Ptr<Statx>) -> Result<()> {
-    thread.write(into, Statx::new(&status(thread, name, flags).await?, &thread.caller()))
+    let metadata = status(thread, name, flags).await?;
+    thread.write(into, Statx::new(&metadata, &thread.caller()))
 }
 
 pub(super) async fn fstat(thread: &Thread, fd: Fd, into: Ptr<Stat>) -> Result<()> {
-    thread.write(into, Stat::new(&thread.file(fd)?.metadata().await?, &thread.caller()))
+    let metadata = thread.file(fd)?.metadata().await?;
+    thread.write(into, Stat::new(&metadata, &thread.caller()))
 }
 
 pub(super) async fn faccessat(thread: &Thread, name: PathArg, wanted: i32, flags: i32) -> Result<()> {
     require(wanted & !0o7 == 0 && flags & !(LOOKUP_FLAGS | libc::AT_EACCESS) == 0, EINVAL)?;
+
+    // Without `AT_EACCESS`, the lookup and the check use the real ids. The thread gets its own credentials back before
+    // an error is returned.
     let own = thread.credentials().clone();
     if flags & libc::AT_EACCESS == 0 {
         thread.set_credentials(own.of_real_user());
@@ -72,6 +78,7 @@ pub(super) fn named_file(thread: &Thread, name: PathArg, flags: i32) -> Result<R
 }
 
 /// Changes the attributes of a file. For a pipe, a socket or a device the call succeeds, but nothing is stored.
+/// `op` names the operation for the disk, and `new` computes the new attributes from the old ones.
 async fn change(
     thread: &Thread,
     file: Resolved,
@@ -118,13 +125,18 @@ pub(super) async fn chown(thread: &Thread, file: Resolved, user: i32, group: i32
     let found = file.metadata().await?;
     let caller = thread.caller();
     let old = caller.owner_of(found.attributes);
-    let new = Owner { user: given(user).unwrap_or(old.user), group: given(group).unwrap_or(old.group) };
-    let stays_own = [old.user, new.user] == [caller.ids.user; 2] && (new == old || caller.is_in_group(new.group));
-    require([user, group] == [-1; 2] || stays_own || thread.is_capable(CAP_CHOWN), EPERM)?;
+    let new = Owner { user: optional_id(user).unwrap_or(old.user), group: optional_id(group).unwrap_or(old.group) };
+
+    let changes_nothing = user == -1 && group == -1;
+    let stays_with_caller = old.user == caller.ids.user && new.user == caller.ids.user;
+    let may_have_group = new.group == old.group || caller.is_in_group(new.group);
+    require(changes_nothing || (stays_with_caller && may_have_group) || thread.is_capable(CAP_CHOWN), EPERM)?;
+    // A program that was given no user stores no owners.
     if caller.is_anonymous {
         return Ok(());
     }
 
+    // Linux clears the set-user-ID bit of a file. The set-group-ID bit can stay if the group may not execute the file.
     let mut mode = found.attributes.mode;
     if !found.is_dir() {
         let keeps_group_bit = mode & S_IXGRP == 0 && may_set_group_id(thread, old.group);
@@ -149,14 +161,8 @@ pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Tim
         named_file(thread, name, flags)?
     };
 
-    let [atime, mtime] = times.map(|Timespec { seconds, nanos }| match nanos {
-        UTIME_OMIT => Ok(None),
-        UTIME_NOW => Ok(Some(thread.caller().now)),
-        0..SECOND => Ok(Some(seconds.saturating_mul(SECOND).saturating_add(nanos))),
-        _ => Err(EINVAL),
-    });
-    let atime = atime?;
-    let mtime = mtime?;
+    let atime = requested_time(thread, times[0])?;
+    let mtime = requested_time(thread, times[1])?;
     let attributes = file.metadata().await?.attributes;
     let caller = thread.caller();
     if !caller.acts_as_owner(attributes) {
@@ -167,6 +173,16 @@ pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Tim
     let set =
         |old: Attributes| Attributes { atime: atime.unwrap_or(old.atime), mtime: mtime.unwrap_or(old.mtime), ..old };
     change(thread, file, "set_times", &set).await
+}
+
+/// Converts a time of utimensat(2) to nanoseconds since 1970. Returns `None` if the time is to stay unchanged.
+fn requested_time(thread: &Thread, Timespec { seconds, nanos }: Timespec) -> Result<Option<i64>> {
+    match nanos {
+        UTIME_OMIT => Ok(None),
+        UTIME_NOW => Ok(Some(thread.caller().now)),
+        0..SECOND => Ok(Some(seconds.saturating_mul(SECOND).saturating_add(nanos))),
+        _ => Err(EINVAL),
+    }
 }
 
 pub(super) async fn futimesat(thread: &Thread, name: PathArg, times: Ptr<[Timeval; 2]>) -> Result<()> {
@@ -186,6 +202,7 @@ pub(super) async fn utime(thread: &Thread, name: PathArg, times: Ptr<[i64; 2]>) 
 pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Result<()> {
     /// `ST_VALID` and `ST_NOATIME`.
     const FLAGS: u64 = 0x20 | 0x400;
+    /// Inodes are not counted, so this fixed number of them is always free.
     const INODES: u64 = 1 << 26;
 
     let path = match &file {
@@ -196,13 +213,7 @@ pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Resu
         Resolved::Directory(directory) => directory.path()?,
         _ => String::new(),
     };
-    let (magic, (size, free)) = match &path {
-        // By default, a tmpfs may use half of the memory.
-        path if path.starts_with("dev/shm") => (libc::TMPFS_MAGIC, (MEMORY / 2, MEMORY / 2)),
-        path if path.starts_with("sys/fs/cgroup") => (libc::CGROUP2_SUPER_MAGIC, (0, 0)),
-        path if path.split('/').next() == Some("proc") => (libc::PROC_SUPER_MAGIC, (0, 0)),
-        _ => world::with(|world| (magic_of(world.disk().file_system()), world.disk().usage())),
-    };
+    let Usage { magic, size, free } = usage_at(&path);
 
     let status = Statfs {
         magic: magic as u64,
@@ -218,6 +229,30 @@ pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Resu
         ..Statfs::default()
     };
     thread.write(into, status)
+}
+
+/// The type of a file system, with its total and its free bytes.
+struct Usage {
+    magic: i64,
+    size: u64,
+    free: u64,
+}
+
+/// Describes the file system that contains a normalized path.
+fn usage_at(path: &str) -> Usage {
+    if path.starts_with("dev/shm") {
+        // By default, a tmpfs may use half of the memory.
+        Usage { magic: libc::TMPFS_MAGIC, size: MEMORY / 2, free: MEMORY / 2 }
+    } else if path.starts_with("sys/fs/cgroup") {
+        Usage { magic: libc::CGROUP2_SUPER_MAGIC, size: 0, free: 0 }
+    } else if path.split('/').next() == Some("proc") {
+        Usage { magic: libc::PROC_SUPER_MAGIC, size: 0, free: 0 }
+    } else {
+        world::with(|world| {
+            let (size, free) = world.disk().usage();
+            Usage { magic: magic_of(world.disk().file_system()), size, free }
+        })
+    }
 }
 
 fn magic_of(model: FileSystem) -> i64 {

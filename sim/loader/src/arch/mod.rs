@@ -124,8 +124,8 @@ fn require_features(has_dispatch: bool) -> Result<(), LoadError> {
 
 /// Maps the page of the simulator, and the vDSO after it.
 fn map_shared_pages() -> Result<(), LoadError> {
-    let image = vdso::image();
-    assert!(image.len() <= PAGE);
+    let elf = vdso::bytes();
+    assert!(elf.len() <= PAGE);
 
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
     // SAFETY: with `MAP_FIXED_NOREPLACE`, the call replaces no existing mapping.
@@ -136,9 +136,9 @@ fn map_shared_pages() -> Result<(), LoadError> {
         return Err(LoadError::Host(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
     }
 
-    // SAFETY: the page has just been mapped, and has room for the image.
+    // SAFETY: the page has just been mapped, and has room for the vDSO.
     let result = unsafe {
-        (VDSO as *mut u8).copy_from_nonoverlapping(image.as_ptr(), image.len());
+        (VDSO as *mut u8).copy_from_nonoverlapping(elf.as_ptr(), elf.len());
         libc::mprotect(VDSO as _, PAGE, libc::PROT_READ | libc::PROT_EXEC)
     };
     if result == 0 { Ok(()) } else { Err(LoadError::denied("mprotect", &std::io::Error::last_os_error())) }

@@ -1,7 +1,7 @@
 //! The vDSO (see vdso(7)): a shared library without a file, through which a program reads the clocks without a trap.
 //!
 //! Go and static executables call it directly, so the preloaded library does not reach them. It is written out as an
-//! ELF image, since Go expects one segment whose offsets are its addresses, and linkers differ in that.
+//! ELF file, since Go expects one segment whose offsets are its addresses, and linkers differ in that.
 
 use std::arch::global_asm;
 
@@ -25,7 +25,7 @@ seedbed_vdso:
     .long 0
     .short 64, 56, 2, 64, 0, 0
 
-    // PT_LOAD for all of the image, readable and executable, and PT_DYNAMIC.
+    // PT_LOAD for all of the vDSO, readable and executable, and PT_DYNAMIC.
 2:  .long 1, 5
     .quad 0, 0, 0, 9f - 0b, 9f - 0b, 4096
     .long 2, 4
@@ -84,7 +84,7 @@ seedbed_vdso:
     mov eax, 96; jmp 8f
 .Lvdso_time:
     mov eax, 201
-    // The gate returns to the caller, so no thread is ever suspended in this image, and it needs no unwind tables.
+    // The gate returns to the caller, so no thread is ever suspended in the vDSO, and it needs no unwind tables.
 8:  pop rcx; movabs r11, {gate}; jmp [r11]
 9:
     .popsection
@@ -94,10 +94,10 @@ seedbed_vdso:
     gate = const GATE,
 );
 
-/// The bytes of the image. They take less than a page, and may be mapped at any address.
-pub(super) fn image() -> &'static [u8] {
+/// The bytes of the vDSO. They take less than a page, and may be mapped at any address.
+pub(super) fn bytes() -> &'static [u8] {
     unsafe extern "C" {
-        /// The length of the image, which follows it.
+        /// The length of the vDSO, which follows it.
         static seedbed_vdso: [usize; 1];
     }
     // SAFETY: the assembler has put that many bytes after the length, in a read-only section of the executable.

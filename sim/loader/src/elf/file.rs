@@ -1,4 +1,8 @@
 //! Files of the host that programs read: executables, libraries and others.
+//!
+//! A [`MappedFile`] is shared by all runs of a process. It also caches the analyses of its code, which the other
+//! modules of this directory perform. A *link-time address* is an address as the ELF file states it, before the file is
+//! loaded.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -22,6 +26,9 @@ use super::sanitizer::{self, Sanitizer};
 use super::sites::{self, Site};
 use crate::base::{FIXED, LoadError, PAGE, is_denial, memory_file};
 
+/// The link-time address below which all segments must end. It is 8 GiB, half of a [slot](crate::SLOTS).
+const MAX_ADDRESS: u64 = 1 << 33;
+
 /// A file that is mapped for reading. It keeps its contents if its name is given to another file, which is how
 /// linkers and package managers replace files.
 #[derive(Debug)]
@@ -42,9 +49,12 @@ pub struct MappedFile {
     pub(crate) names: OnceLock<Vec<(String, Entry)>>,
     /// A cache of the functions with each name that a run has asked for.
     pub(crate) entries: Mutex<BTreeMap<String, Vec<Entry>>>,
+
+    // The cached results of analyses. The methods that fill them describe them.
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
     counts_atomics: OnceLock<bool>,
+    /// The addresses and the name of each function that can name a site, sorted by address.
     callers_of_atomics: OnceLock<Vec<(Range<u64>, String)>>,
     accesses: OnceLock<Accesses>,
     dispatches: OnceLock<Accesses>,
@@ -103,7 +113,7 @@ impl Elf<'_> {
 impl MappedFile {
     /// Opens a regular file.
     pub fn open(path: &Path) -> io::Result<MappedFile> {
-        MappedFile::of(path, File::open(path)?)
+        MappedFile::map(path, File::open(path)?)
     }
 
     /// The library that makes frequent system calls through the gate, without a trap: see `guest/preload.rs`.
@@ -115,12 +125,12 @@ impl MappedFile {
     pub fn in_memory(path: &Path, bytes: &[u8]) -> io::Result<MappedFile> {
         let mut file = memory_file()?;
         file.write_all(bytes)?;
-        let mut mapped = MappedFile::of(path, file)?;
+        let mut mapped = MappedFile::map(path, file)?;
         mapped.is_in_memory = true;
         Ok(mapped)
     }
 
-    fn of(path: &Path, file: File) -> io::Result<MappedFile> {
+    fn map(path: &Path, file: File) -> io::Result<MappedFile> {
         let metadata = file.metadata()?;
         let len = metadata.len() as usize;
         let identity = (metadata.dev(), metadata.ino());
@@ -161,7 +171,7 @@ impl MappedFile {
         self.bytes().starts_with(b"\x7fELF")
     }
 
-    /// What the loader changes in its code, if it is a Go executable.
+    /// The places in the code that the loader patches, if the file is a Go executable.
     pub(crate) fn go_sites(&self) -> Option<&Sites> {
         self.go_sites.get_or_init(|| Sites::of(self)).as_ref()
     }
@@ -183,12 +193,16 @@ impl MappedFile {
 
     /// The link-time addresses of the global state of CPython, if it has that interpreter.
     pub(crate) fn python_runtime(&self) -> Option<Range<u64>> {
-        let find = || {
-            let table = self.sections()?.symbols(Le, self.bytes(), SHT_DYNSYM).ok()?;
-            let symbol = table.iter().find(|it| table.symbol_name(Le, it).is_ok_and(|name| name == b"_PyRuntime"))?;
-            Some(symbol.st_value(Le)..symbol.st_value(Le).checked_add(symbol.st_size(Le))?)
-        };
-        self.python_runtime.get_or_init(find).clone()
+        self.python_runtime.get_or_init(|| self.range_of_symbol(b"_PyRuntime")).clone()
+    }
+
+    /// The link-time addresses of the object that a dynamic symbol names.
+    fn range_of_symbol(&self, wanted: &[u8]) -> Option<Range<u64>> {
+        let table = self.sections()?.symbols(Le, self.bytes(), SHT_DYNSYM).ok()?;
+        let symbol = table.iter().find(|symbol| table.symbol_name(Le, symbol).is_ok_and(|name| name == wanted))?;
+        let start = symbol.st_value(Le);
+        let end = start.checked_add(symbol.st_size(Le))?;
+        Some(start..end)
     }
 
     /// Whether it was built with counted atomics.
@@ -196,10 +210,13 @@ impl MappedFile {
         *self.counts_atomics.get_or_init(|| sites::counts_atomics(self))
     }
 
-    /// The name of the site of a counted atomic, if the call that returns to this address is to give it that name.
+    /// Names the call that returns to this address, as in `cache::Cache::get+0x4a`. Returns `None` if the caller only
+    /// wraps a counted atomic, as the functions of Rust's standard library do.
     pub(crate) fn site_of_call(&self, address: u64) -> Option<String> {
         let callers = self.callers_of_atomics.get_or_init(|| sites::callers_of_atomics(self));
-        let (range, function) = callers.get(callers.partition_point(|(range, _)| range.end < address))?;
+        // A return address follows its call, so it can be the end of a function, but not its start.
+        let index = callers.partition_point(|(range, _)| range.end < address);
+        let (range, function) = callers.get(index)?;
         (range.start < address).then(|| format!("{function}+{:#x}", address - range.start))
     }
 
@@ -221,13 +238,15 @@ impl MappedFile {
     /// Fails if it was built with a sanitizer that cannot work in the simulator.
     fn check_sanitizer(&self) -> Result<(), LoadError> {
         const LAYOUT: &str = "needs its program at addresses that the simulator itself has";
-        let (name, why, flag) = match self.sanitizer() {
-            None | Some(Sanitizer::Address | Sanitizer::Undefined | Sanitizer::GoRace) => return Ok(()),
-            Some(Sanitizer::Thread) => ("ThreadSanitizer", LAYOUT, "thread"),
-            Some(Sanitizer::Memory) => ("MemorySanitizer", LAYOUT, "memory"),
-            Some(Sanitizer::Leak) => ("LeakSanitizer", "needs ptrace(2)", "leak"),
+        let refuse = |name: &str, why: &str, flag: &str| {
+            Err(self.error(&format!("is built with {name}, which {why}: build it without `-fsanitize={flag}`")))
         };
-        Err(self.error(&format!("is built with {name}, which {why}: build it without `-fsanitize={flag}`")))
+        match self.sanitizer() {
+            None | Some(Sanitizer::Address | Sanitizer::Undefined | Sanitizer::GoRace) => Ok(()),
+            Some(Sanitizer::Thread) => refuse("ThreadSanitizer", LAYOUT, "thread"),
+            Some(Sanitizer::Memory) => refuse("MemorySanitizer", LAYOUT, "memory"),
+            Some(Sanitizer::Leak) => refuse("LeakSanitizer", "needs ptrace(2)", "leak"),
+        }
     }
 
     /// The name of an address for which it has no symbol.
@@ -304,18 +323,11 @@ impl MappedFile {
             return Err(self.error("is not an ELF executable for x86-64: build it for x86_64-unknown-linux-gnu"));
         };
         let elf = Elf { header, segments: header.program_headers(Le, bytes).unwrap_or_default() };
-        let is_valid = |load: &ProgramHeader64<Le>| {
-            // The limit is 8 GiB, half of a slot.
-            let is_small = load.p_vaddr(Le).saturating_add(load.p_memsz(Le)) < 1 << 33;
-            // elf(5) requires the address and the offset to be congruent modulo the size of a page.
-            let is_aligned = load.p_vaddr(Le).wrapping_sub(load.p_offset(Le)).is_multiple_of(PAGE as u64);
-            is_small && is_aligned && load.p_filesz(Le) <= load.p_memsz(Le) && load.data(Le, bytes).is_ok()
-        };
 
         if ![ET_DYN, ET_EXEC].contains(&header.e_type(Le)) {
             return Err(self.error("is an object file, expected an executable: link it"));
         }
-        if elf.loads().next().is_none() || !elf.loads().all(is_valid) {
+        if elf.loads().next().is_none() || !elf.loads().all(|load| is_valid_segment(load, bytes)) {
             return Err(self.error("is truncated or damaged: build or install it again"));
         }
         if elf.has_fixed_addresses() && elf.end() > FIXED.end {
@@ -323,6 +335,14 @@ impl MappedFile {
         }
         Ok(elf)
     }
+}
+
+/// Whether a `PT_LOAD` segment can be mapped from a file with these bytes.
+fn is_valid_segment(load: &ProgramHeader64<Le>, bytes: &[u8]) -> bool {
+    let is_small = load.p_vaddr(Le).saturating_add(load.p_memsz(Le)) < MAX_ADDRESS;
+    // elf(5) requires the address and the offset to be congruent modulo the size of a page.
+    let is_aligned = load.p_vaddr(Le).wrapping_sub(load.p_offset(Le)).is_multiple_of(PAGE as u64);
+    is_small && is_aligned && load.p_filesz(Le) <= load.p_memsz(Le) && load.data(Le, bytes).is_ok()
 }
 
 impl Drop for MappedFile {

@@ -19,16 +19,19 @@ impl AddressSpace {
     /// call outside of Rust's standard library, such as `cache::Cache::get+0x4a`. There is none for the operations
     /// with which that library starts and ends a thread.
     pub fn site_of_atomic(&self, thread: &Context) -> Option<String> {
+        let executable = &self.texts[0];
         // The locks of the preloaded library stop a thread too, and their callers need not have frame pointers.
-        if !self.texts[0].range.contains(&thread.instruction()) {
+        if !executable.range.contains(&thread.instruction()) {
             return Some("pthread_mutex_lock".to_owned());
         }
+
+        // Each frame begins with the caller's frame pointer and the return address.
         let mut frame = thread.registers.general[RBP];
         for _ in 0..MAX_WRAPPERS {
             let [outer, return_address]: [usize; 2] = self.memory().read(frame).ok()?;
             let (file, address) = self.locate(return_address)?;
             // The stack of a thread ends in the C library.
-            if !std::ptr::eq(file, &*self.texts[0].file) {
+            if !std::ptr::eq(file, &*executable.file) {
                 return None;
             }
             if let Some(site) = file.site_of_call(address) {
@@ -39,9 +42,11 @@ impl AddressSpace {
         None
     }
 
-    /// The name of the Go function that has called the one at whose entry a thread has stopped.
+    /// For a thread that has stopped at the entry of a Go function, returns the name of the calling function.
     pub fn go_caller(&self, thread: &Context) -> Option<&[u8]> {
-        let (file, address) = self.locate(self.memory().read(thread.stack()).ok()?)?;
+        // At the entry of a function, the return address is on top of the stack.
+        let return_address: usize = self.memory().read(thread.stack()).ok()?;
+        let (file, address) = self.locate(return_address)?;
         Some(FunctionTable::of(file)?.function_at(address)?.name)
     }
 }

@@ -4,6 +4,10 @@
 //! leaves the instruction pointer at the instruction, and a debugger that is attached to the simulator passes it on.
 //! The thread continues in a copy of the instruction, as with the displaced stepping of gdb and of Linux's uprobes. The
 //! code is therefore written only once, and processes can share it.
+//!
+//! A *text* is the mapped code of one executable or library. A breakpoint is *armed* while its `hlt` is in place.
+//! [`Breakpoint`] lists the kinds. Two of them are disarmed after a number of hits: that of an *access*, which is a
+//! plain load or store, and that of a *dispatch*, the jump with which an interpreter goes on to the next bytecode.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,7 +18,7 @@ use libc::{PROT_EXEC, PROT_READ};
 use super::displaced::{COPY_SIZE, Original};
 use crate::base::HLT;
 use crate::breakpoints::{Access, AccessFilter, Breakpoint, Breakpoints, Installed, Selection};
-use crate::elf::{Accesses, sites};
+use crate::elf::{Accesses, MappedFile, sites};
 use crate::space::{AddressSpace, MapRequest, Source};
 
 /// The hits after which the breakpoint of a load or a store is removed. A loop that computes would otherwise take a
@@ -22,7 +26,7 @@ use crate::space::{AddressSpace, MapRequest, Source};
 const MAX_ACCESS_HITS: u32 = 128;
 
 impl Access {
-    /// Uses up its hits, so that [`AddressSpace::pass_access`] removes the breakpoint.
+    /// Uses up the remaining hits, so that [`AddressSpace::pass_access`] removes the breakpoint.
     pub fn exhaust(&self) {
         self.hits.set(MAX_ACCESS_HITS);
     }
@@ -43,34 +47,15 @@ impl AddressSpace {
     ) -> Result<(), i32> {
         let Some(text) = self.texts.last() else { return Ok(()) };
 
-        // An instruction has only one breakpoint, so each kind replaces the earlier ones. In particular, a spin loop
-        // needs a permanent breakpoint, and that of an access is removed after some hits.
-        if let Some(filter) = &selection.accesses {
-            wanted.extend(select(text.file.dispatches(), filter, Breakpoint::Dispatch));
-        }
-        for address in sites::named(&text.file, &selection.spin_loops) {
-            wanted.insert(address, Breakpoint::SpinLoop);
-        }
-        // For Rust, the C library is a part of the runtime, which allocates memory and starts threads.
-        let is_c_library =
-            text.file.path().file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"libc.so"));
-        if let Some(is_chosen) = &selection.synchronization
-            && !(is_c_library && self.has_atomic_sites())
-        {
-            for site in text.file.synchronization_sites().iter().filter(|site| is_chosen(&site.name)) {
-                let name = Rc::from(&*site.name);
-                let is_in_go_library = site.is_in_go_library;
-                wanted.insert(site.address, Breakpoint::Synchronization { name, is_in_go_library });
-            }
-        }
-        if let Some(sites) = text.file.go_sites() {
-            for &(address, event) in &sites.test_events {
-                wanted.insert(address, Breakpoint::Test(event));
+        add_selected(&text.file, selection, self.has_atomic_sites(), &mut wanted);
+
+        let mut loaded = Vec::new();
+        for (address, breakpoint) in wanted {
+            if let Some(address) = text.loaded_address(address) {
+                loaded.push((address, breakpoint));
             }
         }
 
-        let to_loaded = |(address, breakpoint)| Some((text.loaded_address(address)?, breakpoint));
-        let loaded = wanted.into_iter().filter_map(to_loaded).collect();
         let index = self.texts.len() - 1;
         self.set_breakpoints_nearby(index, loaded)?;
         if let Some(functions) = &selection.functions {
@@ -83,13 +68,18 @@ impl AddressSpace {
     /// stores, and those of first calls. Libraries do not: they have little of interest, and every short-lived process
     /// would pay for setting them.
     pub(crate) fn set_breakpoints_in_executable(&mut self, selection: &Selection) -> Result<(), i32> {
-        let filtered = self.texts.last().zip(selection.accesses.as_ref());
-        let accesses = filtered.map(|(text, filter)| select(text.file.accesses(), filter, Breakpoint::Access));
-        self.add_selected_breakpoints(selection, accesses.unwrap_or_default())?;
-        match (self.texts.len().checked_sub(1), &selection.functions) {
-            (Some(index), Some(functions)) => self.set_first_call_breakpoints(index, &functions.first_calls),
-            _ => Ok(()),
+        let Some(text) = self.texts.last() else { return Ok(()) };
+        let accesses = match &selection.accesses {
+            Some(filter) => select(text.file.accesses(), filter, Breakpoint::Access),
+            None => BTreeMap::new(),
+        };
+        self.add_selected_breakpoints(selection, accesses)?;
+
+        if let Some(functions) = &selection.functions {
+            let index = self.texts.len() - 1;
+            self.set_first_call_breakpoints(index, &functions.first_calls)?;
         }
+        Ok(())
     }
 
     /// Whether any breakpoint is a [`Breakpoint::Dispatch`].
@@ -97,11 +87,13 @@ impl AddressSpace {
         self.texts.iter().any(|text| text.breakpoints.has_dispatches)
     }
 
-    /// The addresses of the global state of CPython, which holds its lock, if a dispatch is in that interpreter.
+    /// If the dispatch at this address is in CPython, returns the addresses of that interpreter's global state, which
+    /// includes its lock.
     pub fn python_runtime(&self, dispatch: usize) -> Option<Range<usize>> {
-        let (file, linked) = self.locate(dispatch)?;
-        let loaded = |address: u64| dispatch.wrapping_add(address.wrapping_sub(linked) as usize);
-        file.python_runtime().map(|runtime| loaded(runtime.start)..loaded(runtime.end))
+        let (file, link_time_address) = self.locate(dispatch)?;
+        let state = file.python_runtime()?;
+        let load_bias = dispatch.wrapping_sub(link_time_address as usize);
+        Some(load_bias.wrapping_add(state.start as usize)..load_bias.wrapping_add(state.end as usize))
     }
 
     /// Switches the breakpoints of all dispatches on, each with its full number of hits.
@@ -184,6 +176,8 @@ impl AddressSpace {
             let Some(displaced) = original.displaced(copy) else { continue };
             code.extend(displaced);
             code.resize(code.len().next_multiple_of(COPY_SIZE), HLT);
+
+            // Dispatches are armed later, by `arm_dispatches`.
             match breakpoint {
                 Breakpoint::Dispatch(_) => breakpoints.has_dispatches = true,
                 _ => armed.push(address),
@@ -218,6 +212,40 @@ impl AddressSpace {
     /// The address of the instruction whose copy begins at this address.
     pub(crate) fn original_of(&self, copy: usize) -> Option<usize> {
         self.texts.iter().find_map(|text| text.breakpoints.by_copy.get(&copy).copied())
+    }
+}
+
+/// Adds the breakpoints that a selection asks for in any executable or library, by their link-time addresses.
+///
+/// An instruction has only one breakpoint, so each kind replaces the earlier ones. In particular, a spin loop needs a
+/// permanent breakpoint, and that of an access is removed after some hits.
+fn add_selected(
+    file: &MappedFile,
+    selection: &Selection,
+    counts_atomics: bool,
+    wanted: &mut BTreeMap<u64, Breakpoint>,
+) {
+    if let Some(filter) = &selection.accesses {
+        wanted.extend(select(file.dispatches(), filter, Breakpoint::Dispatch));
+    }
+    for address in sites::named(file, &selection.spin_loops) {
+        wanted.insert(address, Breakpoint::SpinLoop);
+    }
+
+    // For Rust, the C library is a part of the runtime, which allocates memory and starts threads.
+    let is_c_library = file.path().file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"libc.so"));
+    let is_runtime = counts_atomics && is_c_library;
+    if !is_runtime && let Some(is_chosen) = &selection.synchronization {
+        for site in file.synchronization_sites().iter().filter(|site| is_chosen(&site.name)) {
+            let name = Rc::from(&*site.name);
+            wanted.insert(site.address, Breakpoint::Synchronization { name, is_in_go_library: site.is_in_go_library });
+        }
+    }
+
+    if let Some(sites) = file.go_sites() {
+        for &(address, event) in &sites.test_events {
+            wanted.insert(address, Breakpoint::Test(event));
+        }
     }
 }
 

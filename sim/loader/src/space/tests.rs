@@ -54,13 +54,13 @@ fn assert_host_agrees(space: &AddressSpace, within: &Range<usize>) {
 }
 
 /// An address space, and what it must contain: the protection of each mapped range, and the bytes that are not zero.
-struct Subject {
+struct CheckedSpace {
     space: AddressSpace,
     protections: RangeMap<usize, i32>,
     bytes: BTreeMap<usize, u8>,
 }
 
-impl Subject {
+impl CheckedSpace {
     fn clear(&mut self, range: &Range<usize>) {
         self.bytes.retain(|address, _| !range.contains(address));
     }
@@ -147,7 +147,7 @@ fn change_at_random(seed: u64, unit: usize) {
     let unrelated = |slot| {
         let mut space = new_space(slot);
         map(&mut space, arena.start, arena.len(), PROT_NONE, MAP_FIXED).unwrap();
-        Subject { space, protections: RangeMap::from_iter([(arena.clone(), PROT_NONE)]), bytes: BTreeMap::new() }
+        CheckedSpace { space, protections: RangeMap::from_iter([(arena.clone(), PROT_NONE)]), bytes: BTreeMap::new() }
     };
     // Processes that are not forks of each other can share only common addresses.
     let unrelated_count = if is_common { 2 } else { 1 };
@@ -163,7 +163,7 @@ fn change_at_random(seed: u64, unit: usize) {
             0 if count < 5 => {
                 let protections = subject.protections.clone();
                 let bytes = subject.bytes.clone();
-                let child = Subject { space: subject.space.fork().unwrap(), protections, bytes };
+                let child = CheckedSpace { space: subject.space.fork().unwrap(), protections, bytes };
                 subjects.push(child);
             }
             1 if count > 2 => drop(subjects.swap_remove(index)),

@@ -18,7 +18,7 @@ const ZERO_FLAG: usize = 0x40;
 const ARITHMETIC_FLAGS: usize = 0x8D5;
 
 impl Context {
-    /// Performs an emulated instruction, or returns the trap with which the caller of the loader must do that.
+    /// Performs an emulated instruction. If only the simulation can complete it, returns the trap that asks for that.
     pub(super) fn emulate(&mut self, emulated: &Emulated, memory: Memory) -> Result<Option<Trap>, BadAddress> {
         let Emulated { kind, instruction, .. } = emulated;
         let general = &mut self.registers.general;
@@ -29,7 +29,10 @@ impl Context {
                 let results = processor::cpuid(general[RAX] as u32, general[RCX] as u32);
                 [general[RAX], general[RBX], general[RCX], general[RDX]] = results.map(|value| value as usize);
             }
-            Emulation::Components => [general[RAX], general[RDX]] = [processor::XCR0 as usize, 0],
+            Emulation::Components => {
+                general[RAX] = processor::XCR0 as usize;
+                general[RDX] = 0;
+            }
             Emulation::Save => self.xsave(memory, self.operand_address(instruction)?)?,
             Emulation::Restore => self.xrstor(memory, self.operand_address(instruction)?)?,
             Emulation::ProcessorNumber => {
@@ -46,19 +49,28 @@ impl Context {
 
     /// The address of the first operand of the next instruction.
     fn operand_address(&self, instruction: &Instruction) -> Result<usize, BadAddress> {
-        let value = |register| match register {
-            Register::FS => Some(self.registers.fs),
+        let address = instruction.virtual_address(0, 0, |register, _, _| self.value_in_address(register));
+        let address = address.ok_or(BadAddress)? as usize;
+        if !instruction.is_ip_rel_memory_operand() {
+            return Ok(address);
+        }
+
+        // The instruction was decoded at its link-time address, and the operand is relative to that.
+        let load_bias = self.instruction().wrapping_sub(instruction.ip() as usize);
+        Ok(address.wrapping_add(load_bias))
+    }
+
+    /// The value that a register contributes to an address. For a segment register, that is the base of the segment.
+    fn value_in_address(&self, register: Register) -> Option<u64> {
+        match register {
+            Register::FS => Some(self.registers.fs as u64),
             Register::DS | Register::SS => Some(0),
             _ => {
                 let encoding = (register as usize).checked_sub(Register::RAX as usize)?;
-                Some(self.registers.general[*BY_ENCODING.get(encoding)?])
+                let index = *BY_ENCODING.get(encoding)?;
+                Some(self.registers.general[index] as u64)
             }
-        };
-        let address = instruction.virtual_address(0, 0, |register, _, _| Some(value(register)? as u64));
-        // The instruction was decoded at its link-time address.
-        let bias = self.instruction().wrapping_sub(instruction.ip() as usize);
-        let address = address.ok_or(BadAddress)? as usize;
-        Ok(if instruction.is_ip_rel_memory_operand() { address.wrapping_add(bias) } else { address })
+        }
     }
 
     /// Completes the instruction of a [`Trap::Random`], which reports success and this value.
@@ -79,19 +91,21 @@ impl Context {
 
     /// Writes the first operand of an instruction, which is a general register.
     fn set_operand(&mut self, instruction: &Instruction, value: usize) {
-        // The decoder lists the registers by width, and then by encoding. A write to 32 bits clears the upper half.
         let register = instruction.op0_register();
-        let (first_of_width, written_bits, kept_bits) = if register >= Register::RAX {
-            (Register::RAX, usize::MAX, 0)
-        } else if register >= Register::EAX {
-            (Register::EAX, 0xFFFF_FFFF, 0)
-        } else {
-            (Register::AX, 0xFFFF, !0xFFFF)
-        };
-        let encoding = register as usize - first_of_width as usize;
+        let general = &mut self.registers.general;
+        // The decoder numbers the registers by width, and then by encoding.
+        let index_from = |first_of_width: Register| BY_ENCODING[register as usize - first_of_width as usize];
 
-        let destination = &mut self.registers.general[BY_ENCODING[encoding]];
-        *destination = (*destination & kept_bits) | (value & written_bits);
+        if register >= Register::RAX {
+            general[index_from(Register::RAX)] = value;
+        } else if register >= Register::EAX {
+            // A write to 32 bits clears the upper half.
+            general[index_from(Register::EAX)] = value & 0xFFFF_FFFF;
+        } else {
+            // A write to 16 bits keeps all other bits.
+            let index = index_from(Register::AX);
+            general[index] = (general[index] & !0xFFFF) | (value & 0xFFFF);
+        }
     }
 
     /// The length of the next instruction, if it reads the time-stamp counter.

@@ -1,4 +1,10 @@
 //! The vector registers of a thread in the format of `xsave`, as the [fixed processor](arch::processor) stores them.
+//!
+//! The instruction `xsave` writes these registers to an *area* of memory, and `xrstor` reads them back. The registers
+//! are grouped into *components*, such as x87, SSE and AVX. The *header* of the area has a bit for each component that
+//! is stored. FCW and MXCSR are the control words of x87 and SSE.
+//!
+//! The host's own area depends on its processor, so a program never sees it unfiltered.
 
 use std::ops::Range;
 
@@ -13,12 +19,25 @@ const FCW: usize = 0;
 const LAST_X87_INSTRUCTION: Range<usize> = 6..24;
 const MXCSR: usize = 24;
 const MXCSR_MASK: usize = 28;
-const LEGACY_REGISTERS: Range<usize> = 0..416;
+const X87_REGISTERS: Range<usize> = 32..160;
+const XMM_REGISTERS: Range<usize> = 160..416;
+const LEGACY_REGISTERS: Range<usize> = 0..XMM_REGISTERS.end;
 const HEADER: Range<usize> = 512..576;
+const YMM_UPPER_HALVES: Range<usize> = HEADER.end..XSAVE_SIZE;
 
-/// The parts of the area, each with the bits of the components to which it belongs.
-const PARTS: [(u64, Range<usize>); 5] =
-    [(0b001, FCW..MXCSR), (0b110, MXCSR..32), (0b001, 32..160), (0b010, 160..416), (0b100, HEADER.end..XSAVE_SIZE)];
+// The bits of the components.
+const X87: u64 = 1 << 0;
+const SSE: u64 = 1 << 1;
+const AVX: u64 = 1 << 2;
+
+/// The parts of the area, each with the components to which it belongs.
+const PARTS: [(u64, Range<usize>); 5] = [
+    (X87, FCW..MXCSR),
+    (SSE | AVX, MXCSR..X87_REGISTERS.start),
+    (X87, X87_REGISTERS),
+    (SSE, XMM_REGISTERS),
+    (AVX, YMM_UPPER_HALVES),
+];
 
 /// The bits of MXCSR that exist. AMD's processors have one more.
 const MXCSR_BITS: u32 = 0xFFFF;
@@ -43,18 +62,21 @@ impl Context {
     /// processor lacks, as code that was compiled for AVX-512 does.
     pub(crate) fn saved_vectors(&self) -> Vectors {
         let mut vectors = Vectors([0; _]);
-        // Whether the host marks a component that has only zeros depends on when it was last saved, which differs
-        // between runs.
+        // The components of the fixed processor are always marked as stored. The host's own mark for a component that
+        // has only zeros depends on when it was last saved, which differs between runs.
         let mut components = XCR0;
-        // A thread that has called the gate expects only its control words back. For one that a signal has stopped,
-        // only the registers are copied: the rest of the saved area holds state of the host, such as protection keys.
+
+        // A thread that has entered the simulator by a function call expects only its control words back. If a signal
+        // has stopped it, its registers are copied too. The rest of the host's area, such as protection keys, is not.
         if self.registers.is_trapped {
             let saved = &self.registers.vectors;
             vectors.0[LEGACY_REGISTERS].copy_from_slice(&saved.0[LEGACY_REGISTERS]);
             for (bit, range) in arch::extended_components() {
                 let from = &saved.0[range.clone()];
                 let to = &mut vectors.0[range.clone()];
-                if saved.components() & bit != 0 && from != to {
+                // `to` still has only zeros.
+                let is_in_use = saved.components() & bit != 0 && from != to;
+                if is_in_use {
                     to.copy_from_slice(from);
                     components |= bit;
                 }
@@ -76,6 +98,7 @@ impl Context {
         let components = vectors.components() & arch::enabled_components();
         vectors.0[HEADER].fill(0);
         vectors.set(HEADER.start, components.to_ne_bytes());
+
         self.registers.mxcsr = u32::from_ne_bytes(vectors.get(MXCSR)) & MXCSR_BITS;
         self.registers.fcw = u16::from_ne_bytes(vectors.get(FCW)).into();
         vectors.set(MXCSR, self.registers.mxcsr.to_ne_bytes());

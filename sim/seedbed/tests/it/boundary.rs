@@ -1,4 +1,7 @@
-//! The boundary: calls of the code under test that bypass the simulator.
+//! Tests of the boundary, which intercepts the calls by which native code could bypass the simulator.
+//!
+//! In a run, such a call is either refused, which fails the run, or gets a virtual answer. Some calls end the whole
+//! process. The code that makes them is in an ignored test, which another test starts with [`run_in_own_process`].
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -10,7 +13,7 @@ use std::time::{Duration, Instant, SystemTime};
 use seedbed::trace::{Kind, Recorder};
 use seedbed::{Sim, Simulated, Simulation, simulate, time};
 
-/// Lets a node do this once.
+/// Runs a simulation in which the node `server-1` calls `code` once, after 1 ms.
 fn on_a_node(seed: u64, code: fn()) -> Simulated<()> {
     simulate(seed, |sim| {
         sim.node("server-1", move || async move {
@@ -22,21 +25,22 @@ fn on_a_node(seed: u64, code: fn()) -> Simulated<()> {
     .unwrap()
 }
 
-/// Lets a node do this once, and returns its one failure.
+/// Asserts that `code` fails its run because it calls `call`, and that the failure repeats. The explanation must name
+/// the node and the caller, and contain `hint`.
 #[track_caller]
-fn refused(call: &str, instead: &str, code: fn()) {
+fn assert_refused(call: &str, hint: &str, code: fn()) {
     let run = on_a_node(1, code);
     let failure = run.failures.first().expect("the call is refused");
     let text = &failure.explanation;
     assert_eq!(failure.signature, format!("boundary:{call}:seedbed/tests/it/boundary.rs"), "{text}");
     assert!(text.starts_with("server-1, in the task spawned at sim/seedbed/tests/it/boundary.rs:"), "{text}");
-    assert!(text.contains(" at seedbed/tests/it/boundary.rs:") && text.contains(instead), "{text}");
+    assert!(text.contains(" at seedbed/tests/it/boundary.rs:") && text.contains(hint), "{text}");
     assert_eq!(failure.at_ns / 1_000_000, 1, "{text}");
     assert_eq!(on_a_node(1, code).failures, run.failures);
 }
 
-/// The value that a node computes.
-fn value(seed: u64, code: fn() -> String) -> String {
+/// Calls `code` on a node, and returns its result. The run must not fail.
+fn result_on_node(seed: u64, code: fn() -> String) -> String {
     let run = simulate(seed, |sim| {
         let (sender, value) = mpsc::channel();
         sim.node("server-1", move || {
@@ -53,69 +57,72 @@ fn value(seed: u64, code: fn() -> String) -> String {
 
 #[test]
 fn files_are_refused() {
-    refused("open", "(\"/etc/hostname\")", || drop(File::open("/etc/hostname")));
-    refused("open", "use `seedbed::fs`", || drop(fs::write("/tmp/never-written-by-a-run", b"x")));
-    refused("statx", "use `seedbed::fs`", || drop(fs::metadata("/etc/hostname")));
-    refused("opendir", "use `seedbed::fs`", || drop(fs::read_dir("/etc")));
-    refused("mkdir", "use `seedbed::fs`", || drop(fs::create_dir("/tmp/never-made-by-a-run")));
-    refused("unlink", "use `seedbed::fs`", || drop(fs::remove_file("/tmp/never-there")));
-    refused("symlink", "(\"/never/there\")", || drop(std::os::unix::fs::symlink("/dev/null", "/never/there")));
-    refused("rename", "use `seedbed::fs`", || drop(fs::rename("/tmp/never-there", "/tmp/never-here")));
-    refused("readlink", "use `seedbed::fs`", || drop(fs::read_link("/proc/self/exe")));
-    refused("getcwd", "use `seedbed::fs`", || drop(std::env::current_dir()));
-    refused("read", "use `seedbed::fs`", || drop(std::io::stdin().read(&mut [0])));
-    assert!(!fs::exists("/tmp/never-written-by-a-run").unwrap() && !fs::exists("/tmp/never-made-by-a-run").unwrap());
+    assert_refused("open", "(\"/etc/hostname\")", || drop(File::open("/etc/hostname")));
+    assert_refused("open", "use `seedbed::fs`", || drop(fs::write("/tmp/never-written-by-a-run", b"x")));
+    assert_refused("statx", "use `seedbed::fs`", || drop(fs::metadata("/etc/hostname")));
+    assert_refused("opendir", "use `seedbed::fs`", || drop(fs::read_dir("/etc")));
+    assert_refused("mkdir", "use `seedbed::fs`", || drop(fs::create_dir("/tmp/never-made-by-a-run")));
+    assert_refused("unlink", "use `seedbed::fs`", || drop(fs::remove_file("/tmp/never-there")));
+    assert_refused("symlink", "(\"/never/there\")", || drop(std::os::unix::fs::symlink("/dev/null", "/never/there")));
+    assert_refused("rename", "use `seedbed::fs`", || drop(fs::rename("/tmp/never-there", "/tmp/never-here")));
+    assert_refused("readlink", "use `seedbed::fs`", || drop(fs::read_link("/proc/self/exe")));
+    assert_refused("getcwd", "use `seedbed::fs`", || drop(std::env::current_dir()));
+    assert_refused("read", "use `seedbed::fs`", || drop(std::io::stdin().read(&mut [0])));
+    assert!(!fs::exists("/tmp/never-written-by-a-run").unwrap());
+    assert!(!fs::exists("/tmp/never-made-by-a-run").unwrap());
 }
 
 #[test]
 fn sockets_are_refused() {
-    refused("socket", "use `seedbed::net`", || drop(std::net::UdpSocket::bind("127.0.0.1:0")));
-    refused("socket", "use `seedbed::net`", || drop(std::net::TcpStream::connect("127.0.0.1:9")));
-    refused("socketpair", "use `seedbed::net`", || drop(std::os::unix::net::UnixStream::pair()));
-    refused("pipe2", "use `seedbed::net`", || drop(std::io::pipe()));
-    refused("getaddrinfo", "use `seedbed::net`", || {
+    assert_refused("socket", "use `seedbed::net`", || drop(std::net::UdpSocket::bind("127.0.0.1:0")));
+    assert_refused("socket", "use `seedbed::net`", || drop(std::net::TcpStream::connect("127.0.0.1:9")));
+    assert_refused("socketpair", "use `seedbed::net`", || drop(std::os::unix::net::UnixStream::pair()));
+    assert_refused("pipe2", "use `seedbed::net`", || drop(std::io::pipe()));
+    assert_refused("getaddrinfo", "use `seedbed::net`", || {
         drop(std::net::ToSocketAddrs::to_socket_addrs("example.invalid:1"))
     });
 }
 
 #[test]
 fn threads_and_processes_are_refused() {
-    refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::Builder::new().spawn(|| ())));
+    assert_refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::Builder::new().spawn(|| ())));
     // Here the refusal is the first failure, and std's panic the second.
-    refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::spawn(|| ())));
-    let call = "posix_spawnp";
-    let instead = "add a node";
-    refused(call, instead, || drop(Command::new("true").stdin(std::process::Stdio::null()).status()));
+    assert_refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::spawn(|| ())));
+    assert_refused("posix_spawnp", "add a node", || {
+        drop(Command::new("true").stdin(std::process::Stdio::null()).status())
+    });
 }
 
-/// The calls that std does not make, or not on this system: with what each of them wants.
+/// Covers the functions of the C library that Rust programs seldom or never call.
 #[test]
 #[allow(unsafe_code)]
 #[allow(clippy::undocumented_unsafe_blocks, reason = "all are refused before they look at more than a path")]
-fn what_only_c_code_calls_is_refused() {
+fn other_functions_of_the_c_library_are_refused() {
     use std::ptr::{null, null_mut};
-    refused("statvfs", "(\"/\")", || unsafe { _ = libc::statvfs(c"/".as_ptr(), null_mut()) });
-    refused("statfs", "use `seedbed::fs`", || unsafe { _ = libc::statfs(c"/".as_ptr(), null_mut()) });
-    refused("chown", "use `seedbed::fs`", || drop(std::os::unix::fs::chown("/tmp/never-there", None, None)));
-    refused("lchown", "use `seedbed::fs`", || drop(std::os::unix::fs::lchown("/tmp/never-there", None, None)));
-    refused("shm_open", "use `seedbed::fs`", || unsafe {
+    assert_refused("statvfs", "(\"/\")", || unsafe { _ = libc::statvfs(c"/".as_ptr(), null_mut()) });
+    assert_refused("statfs", "use `seedbed::fs`", || unsafe { _ = libc::statfs(c"/".as_ptr(), null_mut()) });
+    assert_refused("chown", "use `seedbed::fs`", || drop(std::os::unix::fs::chown("/tmp/never-there", None, None)));
+    assert_refused("lchown", "use `seedbed::fs`", || drop(std::os::unix::fs::lchown("/tmp/never-there", None, None)));
+    assert_refused("shm_open", "use `seedbed::fs`", || unsafe {
         _ = libc::shm_open(c"/never".as_ptr(), libc::O_CREAT, 0o600)
     });
-    refused("mkdtemp", "use `seedbed::fs`", || unsafe { _ = libc::mkdtemp(null_mut()) });
-    refused("poll", "use `seedbed::net`", || unsafe { _ = libc::poll(null_mut(), 0, 3_600_000) });
-    refused("select", "use `seedbed::net`", || unsafe {
+    assert_refused("mkdtemp", "use `seedbed::fs`", || unsafe { _ = libc::mkdtemp(null_mut()) });
+    assert_refused("poll", "use `seedbed::net`", || unsafe { _ = libc::poll(null_mut(), 0, 3_600_000) });
+    assert_refused("select", "use `seedbed::net`", || unsafe {
         _ = libc::select(0, null_mut(), null_mut(), null_mut(), null_mut());
     });
-    refused("getifaddrs", "use `seedbed::net`", || unsafe { _ = libc::getifaddrs(null_mut()) });
-    refused("popen", "add a node", || unsafe { _ = libc::popen(c"true".as_ptr(), c"r".as_ptr()) });
-    refused("execv", "add a node", || unsafe { _ = libc::execv(c"/bin/true".as_ptr(), null()) });
-    refused("execvpe", "add a node", || unsafe { _ = libc::execvpe(c"true".as_ptr(), null(), null()) });
-    refused("fexecve", "add a node", || unsafe { _ = libc::fexecve(0, null(), null()) });
-    refused("sem_timedwait", "use `seedbed::time::sleep`", || unsafe { _ = libc::sem_timedwait(null_mut(), null()) });
-    refused("alarm", "use `seedbed::time", || unsafe { _ = libc::alarm(1) });
-    refused("sysinfo", "a parameter of the system", || unsafe { _ = libc::sysinfo(null_mut()) });
-    refused("getloadavg", "a parameter of the system", || unsafe { _ = libc::getloadavg(null_mut(), 3) });
-    refused("getpwnam", "a parameter of the system", || unsafe { _ = libc::getpwnam(c"root".as_ptr()) });
+    assert_refused("getifaddrs", "use `seedbed::net`", || unsafe { _ = libc::getifaddrs(null_mut()) });
+    assert_refused("popen", "add a node", || unsafe { _ = libc::popen(c"true".as_ptr(), c"r".as_ptr()) });
+    assert_refused("execv", "add a node", || unsafe { _ = libc::execv(c"/bin/true".as_ptr(), null()) });
+    assert_refused("execvpe", "add a node", || unsafe { _ = libc::execvpe(c"true".as_ptr(), null(), null()) });
+    assert_refused("fexecve", "add a node", || unsafe { _ = libc::fexecve(0, null(), null()) });
+    assert_refused("sem_timedwait", "use `seedbed::time::sleep`", || unsafe {
+        _ = libc::sem_timedwait(null_mut(), null())
+    });
+    assert_refused("alarm", "use `seedbed::time", || unsafe { _ = libc::alarm(1) });
+    assert_refused("sysinfo", "a parameter of the system", || unsafe { _ = libc::sysinfo(null_mut()) });
+    assert_refused("getloadavg", "a parameter of the system", || unsafe { _ = libc::getloadavg(null_mut(), 3) });
+    assert_refused("getpwnam", "a parameter of the system", || unsafe { _ = libc::getpwnam(c"root".as_ptr()) });
 }
 
 #[test]
@@ -130,20 +137,20 @@ fn variadic_calls_and_vfork_are_refused_in_a_run_and_keep_their_arguments_outsid
     use std::os::unix::process::CommandExt;
     const END: *const libc::c_char = std::ptr::null();
     const FALSE: *const libc::c_char = c"/bin/false".as_ptr();
-    refused("execl", "add a node", || unsafe { assert_eq!(libc::execl(FALSE, FALSE, END), -1) });
-    refused("execlp", "add a node", || unsafe { assert_eq!(libc::execlp(FALSE, FALSE, END), -1) });
-    refused("execle", "add a node", || unsafe { assert_eq!(libc::execle(FALSE, FALSE, END, END), -1) });
-    refused("vfork", "add a node", || unsafe { assert_eq!(libc::vfork(), -1) });
-    refused("syslog", "add a node", || unsafe {
+    assert_refused("execl", "add a node", || unsafe { assert_eq!(libc::execl(FALSE, FALSE, END), -1) });
+    assert_refused("execlp", "add a node", || unsafe { assert_eq!(libc::execlp(FALSE, FALSE, END), -1) });
+    assert_refused("execle", "add a node", || unsafe { assert_eq!(libc::execle(FALSE, FALSE, END, END), -1) });
+    assert_refused("vfork", "add a node", || unsafe { assert_eq!(libc::vfork(), -1) });
+    assert_refused("syslog", "add a node", || unsafe {
         libc::syslog(libc::LOG_DEBUG, c"%f".as_ptr(), 0.5);
         // A tail call would leave no caller.
         std::hint::black_box(());
     });
 
-    // The last arguments are on the stack.
+    // Outside of a run, the arguments must be passed on. There are so many here that the last ones are on the stack.
     let echo = || {
-        let [a, b, c, d, e, f, g] = [c"/bin/echo", c"1", c"2", c"3", c"4", c"5", c"6"].map(|text| text.as_ptr());
-        unsafe { libc::execl(a, a, b, c, d, e, f, g, END) };
+        let args = [c"/bin/echo", c"1", c"2", c"3", c"4", c"5", c"6"].map(|text| text.as_ptr());
+        unsafe { libc::execl(args[0], args[0], args[1], args[2], args[3], args[4], args[5], args[6], END) };
         Ok(())
     };
     // The first call looks the original up, which must not happen between fork and exec.
@@ -151,10 +158,10 @@ fn variadic_calls_and_vfork_are_refused_in_a_run_and_keep_their_arguments_outsid
     assert_eq!(unsafe { Command::new("/bin/false").pre_exec(echo).output() }.unwrap().stdout, b"1 2 3 4 5 6\n");
 }
 
-/// A system call without the C library.
+/// Makes a system call with zeros as its arguments, without the C library.
 #[cfg(target_arch = "x86_64")]
 #[allow(unsafe_code)]
-fn raw(number: i64) -> i64 {
+fn raw_syscall(number: i64) -> i64 {
     let result;
     // SAFETY: the calls of these tests take null pointers.
     unsafe {
@@ -167,17 +174,17 @@ fn raw(number: i64) -> i64 {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn raw_system_calls_are_refused_with_their_caller() {
-    refused("io_uring_setup", "use `seedbed::fs`", || _ = raw(libc::SYS_io_uring_setup));
-    refused("sync", "use `seedbed::fs`", || _ = raw(libc::SYS_sync));
-    refused("socket", "use `seedbed::net`", || _ = raw(libc::SYS_socket));
-    refused("setxattr", "is not simulated", || _ = raw(libc::SYS_setxattr));
-    refused("syscall-9999", "is not simulated", || _ = raw(9999));
+    assert_refused("io_uring_setup", "use `seedbed::fs`", || _ = raw_syscall(libc::SYS_io_uring_setup));
+    assert_refused("sync", "use `seedbed::fs`", || _ = raw_syscall(libc::SYS_sync));
+    assert_refused("socket", "use `seedbed::net`", || _ = raw_syscall(libc::SYS_socket));
+    assert_refused("setxattr", "is not simulated", || _ = raw_syscall(libc::SYS_setxattr));
+    assert_refused("syscall-9999", "is not simulated", || _ = raw_syscall(9999));
 }
 
 /// Outside of a run, the functions are the C library's.
 #[test]
 #[allow(unsafe_code)]
-fn what_is_refused_in_a_run_works_outside() {
+fn refused_functions_work_outside_of_a_run() {
     let file = File::open("/dev/null").unwrap();
     let mut wait = libc::pollfd { fd: std::os::fd::AsRawFd::as_raw_fd(&file), events: libc::POLLIN, revents: 0 };
     // SAFETY: there is one file to wait for.
@@ -195,13 +202,14 @@ fn what_is_refused_in_a_run_works_outside() {
 }
 
 #[test]
-fn to_block_in_real_time_is_refused() {
+fn blocking_in_real_time_is_refused() {
     let began = Instant::now();
-    refused("clock_nanosleep", "use `seedbed::time::sleep`", || std::thread::sleep(Duration::from_secs(3600)));
-    refused("futex", "use `seedbed::time::sleep`", || std::thread::park_timeout(Duration::from_secs(3600)));
+    assert_refused("clock_nanosleep", "use `seedbed::time::sleep`", || std::thread::sleep(Duration::from_secs(3600)));
+    assert_refused("futex", "use `seedbed::time::sleep`", || std::thread::park_timeout(Duration::from_secs(3600)));
     assert!(began.elapsed() < Duration::from_secs(3000));
-    // The virtual clock stands still, so that std waits again.
-    let (output, text) = alone("boundary::waits_for_a_message_in_real_time");
+
+    // `recv_timeout` retries until its deadline. Virtual time stands still meanwhile, so the process has to be ended.
+    let (output, text) = run_in_own_process("boundary::waits_for_a_message_in_real_time");
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(text.contains("fatal[process:boundary:futex:seedbed/tests/it/boundary.rs] server-1"), "{text}");
 }
@@ -217,29 +225,30 @@ fn waits_for_a_message_in_real_time() {
 
 #[test]
 fn randomness_comes_from_the_seed() {
-    let ways: [fn() -> String; 5] = [
+    let sources: [fn() -> String; 5] = [
         || {
             let mut bytes = [0; 16];
             File::open("/dev/urandom").unwrap().read_exact(&mut bytes).unwrap();
             format!("{bytes:x?}")
         },
-        || format!("{:x?}", by_number(16)),
-        || format!("{:x?}", by_number(3)),
+        || format!("{:x?}", getrandom_by_number(16)),
+        || format!("{:x?}", getrandom_by_number(3)),
         || format!("{:x?}", [(); 4].map(|()| arc4random())),
         || format!("{:x?}", [(); 4].map(|()| arc4random_below(1_000_000))),
     ];
-    for way in ways {
-        assert_eq!(value(1, way), value(1, way));
-        assert_ne!(value(1, way), value(2, way));
-        assert!(value(1, way).len() > 6);
+    for source in sources {
+        assert_eq!(result_on_node(1, source), result_on_node(1, source));
+        assert_ne!(result_on_node(1, source), result_on_node(2, source));
+        assert!(result_on_node(1, source).len() > 6);
     }
-    // Not for ever: outside of a run they are the host's.
-    assert_ne!(by_number(16), by_number(16));
+
+    // Outside of a run, the random bytes come from the host.
+    assert_ne!(getrandom_by_number(16), getrandom_by_number(16));
 }
 
-/// As `rand` 0.8 does.
+/// Gets random bytes through syscall(2), as `rand` 0.8 does.
 #[allow(unsafe_code)]
-fn by_number(length: usize) -> Vec<u8> {
+fn getrandom_by_number(length: usize) -> Vec<u8> {
     let mut bytes = vec![0_u8; length];
     // SAFETY: the buffer has this length.
     let found = unsafe { libc::syscall(libc::SYS_getrandom, bytes.as_mut_ptr(), bytes.len(), 0) };
@@ -267,19 +276,19 @@ fn arc4random_below(end: u32) -> u32 {
 
 #[test]
 #[allow(unsafe_code)]
-fn threads_and_users_have_virtual_numbers() {
+fn thread_and_user_ids_are_virtual() {
     // SAFETY: they have no arguments, and cannot fail.
     let numbers = || unsafe {
         let by_number = (libc::syscall(libc::SYS_gettid), libc::syscall(libc::SYS_getpid));
         format!("{} {by_number:?} {} {} {}", libc::gettid(), libc::getppid(), libc::getuid(), libc::sched_getcpu())
     };
-    assert_eq!(value(1, numbers), "1 (1, 1) 0 0 0");
+    assert_eq!(result_on_node(1, numbers), "1 (1, 1) 0 0 0");
     assert_ne!(numbers(), "1 (1, 1) 0 0 0");
 }
 
 #[test]
 #[allow(unsafe_code)]
-fn the_system_has_a_virtual_name() {
+fn uname_is_virtual() {
     let name = || {
         // SAFETY: all fields are text, which may be empty, and the result pointer is valid.
         let system = unsafe {
@@ -291,7 +300,7 @@ fn the_system_has_a_virtual_name() {
             .map(|text| text.iter().take_while(|c| **c != 0).map(|c| *c as u8 as char).collect::<String>())
             .join(" ")
     };
-    assert_eq!(value(1, name), "Linux madsim-main 3.2.0 #1");
+    assert_eq!(result_on_node(1, name), "Linux madsim-main 3.2.0 #1");
     assert_ne!(name(), "Linux madsim-main 3.2.0 #1");
 }
 
@@ -306,7 +315,9 @@ fn a_fork_handler_of_a_run_does_not_see_the_forks_of_the_simulator() {
         // SAFETY: the handler only stores to an atomic, which is allowed around a fork.
         unsafe { libc::pthread_atfork(Some(handler), None, None) }
     }
-    assert_eq!(value(1, || register(handler::<0>).to_string()), "0");
+
+    // One handler is registered in a run, and one outside. A fork must call only the second.
+    assert_eq!(result_on_node(1, || register(handler::<0>).to_string()), "0");
     assert_eq!(register(handler::<1>), 0);
     // SAFETY: the child ends at once, without running any code of this process.
     unsafe {
@@ -319,11 +330,11 @@ fn a_fork_handler_of_a_run_does_not_see_the_forks_of_the_simulator() {
 }
 
 #[test]
-fn who_and_where_a_process_is_does_not_depend_on_the_host() {
-    assert_eq!(value(1, || std::process::id().to_string()), "1");
+fn the_process_id_and_the_cpu_count_do_not_depend_on_the_host() {
+    assert_eq!(result_on_node(1, || std::process::id().to_string()), "1");
     assert_ne!(std::process::id(), 1);
     let parallelism = || std::thread::available_parallelism().unwrap().to_string();
-    assert_eq!(value(1, parallelism), value(2, parallelism));
+    assert_eq!(result_on_node(1, parallelism), result_on_node(2, parallelism));
 }
 
 #[test]
@@ -332,7 +343,7 @@ fn all_wall_clocks_show_virtual_time() {
         let std = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
         format!("{std} {} {}", c_time(), c11_time())
     };
-    let shown = value(1, seconds);
+    let shown = result_on_node(1, seconds);
     let shown: Vec<_> = shown.split(' ').collect();
     assert_eq!(shown, [shown[0]; 3]);
 }
@@ -355,8 +366,8 @@ fn c11_time() -> i64 {
 }
 
 #[test]
-fn what_prints_passes() {
-    let text = value(1, || {
+fn printing_and_backtraces_are_allowed() {
+    let text = result_on_node(1, || {
         println!("a run may print");
         std::backtrace::Backtrace::force_capture().to_string()
     });
@@ -369,8 +380,8 @@ fn the_host_program_may_read_a_file() {
     assert!(run.failures.is_empty() && run.value > 0);
 }
 
-/// Runs an ignored test, by its whole name, in a process of its own, which may end in any way.
-pub(crate) fn alone(test: &str) -> (Output, String) {
+/// Runs the ignored test with this full name in a new process. Returns its output, and its standard error as text.
+pub(crate) fn run_in_own_process(test: &str) -> (Output, String) {
     let program = std::env::current_exe().unwrap();
     let output =
         Command::new(program).args(["--exact", test, "--ignored", "--nocapture", "--test-threads=1"]).output().unwrap();
@@ -380,7 +391,7 @@ pub(crate) fn alone(test: &str) -> (Output, String) {
 
 #[test]
 fn an_exit_does_not_pass_for_success() {
-    let (output, text) = alone("boundary::exits");
+    let (output, text) = run_in_own_process("boundary::exits");
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(text.contains("fatal[process:exit-0] server-1, in the task spawned at"), "{text}");
     assert!(text.contains("called exit(0) at seedbed/tests/it/boundary.rs:"), "{text}");
@@ -394,7 +405,7 @@ fn exits() {
 
 #[test]
 fn an_abort_names_its_caller() {
-    let (output, text) = alone("boundary::aborts");
+    let (output, text) = run_in_own_process("boundary::aborts");
     assert!(!output.status.success());
     assert!(text.contains("fatal[process:abort] server-1"), "{text}");
 }
@@ -407,7 +418,7 @@ fn aborts() {
 
 #[test]
 fn a_refused_clock_names_its_caller() {
-    let (output, text) = alone("boundary::reads_a_refused_clock");
+    let (output, text) = run_in_own_process("boundary::reads_a_refused_clock");
     assert!(!output.status.success());
     assert!(text.contains("fatal[process:boundary:clock_gettime:seedbed/tests/it/boundary.rs] server-1"), "{text}");
     assert!(text.contains("use `seedbed::time::Instant::now`"), "{text}");
@@ -423,7 +434,7 @@ fn reads_a_refused_clock() {
 }
 
 #[test]
-fn the_stand_in_for_clocks_has_the_path_of_the_original() {
+fn the_clocks_of_madsim_are_in_the_expected_source_file() {
     let mut files = Vec::new();
     // `resolve` expects a return address, and looks one byte before it.
     let inside = (libc::clock_gettime as *mut std::ffi::c_void).wrapping_byte_add(1);
@@ -434,7 +445,7 @@ fn the_stand_in_for_clocks_has_the_path_of_the_original() {
 #[test]
 fn a_hang_names_its_place() {
     for test in ["boundary::loops_for_ever", "boundary::waits_for_a_lock_that_another_task_holds"] {
-        let (output, text) = alone(test);
+        let (output, text) = run_in_own_process(test);
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(
             text.contains("fatal[process:hang] server-1, in the task spawned at sim/seedbed/tests/it/boundary.rs:"),
@@ -445,12 +456,12 @@ fn a_hang_names_its_place() {
 }
 
 #[test]
-fn time_in_the_simulator_is_no_hang() {
+fn a_stall_in_the_simulator_is_a_timeout_and_not_a_hang() {
     for (test, what) in [
         ("boundary::takes_for_ever_over_a_system_call", "the system call `"),
         ("boundary::takes_for_ever_over_a_timer", "an event of the network, a disk or a fault"),
     ] {
-        let (_, text) = alone(test);
+        let (_, text) = run_in_own_process(test);
         assert!(text.contains(&format!("fatal[unknown:timeout] it was handling {what}")), "{text}");
     }
 }
@@ -463,7 +474,7 @@ fn stall_at(kind: Kind, drive: impl FnOnce(&Sim) + Send) {
             std::hint::spin_loop();
         }
     };
-    ask_when_stuck();
+    request_report_when_stuck();
     let recorder = Recorder::new(Box::new(stall)).only([kind]);
     Simulation::builder().recorder(recorder).build().unwrap().run(drive).unwrap();
 }
@@ -490,8 +501,8 @@ fn takes_for_ever_over_a_timer() {
 /// Set by a run when it has reached the place where it hangs, which on a busy host may take any time.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
-/// Asks the hanging run where it is, until it answers.
-fn ask_when_stuck() {
+/// Starts a thread that requests the report of a hang by a signal, from the moment that [`IS_STUCK`] is set.
+fn request_report_when_stuck() {
     seedbed::boundary::report_hangs_on(libc::SIGUSR2).unwrap();
     std::thread::spawn(move || {
         loop {
@@ -506,7 +517,7 @@ fn ask_when_stuck() {
 #[test]
 #[ignore = "ends its process"]
 fn loops_for_ever() {
-    ask_when_stuck();
+    request_report_when_stuck();
     on_a_node(1, || {
         IS_STUCK.store(true, Ordering::Relaxed);
         // The allocator's lock is held now and then. The loop must not call `memset` or `memcpy`: the linker's stubs
@@ -520,7 +531,7 @@ fn loops_for_ever() {
 #[test]
 #[ignore = "ends its process"]
 fn waits_for_a_lock_that_another_task_holds() {
-    ask_when_stuck();
+    request_report_when_stuck();
     on_a_node(1, || {
         let lock = std::sync::Mutex::new(());
         let _held = lock.lock();

@@ -116,7 +116,7 @@ fn messages_are_shown_by_content_under_one_number() {
 }
 
 #[test]
-fn what_a_recorder_leaves_out_does_not_change_numbers() {
+fn filtering_records_does_not_change_their_numbers() {
     let records = Arc::new(Mutex::new(Vec::new()));
     let sink = records.clone();
     let keep = move |record: Record| sink.lock().unwrap().push(record.text);

@@ -20,7 +20,7 @@ impl<F: FnMut()> Drop for OnDrop<F> {
 }
 
 #[test]
-fn what_a_task_gave_up_just_before_its_node_died_is_dropped_as_the_deads() {
+fn a_task_aborted_just_before_a_crash_cannot_spawn_from_its_destructor() {
     let run = simulate(1, |sim| {
         let born = Rc::new(Cell::new(false));
         let seen = born.clone();
@@ -134,7 +134,7 @@ fn a_mostly_idle_node_is_no_livelock() {
 }
 
 #[test]
-fn always_is_heard_from_the_program_too() {
+fn an_assertion_of_the_host_program_fails_the_run() {
     let run = simulate(1, |_| seedbed::always!(1 + 1 == 3, "arithmetic"));
     assert_eq!(run.unwrap().failures[0].signature, "always:arithmetic");
 }

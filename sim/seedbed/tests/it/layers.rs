@@ -125,7 +125,7 @@ fn only_the_boundary_has_unsafe_code() {
 }
 
 #[test]
-fn each_way_upwards_is_noticed() {
+fn each_form_of_upward_import_is_detected() {
     let layers = layers(&source_directory("core").join("lib.rs"));
     let file = Path::new("kernel/step.rs");
     for line in [

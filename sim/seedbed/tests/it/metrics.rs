@@ -184,14 +184,14 @@ fn a_write_is_visible_when_the_last_server_has_it() {
 }
 
 #[test]
-fn what_a_server_that_was_down_never_got_is_counted() {
+fn writes_that_a_crashed_server_never_got_are_counted() {
     let visibility = passed("", "[[fault]]\nat = \"205ms\"\nfor = \"100ms\"\ndo = { crash = \"server-2\" }");
     let visibility = visibility.consistency.expect("it is declared");
     assert_eq!((ms(&visibility.latency_ns), visibility.never), ((91, 1, 1), 10));
 }
 
 #[test]
-fn what_was_refused_had_nothing_to_be_seen() {
+fn a_refused_write_is_not_expected_to_become_visible() {
     let visibility = passed("refuse_every = 4", "").consistency.expect("it is declared");
     assert_eq!((visibility.latency_ns.count(), visibility.never), (76, 0));
 }
@@ -235,7 +235,7 @@ fn a_fault_after_which_nothing_is_done_is_unrecovered() {
 }
 
 #[test]
-fn one_server_that_does_all_is_as_many_times_the_mean_as_there_are() {
+fn the_imbalance_equals_the_number_of_servers_if_one_does_all_the_work() {
     let balance = |params: &str| {
         let balance = passed(params, "").balance.expect("there was work");
         assert_eq!(balance.work, "store.stored");
@@ -269,7 +269,7 @@ fn a_run_is_the_same_with_metrics_and_without() {
 }
 
 #[test]
-fn a_frozen_run_has_the_metrics_of_the_run_that_it_is() {
+fn a_frozen_run_has_the_metrics_of_its_original() {
     let rules = "[[fault]]\nevery = \"300ms\"\nfor = \"100ms\"\ndo = { crash = \"random(server)\" }";
     let report = run_of(&Store, "", rules, true);
     let frozen = Scenario::parse("frozen.toml", &report.frozen.clone().expect("it was asked for")).unwrap();

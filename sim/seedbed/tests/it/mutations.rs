@@ -35,11 +35,11 @@ async fn save(path: &str, byte: u8) {
 }
 
 fn is_durable(path: &str, byte: u8) -> bool {
-    fs::crash_image(node::this(), fs::Loss::Everything).read(path) == Some(&[byte; 2048])
+    fs::crash_state(node::this(), fs::Loss::Everything).read(path) == Some(&[byte; 2048])
 }
 
 #[test]
-fn of_syncs() {
+fn mutations_of_syncs_break_durability() {
     let saves = async || {
         let mut holds = true;
         for byte in 1..50 {
@@ -54,7 +54,7 @@ fn of_syncs() {
 }
 
 #[test]
-fn of_renames_and_reads() {
+fn mutations_of_renames_and_reads_break_their_guarantees() {
     let replaces = async || {
         save("f", 1).await;
         save("new", 2).await;
@@ -95,7 +95,7 @@ fn calls(sim: &Sim) -> (NodeId, Vec<u64>) {
 }
 
 #[test]
-fn of_messages() {
+fn mutations_of_messages_break_their_guarantees() {
     breaks(Mutation::Duplicates, |sim| sim.received(calls(sim).0) <= 50);
     breaks(Mutation::RepliesLost, |sim| calls(sim).1.len() == 50);
     breaks(Mutation::CallsRetried, |sim| calls(sim).1[49] == 49);
@@ -145,7 +145,7 @@ fn program(command: &str) -> impl Fn(&Sim) -> NodeId + Sync + use<> {
 }
 
 #[test]
-fn of_udp_sockets() {
+fn mutations_of_udp_sockets_break_their_guarantees() {
     let ask = async |server: NodeId, calls| {
         let socket = UdpSocket::bind(2).unwrap();
         let mut replies = Vec::new();
@@ -166,7 +166,7 @@ fn of_udp_sockets() {
 }
 
 #[test]
-fn of_tcp_connections() {
+fn mutations_of_tcp_connections_break_their_guarantees() {
     let ask = async |server: NodeId, calls| {
         let mut stream = TcpStream::connect(server.port(1)).await.unwrap();
         let mut replies = Vec::new();
@@ -197,7 +197,7 @@ fn of_tcp_connections() {
 }
 
 #[test]
-fn of_time() {
+fn mutations_of_time_break_their_guarantees() {
     let sleeps = async || {
         let began = time::now();
         let wall = SystemTime::now();

@@ -171,7 +171,7 @@ fn loss_duplication_and_reordering_happen_as_often_as_asked_and_not_otherwise() 
 }
 
 #[test]
-fn what_happens_on_one_link_leaves_the_latencies_of_the_others_as_they_were() {
+fn the_latencies_of_links_are_independent() {
     let network = LinkConfig { duplicate: 0.1, reorder: 0.1, ..LinkConfig::default() };
     let plain = traffic(network, 300, 0, |_| {});
     let others = [(0, 2), (1, 0), (1, 2), (2, 0), (2, 1)];
@@ -236,7 +236,7 @@ fn try_recv_takes_what_is_there_in_order_and_does_not_wait() {
 }
 
 #[test]
-fn a_receive_that_is_given_up_loses_nothing() {
+fn a_cancelled_receive_loses_nothing() {
     on_a_node(|| async {
         let socket = UdpSocket::bind(7).unwrap();
         for i in 0..20u8 {
@@ -309,7 +309,7 @@ fn a_crash_loses_the_mailbox_but_not_what_is_under_way() {
 }
 
 #[test]
-fn what_arrives_at_a_node_that_is_down_or_a_port_that_is_not_bound_is_dropped_and_counted() {
+fn a_datagram_for_a_crashed_node_or_an_unbound_port_is_dropped_and_counted() {
     takes_5ms()
         .run(|sim| {
             let (receiver, got) = stream(sim);
@@ -367,7 +367,7 @@ fn no_fault_of_the_network_reaches_loopback() {
 }
 
 #[test]
-fn a_socket_that_is_kept_over_a_crash_is_nobodys() {
+fn a_socket_is_unusable_after_the_crash_of_its_node() {
     type Use = fn(&UdpSocket);
     let uses: [(&str, Use); 3] = [
         ("receive", |socket| drop(poll_once(socket.recv_from()))),

@@ -159,7 +159,7 @@ proptest! {
     #![proptest_config(seeds::cases(32, 1_000))]
 
     #[test]
-    fn a_watch_does_what_tokios_does(steps in prop::collection::vec(step(), 1..40)) {
+    fn a_watch_behaves_like_that_of_tokio(steps in prop::collection::vec(step(), 1..40)) {
         prop_assert_eq!(watched!(seedbed::sync::watch, &steps), watched!(tokio::sync::watch, &steps));
     }
 }
@@ -202,7 +202,7 @@ fn select_looks_at_its_branches_in_order() {
 }
 
 #[test]
-fn channels_and_locks_are_tokios() {
+fn the_channels_and_locks_of_tokio_work() {
     on_a_node(|| async {
         let (send, mut receive) = mpsc::channel(2);
         let sender = task::spawn(async move {
@@ -300,7 +300,7 @@ fn a_node_local_has_one_value_for_each_life_of_each_node() {
 }
 
 #[test]
-fn random_numbers_are_the_nodes_own() {
+fn each_node_has_its_own_random_numbers() {
     /// What node `a` draws in a world in which another node draws too, and which it enters first or last.
     fn draws(seed: u64, others: u64, first: bool, restart: bool) -> Vec<u64> {
         let run = simulate(seed, move |sim| {

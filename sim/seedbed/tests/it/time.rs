@@ -57,7 +57,7 @@ fn a_sleep_ends_at_its_deadline() {
 }
 
 #[test]
-fn what_is_past_yields_once_and_a_value_that_is_there_wins() {
+fn a_past_deadline_yields_once_and_a_ready_value_beats_its_timeout() {
     exactly(|| async {
         let start = time::now();
         let others = Rc::new(Cell::new(0));
@@ -84,7 +84,7 @@ fn what_is_past_yields_once_and_a_value_that_is_there_wins() {
 
 /// The same operations on std's type and on ours, by nanoseconds since an origin.
 #[test]
-fn instants_are_as_stds() {
+fn instants_behave_like_those_of_std() {
     let std = std::time::Instant::now();
     let at = |n: u64| std + Duration::from_nanos(n);
     // The run begins at zero.
@@ -107,7 +107,7 @@ fn instants_are_as_stds() {
 }
 
 #[test]
-fn wall_clock_times_are_as_stds() {
+fn wall_clock_times_behave_like_those_of_std() {
     exactly(|| async {
         let epoch = SystemTime::UNIX_EPOCH;
         let now = SystemTime::now();
@@ -143,7 +143,7 @@ fn a_timeout_ends_what_takes_too_long_and_on_a_tie_the_future_wins() {
 }
 
 #[test]
-fn what_a_timeout_gives_up_is_dropped() {
+fn a_future_that_times_out_is_dropped() {
     exactly(|| async {
         let alive = Rc::new(());
         let held = alive.clone();

@@ -338,6 +338,16 @@ CASE(opt_defer_accept) {
     R(opt(listener(1), IPPROTO_TCP, TCP_DEFER_ACCEPT, 1));
 }
 
+CASE(opt_linger2) {
+    int s = socket(AF_INET, SOCK_STREAM, 0);
+    R(get(s, IPPROTO_TCP, TCP_LINGER2));
+    int seconds[] = {7, 121, -5, 0};
+    for (int i = 0; i < 4; i++) {
+        OK(opt(s, IPPROTO_TCP, TCP_LINGER2, seconds[i]));
+        P("%d", get(s, IPPROTO_TCP, TCP_LINGER2));
+    }
+}
+
 CASE(opt_bind_no_port) {
     R(opt(socket(AF_INET, SOCK_STREAM, 0), IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1));
 }

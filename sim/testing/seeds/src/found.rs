@@ -1,5 +1,13 @@
 //! `seeds/found.lock`: for each claim that something can happen, a seed with which it did.
 //!
+//! The file has a table for each test or scenario, which maps the names of outcomes to seeds:
+//!
+//! ```toml
+//! ["fs::crash::a_write_may_be_torn"]
+//! whole = 0
+//! torn = 17
+//! ```
+//!
 //! A search tries that seed first, so it takes one run as long as the code is unchanged. If the seed no longer works,
 //! the search starts from 0, so a stale file costs only time.
 //!
@@ -33,29 +41,29 @@ pub struct Claims {
 
 impl Claims {
     /// The claims in a table of the file. Most tests use [`find`] and [`reach`], which name the table after the test.
-    pub fn of(table: &str) -> Claims {
+    pub fn in_table(table: &str) -> Claims {
         Claims { table: table.to_owned(), recorded: RECORDED.get(table).cloned().unwrap_or_default() }
     }
 
     /// The claims of the next search of the running test. Its later searches are numbered, as in `NAME #2`.
-    fn of_this_test() -> Claims {
+    fn for_this_test() -> Claims {
         thread_local!(static SEARCHES: Cell<u32> = const { Cell::new(0) });
         let thread = std::thread::current();
         let test = thread.name().expect("a search runs on the thread of its test, which has the name of the test");
         SEARCHES.set(SEARCHES.get() + 1);
         match SEARCHES.get() {
-            1 => Claims::of(test),
-            nth => Claims::of(&format!("{test} #{nth}")),
+            1 => Claims::in_table(test),
+            nth => Claims::in_table(&format!("{test} #{nth}")),
         }
     }
 
-    /// Returns the value of `run` for a seed below `within` for which it has one, and panics if there is none.
+    /// Calls `run` with seeds below `within` until it returns a value, and returns that. Panics if it never does.
     #[track_caller]
     pub fn find<T>(&self, outcome: &str, within: u64, mut run: impl FnMut(u64) -> Option<T>) -> T {
         let mut value = None;
         self.reach(&[outcome], within, &mut |seed| {
             value = run(seed);
-            value.iter().map(|_| outcome.to_owned()).collect()
+            if value.is_some() { vec![outcome.to_owned()] } else { Vec::new() }
         });
         value.expect("the search has ended with the seed that reached the outcome")
     }
@@ -69,10 +77,10 @@ impl Claims {
         }
     }
 
-    /// Returns a seed for each outcome.
+    /// Returns a seed for each outcome. The recorded seeds are tried first, and then the others in ascending order.
     #[track_caller]
     fn search(&self, outcomes: &[&str], within: u64, run: &mut dyn FnMut(u64) -> Vec<String>) -> BTreeMap<String, u64> {
-        let mut recorded: Vec<u64> = outcomes.iter().filter_map(|it| self.recorded.get(*it).copied()).collect();
+        let mut recorded: Vec<u64> = outcomes.iter().filter_map(|name| self.recorded.get(*name).copied()).collect();
         recorded.retain(|seed| *seed < within);
         recorded.sort_unstable();
         recorded.dedup();
@@ -85,7 +93,7 @@ impl Claims {
                 break;
             }
             let reached = run(seed);
-            for outcome in missing.extract_if(.., |outcome| reached.iter().any(|it| it == outcome)) {
+            for outcome in missing.extract_if(.., |outcome| reached.iter().any(|name| name == outcome)) {
                 found.insert(outcome.to_owned(), seed);
             }
         }
@@ -94,14 +102,14 @@ impl Claims {
     }
 }
 
-/// Shows that an outcome can happen: returns the value of `run` for a seed below `within` for which it has one.
+/// Shows that an outcome can happen: tries seeds below `within` until `run` returns a value, and returns that value.
 ///
 /// # Panics
 ///
 /// Panics if there is no such seed.
 #[track_caller]
 pub fn find<T>(outcome: &str, within: u64, run: impl FnMut(u64) -> Option<T>) -> T {
-    Claims::of_this_test().find(outcome, within, run)
+    Claims::for_this_test().find(outcome, within, run)
 }
 
 /// Shows that each of `outcomes` can happen. `run` returns those that a seed reaches, and may return others too.
@@ -111,9 +119,10 @@ pub fn find<T>(outcome: &str, within: u64, run: impl FnMut(u64) -> Option<T>) ->
 /// Panics if no seed below `within` reaches one of them.
 #[track_caller]
 pub fn reach<I: IntoIterator<Item: Into<String>>>(outcomes: &[&str], within: u64, mut run: impl FnMut(u64) -> I) {
-    Claims::of_this_test().reach(outcomes, within, &mut |seed| run(seed).into_iter().map(Into::into).collect());
+    Claims::for_this_test().reach(outcomes, within, &mut |seed| run(seed).into_iter().map(Into::into).collect());
 }
 
+/// Reads a file in the directory `seeds`. A missing file has no seeds.
 fn load(name: &str) -> Seeds {
     match fs::read_to_string(format!("{DIRECTORY}/{name}")) {
         Ok(text) => toml::from_str(&text).unwrap_or_else(|error| panic!("seeds/{name}: {error}")),
@@ -122,10 +131,12 @@ fn load(name: &str) -> Seeds {
     }
 }
 
+/// Adds seeds to a table of `found.lock.new`.
 fn record(table: &str, found: BTreeMap<String, u64>) {
     // Tests run in parallel, so each one holds a lock on the directory from its read to its write.
     let directory = File::open(DIRECTORY).expect("the repository has the directory `seeds`");
     directory.lock().expect("the directory can be locked");
+
     let mut seeds = load("found.lock.new");
     seeds.entry(table.to_owned()).or_default().extend(found);
     let text = toml::to_string(&seeds).expect("tables of small numbers are TOML");

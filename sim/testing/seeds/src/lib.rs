@@ -1,4 +1,4 @@
-//! Chooses the seeds of the randomised tests of this repository. Such a test makes one of three kinds of claim:
+//! Chooses the seeds of the randomised tests of this repository. Such a test makes one of four kinds of claim:
 //!
 //! | claim | function | in `cargo test` | in `.ci/run searches` |
 //! |---|---|---|---|
@@ -7,8 +7,8 @@
 //! | these outcomes happen, and no other | [`exactly`] | both of the above | both of the above |
 //! | it happens at some rate | [`is_search`] | not checked | many fresh seeds |
 //!
-//! `DST_SEARCH=N` in the environment selects the last column, with seeds from `N` on. `.ci/run record` records the
-//! seeds in `seeds/found.lock`.
+//! The last column is called a *search*. `DST_SEARCH=N` in the environment selects it, with seeds from `N` on.
+//! `.ci/run record` records the seeds of the first row in `seeds/found.lock`.
 
 mod found;
 
@@ -19,23 +19,23 @@ use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 pub use found::{Claims, find, reach};
 
-/// The first seed of the whole search, if one was requested.
-fn search() -> Option<u64> {
+/// The value of `DST_SEARCH`, if it is set.
+fn first_search_seed() -> Option<u64> {
     let text = std::env::var("DST_SEARCH").ok().filter(|text| !text.is_empty())?;
     let first: u32 =
         text.parse().unwrap_or_else(|_| panic!("the variable DST_SEARCH is `{text}`, expected a seed below 2^32"));
     Some(first.into())
 }
 
-/// Whether tests make their whole searches. Only these have enough runs for an assertion about a rate, which must then
-/// hold for any seeds: leave five standard deviations between its limit and the mean.
+/// Whether this is a search. Only a search has enough runs for an assertion about a rate, which must then hold for any
+/// seeds: leave five standard deviations between its limit and the mean.
 pub fn is_search() -> bool {
-    search().is_some()
+    first_search_seed().is_some()
 }
 
 /// The seeds with which to check that something never happens: `few` fixed ones, or `all` fresh ones in a search.
 pub fn sample(few: u64, all: u64) -> Range<u64> {
-    match search() {
+    match first_search_seed() {
         Some(first) => first..first + all,
         None => 0..few,
     }
@@ -46,10 +46,11 @@ pub fn sample(few: u64, all: u64) -> Range<u64> {
 ///
 /// # Panics
 ///
-/// Unless the name of the test ends in `_in_each_row`, by which `.ci/run tables` finds it.
+/// Panics unless the name of the test ends in `_in_each_row`, by which `.ci/run tables` finds it.
 pub fn rows<T>(table: impl IntoIterator<Item = T>, stride: usize) -> impl Iterator<Item = T> {
     let thread = std::thread::current();
     assert!(thread.name().is_some_and(|test| test.ends_with("_in_each_row")), "CI would not run the other rows");
+
     let wants_all = is_search() || std::env::var_os("ROW").is_some();
     table.into_iter().step_by(if wants_all { 1 } else { stride })
 }
@@ -70,7 +71,7 @@ pub fn draw<S: Strategy>(strategy: &S, seed: u64) -> S::Value {
 /// Shows that each of `outcomes` can happen with a seed below `all`, and that a [`sample`] has no other outcome.
 #[track_caller]
 pub fn exactly<I: IntoIterator<Item: Into<String>>>(outcomes: &[&str], few: u64, all: u64, run: impl Fn(u64) -> I) {
-    let checked = |seed| {
+    let run_and_check = |seed| {
         let reached: Vec<String> = run(seed).into_iter().map(Into::into).collect();
         for outcome in &reached {
             assert!(
@@ -80,8 +81,9 @@ pub fn exactly<I: IntoIterator<Item: Into<String>>>(outcomes: &[&str], few: u64,
         }
         reached
     };
+
     for seed in sample(few, all) {
-        checked(seed);
+        run_and_check(seed);
     }
-    reach(outcomes, all, checked);
+    reach(outcomes, all, run_and_check);
 }

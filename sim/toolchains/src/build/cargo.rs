@@ -14,15 +14,16 @@ use std::{env, fs};
 
 use seedbed_core::trace::digest::hash_bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::ExecutableError;
+use super::cargo_json::Metadata;
 use super::tool::output;
 
-const PASS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
+/// The flags that run the pass, without its calls at the entry and the exit of each function.
+const PASS_FLAGS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
 
-/// The simulator names the site of an atomic operation after a caller, which it finds by these.
-const NAMES: &str = "-Cforce-frame-pointers=yes -Cstrip=none";
+/// The simulator names the site of an atomic operation after a caller, for which it needs frame pointers and symbols.
+const BACKTRACE_FLAGS: &str = "-Cforce-frame-pointers=yes -Cstrip=none";
 
 /// If a build has an explicit target, Cargo passes `--target` to rustc for everything except build scripts and
 /// procedural macros. The wrapper relies on that to leave those two uninstrumented.
@@ -47,7 +48,11 @@ impl BuildOptions {
 
     /// A name for a directory, which differs between builds with different options. The default build has none.
     pub fn variant(&self) -> Option<String> {
-        (!self.is_default()).then(|| format!("build-{:08x}", hash_bytes(self.flags().join(" ").as_bytes()) as u32))
+        if self.is_default() {
+            return None;
+        }
+        let hash = hash_bytes(self.flags().join(" ").as_bytes()) as u32;
+        Some(format!("build-{hash:08x}"))
     }
 
     fn flags(&self) -> Vec<String> {
@@ -55,7 +60,9 @@ impl BuildOptions {
         if self.no_default_features {
             flags.push("--no-default-features".to_owned());
         }
-        flags.extend(self.profile.iter().map(|profile| format!("--profile={profile}")));
+        if let Some(profile) = &self.profile {
+            flags.push(format!("--profile={profile}"));
+        }
         flags
     }
 
@@ -73,7 +80,7 @@ impl BuildOptions {
 pub(super) struct Workspace {
     directory: PathBuf,
     /// What `cargo metadata` says about its members.
-    pub metadata: Value,
+    pub metadata: Metadata,
     /// The target directory of the instrumented builds. It also holds the wrapper script and `atomics.o`.
     target: PathBuf,
 }
@@ -83,17 +90,10 @@ impl Workspace {
     pub(super) fn open(directory: &Path, flags: &[String], atomics: &[u8]) -> Result<Workspace, String> {
         let metadata = metadata(directory, flags)?;
 
-        // `${0%/*}` is the directory of the script itself.
-        let wrapper = format!(
-            "#!/bin/sh\n\
-             case \" $* \" in *' --target '*) exec \"$@\" '{}' {NAMES} -Clink-arg=\"${{0%/*}}/atomics.o\";; esac\n\
-             exec \"$@\"\n",
-            PASS.join("' '")
-        );
+        let wrapper = wrapper_script();
         // Cargo does not rebuild when the wrapper or the object file changes, so each version has its own directory.
         let version = hash_bytes(&[wrapper.as_bytes(), atomics].concat()) as u32;
-        let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target"));
-        let target = target.join(format!("programs/{version:08x}"));
+        let target = metadata.target_directory.join(format!("programs/{version:08x}"));
         for (name, bytes) in [("atomics.o", atomics), ("wrapper", wrapper.as_bytes())] {
             write_once(&target.join(name), bytes).map_err(|error| format!("{}: {error}", target.display()))?;
         }
@@ -107,7 +107,7 @@ impl Workspace {
         self.cargo_into(command, &self.target)
     }
 
-    /// The same with another target directory.
+    /// As [`Workspace::cargo`], with another target directory.
     fn cargo_into(&self, command: &str, target: &Path) -> Command {
         let mut cargo = tool("cargo", &self.directory);
         cargo.args([command, "--target", TARGET, "--target-dir"]).arg(target);
@@ -116,15 +116,29 @@ impl Workspace {
     }
 }
 
+/// The shell script that Cargo runs in place of rustc. It adds the flags to each call that has `--target`.
+fn wrapper_script() -> String {
+    let pass = PASS_FLAGS.join("' '");
+    // `${0%/*}` is the directory of the script itself.
+    let flags = format!("'{pass}' {BACKTRACE_FLAGS} -Clink-arg=\"${{0%/*}}/atomics.o\"");
+    format!(
+        r#"#!/bin/sh
+case " $* " in *' --target '*) exec "$@" {flags};; esac
+exec "$@"
+"#
+    )
+}
+
 /// What `cargo metadata` says about the members of a workspace.
-pub(super) fn metadata(directory: &Path, flags: &[String]) -> Result<Value, String> {
+pub(super) fn metadata(directory: &Path, flags: &[String]) -> Result<Metadata, String> {
     if !directory.is_dir() {
         return Err("no such directory, expected a directory with a Cargo.toml".to_owned());
     }
     let mut cargo = tool("cargo", directory);
     cargo.args(["metadata", "--no-deps", "--format-version=1"]);
-    let metadata = output(cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path="))), "")?;
-    serde_json::from_str(&metadata).map_err(|error| error.to_string())
+    cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path=")));
+    let json = output(&mut cargo, "")?;
+    serde_json::from_str(&json).map_err(|error| error.to_string())
 }
 
 /// A command for `cargo` or `rustc`. The variables `CARGO` and `RUSTC` override these executables.
@@ -148,12 +162,17 @@ pub fn build_binary(
 ) -> Result<PathBuf, ExecutableError> {
     let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", directory.display()));
     let workspace = Workspace::open(directory, &[], atomics).map_err(failed)?;
+    let package = package_of(&workspace.metadata, bin).map_err(failed)?;
+
     // In a shared directory, builds of one binary with different features would overwrite each other.
     let mut target = workspace.target.clone();
-    target.extend(options.variant());
+    if let Some(variant) = options.variant() {
+        target.push(variant);
+    }
+
     let mut cargo = workspace.cargo_into("build", &target);
     cargo.args(options.flags());
-    cargo.args(["--package", package_of(&workspace.metadata, bin).map_err(failed)?, "--bin", bin]);
+    cargo.args(["--package", package, "--bin", bin]);
     if io::stderr().is_terminal() {
         cargo.stderr(Stdio::inherit());
     }
@@ -162,16 +181,14 @@ pub fn build_binary(
 }
 
 /// The package that has a binary. Naming it keeps the features of the other packages out of the build.
-fn package_of<'a>(metadata: &'a Value, bin: &str) -> Result<&'a str, String> {
-    let list = |value: &'a Value| value.as_array().into_iter().flatten();
+fn package_of<'a>(metadata: &'a Metadata, bin: &str) -> Result<&'a str, String> {
     let mut found = Vec::new();
-    for package in list(&metadata["packages"]) {
-        for target in list(&package["targets"]).filter(|target| target["kind"][0] == "bin") {
-            match target["name"].as_str() {
-                Some(name) if name == bin => return Ok(package["name"].as_str().unwrap_or_default()),
-                Some(other) => found.push(other),
-                None => {}
+    for package in &metadata.packages {
+        for target in package.targets.iter().filter(|target| target.kind() == "bin") {
+            if target.name == bin {
+                return Ok(&package.name);
             }
+            found.push(target.name.as_str());
         }
     }
     Err(format!("there is no such binary, expected one of: {}", found.join(", ")))
@@ -183,17 +200,16 @@ fn check_pass(rustc: &mut Command) -> Result<(), String> {
                  #[no_mangle] pub fn f(a: &AtomicU32) -> u32 { a.load(Ordering::SeqCst) }";
     // The compiler names a temporary file after the crate, and other processes may make this check at the same time.
     let name = format!("--crate-name=probe_{}", std::process::id());
-    let assembly = output(
-        rustc.args(PASS).args(["-", &name, "--crate-type=lib", "-O", "--emit=asm=-", "--target", TARGET]),
-        probe,
-    );
+    rustc.args(PASS_FLAGS).args(["-", &name, "--crate-type=lib", "-O", "--emit=asm=-", "--target", TARGET]);
+
+    let assembly = output(rustc, probe);
     if assembly.as_ref().is_ok_and(|assembly| assembly.contains("__tsan_atomic32_load")) {
         return Ok(());
     }
     Err(format!(
         "the compiler does not instrument atomics with `{}`, so races would go undetected: use a Rust release \
          that does, such as 1.95{}",
-        PASS[0],
+        PASS_FLAGS[0],
         assembly.err().unwrap_or_default()
     ))
 }

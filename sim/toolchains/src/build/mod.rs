@@ -1,6 +1,7 @@
 //! Builds executables and tests on the host. Call these functions outside a run.
 
 mod cargo;
+mod cargo_json;
 mod go;
 mod go_helpers;
 mod test_target;

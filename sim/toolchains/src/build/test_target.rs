@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::{env, fs};
-
-use serde_json::Value;
 
 use super::ExecutableError;
 use super::cargo::{Workspace, metadata, tool};
+use super::cargo_json::{Artifact, Metadata, Target};
 use super::tool::output;
 
 /// The variables that make Cargo start a shell script in place of each test executable. The script prints two NULs, and
@@ -53,35 +52,8 @@ impl TestTarget {
         flags: &[String],
         atomics: Option<&[u8]>,
     ) -> Result<Vec<TestTarget>, ExecutableError> {
-        let failed = |why: String| ExecutableError(format!("cannot build the tests in {}: {why}", directory.display()));
-        let counted = atomics.map(|atomics| Workspace::open(directory, flags, atomics)).transpose().map_err(failed)?;
-        let metadata = match &counted {
-            Some(workspace) => workspace.metadata.clone(),
-            None => metadata(directory, flags).map_err(failed)?,
-        };
-        let cargo_test = || match &counted {
-            Some(workspace) => workspace.cargo("test"),
-            None => {
-                let mut cargo = tool("cargo", directory);
-                cargo.arg("test");
-                cargo
-            }
-        };
-        let mut build = cargo_test();
-        build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]);
-        let messages = output(build.stderr(Stdio::inherit()), "").map_err(failed)?;
-        let messages: Vec<Value> = messages.lines().flat_map(serde_json::from_str).collect();
-
-        // The second command builds nothing. It shows which executables Cargo would start, and with which variables.
-        let started = output(cargo_test().args(flags).envs(RUNNER), "").map_err(failed)?;
-        let target = |record: &str| {
-            let mut words = record.split('\0').filter(|word| !word.is_empty());
-            let path = words.next()?;
-            let artifact = messages.iter().find(|message| message["executable"] == path)?;
-            TestTarget::new(&metadata, artifact, words)
-        };
-        let unknown = || failed("Cargo ran an executable that it did not build".to_owned());
-        started.split("\0\0").skip(1).map(|record| target(record).ok_or_else(unknown)).collect()
+        build_targets(directory, flags, atomics)
+            .map_err(|why| ExecutableError(format!("cannot build the tests in {}: {why}", directory.display())))
     }
 
     /// Describes the test executable that has started this process, from which it has the variables of Cargo. `kind` is
@@ -92,54 +64,111 @@ impl TestTarget {
     /// Fails if the working directory is not in a workspace that has this package and target.
     pub fn of_parent(path: &Path, package: &str, kind: &str, crate_name: &str) -> Result<TestTarget, ExecutableError> {
         let metadata = metadata(Path::new("."), &[]).map_err(ExecutableError)?;
-        let of_cargo = env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        let of_cargo =
-            of_cargo.filter(|(name, value)| is_set_by_cargo(name, value) || name.starts_with("CARGO_BIN_EXE_"));
-        let describe = || {
-            let member = metadata["packages"].as_array()?.iter().find(|member| member["name"] == package)?;
-            let targets = member["targets"].as_array()?.iter().filter(|it| kind == "lib" || it["kind"][0] == kind);
-            let name =
-                targets.filter_map(|it| it["name"].as_str()).find(|name| name.replace('-', "_") == crate_name)?;
-            // The test starts in that directory, and the variable is missing if Cargo has not started it.
-            let directory = Path::new(member["manifest_path"].as_str()?).parent()?.display().to_string();
-            Some(TestTarget {
-                name: format!("{package}/{kind}/{name}"),
-                path: path.to_owned(),
-                has_harness: true,
-                env: of_cargo.chain([("CARGO_MANIFEST_DIR".to_owned(), directory)]).collect(),
-                workspace: metadata["workspace_root"].as_str()?.into(),
-                target_directory: metadata["target_directory"].as_str()?.into(),
-            })
-        };
-        describe()
-            .ok_or_else(|| ExecutableError(format!("the package `{package}` has no {kind} target `{crate_name}`")))
-    }
+        let missing = || ExecutableError(format!("the package `{package}` has no {kind} target `{crate_name}`"));
+        let member = metadata.packages.iter().find(|member| member.name == package).ok_or_else(missing)?;
+        // A test reports `lib` whenever it is neither a binary nor an integration test, so that matches any kind.
+        let mut candidates = member.targets.iter().filter(|target| kind == "lib" || target.kind() == kind);
+        let target = candidates.find(|target| target.name.replace('-', "_") == crate_name).ok_or_else(missing)?;
 
-    fn new<'a>(metadata: &Value, artifact: &Value, variables: impl Iterator<Item = &'a str>) -> Option<TestTarget> {
-        let variables = variables.filter_map(|variable| variable.split_once('='));
-        let of_cargo = variables.filter(|(name, value)| is_set_by_cargo(name, value));
-        let env: BTreeMap<String, String> = of_cargo.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        // The test starts in the directory of its package. The variable is missing if Cargo has not started the test.
+        let mut env = inherited_cargo_variables();
+        let directory = member.manifest_path.parent().ok_or_else(missing)?;
+        env.insert("CARGO_MANIFEST_DIR".to_owned(), directory.display().to_string());
 
-        let name = artifact["target"]["name"].as_str()?;
-        let kind = artifact["target"]["kind"][0].as_str()?;
-        let kind = if ["bin", "test", "example", "bench"].contains(&kind) { kind } else { "lib" };
-
-        // Cargo's messages do not include the key `harness`, so it is read from the manifest. There, `[lib]` is a
-        // single table, and the other kinds are arrays of tables.
-        let manifest: toml::Table = fs::read_to_string(artifact["manifest_path"].as_str()?).ok()?.parse().ok()?;
-        let table = manifest.get(kind).and_then(|tables| match tables.as_array() {
-            Some(tables) => tables.iter().find(|table| table.get("name").and_then(toml::Value::as_str) == Some(name)),
-            None => Some(tables),
-        });
-        Some(TestTarget {
-            name: format!("{}/{kind}/{name}", env.get("CARGO_PKG_NAME")?),
-            path: artifact["executable"].as_str()?.into(),
-            has_harness: table.and_then(|table| table.get("harness")?.as_bool()).unwrap_or(true),
+        Ok(TestTarget {
+            name: format!("{package}/{kind}/{}", target.name),
+            path: path.to_owned(),
+            has_harness: true,
             env,
-            workspace: metadata["workspace_root"].as_str()?.into(),
-            target_directory: metadata["target_directory"].as_str()?.into(),
+            workspace: metadata.workspace_root.clone(),
+            target_directory: metadata.target_directory.clone(),
         })
     }
+
+    /// Describes an executable, given the record that the [`RUNNER`] has printed for it.
+    fn from_record(record: &str, artifacts: &[Artifact], metadata: &Metadata) -> Option<TestTarget> {
+        let mut words = record.split('\0').filter(|word| !word.is_empty());
+        let path = words.next()?;
+        let mut env = BTreeMap::new();
+        for (name, value) in words.filter_map(|variable| variable.split_once('=')) {
+            if is_set_by_cargo(name, value) {
+                env.insert(name.to_owned(), value.to_owned());
+            }
+        }
+
+        let package = env.get("CARGO_PKG_NAME")?;
+        let Artifact { target, manifest_path, .. } = artifacts.iter().find(|artifact| artifact.executable == path)?;
+        let manifest: toml::Table = fs::read_to_string(manifest_path).ok()?.parse().ok()?;
+        Some(TestTarget {
+            name: format!("{package}/{}/{}", target.kind(), target.name),
+            path: path.into(),
+            has_harness: read_harness_key(&manifest, target).unwrap_or(true),
+            env,
+            workspace: metadata.workspace_root.clone(),
+            target_directory: metadata.target_directory.clone(),
+        })
+    }
+}
+
+fn build_targets(directory: &Path, flags: &[String], atomics: Option<&[u8]>) -> Result<Vec<TestTarget>, String> {
+    let instrumented = atomics.map(|atomics| Workspace::open(directory, flags, atomics)).transpose()?;
+    let metadata = match &instrumented {
+        Some(workspace) => workspace.metadata.clone(),
+        None => metadata(directory, flags)?,
+    };
+
+    let mut build = cargo_test(directory, instrumented.as_ref());
+    build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]).stderr(Stdio::inherit());
+    let messages = output(&mut build, "")?;
+    let artifacts: Vec<Artifact> = messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+
+    // The second command builds nothing. It shows which executables Cargo would start, and with which variables.
+    let mut dry_run = cargo_test(directory, instrumented.as_ref());
+    dry_run.args(flags).envs(RUNNER);
+    let records = output(&mut dry_run, "")?;
+
+    let mut targets = Vec::new();
+    for record in records.split("\0\0").skip(1) {
+        let Some(target) = TestTarget::from_record(record, &artifacts, &metadata) else {
+            return Err("Cargo ran an executable that it did not build".to_owned());
+        };
+        targets.push(target);
+    }
+    Ok(targets)
+}
+
+/// The command `cargo test`, which builds with counted atomics if an instrumented workspace is given.
+fn cargo_test(directory: &Path, instrumented: Option<&Workspace>) -> Command {
+    if let Some(workspace) = instrumented {
+        return workspace.cargo("test");
+    }
+    let mut cargo = tool("cargo", directory);
+    cargo.arg("test");
+    cargo
+}
+
+/// Reads the key `harness` of a target from its manifest, because Cargo's messages do not include it.
+fn read_harness_key(manifest: &toml::Table, target: &Target) -> Option<bool> {
+    let has_name = |table: &&toml::Value| table.get("name").and_then(toml::Value::as_str) == Some(target.name.as_str());
+    // `[lib]` is a single table, and the other kinds are arrays of tables.
+    let table = match manifest.get(target.kind())? {
+        toml::Value::Array(tables) => tables.iter().find(has_name)?,
+        table => table,
+    };
+    table.get("harness")?.as_bool()
+}
+
+/// The variables of Cargo that this process has inherited from the test that started it.
+fn inherited_cargo_variables() -> BTreeMap<String, String> {
+    let mut variables = BTreeMap::new();
+    for (name, value) in env::vars_os() {
+        let Ok(name) = name.into_string() else { continue };
+        let Ok(value) = value.into_string() else { continue };
+        if is_set_by_cargo(&name, &value) || name.starts_with("CARGO_BIN_EXE_") {
+            variables.insert(name, value);
+        }
+    }
+    variables
 }
 
 /// Whether Cargo has set a variable of a test. The others are inherited from this process, and may be secret.

@@ -1,7 +1,8 @@
 //! The placeholders `{project}` and `{home}` in the scenario of a test.
 //!
-//! A test sees the host's files at their absolute paths. Its scenario must not have these, or a copy of it would test
-//! the checkout in which it was written.
+//! A test sees the host's files at their absolute paths. Its scenario must not contain those paths, or a copy of it
+//! would still test the checkout in which it was written. So for a project in `/home/a/work/member`, the path
+//! `/home/a/work/target` is written as `{project}/../target`.
 
 use std::path::Path;
 
@@ -16,19 +17,30 @@ const BRACE: &str = "{brace}";
 /// Puts placeholders in place of the directories in a text, such as a path, a list of paths or `--flag=PATH`. `root` is
 /// the project or an ancestor of it, such as its workspace, which moves with it.
 pub fn abbreviate(text: &str, places: &Places, root: &Path) -> String {
+    // Text that already looks like a placeholder is escaped: `{home}` becomes `{brace}home}`.
     let mut text = text.to_owned();
     for placeholder in [BRACE, PROJECT, HOME] {
         text = text.replace(placeholder, &placeholder.replacen('{', BRACE, 1));
     }
-    for (levels, directory) in places.project.ancestors().take_while(|it| it.starts_with(root)).enumerate() {
-        text = replace(&text, directory, &format!("{PROJECT}{}", PARENT.repeat(levels)));
+
+    // The most specific directory is replaced first.
+    let directories = places.project.ancestors().take_while(|directory| directory.starts_with(root));
+    for (levels, directory) in directories.enumerate() {
+        text = replace_directory(&text, directory, &ancestor_placeholder(levels));
     }
-    replace(&text, &places.home, HOME)
+    replace_directory(&text, &places.home, HOME)
 }
 
-fn replace(text: &str, directory: &Path, placeholder: &str) -> String {
-    // Everything is below `/`, but does not move with it.
-    let Some(directory) = directory.to_str().filter(|it| it.len() > 1) else { return text.to_owned() };
+/// The placeholder for the directory that is `levels` above the project.
+fn ancestor_placeholder(levels: usize) -> String {
+    format!("{PROJECT}{}", PARENT.repeat(levels))
+}
+
+/// Replaces a directory wherever a path in the text begins with it. `/a/b` matches neither `/x/a/b` nor `/a/bc`.
+fn replace_directory(text: &str, directory: &Path, placeholder: &str) -> String {
+    // The directory `/` is never replaced, since every path would match it.
+    let Some(directory) = directory.to_str().filter(|path| path.len() > 1) else { return text.to_owned() };
+
     let separators = [':', '=', ' '];
     let mut replaced = String::new();
     let mut copied = 0;
@@ -48,9 +60,10 @@ fn replace(text: &str, directory: &Path, placeholder: &str) -> String {
 /// The inverse of [`abbreviate`].
 pub fn expand(text: &str, places: &Places) -> String {
     let mut text = text.replace(HOME, &places.home.to_string_lossy());
+    // The longest placeholder comes first, because `{project}` is a prefix of `{project}/..`.
     let ancestors = Vec::from_iter(places.project.ancestors());
     for (levels, directory) in ancestors.iter().enumerate().rev() {
-        text = text.replace(&format!("{PROJECT}{}", PARENT.repeat(levels)), &directory.to_string_lossy());
+        text = text.replace(&ancestor_placeholder(levels), &directory.to_string_lossy());
     }
     text.replace(BRACE, "{")
 }

@@ -93,7 +93,7 @@ struct ExitCode {
 
 impl Judge for ExitCode {
     fn read(&mut self, line: &str) {
-        // pytest lists the passed tests before the skipped ones.
+        // pytest lists the passed tests first, so a summary that begins with the skipped tests has no passed ones.
         let (count, rest) = line.trim_matches(['=', ' ']).split_once(' ').unwrap_or_default();
         self.has_only_skipped = count.parse::<u32>().is_ok() && rest.starts_with("skipped") && rest.contains(" in ");
     }
@@ -178,8 +178,9 @@ impl GoTesting {
 
 /// The test that a line such as `--- PASS: TestA (0.00s)` or `=== RUN   TestA` is about, and its new state.
 pub fn go_event(line: &str) -> Option<(&str, GoState)> {
-    // The line is read from its end, since anything may precede it. An unfinished escape sequence there even swallows
-    // the text up to and including the first letter, so the words are matched without that letter.
+    // The line is read from its end, since other output may precede it. If that output ends in an unfinished escape
+    // sequence, the text up to and including the next letter is lost. So `PASS`, `SKIP`, `FAIL` and `RUN` are matched
+    // without their first letters.
     if let Some((before, name)) = split_result(line) {
         let results = [("ASS", GoState::Passed), ("KIP", GoState::Skipped), ("AIL", GoState::Failed)];
         return results.into_iter().find(|(word, _)| before.ends_with(word)).map(|(_, state)| (name, state));

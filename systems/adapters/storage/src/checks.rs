@@ -141,7 +141,7 @@ impl Durability {
     }
 
     /// Judges what an engine has recovered from a crash state.
-    pub fn judge_image(mut self, recovered: Result<Read, Violation>) -> Result<(), Violation> {
+    pub fn judge_crash_state(mut self, recovered: Result<Read, Violation>) -> Result<(), Violation> {
         let verdict = recovered.and_then(|read| self.judge(&Vec::from_iter(self.durable.numbers()), &read));
         self.blame(node::this(), verdict)
     }

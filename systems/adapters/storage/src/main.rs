@@ -43,7 +43,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use schemars::JsonSchema;
-use seedbed::check::{ImageCheck, Violation};
+use seedbed::check::{CrashStateCheck, Violation};
 use seedbed::event::On;
 use seedbed::system::Swarm;
 use seedbed::{Cluster, Manifest, Phase, System, Time, rand};
@@ -108,7 +108,7 @@ impl System for Storage {
         m.invariant::<Durability>();
         m.workload("create", client::create).workload("mixed", client::mixed).workload("finish", client::finish);
         m.suggest(Phase::Setup, "create").suggest(Phase::Main, "mixed").suggest(Phase::Final, "finish");
-        m.image_check::<Durability>("database");
+        m.crash_state_check::<Durability>("database");
     }
 
     fn for_scenario(&self, text: &str) -> Option<Storage> {
@@ -142,7 +142,7 @@ impl System for Storage {
     }
 }
 
-impl ImageCheck<Params> for Durability {
+impl CrashStateCheck<Params> for Durability {
     const NAME: &'static str = "recovery";
 
     fn subscribe(on: &mut On<Self>) {
@@ -157,6 +157,6 @@ impl ImageCheck<Params> for Durability {
             let found = engine.call(0, &read, |_| {}).await.map_err(|text| unexpected_error("read", &text))?;
             Ok(server::event(0, true, &found.expect("a read has a result")))
         };
-        self.judge_image(recovered.await)
+        self.judge_crash_state(recovered.await)
     }
 }

@@ -19,7 +19,8 @@ static HAS_ROOM: Condvar = Condvar::new();
 
 fn main() -> io::Result<()> {
     antithesis_init();
-    let (store, listener) = (Store::open()?, TcpListener::bind("0.0.0.0:6379")?);
+    let store = Store::open()?;
+    let listener = TcpListener::bind("0.0.0.0:6379")?;
     let bytes = std::fs::metadata("log")?.len();
     assert_sometimes_greater_than!(bytes, 0, "a start finds data");
     lifecycle::setup_complete(&json!({ "bytes": bytes }));

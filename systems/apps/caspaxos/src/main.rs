@@ -86,7 +86,9 @@ fn has_flag(flag: &str) -> bool {
 
 fn main() -> io::Result<()> {
     let mut node = Node { has_local_reads: has_flag("--local-reads"), ..Node::default() };
-    let (stdin, mut stdout, mut line) = (io::stdin(), io::stdout().lock(), String::new());
+    let stdin = io::stdin();
+    let mut stdout = io::stdout().lock();
+    let mut line = String::new();
     while stdin.read_line(&mut line)? > 0 {
         let message: Message<&str> = serde_json::from_str(&line)?;
         node.handle(message.src, message.body)?;
@@ -125,7 +127,8 @@ impl Node {
                     let replay = |(key, register)| _ = self.registers.insert(key, register);
                     self.log = Some(Log::open(&format!("{node_id}.log"), replay)?);
                 }
-                (self.id, self.ids) = (node_id, node_ids.into());
+                self.id = node_id;
+                self.ids = node_ids.into();
                 self.send(src, Body::InitOk { in_reply_to: msg_id })
             }
             Body::Read { msg_id, key } if self.has_local_reads => {
@@ -134,7 +137,8 @@ impl Node {
             Body::Read { msg_id, key } | Body::Write { msg_id, key, .. } | Body::Cas { msg_id, key, .. } => {
                 // This node's own acceptor promises it before anything is printed, so no ballot is used twice.
                 let ballot = (self.register(key).promised.0.max(self.round) + 1, self.index_of(&self.id));
-                let (client, votes) = (src.to_owned(), BTreeMap::new());
+                let client = src.to_owned();
+                let votes = BTreeMap::new();
                 self.proposals.insert((key, ballot), Proposal { client, msg_id, request: body, votes, reply: None });
                 self.send_to_all(&Body::Prepare { key, ballot })
             }

@@ -27,7 +27,8 @@ pub fn run<S: Session>() {
     let servers = std::env::args().nth(1).expect("the first argument lists the servers");
     // Each client begins with another server.
     let first = std::env::args().nth(2).and_then(|name| name.rsplit('-').next()?.parse().ok()).unwrap_or(0);
-    let (mut servers, mut session) = (servers.split(',').cycle().skip(first), None);
+    let mut servers = servers.split(',').cycle().skip(first);
+    let mut session = None;
     workload::run(|request| {
         let connect = || Connection::to(servers.next().unwrap()).and_then(S::open);
         let mut open = session.take().map_or_else(connect, Ok).map_err(|error| NoReply::NotSent(error.into()))?;

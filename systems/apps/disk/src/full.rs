@@ -19,7 +19,8 @@ pub struct Preallocated {
 
 impl Preallocated {
     pub fn open(bug: bool) -> io::Result<Preallocated> {
-        let (file, mut end) = (record::open("log")?, 0);
+        let file = record::open("log")?;
+        let mut end = 0;
         while record::read(&file, end)?.is_some() {
             end += SIZE;
         }

@@ -21,7 +21,8 @@ pub struct Log {
 
 impl Log {
     pub fn open(bug: bool) -> io::Result<Log> {
-        let (file, header) = (record::open("log")?, if bug { SIZE } else { BLOCK });
+        let file = record::open("log")?;
+        let header = if bug { SIZE } else { BLOCK };
         let mut end = header;
         // Each record was synced before the next, so only the last one can be torn.
         for offset in (header..file.metadata()?.len()).step_by(SIZE as usize) {

@@ -51,7 +51,9 @@ impl Store {
     /// Reads the log, and cuts off a tail that a crash has torn.
     pub fn open() -> io::Result<Store> {
         let mut log = File::options().read(true).append(true).create(true).open("log")?;
-        let (mut bytes, mut memory, mut whole) = (Vec::new(), Memory::default(), 0);
+        let mut bytes = Vec::new();
+        let mut memory = Memory::default();
+        let mut whole = 0;
         log.read_to_end(&mut bytes)?;
         for (length, key, value) in bytes.split_inclusive(|&byte| byte == b'\n').map_while(record) {
             memory.values.insert(key.into(), value.into());

@@ -53,7 +53,8 @@ pub fn run(mut ask: impl FnMut(&str) -> Result<String, NoReply>) {
         }
         return;
     }
-    let (reads, think_ms): (f64, u64) = (option("--reads", 0.4), option("--think-ms", 100));
+    let reads: f64 = option("--reads", 0.4);
+    let think_ms: u64 = option("--think-ms", 100);
     let appends: f64 = option("--appends", 0.8);
     // The keys of std's hasher come from `getrandom`, so in the simulator they depend on the seed.
     let mut rng = fastrand::Rng::with_seed(RandomState::new().hash_one(&name));

@@ -39,7 +39,7 @@ impl System for Journal {
             .invariant::<MarksDurable>()
             .invariant::<Compaction>()
             .invariant::<Availability>();
-        m.image_check::<Reopens>("journal");
+        m.crash_state_check::<Reopens>("journal");
         m.consistency::<OnDisk>();
         m.service::<crate::messages::Service>();
         bugs::declare(m);

@@ -170,7 +170,7 @@ mod tests {
         let mut reader = opened.store.wal().read(last + 1);
         while let Some(Read::Record { index, payload }) = reader.next().await.unwrap() {
             assert_eq!(index, last + 1);
-            sum = sum + u64::from_le_bytes(payload.try_into().unwrap());
+            sum += u64::from_le_bytes(payload.try_into().unwrap());
             last = index;
         }
         assert_eq!(sum, last * (last + 1) / 2);

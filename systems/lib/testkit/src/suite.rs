@@ -136,7 +136,7 @@ fn corners_pass(of: Scenarios, name: &str) {
 fn is_found(of: Scenarios, bug: &PlantedInfo, Search { scenario: name, within }: &Search) {
     let scenario = of.load(name);
     let system = of.0().description().name;
-    Claims::of(&format!("scenarios/{system}/{name}.toml")).find(&bug.name, *within, |seed| {
+    Claims::in_table(&format!("scenarios/{system}/{name}.toml")).find(&bug.name, *within, |seed| {
         let options = RunOptions::default().planted([&bug.name]);
         let report = of.run_with(&scenario, seed, options);
         report.violations().any(|failure| bug.is_broken_by(&failure.signature)).then_some(())
@@ -165,7 +165,7 @@ fn every_event_happens(of: Scenarios, rare: &[&str]) {
     let scenarios: Vec<Scenario> = names.iter().map(|name| of.load(name)).collect();
     // The runs are numbered: each scenario with seed 0, then each with seed 1, and so on.
     let count = scenarios.len() as u64;
-    Claims::of(&format!("{}::events", description.name)).reach(&events, SEEDS_FOR_EVENTS * count, &mut |run| {
+    Claims::in_table(&format!("{}::events", description.name)).reach(&events, SEEDS_FOR_EVENTS * count, &mut |run| {
         of.passes(&scenarios[(run % count) as usize], run / count).counters.keys().cloned().collect()
     });
 }

@@ -444,25 +444,25 @@ mod concurrent_same {
     }
 
     #[test]
-    fn after_concurrent_puts() {
+    fn replicas_agree_after_concurrent_puts() {
         assert_holds(LinkConfig::default(), 2, &Some(true), |lab| same(lab, false));
         assert_detects("pb.operations-side-by-side", LinkConfig::default(), 2, &Some(true), |lab| same(lab, false));
     }
 
     #[test]
-    fn after_concurrent_appends() {
+    fn replicas_agree_after_concurrent_appends() {
         assert_holds(LinkConfig::default(), 2, &Some(true), |lab| same(lab, true));
         assert_detects("pb.operations-side-by-side", LinkConfig::default(), 2, &Some(true), |lab| same(lab, true));
     }
 
     #[test]
-    fn after_concurrent_puts_over_an_unreliable_network() {
+    fn replicas_agree_after_concurrent_puts_over_an_unreliable_network() {
         assert_holds(unreliable(), 2, &Some(true), |lab| same(lab, false));
         assert_detects("pb.no-backup-ack", unreliable(), 2, &Some(true), |lab| same(lab, false));
     }
 
     #[test]
-    fn after_concurrent_appends_over_an_unreliable_network() {
+    fn replicas_agree_after_concurrent_appends_over_an_unreliable_network() {
         assert_holds(unreliable(), 2, &Some(true), |lab| same(lab, true));
         assert_detects("pb.no-backup-ack", unreliable(), 2, &Some(true), |lab| same(lab, true));
     }
@@ -530,7 +530,7 @@ mod repeated_crash {
     }
 
     #[test]
-    fn what_was_written_is_read_back() {
+    fn writes_survive_repeated_crashes() {
         assert_holds(LinkConfig::default(), 3, &Some((0, true)), |lab| crashes(lab, Duration::ZERO));
         for bug in ["pb.no-backup-ack", "pb.operations-side-by-side"] {
             assert_detects(bug, LinkConfig::default(), 3, &Some((0, true)), |lab| crashes(lab, Duration::ZERO));
@@ -538,7 +538,7 @@ mod repeated_crash {
     }
 
     #[test]
-    fn what_was_written_is_read_back_over_an_unreliable_network() {
+    fn writes_survive_repeated_crashes_over_an_unreliable_network() {
         // A client that loses a few messages in a row needs longer.
         let crashes = |lab: &mut Lab| crashes(lab, ms(1_000));
         assert_holds(unreliable(), 3, &Some((0, true)), crashes);

@@ -5,7 +5,7 @@ use testkit::Scenarios;
 const SCENARIOS: Scenarios = Scenarios::of(primary_backup::system);
 
 #[test]
-fn a_seed_has_one_digest_in_any_order_and_company() {
+fn the_digest_of_a_seed_does_not_depend_on_other_runs() {
     let swarm = SCENARIOS.load("swarm");
     let digests = |seeds: Vec<u64>| -> Vec<(u64, String)> {
         seeds.into_iter().map(|seed| (seed, SCENARIOS.run(&swarm, seed).digest)).collect()

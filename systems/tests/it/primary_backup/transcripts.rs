@@ -12,7 +12,7 @@ const LEFT_OUT: [&str; 3] = ["pb.heard", "pb.backing_off", "sim."];
 /// Runs a scenario, and returns its transcript: seconds, node, kind and text of each record, and at the end the
 /// coverage assertions that held.
 fn transcript(scenario: &str) -> (Report, String) {
-    let scenario = Scenario::parse("story.toml", scenario).unwrap_or_else(|error| panic!("{error}"));
+    let scenario = Scenario::parse("episode.toml", scenario).unwrap_or_else(|error| panic!("{error}"));
     let records: Arc<Mutex<Vec<Record>>> = Arc::default();
     let sink = records.clone();
     let recorder = Recorder::new(Box::new(move |record| sink.lock().expect("one thread at a time").push(record)))

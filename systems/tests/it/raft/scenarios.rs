@@ -58,7 +58,7 @@ fn raft_entries_are_visible_when_the_slowest_member_has_applied_them() {
 }
 
 #[test]
-fn raft_members_that_left_need_not_have_it_and_new_ones_must() {
+fn raft_visibility_counts_new_members_but_not_former_ones() {
     let scenario = |members: &str| {
         let change = format!(
             "[[fault]]\nat = \"500ms\"\ndo = {{ action = {{ name = \"raft.members\", args = {{ voters = {members}, learners = [] }} }} }}"

@@ -221,7 +221,7 @@ fn a_leader_that_is_cut_off_executes_nothing() {
 }
 
 #[test]
-fn everything_is_there_after_a_restart_of_all() {
+fn the_state_survives_a_restart_of_all_replicas() {
     assert_holds(LinkConfig::default(), &Some((100, 101, Counter { sum: 101, commands: 101 })), |lab| {
         let before = lab.add(100)?;
         lab.crash_all();
@@ -233,7 +233,7 @@ fn everything_is_there_after_a_restart_of_all() {
 
 /// A client whose command was in progress gets its reply from those who restarted, and it was executed once.
 #[test]
-fn what_was_under_way_when_all_crashed_is_executed_once() {
+fn a_command_in_flight_when_all_replicas_crash_is_executed_once() {
     assert_holds(LinkConfig::default(), &Some(Counter { sum: 200, commands: 200 }), |lab| {
         let jobs: Vec<_> = (0..20).map(|_| lab.client(async |client| add(client, 10).await)).collect();
         lab.sim.run_for(ms(320));
@@ -249,7 +249,7 @@ fn what_was_under_way_when_all_crashed_is_executed_once() {
 
 /// Whoever asks a replica that has stopped hears so, and does not wait for what will never come.
 #[test]
-fn a_replica_that_is_closed_sends_everybody_elsewhere() {
+fn a_closed_replica_redirects_all_clients() {
     assert_holds(LinkConfig::default(), &Some((true, true)), |lab| {
         lab.add(1)?;
         let replicas = lab.replicas.clone();

@@ -42,7 +42,7 @@ fn alone() -> shardkv::Params {
 }
 
 #[test]
-fn basic_leave_join() {
+fn groups_join_and_leave_one_at_a_time() {
     let expected = Some((vec![5, 5], vec![4, 3, 3], vec![5, 5], vec![10]));
     assert_holds(LinkConfig::default(), &alone(), &expected, |lab| {
         lab.join(&[2])?;
@@ -57,7 +57,7 @@ fn basic_leave_join() {
 }
 
 #[test]
-fn basic_historical_queries() {
+fn earlier_configurations_can_be_queried() {
     assert_holds(LinkConfig::default(), &alone(), &Some(true), |lab| {
         lab.join(&[2, 3])?;
         lab.change(Change::Move(0, 2))?;
@@ -68,7 +68,7 @@ fn basic_historical_queries() {
 }
 
 #[test]
-fn basic_move() {
+fn a_shard_can_be_moved_to_a_group() {
     let expected = Some((12, true));
     assert_holds(LinkConfig::default(), &alone(), &expected, |lab| {
         lab.join(&[2])?;
@@ -104,14 +104,14 @@ fn concurrent_leave_join(lab: &mut Lab) -> Option<(Vec<Gid>, bool)> {
 }
 
 #[test]
-fn basic_concurrent_leave_join() {
+fn groups_join_and_leave_concurrently() {
     let expected = Some(((0..10).map(|i| 100 + 10 * i).collect(), true));
     assert_holds(LinkConfig::default(), &alone(), &expected, concurrent_leave_join);
     assert_holds(unreliable(), &alone(), &expected, concurrent_leave_join);
 }
 
 #[test]
-fn basic_minimal_transfer_and_again() {
+fn joins_and_leaves_move_as_few_shards_as_possible() {
     assert_holds(LinkConfig::default(), &alone(), &Some(true), |lab| {
         lab.join(&[2, 3])?;
         let mut before = lab.latest()?;
@@ -138,7 +138,7 @@ fn basic_minimal_transfer_and_again() {
 }
 
 #[test]
-fn multi_leave_join() {
+fn several_groups_join_and_leave_at_once() {
     let expected = Some((vec![2, 2, 2, 2, 2], vec![5, 5], true));
     assert_holds(LinkConfig::default(), &alone(), &expected, |lab| {
         lab.join(&[2, 3, 4, 5])?;
@@ -159,7 +159,7 @@ fn agree_config(lab: &mut Lab) -> Option<bool> {
 }
 
 #[test]
-fn multi_agree_config() {
+fn all_replicas_compute_the_same_configuration() {
     assert_holds(LinkConfig::default(), &alone(), &Some(true), agree_config);
     assert_detects("shardkv.replicas-balance-differently", LinkConfig::default(), &alone(), &Some(true), agree_config);
 }
@@ -186,7 +186,7 @@ fn a_leader_that_is_cut_off_makes_no_configuration() {
 }
 
 #[test]
-fn fresh_query() {
+fn a_query_is_not_stale_after_a_partition() {
     // A replica that was cut off while a change was made does not answer with what it knew before.
     assert_holds(LinkConfig::default(), &alone(), &Some(true), |lab| {
         let mut fresh = true;
@@ -210,7 +210,7 @@ fn a_repeated_change_is_made_once() {
 }
 
 #[test]
-fn changes_without_sense_are_refused() {
+fn invalid_changes_are_refused() {
     assert_holds(LinkConfig::default(), &alone(), &Some((true, 1)), |lab| {
         let wrong = [joining(&[1]), leaving(&[7]), leaving(&[1]), Change::Move(10, 1), Change::Weigh(1, 0)];
         let mut refused = true;

@@ -38,7 +38,7 @@ fn owned(lab: &Lab, keys: usize, gid: Gid) -> Option<usize> {
 }
 
 #[test]
-fn static_shards() {
+fn only_the_shards_of_a_crashed_group_are_unavailable() {
     assert_holds(LinkConfig::default(), &params(2), &Some((true, vec![])), |lab| {
         lab.join(&[2])?;
         lab.settle()?;
@@ -82,7 +82,7 @@ fn servers_reject_shards_that_they_do_not_own() {
 }
 
 #[test]
-fn join_leave() {
+fn data_survives_joins_and_leaves() {
     for network in [LinkConfig::default(), unreliable()] {
         assert_holds(network, &params(2), &Some((vec![], vec![])), |lab| {
             lab.put_all(KEYS)?;
@@ -97,7 +97,7 @@ fn join_leave() {
 }
 
 #[test]
-fn snapshots_and_restarts_of_all_groups() {
+fn data_survives_snapshots_and_restarts_of_all_groups() {
     assert_holds(LinkConfig::default(), &with_snapshots(3, 1_000), &Some((vec![], true)), |lab| {
         lab.put_all(30)?;
         lab.join(&[2, 3])?;
@@ -211,7 +211,7 @@ fn comings_and_goings(lab: &Lab, pause: u64) -> Option<()> {
 }
 
 #[test]
-fn appends_during_changes_and_restarts_of_all_groups() {
+fn appends_survive_changes_and_restarts_of_all_groups() {
     for (network, bytes) in [(LinkConfig::default(), 100), (LinkConfig::default(), 0), (unreliable(), 100)] {
         assert_holds(network, &with_snapshots(3, bytes), &Some(true), |lab| {
             appends_during(lab, 6, |lab| {
@@ -377,7 +377,7 @@ fn many_groups_join_and_leave() {
 }
 
 #[test]
-fn progress_during_joins_and_leaves() {
+fn clients_make_progress_during_joins_and_leaves() {
     // Gets of shards that stay with the first group, in four seconds of changes.
     for seed in sample() {
         let run = run(seed, None, LinkConfig::default(), &params(3), |lab| {

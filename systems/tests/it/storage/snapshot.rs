@@ -38,7 +38,7 @@ fn path(index: u64) -> String {
 }
 
 #[seedbed::test]
-async fn the_newest_is_read_and_the_one_before_is_kept() {
+async fn the_newest_snapshot_is_read_and_the_previous_one_is_kept() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     assert!(snapshots.latest().await.unwrap().0.is_none());
     for index in [10, 20, 30, 40] {
@@ -62,7 +62,7 @@ async fn the_newest_is_read_and_the_one_before_is_kept() {
 }
 
 #[seedbed::test]
-async fn one_that_is_damaged_anywhere_is_skipped_with_a_reason() {
+async fn a_damaged_snapshot_is_skipped_with_a_reason() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     save(&snapshots, 1).await.unwrap();
     save(&snapshots, 11).await.unwrap();
@@ -249,14 +249,14 @@ fn many(disks: DiskConfig, damage: bool, outcomes: &[&str]) -> Vec<Model> {
 }
 
 #[test]
-fn a_crash_leaves_the_old_one_or_the_new_one() {
+fn a_crash_leaves_the_old_or_the_new_snapshot() {
     for model in many(DiskConfig::default(), false, &[]) {
         assert_eq!((model.failed, model.skipped), (0, 0));
     }
 }
 
 #[test]
-fn so_do_syncs_writes_and_reads_that_fail() {
+fn disk_errors_leave_the_old_or_the_new_snapshot() {
     let disks = DiskConfig {
         sync_error: 0.05,
         write_error: 0.01,
@@ -268,7 +268,7 @@ fn so_do_syncs_writes_and_reads_that_fail() {
 }
 
 #[test]
-fn rot_costs_a_snapshot_and_that_is_said() {
+fn a_snapshot_lost_to_rot_is_reported() {
     many(DiskConfig::default(), true, &["skipped"]);
 }
 

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::fault::Fault;
-use seedbed::fs::{self, CrashImage, DiskConfig, Loss};
+use seedbed::fs::{self, CrashState, DiskConfig, Loss};
 use seedbed::seed::{Draw, Seed, Sequence};
 use seedbed::{Capacity, NodeId, Simulation, rand, time};
 use storage::wal::{Finding, HEADER, Location, Marking, Options, Read, Recovery, Wal};
@@ -100,17 +100,17 @@ impl Model {
 
     fn look_at_marks(&mut self) {
         let node = seedbed::node::this();
-        let image = fs::crash_image(node, Loss::Everything);
-        let Some((path, _)) = image.files().find(|(path, _)| path.contains("/mark-")) else { return };
+        let on_disk = fs::crash_state(node, Loss::Everything);
+        let Some((path, _)) = on_disk.files().find(|(path, _)| path.contains("/mark-")) else { return };
         let damaged = |at: u64| fs::damaged(node, path, at, at + 512);
         self.mark_lost = self.astray && (damaged(0) && damaged(8192) || damaged(4096) && damaged(12288));
     }
 
     /// Whether a record can be read by somebody who knows where it is.
-    fn is_sound(&self, index: u64, image: &CrashImage) -> bool {
+    fn is_sound(&self, index: u64, on_disk: &CrashState) -> bool {
         let Some(place) = self.places.get(&index) else { return false };
         let start = place.offset - HEADER as u64;
-        let bytes = image.read(&place.path).and_then(|bytes| bytes.get(start as usize..));
+        let bytes = on_disk.read(&place.path).and_then(|bytes| bytes.get(start as usize..));
         bytes.and_then(|bytes| wal::decode(&place.path, start, bytes)).is_some_and(|(number, _)| number == index)
     }
 
@@ -137,7 +137,7 @@ impl Model {
 
     fn problem(&self, recovery: &Recovery, contents: &Contents, quiet: bool) -> Option<String> {
         let state = &self.now;
-        let image = fs::crash_image(seedbed::node::this(), Loss::Everything);
+        let on_disk = fs::crash_state(seedbed::node::this(), Loss::Everything);
         let first = recovery.first;
         let last = recovery.last;
         if !(state.first.0..=state.first.1).contains(&first) {
@@ -174,7 +174,7 @@ impl Model {
                 (None, _) if *index > state.acked => true,
                 // A crash can hide where a record was that nobody waited for.
                 (None, _) if self.astray || !self.places.contains_key(index) => true,
-                (None, _) => self.hit.contains(index) && !self.is_sound(*index, &image),
+                (None, _) => self.hit.contains(index) && !self.is_sound(*index, &on_disk),
             };
             (!right).then(|| format!("record {index} is {payload:?}, and should be {known:?}"))
         })
@@ -419,12 +419,12 @@ fn a_full_disk_loses_nothing_that_was_acknowledged() {
 }
 
 #[test]
-fn damaged_sectors_cost_what_was_in_them_and_it_is_said() {
+fn damaged_sectors_lose_only_their_records_and_are_reported() {
     many(Torture { damage: Some("*"), ..crashes() }, &["corrupt", "lost"]);
 }
 
 #[test]
-fn everything_at_once() {
+fn the_log_keeps_its_guarantees_under_crashes_errors_and_damage_together() {
     let disks = DiskConfig {
         read_error: 0.02,
         corrupt_read: 0.02,
@@ -436,7 +436,7 @@ fn everything_at_once() {
 }
 
 #[test]
-fn writes_that_land_elsewhere_cost_what_they_hit_and_it_is_said() {
+fn misdirected_writes_lose_only_the_records_that_they_hit_and_are_reported() {
     let disks = DiskConfig { misdirect: 0.005, ..DiskConfig::default() };
     many(Torture { disks, damage: Some("*"), ..crashes() }, &["corrupt", "lost"]);
 }

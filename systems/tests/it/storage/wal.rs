@@ -121,7 +121,7 @@ fn after(harm: impl AsyncFn(Location) + Send + 'static, findings: &'static [Find
 }
 
 #[test]
-fn what_was_synced_is_there_after_a_crash() {
+fn synced_records_survive_a_crash() {
     lives(DiskConfig::default(), 3, async |life| {
         let (wal, recovery) = open().await;
         assert_eq!(recovery.findings, []);
@@ -162,7 +162,7 @@ fn a_damaged_record_of_the_last_batch_is_ambiguous() {
 }
 
 #[test]
-fn what_was_given_up_stays_given_up() {
+fn a_discarded_record_does_not_return_at_a_later_recovery() {
     lives(DiskConfig::default(), 4, async |life| {
         let path = async || {
             let names = fs::read_dir("wal").await.unwrap();
@@ -208,7 +208,7 @@ fn a_batch_that_is_longer_than_its_file_is_torn() {
 }
 
 #[test]
-fn records_of_another_place_are_none() {
+fn copies_of_records_at_another_offset_are_rejected() {
     // The whole segment once more behind itself, as a file system may do with old blocks.
     let harm = async |six: Location| {
         let bytes = fs::read(&*six.path).await.unwrap();
@@ -231,7 +231,7 @@ fn a_mark_may_lose_one_copy_of_each_slot() {
 }
 
 #[test]
-fn without_its_marks_a_log_is_still_a_log() {
+fn a_log_can_be_opened_without_its_marks() {
     let harm = async |_| {
         let mark = mark_path().await;
         for at in [8, 4096, 8192 + 40, 12288 + 50] {
@@ -242,7 +242,7 @@ fn without_its_marks_a_log_is_still_a_log() {
 }
 
 #[test]
-fn without_its_marks_nobody_can_tell_what_is_bad_at_the_end() {
+fn damage_at_the_end_is_ambiguous_without_marks() {
     let harm = async |six: Location| {
         let mark = mark_path().await;
         for at in [8, 4096, 8192 + 40, 12288 + 50] {
@@ -281,7 +281,7 @@ fn many_callers_share_a_sync() {
 }
 
 #[seedbed::test]
-async fn a_caller_that_stops_waiting_stops_nothing() {
+async fn a_cancelled_caller_does_not_stop_the_log() {
     let (wal, _) = open().await;
     let index = wal.append(b"a").unwrap();
     assert!(time::timeout(Duration::from_micros(10), wal.sync(index)).await.is_err());
@@ -307,7 +307,7 @@ async fn a_log_has_one_writer() {
 }
 
 #[seedbed::test]
-async fn what_makes_no_sense_is_an_error() {
+async fn invalid_use_is_an_error() {
     let (wal, _) = open().await;
     let long = wal.append(&[0; 1025]).unwrap_err();
     assert_eq!(long.to_string(), "a record of 1025 bytes is longer than the 1024 that the log allows");
@@ -370,7 +370,7 @@ fn a_file_system_that_has_shut_down_loses_no_record() {
 }
 
 #[test]
-fn after_a_failed_sync_it_has_to_be_opened_anew() {
+fn a_log_must_be_reopened_after_a_failed_sync() {
     let fail = |sim: &Sim, node| {
         let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
         let guard = sim.inject(Fault::Disk { nodes: vec![node], files: None, set });
@@ -403,7 +403,7 @@ fn after_a_failed_sync_it_has_to_be_opened_anew() {
 }
 
 #[test]
-fn a_full_disk_is_said_to_be_full() {
+fn a_full_disk_is_reported_as_such() {
     // Other file systems may also refuse the new segment and the marks.
     let disks =
         DiskConfig { model: FileSystem::Ext4, capacity: Capacity::from_bytes(64 * 1024), ..DiskConfig::default() };

@@ -118,7 +118,8 @@ pub fn split_transfer(version: Version) {
 /// A thread is unparked before its result is stored, and so may park again for good.
 pub fn unparked_too_early(version: Version) {
     let is_done = Arc::new(AtomicBool::new(false));
-    let (result, waiter) = (is_done.clone(), thread::current());
+    let result = is_done.clone();
+    let waiter = thread::current();
     let worker = thread::spawn(move || {
         if version == Buggy {
             waiter.unpark();

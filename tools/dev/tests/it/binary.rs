@@ -7,7 +7,7 @@ fn dst(args: &[&str]) -> Output {
 }
 
 #[test]
-fn it_lists_the_systems_of_this_workspace() {
+fn list_shows_the_systems_of_this_workspace() {
     let output = dst(&["list", "--json"]);
     assert_eq!(output.status.code(), Some(0));
     let listing: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -52,7 +52,7 @@ fn directories_without_files_are_no_reason_to_fail_or_to_wait() {
 }
 
 #[test]
-fn bad_input_is_2_and_colourless_in_a_pipe() {
+fn bad_input_exits_with_2_and_has_no_colours_in_a_pipe() {
     let output = dst(&["replay", "nowhere.toml", "1"]);
     assert_eq!(output.status.code(), Some(2));
     let error = String::from_utf8(output.stderr).unwrap();

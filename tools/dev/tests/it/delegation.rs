@@ -1,4 +1,5 @@
-//! The `dst` of a clone has no programs, and passes the commands that need them to `dst-programs`.
+//! Tests of delegation. The `dst` of a clone cannot run programs. For a command that needs them, it builds
+//! `dst-programs` with Cargo and passes the command on.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +9,7 @@ use tempfile::TempDir;
 
 const DST: &str = env!("CARGO_BIN_EXE_dst");
 
-/// The first file has a warning. It is read before the one that needs programs.
+/// A directory with two scenarios. `native.toml` has a warning, and is read before `program.toml` causes a delegation.
 fn project() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     let native = "system.name = 'kv'\nfault = [{ at = '1s', for = '1s', do.crash_restart = 'server-0' }]";
@@ -69,6 +70,8 @@ fn a_sweep_of_programs_is_resumed_and_merged_by_the_same_executable() {
     let project = project();
     command(DST, &project, "sweep program.toml --seeds 2 --shard slice:1/2 --results results").output().unwrap();
     let sweep = fs::read_dir(project.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path();
+
+    // Each command is refused if Cargo fails, which shows that it is delegated.
     for line in [&format!("resume {} 2", sweep.display()), "merge results"] {
         assert_refused(&command(DST, &project, line).env("CARGO_BUILD_JOBS", "0").output().unwrap(), "this sweep");
         let output = command(DST, &project, line).output().unwrap();

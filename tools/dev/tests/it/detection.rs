@@ -1,4 +1,4 @@
-//! Mutations of the environment, which `--planted` enables.
+//! Tests of mutations of the environment, which `--planted` enables.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::root;
 
-/// The exit code and the output of a command that is not refused.
+/// Runs a command, which must either pass or find a bug. Returns its exit code and its standard output.
 fn dst(line: &str) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dst"));
     let output = command.current_dir(root()).args(line.split_whitespace()).output().unwrap();
@@ -20,6 +20,10 @@ fn a_noticed_mutation_replays() {
     let summary: Value = serde_json::from_str(out.lines().last().unwrap()).unwrap();
     let search = &summary["planted"][0];
     assert_eq!(search["found"], true, "{summary}");
-    let (code, out) = dst(search["first"]["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap());
-    assert!(code == 1 && out.contains(search["first"]["signature"].as_str().unwrap()), "{out}");
+
+    let failure = &search["first"];
+    let replay = failure["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap();
+    let (code, out) = dst(replay);
+    assert_eq!(code, 1, "{out}");
+    assert!(out.contains(failure["signature"].as_str().unwrap()), "{out}");
 }

@@ -57,7 +57,7 @@ pub(crate) fn help_texts(path: Option<&Path>) -> BTreeMap<Vec<String>, String> {
 }
 
 #[test]
-fn of_help_texts_in_each_row() {
+fn the_examples_of_help_texts_work_in_each_row() {
     // A command shares its examples with its subcommands.
     let texts: BTreeSet<&str> = HELP.values().filter_map(|help| Some(help.split_once("\nExamples:")?.1)).collect();
     assert!(texts.len() >= 10, "{}", texts.len());
@@ -69,7 +69,7 @@ fn of_help_texts_in_each_row() {
 }
 
 #[test]
-fn of_references() {
+fn the_examples_of_the_references_work() {
     let readmes = [".github/CONTRIBUTING.md", "scenarios/README.md", "seeds/README.md"].map(|file| root().join(file));
     let mut commands = 0;
     // The page of the commands repeats the help texts.
@@ -82,7 +82,7 @@ fn of_references() {
 
 /// The commands in prose and in `sh` blocks. [`book`] runs the `console` blocks, exactly as they are.
 #[test]
-fn of_the_book() {
+fn the_examples_of_the_book_work() {
     let mut commands = 0;
     for page in book::pages() {
         let text = fs::read_to_string(page).unwrap();
@@ -93,7 +93,7 @@ fn of_the_book() {
 }
 
 #[test]
-fn of_docs() {
+fn the_examples_of_doc_comments_work() {
     let directories = ["sim", "systems", "tools/dst/src"];
     let mut commands = 0;
     for file in directories.iter().flat_map(|directory| files(&root().join(directory), "rs")) {
@@ -267,7 +267,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
         // `crate::new` checks all scenarios.
         ["check", flags @ ..] if flags.iter().all(|flag| flag.starts_with("--")) => &[SCENARIO],
         ["compare", ..] if !has("--seeds") => &["--seeds", "1"],
-        ["shrink", ..] => &["--shrink-runs", "2"],
+        ["shrink", ..] => &["--max-runs", "2"],
         ["explain", ..] if has("--likelihood") => &["--tries", "1"],
         _ => &[],
     };

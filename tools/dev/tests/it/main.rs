@@ -1,6 +1,6 @@
-//! The `dst` program with the systems of this repository. One test program, because linking takes the time.
+//! Tests of `dst` with the systems of this repository. They form one test program, because linking is slow.
 //!
-//! | module | what |
+//! | module | what it tests |
 //! |---|---|
 //! | [`binary`], [`compare`], [`detection`], [`new`], [`seeds`] | the commands |
 //! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
@@ -48,7 +48,7 @@ use tempfile::TempDir;
 /// `dst new` writes the date of tomorrow into a scenario. Tests replace it, so that they make the same runs each day.
 const FIXED_DATE: &str = "2026-01-01";
 
-/// The store of the commands that provoke failures, in place of the user's.
+/// The directory in which the commands save their failing runs, so that the user's own store is left alone.
 const STORE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/store");
 
 /// The root of the repository.
@@ -56,7 +56,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }
 
-/// The files with this extension below a directory, in order, without those of builds and of git.
+/// The sorted paths of all files with this extension below a directory, except those in `target` and `.git`.
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {

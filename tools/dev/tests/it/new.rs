@@ -1,26 +1,24 @@
-//! `dst new` for the systems of this workspace, each in a directory of its own.
+//! Tests of `dst new`, which writes scenarios, copies of presets, workflows and new crates.
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
+use regex_lite::Regex;
 use seedbed::Scenario;
 use seedbed::scenario::{Draft, Source};
 use seedbed_tools::presets;
 use serde_json::Value;
 
-fn dst(directory: &Path, line: &str) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_dst-programs"))
-        .current_dir(directory)
-        .args(line.split_whitespace())
-        .output()
-        .unwrap()
-}
+// Exit codes of `dst`.
+const PASSED: i32 = 0;
+const BAD_INPUT: i32 = 2;
 
-/// What was printed, if it ended with that code.
+/// Runs a command in a directory, asserts its exit code, and returns its standard output and standard error.
 #[track_caller]
-fn ended(directory: &Path, line: &str, code: i32) -> String {
-    let output = dst(directory, line);
+fn dst(directory: &Path, line: &str, code: i32) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dst-programs"));
+    let output = command.current_dir(directory).args(line.split_whitespace()).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     let out = text(output.stdout);
     let err = text(output.stderr);
@@ -28,8 +26,9 @@ fn ended(directory: &Path, line: &str, code: i32) -> String {
     out + &err
 }
 
+/// The names of the example systems.
 fn systems() -> Vec<String> {
-    let listing: Value = serde_json::from_str(&ended(Path::new("."), "list --json", 0)).unwrap();
+    let listing: Value = serde_json::from_str(&dst(Path::new("."), "list --json", PASSED)).unwrap();
     let systems = listing["systems"].as_array().unwrap();
     assert!(!systems.is_empty());
     let names = systems.iter().map(|system| system["name"].as_str().unwrap().to_owned());
@@ -42,53 +41,63 @@ fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     for client in ["connect", "redis", "http", "cat"] {
-        ended(directory, &format!("new scenario programs {client} --port 80 --client {client} -- sleep 5"), 0);
+        dst(directory, &format!("new scenario programs {client} --port 80 --client {client} -- sleep 5"), PASSED);
         let text = fs::read_to_string(directory.join(format!("scenarios/programs/{client}.toml"))).unwrap();
         assert!(text.lines().count() <= 30, "{text}");
     }
-    assert_eq!(ended(directory, "check --deny-warnings", 0), "4 scenarios: all right\n");
-    let replayed = ended(directory, "replay scenarios/programs/redis.toml 1", 2);
-    assert!(replayed.contains("did not start") && replayed.contains("program:sleep:exit-0"), "{replayed}");
-    assert!(ended(directory, "new scenario programs none", 2).contains("expected the command of a server"));
-    assert!(ended(directory, "new scenario kv one --port 80 -- sleep", 2).contains("does not take a command"));
+    assert_eq!(dst(directory, "check --deny-warnings", PASSED), "4 scenarios: all right\n");
+
+    // `sleep` exits without ever listening, which shows that the scenario has run it.
+    let replayed = dst(directory, "replay scenarios/programs/redis.toml 1", BAD_INPUT);
+    assert!(replayed.contains("did not start"), "{replayed}");
+    assert!(replayed.contains("program:sleep:exit-0"), "{replayed}");
+
+    assert!(dst(directory, "new scenario programs none", BAD_INPUT).contains("expected the command of a server"));
+    assert!(dst(directory, "new scenario kv one --port 80 -- sleep", BAD_INPUT).contains("does not take a command"));
 }
 
 #[test]
 fn a_scenario_for_a_preset_is_short_and_names_the_packages_if_the_server_is_missing() {
     let directory = tempfile::tempdir().unwrap();
-    let help = ended(directory.path(), "new scenario --help", 0);
+    let help = dst(directory.path(), "new scenario --help", PASSED);
     assert!(presets().names().count() >= 9);
+
     for preset in presets().names() {
         assert!(help.contains(preset));
-        assert!(ended(directory.path(), &format!("new scenario {preset} first"), 0).contains("first.toml --for 2m\n"));
+        assert!(
+            dst(directory.path(), &format!("new scenario {preset} first"), PASSED).contains("first.toml --for 2m\n")
+        );
         let text = fs::read_to_string(directory.path().join(format!("scenarios/{preset}/first.toml"))).unwrap();
-        assert!(text.lines().count() <= 15 && text.starts_with("extends = ") && text.contains("\ndate = "), "{text}");
+        assert!(text.lines().count() <= 15, "{text}");
+        assert!(text.starts_with("extends = "), "{text}");
+        assert!(text.contains("\ndate = "), "{text}");
+
         // Commands and mounts are looked for only in a scenario that has no other error.
         let missing = format!("extends = 'scenarios/{preset}/first.toml'\nsystem.roles.other.command = '/missing'");
         fs::write(directory.path().join("missing.toml"), missing).unwrap();
-        let error = ended(directory.path(), "check missing.toml", 2);
-        assert!(
-            error.contains("install the packages of the scenario: ") && error.contains("missing.toml:2"),
-            "{error}"
-        );
+        let error = dst(directory.path(), "check missing.toml", BAD_INPUT);
+        assert!(error.contains("install the packages of the scenario: "), "{error}");
+        assert!(error.contains("missing.toml:2"), "{error}");
     }
-    assert!(ended(directory.path(), "new scenario etdc first", 2).contains("`etcd`"));
+
+    assert!(dst(directory.path(), "new scenario etdc first", BAD_INPUT).contains("`etcd`"));
 }
 
 #[test]
 fn the_copy_of_a_preset_is_the_same_scenario_and_replaces_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    let whole = |extends: &str| {
+    let composed = |extends: &str| {
         let source = Source::new("s.toml", &format!("extends = '{extends}'"));
         let draft = Draft::compose(source, directory.path(), presets());
         Scenario::of(&draft).unwrap().source().parse::<toml::Table>().unwrap()
     };
     for preset in presets().names() {
-        ended(directory.path(), &format!("new preset {preset}"), 0);
-        assert_eq!(whole(&format!("presets/{preset}/{preset}.toml")), whole(preset));
+        dst(directory.path(), &format!("new preset {preset}"), PASSED);
+        assert_eq!(composed(&format!("presets/{preset}/{preset}.toml")), composed(preset));
     }
-    assert!(ended(directory.path(), "new preset etcd", 2).contains("`presets/etcd` already exists"));
-    assert!(ended(directory.path(), "new preset etdc", 2).contains("did you mean `etcd`?"));
+
+    assert!(dst(directory.path(), "new preset etcd", BAD_INPUT).contains("`presets/etcd` already exists"));
+    assert!(dst(directory.path(), "new preset etdc", BAD_INPUT).contains("did you mean `etcd`?"));
 }
 
 #[test]
@@ -108,14 +117,15 @@ fn a_new_scenario_passes_and_its_fault_happens_in_each_row() {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         let path = format!("scenarios/{system}/first.toml");
-        let said = ended(directory, &format!("new scenario {system} first --no-swarm"), 0);
+        let printed = dst(directory, &format!("new scenario {system} first --no-swarm"), PASSED);
         for next in ["check", "replay", "sweep"] {
-            assert!(said.contains(&format!("cargo dst {next} {path}")), "{said}");
+            assert!(printed.contains(&format!("cargo dst {next} {path}")), "{printed}");
         }
-        assert_eq!(ended(directory, &format!("check {path} --deny-warnings"), 0), "1 scenario: all right\n");
+        assert_eq!(dst(directory, &format!("check {path} --deny-warnings"), PASSED), "1 scenario: all right\n");
+
         let seeds = seeds::sample(1, 10);
         let runs = seeds.end - seeds.start;
-        let swept = ended(directory, &format!("sweep {path} --seeds {seeds:?} --strict --json"), 0);
+        let swept = dst(directory, &format!("sweep {path} --seeds {seeds:?} --strict --json"), PASSED);
         // On a slow host, lines about its progress follow.
         let summary = swept.lines().rfind(|line| line.starts_with('{')).unwrap();
         let summary: Value = serde_json::from_str(summary).unwrap();
@@ -128,70 +138,76 @@ fn a_new_scenario_passes_and_its_fault_happens_in_each_row() {
 fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    systems().iter().for_each(|system| drop(ended(directory, &format!("new scenario {system} plain"), 0)));
+    for system in systems() {
+        dst(directory, &format!("new scenario {system} plain"), PASSED);
+    }
     assert!(fs::read_to_string(directory.join("scenarios/kv/plain.toml")).unwrap().contains("\n[swarm]\n"));
+
+    // Start it through `PATH`, as an installed command is.
     let path = Path::new(env!("CARGO_BIN_EXE_dst")).parent().unwrap();
     let checked =
         Command::new("dst").env("PATH", path).current_dir(directory).args(["check", "--deny-warnings"]).output();
     assert!(checked.as_ref().unwrap().status.success(), "{checked:?}");
+
+    // The swarms pass, and inject faults of each family.
     let counters = ["crash", "net.partitioned", "pause", "disk.sync_errors"];
     seeds::reach(&counters, 6, |seed| {
-        let swept = ended(directory, &format!("sweep --seeds {seed}..{} --json", seed + 1), 0);
+        let swept = dst(directory, &format!("sweep --seeds {seed}..{} --json", seed + 1), PASSED);
         counters.into_iter().filter(move |counter| swept.contains(&format!("\"{counter}\":")))
     });
     if seeds::is_search() {
-        ended(directory, &format!("sweep --seeds {:?} --strict", seeds::sample(0, 20)), 0);
+        dst(directory, &format!("sweep --seeds {:?} --strict", seeds::sample(0, 20)), PASSED);
     }
 }
 
 #[test]
-fn the_ideas_in_its_comments_are_right_too() {
+fn the_keys_that_a_new_scenario_suggests_in_comments_are_valid() {
     for system in systems() {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
-        ended(directory, &format!("new scenario {system} first --no-swarm"), 0);
-        let named = format!("scenarios/{system}/first.toml");
-        let path = directory.join(&named);
+        dst(directory, &format!("new scenario {system} first --no-swarm"), PASSED);
+        let relative_path = format!("scenarios/{system}/first.toml");
+        let path = directory.join(&relative_path);
         let text = fs::read_to_string(&path).unwrap();
-        let is_toml = |line: &str| line.strip_prefix('#').is_some_and(|rest| !rest.starts_with(' '));
-        assert!(text.lines().filter(|line| is_toml(line)).count() > 8, "{text}");
-        let all: String = text
-            .lines()
-            .map(|line| if is_toml(line) { &line[1..] } else { line })
-            .flat_map(|line| [line, "\n"])
-            .collect();
-        fs::write(&path, all).unwrap();
-        assert_eq!(ended(directory, &format!("check {named} --deny-warnings"), 0), "1 scenario: all right\n");
+
+        // Enable the suggested keys. Unlike prose, they have no space after their `#`.
+        let suggestion = Regex::new(r"(?m)^#([^ \n]|$)").unwrap();
+        assert!(suggestion.find_iter(&text).count() > 8, "{text}");
+        fs::write(&path, &*suggestion.replace_all(&text, "$1")).unwrap();
+        assert_eq!(
+            dst(directory, &format!("check {relative_path} --deny-warnings"), PASSED),
+            "1 scenario: all right\n"
+        );
     }
 }
 
 #[test]
 fn the_shipped_scenarios_have_no_warnings() {
     let root = crate::root();
-    assert!(ended(root, "check --deny-warnings", 0).ends_with("scenarios: all right\n"));
+    assert!(dst(root, "check --deny-warnings", PASSED).ends_with("scenarios: all right\n"));
 }
 
 #[test]
-fn it_replaces_nothing_and_writes_nowhere_else() {
+fn a_new_scenario_replaces_nothing_and_needs_a_valid_name() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    ended(directory, "new scenario primary_backup first", 0);
+    dst(directory, "new scenario primary_backup first", PASSED);
     let path = directory.join("scenarios/primary_backup/first.toml");
     fs::write(&path, "mine").unwrap();
     for name in ["first", "first.toml"] {
-        assert!(ended(directory, &format!("new scenario primary_backup {name}"), 2).contains("already exists"));
+        assert!(dst(directory, &format!("new scenario primary_backup {name}"), BAD_INPUT).contains("already exists"));
     }
     assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
+
     for name in ["../x", "a/b", ".hidden", ".toml", "x\\y"] {
         assert!(
-            ended(directory, &format!("new scenario primary_backup {name}"), 2).contains("not a valid scenario name")
+            dst(directory, &format!("new scenario primary_backup {name}"), BAD_INPUT)
+                .contains("not a valid scenario name")
         );
     }
-    let said = ended(directory, "new scenario primary_backop x", 2);
-    assert!(
-        said.contains("unknown system `primary_backop`") && said.contains("did you mean `primary_backup`?"),
-        "{said}"
-    );
+    let printed = dst(directory, "new scenario primary_backop x", BAD_INPUT);
+    assert!(printed.contains("unknown system `primary_backop`"), "{printed}");
+    assert!(printed.contains("did you mean `primary_backup`?"), "{printed}");
     let files = fs::read_dir(directory.join("scenarios/primary_backup")).unwrap().count();
     assert_eq!(files, 1, "nothing is left lying around");
 }
@@ -201,23 +217,25 @@ fn new_workflows_need_programs_and_a_source_of_dst_and_replace_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let new = "new workflows --git https://example.com/seedbed.git";
-    assert!(ended(directory, new, 2).contains("there is no directory `scenarios`"));
-    ended(directory, "new scenario kv first", 0);
-    assert!(ended(directory, new, 2).contains("found only native systems"));
-    ended(directory, "new scenario etcd first", 0);
-    assert!(ended(directory, "new workflows --git example.com:seedbed", 2).contains("expected the URL"));
+    assert!(dst(directory, new, BAD_INPUT).contains("there is no directory `scenarios`"));
+    dst(directory, "new scenario kv first", PASSED);
+    assert!(dst(directory, new, BAD_INPUT).contains("found only native systems"));
+    dst(directory, "new scenario etcd first", PASSED);
+    assert!(dst(directory, "new workflows --git example.com:seedbed", BAD_INPUT).contains("expected the URL"));
     assert!(!directory.join(".github").exists());
 
-    ended(directory, new, 0);
-    let [first, nightly] =
-        ["pull-request", "nightly"].map(|it| directory.join(format!(".github/workflows/seedbed-{it}.yml")));
+    dst(directory, new, PASSED);
+    let [pull_request, nightly] =
+        ["pull-request", "nightly"].map(|name| directory.join(format!(".github/workflows/seedbed-{name}.yml")));
     assert!(fs::read_to_string(nightly).unwrap().contains("install: --git https://example.com/seedbed.git\n"));
-    fs::remove_file(&first).unwrap();
-    assert!(ended(directory, new, 2).contains("seedbed-nightly.yml` already exists"));
-    assert!(!first.exists(), "nothing half-written");
+
+    // If one of the two files exists, neither is written.
+    fs::remove_file(&pull_request).unwrap();
+    assert!(dst(directory, new, BAD_INPUT).contains("seedbed-nightly.yml` already exists"));
+    assert!(!pull_request.exists(), "nothing half-written");
 }
 
-/// What it is made from is an example of this crate, which is built with the tests.
+/// Runs a command of the template of `dst new system`, which `cargo test` builds as an example of this crate.
 fn first_lock(line: &str) -> (Option<i32>, String) {
     let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/first_lock");
     let directory = crate::root().join("tools/dst/template");
@@ -226,12 +244,13 @@ fn first_lock(line: &str) -> (Option<i32>, String) {
 }
 
 #[test]
-fn the_system_of_a_new_crate_holds_and_its_planted_bug_is_found() {
+fn the_system_of_a_new_crate_passes_and_its_planted_bug_is_found() {
     assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: all right\n".to_owned()));
     let (code, out) = first_lock("sweep --seeds 50 --strict");
     assert_eq!(code, Some(0), "{out}");
     let (code, out) = first_lock("sweep --seeds 20 --planted first_lock.token-in-memory");
-    assert!(code == Some(1) && out.contains("first_lock.token-in-memory  FOUND after 1 seed"), "{out}");
+    assert_eq!(code, Some(1), "{out}");
+    assert!(out.contains("first_lock.token-in-memory  FOUND after 1 seed"), "{out}");
 }
 
 /// The crate gets the lock file of this workspace, so it needs no network.
@@ -239,9 +258,11 @@ fn the_system_of_a_new_crate_holds_and_its_planted_bug_is_found() {
 #[ignore = "checks all dependencies again: `.ci/run template`"]
 fn a_new_crate_compiles() {
     let directory = tempfile::tempdir().unwrap();
-    let said = ended(directory.path(), "new system my_lock", 0);
+    let printed = dst(directory.path(), "new system my_lock", PASSED);
     let crate_directory = directory.path().join("my_lock");
-    assert!(said.contains("wrote my_lock") && said.contains("--planted my_lock.token-in-memory"), "{said}");
+    assert!(printed.contains("wrote my_lock"), "{printed}");
+    assert!(printed.contains("--planted my_lock.token-in-memory"), "{printed}");
+
     let target = Path::new(env!("CARGO_BIN_EXE_dst")).ancestors().nth(2).unwrap();
     let checked = Command::new(env!("CARGO"))
         .args(["check", "--all-targets", "--offline", "--quiet"])
@@ -252,28 +273,35 @@ fn a_new_crate_compiles() {
         .unwrap();
     assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
     assert_eq!(String::from_utf8_lossy(&checked.stderr), "", "there is no warning");
+
+    // A native system does not depend on the crates for programs.
     let locked = fs::read_to_string(crate_directory.join("Cargo.lock")).unwrap();
     assert!(["seedbed-loader", "seedbed-linux", "seedbed-programs"].iter().all(|name| !locked.contains(name)));
+
+    // The template's name is replaced everywhere.
     assert!(crate_directory.join("scenarios/my_lock/swarm.toml").exists());
     let text = fs::read_to_string(crate_directory.join("src/main.rs")).unwrap();
-    assert!(text.contains("struct MyLock;") && !text.contains("first_lock") && !text.contains("FirstLock"));
+    assert!(text.contains("struct MyLock;"));
+    assert!(!text.contains("first_lock"));
+    assert!(!text.contains("FirstLock"));
 }
 
 #[test]
-fn a_new_system_replaces_nothing_and_has_a_name_of_a_crate() {
+fn a_new_system_replaces_nothing_and_needs_a_valid_crate_name() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     fs::create_dir(directory.join("there")).unwrap();
-    assert!(ended(directory, "new system there", 2).contains("`there` already exists"));
+    assert!(dst(directory, "new system there", BAD_INPUT).contains("`there` already exists"));
     for name in ["My", "self", "a-b", "../x"] {
-        assert!(ended(directory, &format!("new system {name}"), 2).contains("is not a valid system name"));
+        assert!(dst(directory, &format!("new system {name}"), BAD_INPUT).contains("is not a valid system name"));
     }
-    let said = ended(directory, "new system lock --source .", 2);
-    assert!(said.contains("expected the source of Seedbed in `.`"), "{said}");
-    let said = ended(directory, "new system lock --git git@example.com:seedbed.git", 2);
-    assert!(said.contains("expected the URL of a git repository"), "{said}");
+    let printed = dst(directory, "new system lock --source .", BAD_INPUT);
+    assert!(printed.contains("expected the source of Seedbed in `.`"), "{printed}");
+    let printed = dst(directory, "new system lock --git git@example.com:seedbed.git", BAD_INPUT);
+    assert!(printed.contains("expected the URL of a git repository"), "{printed}");
     assert_eq!(fs::read_dir(directory).unwrap().count(), 1, "nothing half-written");
-    ended(directory, "new system lock --into deep/er", 0);
+
+    dst(directory, "new system lock --into deep/er", PASSED);
     assert!(directory.join("deep/er/scenarios/lock/swarm.toml").exists());
 }
 
@@ -281,7 +309,7 @@ fn a_new_system_replaces_nothing_and_has_a_name_of_a_crate() {
 fn a_new_system_has_the_harness_from_a_directory_or_from_git() {
     let directory = tempfile::tempdir().unwrap();
     let dependencies = |name: &str, flags: &str| {
-        ended(directory.path(), &format!("new system {name} {flags}"), 0);
+        dst(directory.path(), &format!("new system {name} {flags}"), PASSED);
         let text = fs::read_to_string(directory.path().join(name).join("Cargo.toml")).unwrap();
         assert_eq!(text.contains("path ="), flags.is_empty(), "{text}");
         text.parse::<toml::Table>().unwrap().remove("dependencies").unwrap()
@@ -298,10 +326,12 @@ fn an_installed_dst_uses_the_source_of_its_archive() {
     let prefix = prefix.path().canonicalize().unwrap();
     let bin = prefix.join("bin");
     let source = prefix.join("share/seedbed/source/sim/seedbed");
-    [&bin, &source].iter().for_each(|directory| fs::create_dir_all(directory).unwrap());
+    fs::create_dir_all(&bin).unwrap();
+    fs::create_dir_all(&source).unwrap();
     fs::copy(crate::root().join("sim/seedbed/Cargo.toml"), source.join("Cargo.toml")).unwrap();
     // Another process copies the file, because a test that forks meanwhile would inherit a descriptor that writes it.
     assert!(Command::new("cp").arg(env!("CARGO_BIN_EXE_dst")).arg(&bin).status().unwrap().success());
+
     let mut dst = Command::new("dst");
     let output =
         dst.env_clear().env("PATH", bin).current_dir(&prefix).args(["new", "system", "mine"]).output().unwrap();

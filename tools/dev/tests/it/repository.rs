@@ -143,3 +143,18 @@ fn the_doctests_of_every_library_are_run() {
         assert!(!has_doctests || library["doctest"] == true, "{} has doctests and `doctest = false`", library["name"]);
     }
 }
+
+/// In a tuple of bindings, the reader must match each name to its value by counting.
+#[test]
+fn each_let_binds_one_value() {
+    let tuple_of_bindings = regex_lite::Regex::new(r"^let \([\w, ]+\) = \([^()]*(\([^()]*\)[^()]*)*,.*\);$").unwrap();
+    let mut found = Vec::new();
+    for file in files(root(), "rs") {
+        for line in read(&file).lines().map(str::trim) {
+            if line.starts_with("let (") && tuple_of_bindings.is_match(line) {
+                found.push(format!("{}: {line}", file.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "write one `let` for each value:\n{}", found.join("\n"));
+}

@@ -22,13 +22,14 @@ pub(crate) struct FailingRun {
 }
 
 impl FailingRun {
-    /// Makes the run.
+    /// Makes the run of a seed, and checks that it fails.
     ///
     /// # Errors
     ///
     /// If the run passes, is vacuous or does not finish.
     pub(crate) fn of(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
-        FailingRun::of_report(task, FailingRun::freeze(task, seed, batch)?)
+        let report = FailingRun::freeze(task, seed, batch)?;
+        FailingRun::of_report(task, report)
     }
 
     /// Makes the run, and returns its report with the frozen scenario.
@@ -39,10 +40,12 @@ impl FailingRun {
     pub(crate) fn freeze(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<Report> {
         let capture = Capture { freeze: true, ..Capture::default() };
         let run = Run { scenario: 0, seed };
-        batch.with_runner(std::slice::from_ref(task), |runner| Ok(*worker::traced(runner, run, &capture, drop)?))
+        let report =
+            batch.with_runner(std::slice::from_ref(task), |runner| worker::traced(runner, run, &capture, drop))?;
+        Ok(*report)
     }
 
-    /// Takes the result of [`FailingRun::freeze`].
+    /// Extracts the failure and the frozen scenario from a report that [`FailingRun::freeze`] has returned.
     ///
     /// # Errors
     ///
@@ -57,6 +60,7 @@ impl FailingRun {
                 format!("its trace shows how far it got: {} --trace", task.replay_line(seed)),
             ));
         }
+
         let failure = failure(task, seed, &report)?;
         let frozen = report.frozen.take().context("the report lacks the frozen run")?;
         let frozen = ScenarioFile::read("frozen.toml", &frozen).context("the frozen run is invalid")?;
@@ -76,7 +80,7 @@ pub(crate) fn failure(task: &Task<'_>, seed: u64, report: &Report) -> Result<Fai
         let title = format!("the run of seed {seed} passes, so there is no failure to analyse");
         return Err(BadInput::error(title, format!("look for a seed that fails: cargo dst sweep {path}{flags}")));
     };
-    // A missed minimum is inconclusive too, but the run has a trace that leads to it.
+    // A counter below its expected minimum is inconclusive too, but such a run can still be analysed.
     if failure.kind.is_inconclusive() && failure.kind.counter().is_none() {
         let title = format!("the run of seed {seed} ends with `{}`, which is not a bug", failure.signature);
         return Err(BadInput::error(title, format!("see why: cargo dst replay {path} {seed}{flags}")));

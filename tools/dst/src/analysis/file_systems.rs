@@ -118,7 +118,7 @@ impl FileSystems {
 
 /// A run to make under each model.
 #[derive(Clone, Copy)]
-struct Trial {
+struct Rerun {
     run: Run,
     /// If set, the disks are reseeded.
     reseed: Option<Reseed>,
@@ -193,17 +193,17 @@ impl Inquiry<'_> {
     }
 
     /// The trials, in the order in which they are made.
-    fn trials(&self) -> Vec<Trial> {
+    fn trials(&self) -> Vec<Rerun> {
         let run_of = |suspect: &Suspect| Run { scenario: suspect.scenario, seed: suspect.seed };
         let is_new = |run: &Run| self.suspects.iter().all(|suspect| run_of(suspect) != *run);
         let plain = self.suspects.iter().map(run_of).chain(self.others.iter().copied().filter(is_new));
         // A run with crash states already tries the outcomes of a power loss, and so need not be reseeded.
         let drawn: Vec<&Suspect> = self.suspects.iter().filter(|suspect| !suspect.has_states).collect();
-        let reseeded = (1..).zip(drawn.iter().cycle()).map(|(number, suspect)| Trial {
+        let reseeded = (1..).zip(drawn.iter().cycle()).map(|(number, suspect)| Rerun {
             run: run_of(suspect),
             reseed: Some(Reseed { at_ns: suspect.first_loss_ns, number, only: Some(Stream::Disk) }),
         });
-        plain.map(|run| Trial { run, reseed: None }).chain(reseeded).take(TRIALS).collect()
+        plain.map(|run| Rerun { run, reseed: None }).chain(reseeded).take(TRIALS).collect()
     }
 
     /// Whether the first run still fails if a power loss keeps all unsynced data. `None` if that run has no result.
@@ -222,23 +222,23 @@ impl Inquiry<'_> {
     /// Returns `found` with their results added, or `None` if a run has no result. `made` is called after each trial.
     fn rerun(
         &self,
-        trials: &[Trial],
+        trials: &[Rerun],
         mut found: FileSystems,
         batch: &Batch,
         made: &mut dyn FnMut(),
     ) -> Result<Option<FileSystems>> {
         let unseen = found.others.iter().filter(|reruns| reruns.failed == 0);
         let models: Vec<FileSystem> = [&found.own].into_iter().chain(unseen).map(|reruns| reruns.model).collect();
-        let reruns: Vec<(Trial, FileSystem)> =
+        let reruns: Vec<(Rerun, FileSystem)> =
             trials.iter().flat_map(|&trial| models.iter().map(move |&model| (trial, model))).collect();
-        let task = |&(Trial { run, reseed }, model): &(Trial, FileSystem)| Task {
+        let task = |&(Rerun { run, reseed }, model): &(Rerun, FileSystem)| Task {
             reseed: reseed.map(|reseed| (run.seed, reseed)),
             model: Some(model),
             ..self.tasks[run.scenario].clone()
         };
         let tasks: Vec<Task<'_>> = reruns.iter().map(task).collect();
         // The seed of a reseeded task selects the draws.
-        let run = |(scenario, (trial, _)): (usize, &(Trial, _))| Run {
+        let run = |(scenario, (trial, _)): (usize, &(Rerun, _))| Run {
             scenario,
             seed: trial.reseed.map_or(trial.run.seed, |reseed| reseed.number),
         };
@@ -268,7 +268,7 @@ impl Inquiry<'_> {
         Ok((results == runs.len()).then_some(found))
     }
 
-    fn replay_line(&self, Trial { run, reseed }: Trial, model: FileSystem) -> String {
+    fn replay_line(&self, Rerun { run, reseed }: Rerun, model: FileSystem) -> String {
         let reseed = reseed.map(|it| format!(" --reseed-at {}:{} --only disk", Stamp(it.at_ns), it.number));
         let line = self.tasks[run.scenario].replay_line(run.seed);
         format!("{line} --file-system {}{}", model.name(), reseed.unwrap_or_default())

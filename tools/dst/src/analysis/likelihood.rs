@@ -12,7 +12,7 @@ use seedbed::{Failure, Reseed, Stream};
 use crate::base::exit::BadInput;
 use crate::base::observer::Progress;
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
@@ -35,7 +35,7 @@ pub(crate) struct Sample {
 /// A failing run, and how to reseed it.
 pub(crate) struct Search<'a> {
     /// The scenario.
-    pub subject: &'a Subject<'a>,
+    pub subject: &'a RunSubject<'a>,
     /// The seed of the run.
     pub seed: u64,
     /// The failure of the run.

@@ -17,7 +17,7 @@ use crate::analysis::failing::FailingRun;
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
@@ -49,7 +49,7 @@ pub(crate) struct Side<'a> {
 /// # Errors
 ///
 /// If no candidate passes.
-pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<(Side<'a>, Side<'a>)> {
+pub(crate) fn find<'a>(subject: &RunSubject<'a>, failing: &FailingRun, batch: &Batch) -> Result<(Side<'a>, Side<'a>)> {
     let seed = failing.report.seed;
     let frozen = failing.frozen.to_scenario("frozen.toml").context("the frozen run is invalid")?;
     let mut timed = without_a_fault(subject, failing)?;
@@ -84,14 +84,14 @@ pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batc
 }
 
 /// A candidate that is an edited copy of the frozen run. `lacks` says what the edit has removed.
-fn edited<'a>(subject: &Subject<'a>, seed: u64, file: &ScenarioFile, lacks: &str) -> Result<Side<'a>> {
+fn edited<'a>(subject: &RunSubject<'a>, seed: u64, file: &ScenarioFile, lacks: &str) -> Result<Side<'a>> {
     let scenario = file.to_scenario("frozen.toml").context("the edited frozen run is invalid")?;
     let name = format!("{} seed {seed} without {lacks}", subject.loaded.scenario.path());
     Ok(Side { name, task: Task::new(scenario, subject.loaded.entry.system, Vec::new()), seed })
 }
 
 /// The candidates that lack one of the preemptions that the scenario lists, the last one first.
-fn without_a_preemption<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Vec<Side<'a>>> {
+fn without_a_preemption<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> Result<Vec<Side<'a>>> {
     let Some(listed) = &failing.frozen.preemptions else { return Ok(Vec::new()) };
     let mut candidates = Vec::new();
     for (index, ListedPreemption { on, at, hit, .. }) in listed.iter().enumerate().rev().take(MAX_PREEMPTIONS) {
@@ -107,7 +107,7 @@ fn without_a_preemption<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Resu
 }
 
 /// The candidates that lack one fault, each with the time of that fault.
-fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Vec<(u64, Side<'a>)>> {
+fn without_a_fault<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> Result<Vec<(u64, Side<'a>)>> {
     let mut candidates = Vec::new();
     for (index, fault) in failing.frozen.faults.iter().enumerate() {
         let at_ns = failing.report.main_begins_ns + fault.at.expect("freezing gives each fault a time").nanos();
@@ -124,7 +124,7 @@ fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Ve
 }
 
 /// The candidates that are reseeded from some time before the failure on, each with that time.
-fn reseeded<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Vec<(u64, Side<'a>)> {
+fn reseeded<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> Vec<(u64, Side<'a>)> {
     let seed = failing.report.seed;
     let mut candidates = Vec::new();
     let replay = subject.replay_line(seed);

@@ -15,8 +15,11 @@ use crate::base::text::count;
 const ERROR_OF_BOUND: f64 = 0.05;
 /// The probability that the seeds miss a bug whose rate is at that bound.
 const ERROR_OF_SEARCH: f64 = 0.01;
-/// A harmless edit can make a race rarer, and a partial fix any bug. So no fewer seeds suffice, whatever the rate was.
+/// The least number of passing seeds, however high the rate was. A harmless edit can make a race rarer, and a partial
+/// fix can make any bug rarer.
 pub(crate) const MIN_SEEDS: u64 = 20;
+/// The number of times that the interval around the lower bound is halved, which narrows it by a factor of 10^12.
+const BISECTION_STEPS: u32 = 40;
 
 /// How often a failure has occurred.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -26,7 +29,8 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    /// What the counts are worth if groups of this many seeds have shared their setup, and so may have failed together.
+    /// Scales the counts down to independent observations, given that groups of `size` seeds have shared their setup
+    /// and so may have failed together. With groups of 10, for example, 10 of 100 becomes 1 of 10.
     pub(crate) fn of_groups(self, size: u64) -> Rate {
         if self.failed == 0 {
             return self;
@@ -35,11 +39,11 @@ impl Rate {
         Rate { failed, runs: self.runs.saturating_mul(failed).div_ceil(self.failed) }
     }
 
-    /// The lowest rate under which that many failures are still plausible.
+    /// The lowest rate under which the observed number of failures is still plausible, found by bisection.
     fn lower_bound(self) -> f64 {
         let mut low = 0.0;
         let mut high = self.failed as f64 / self.runs as f64;
-        for _ in 0..40 {
+        for _ in 0..BISECTION_STEPS {
             let middle = f64::midpoint(low, high);
             if self.probability_of_as_many(middle) < ERROR_OF_BOUND {
                 low = middle;
@@ -50,15 +54,18 @@ impl Rate {
         low
     }
 
-    /// The probability of at least that many failures at a given rate. The terms are logarithms, to avoid underflow.
+    /// The probability of at least the observed number of failures, if each run fails with the probability `rate`.
     fn probability_of_as_many(self, rate: f64) -> f64 {
-        let mut term = self.runs as f64 * (-rate).ln_1p();
-        let mut of_fewer = 0.0;
+        // Sum the binomial probabilities of 0, 1, 2, ... failures, beginning with (1 - rate)^runs. Each is derived from
+        // the previous one, and kept as a logarithm to avoid underflow.
+        let mut ln_probability = self.runs as f64 * (-rate).ln_1p();
+        let mut probability_of_fewer = 0.0;
         for failed in 0..self.failed {
-            of_fewer += term.exp();
-            term += ((self.runs - failed) as f64 / (failed + 1) as f64 * rate / (1.0 - rate)).ln();
+            probability_of_fewer += ln_probability.exp();
+            let ratio_to_next = (self.runs - failed) as f64 / (failed + 1) as f64 * rate / (1.0 - rate);
+            ln_probability += ratio_to_next.ln();
         }
-        1.0 - of_fewer
+        1.0 - probability_of_fewer
     }
 
     /// The number of passing seeds after which the bug counts as fixed, if any failure is known.
@@ -66,6 +73,7 @@ impl Rate {
         if !(1..=self.runs).contains(&self.failed) {
             return None;
         }
+        // Solve (1 - rate)^seeds = ERROR_OF_SEARCH for the number of seeds.
         let seeds = ERROR_OF_SEARCH.ln() / (-self.lower_bound()).ln_1p();
         Some((seeds.ceil() as u64).max(MIN_SEEDS))
     }
@@ -92,6 +100,7 @@ mod tests {
     fn the_bound_agrees_with_an_enumeration_of_all_outcomes() {
         for failed in 1..=10 {
             let bound = Rate { failed: u64::from(failed), runs: 10 }.lower_bound();
+            // Each of the ten bits of a number says whether one run has failed.
             let counts = (0..1024_u32).map(u32::count_ones).filter(|ones| *ones >= failed);
             let probability: f64 =
                 counts.map(|ones| bound.powi(ones as i32) * (1.0 - bound).powi(10 - ones as i32)).sum();

@@ -10,7 +10,7 @@
 //! | `executables` | the current builds of the programs that systems run |
 //! | `inputs` | the files of the host that runs have used: to compare, copy and provide them |
 //! | `saved` | saved runs: their names, their files, and the store of their inputs |
-//! | `snapshot` | the copies that the shards of a sweep run on a cluster |
+//! | `shard_inputs` | the copies that the shards of a sweep run on a cluster |
 
 pub(crate) mod executables;
 pub(crate) mod inputs;
@@ -20,4 +20,4 @@ pub(crate) mod registry;
 pub(crate) mod saved;
 pub(crate) mod scenarios;
 pub(crate) mod settings;
-pub(crate) mod snapshot;
+pub(crate) mod shard_inputs;

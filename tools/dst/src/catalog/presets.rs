@@ -16,7 +16,14 @@ pub fn presets() -> &'static Presets {
     &PRESETS
 }
 
+/// Adds the text files in and below a directory.
 fn add_files(presets: &mut Presets, directory: &'static Dir<'_>) {
-    presets.0.extend(directory.files().filter_map(|file| Some((file.path(), file.contents_utf8()?))));
-    directory.dirs().for_each(|inner| add_files(presets, inner));
+    for file in directory.files() {
+        if let Some(text) = file.contents_utf8() {
+            presets.0.insert(file.path(), text);
+        }
+    }
+    for subdirectory in directory.dirs() {
+        add_files(presets, subdirectory);
+    }
 }

@@ -1,4 +1,7 @@
-//! How the commands reach the crate that runs programs: it is plugged in, or another `dst` has it, or it is missing.
+//! Connects the commands to `seedbed-programs`, the crate that runs unmodified programs.
+//!
+//! That crate is optional, because native systems do not need it. An executable either links it and calls [`plug_in`],
+//! or calls [`delegate_programs`] to pass such commands to another `dst`. If it does neither, they fail with an error.
 
 use std::env;
 use std::fs::File;
@@ -77,16 +80,23 @@ pub(crate) fn require(what: &str) -> Result<&'static dyn ProgramsPlugin, BadInpu
     // A build that has failed is not repeated for each scenario.
     static FAILURE: OnceLock<io::Error> = OnceLock::new();
 
-    let help = match (PROVIDER.get(), STDOUT.get()) {
-        (Some(Provider::Plugin(plugin)), _) => return Ok(*plugin),
-        _ if !HOST_RUNS_PROGRAMS => {
-            use env::consts::{ARCH, OS};
-            format!("they need x86-64 Linux with glibc, but this `dst` is for {ARCH} {OS}: use such a host or a VM")
-        }
-        (Some(Provider::Delegate(build)), Some(stdout)) => FAILURE.get_or_init(|| delegate(*build, stdout)).to_string(),
-        _ => "add `seedbed-programs` to Cargo.toml, and call `seedbed_tools::plug_in(&seedbed_programs::Plugin)` at \
-              the start of `main`"
-            .to_owned(),
+    if let Some(plugin) = plugin() {
+        return Ok(plugin);
+    }
+
+    let help = if !HOST_RUNS_PROGRAMS {
+        use env::consts::{ARCH, OS};
+        format!("they need x86-64 Linux with glibc, but this `dst` is for {ARCH} {OS}: use such a host or a VM")
+    } else if let Some(Provider::Delegate(build)) = PROVIDER.get()
+        && let Some(stdout) = STDOUT.get()
+    {
+        // On success, this call does not return.
+        let error = FAILURE.get_or_init(|| delegate(*build, stdout));
+        error.to_string()
+    } else {
+        "add `seedbed-programs` to Cargo.toml, and call `seedbed_tools::plug_in(&seedbed_programs::Plugin)` at the \
+         start of `main`"
+            .to_owned()
     };
     Err(BadInput { title: format!("{what} needs programs, which are not available"), help })
 }
@@ -108,7 +118,7 @@ pub(crate) fn prefer(what: &str) -> Result<(), BadInput> {
     Ok(())
 }
 
-/// Returns only if it fails, like execve(2).
+/// Builds the other `dst`, and replaces this process by it. Returns only if that fails, like execve(2).
 fn delegate(build: fn() -> io::Result<PathBuf>, stdout: &File) -> io::Error {
     match (build(), stdout.try_clone()) {
         (Ok(executable), Ok(stdout)) => Command::new(executable).args(env::args_os().skip(1)).stdout(stdout).exec(),

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use seedbed::Scenario;
@@ -43,7 +43,7 @@ pub(crate) enum Scope {
 }
 
 /// The path of a system's scenario `name`, relative to the directory that contains [`DIRECTORY`].
-pub(crate) fn of(system: &str, name: &str) -> PathBuf {
+pub(crate) fn path_of(system: &str, name: &str) -> PathBuf {
     Path::new(DIRECTORY).join(system).join(format!("{name}.toml"))
 }
 
@@ -111,7 +111,8 @@ impl Loaded<'_> {
 pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
     let default = [PathBuf::from(DIRECTORY)];
     let mut found = BTreeSet::new();
-    for path in if named.is_empty() { &default } else { named } {
+    let paths = if named.is_empty() { &default } else { named };
+    for path in paths {
         // Remove a leading `./`, so that `./scenarios` and `scenarios` give the same paths.
         let path = path.strip_prefix(".").ok().filter(|rest| !rest.as_os_str().is_empty()).unwrap_or(path);
         if path.is_dir() {
@@ -153,6 +154,7 @@ pub(crate) fn are_here() -> Result<bool> {
     Ok(!found.is_empty())
 }
 
+/// Adds the scenario files in and below a directory to `found`.
 fn walk(directory: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result<()> {
     let cannot = || format!("cannot read the directory `{}`", directory.display());
     for entry in fs::read_dir(directory).with_context(cannot)? {
@@ -224,23 +226,16 @@ pub(crate) fn load_as<'a>(path: &Path, system: &str, registry: &'a Registry<'_>)
 /// As [`load_one`], for a text that has been read.
 pub(crate) fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
     let Examined { entry, scenario, findings } = examine_draft(draft, registry);
-    match (entry, scenario) {
-        (Some(entry), Some(scenario)) if !findings.has_errors() => {
-            let plan = scenario.plan(0)?;
-            let expectations = Expectations::of(&plan);
-            let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
-            Ok(Loaded {
-                scenario,
-                entry,
-                replay: plan.replay,
-                inputs: plan.inputs,
-                expect,
-                expectations,
-                warnings: findings,
-            })
-        }
-        _ => Err(findings),
+    if findings.has_errors() {
+        return Err(findings);
     }
+    let Some(entry) = entry else { return Err(findings) };
+    let Some(scenario) = scenario else { return Err(findings) };
+
+    let plan = scenario.plan(0)?;
+    let expectations = Expectations::of(&plan);
+    let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
+    Ok(Loaded { scenario, entry, replay: plan.replay, inputs: plan.inputs, expect, expectations, warnings: findings })
 }
 
 /// The result of validating a scenario file.
@@ -260,33 +255,52 @@ pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'
 
 /// Returns an error for each command of a scenario that this host cannot run. The first missing mount is reported only
 /// if all commands exist, because a package that is not installed would cause both errors. Nothing is built.
-fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
-    let place_of = |text: &str| {
-        // A mount may be written as "PATH:AT".
-        let as_prefix = || draft.source().text().find(&format!("\"{text}:")).map(|at| at + 1..at + 1 + text.len());
-        draft.place_of(text).or_else(as_prefix).or(draft.system().map(|(_, place)| place))
-    };
-    let command = |executable: &Arc<dyn DynExecutable>| {
-        let problem = Diagnostic::error(executable.prepare().err()?.to_string());
-        if let Some(image) = image_named(executable.name()) {
-            let help =
-                "build, pull or save the image anew; a path begins with `/`, or with `.` for the working directory";
-            return Some(problem.at(place_of(image)?).label("cannot run").help(help));
+fn check_host(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
+    let mut errors = Vec::new();
+    for executable in &system.executables {
+        if !executable.is_built() {
+            errors.extend(check_command(executable.as_ref(), draft, system));
         }
-        let help = "specify a command in PATH, or a path relative to the working directory";
-        let help = help_to_install(system).unwrap_or(help.to_owned());
-        Some(problem.at(place_of(executable.name())?).label("cannot run").help(help))
+    }
+    if errors.is_empty()
+        && let Some(MissingMount { path, title, help }) = missing_mount(system)
+        && let Some(place) = locate(&path.to_string_lossy(), draft)
+    {
+        errors.push(Diagnostic::error(title).at(place).label("not found").help(help));
+    }
+    errors
+}
+
+/// Returns an error if an installed command or a container image cannot be run.
+fn check_command(executable: &dyn DynExecutable, draft: &Draft, system: &Description) -> Option<Diagnostic> {
+    let Err(error) = executable.prepare() else { return None };
+    let image = image_named(executable.name());
+    let place = locate(image.unwrap_or(executable.name()), draft)?;
+    let help = if image.is_some() {
+        "build, pull or save the image anew; a path begins with `/`, or with `.` for the working directory".to_owned()
+    } else {
+        let general = "specify a command in PATH, or a path relative to the working directory";
+        help_to_install(system).unwrap_or(general.to_owned())
     };
-    let mount = |MissingMount { path, title, help }| {
-        Some(Diagnostic::error(title).at(place_of(&path.to_string_lossy())?).label("not found").help(help))
-    };
-    let commands: Vec<_> = system.executables.iter().filter(|it| !it.is_built()).filter_map(command).collect();
-    if commands.is_empty() { Vec::from_iter(missing_mount(system).and_then(mount)) } else { commands }
+    Some(Diagnostic::error(error.to_string()).at(place).label("cannot run").help(help))
+}
+
+/// The place at which a scenario names a command or a mount, or else the place of its system's name.
+fn locate(name: &str, draft: &Draft) -> Option<Range<usize>> {
+    if let Some(place) = draft.place_of(name) {
+        return Some(place);
+    }
+    // A mount may be written as "PATH:AT".
+    if let Some(quote) = draft.source().text().find(&format!("\"{name}:")) {
+        let start = quote + 1;
+        return Some(start..start + name.len());
+    }
+    draft.system().map(|(_, place)| place)
 }
 
 /// The error for a system that this `dst` does not have. For a built-in one, another `dst` may take over instead.
 fn missing_system(name: &str, draft: &Draft, registry: &Registry<'_>) -> Diagnostic {
-    // The other `dst` would find the pipe empty.
+    // The other `dst` must read the scenario again, which is impossible if it came from a pipe.
     let is_pipe = fs::metadata(draft.source().path()).is_ok_and(|file| !file.is_file());
     if is_pipe && registry.is_built_in(name) && programs::are_delegated() {
         let error = Diagnostic::error("expected a scenario for programs in a regular file, found a pipe");
@@ -303,24 +317,25 @@ fn missing_system(name: &str, draft: &Draft, registry: &Registry<'_>) -> Diagnos
 }
 
 fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
-    let system = draft.system();
     let entry = registry.of(draft);
     let seedbed::scenario::Examined { scenario, mut findings } =
         seedbed::scenario::examine(draft, entry.map(|entry| entry.system));
-    // A bundle has its own copies of the executables.
+
+    // The commands of a valid scenario must exist on this host, unless a bundle has copies of them.
     let is_in_bundle = || Path::new(draft.source().path()).with_file_name(inputs::MANIFEST).exists();
     if let Some(entry) = entry
         && registry.is_built_in(&entry.description.name)
         && !findings.has_errors()
         && !is_in_bundle()
     {
-        let errors = unusable(draft, &entry.description);
+        let errors = check_host(draft, &entry.description);
         if !errors.is_empty() {
             findings = ScenarioError::new(draft.source().clone(), errors);
         }
     }
 
-    if let (Some((name, place)), None) = (system, entry)
+    if entry.is_none()
+        && let Some((name, place)) = draft.system()
         && !name.is_empty()
     {
         let problem = missing_system(&name, draft, registry).at(place);
@@ -333,12 +348,14 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
 #[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "the tests make files")]
 mod tests {
+    use std::sync::Arc;
+
     use seedbed::scenario::Source;
 
     use super::*;
 
     #[test]
-    fn large_scenarios_are_meant_where_they_are_named() {
+    fn large_scenarios_are_left_out_unless_they_are_named() {
         let directory = tempfile::tempdir().unwrap();
         let at = |path: &str| directory.path().join(path);
         for path in ["kv/crash.toml", "large/kv/many.toml"] {
@@ -377,7 +394,7 @@ mod tests {
             if let Some(command) = command {
                 system.executables.push(Arc::new(seedbed_programs::program::Executable::installed(command)));
             }
-            let error = ScenarioError::new(draft.source().clone(), unusable(&draft, &system)).to_string();
+            let error = ScenarioError::new(draft.source().clone(), check_host(&draft, &system)).to_string();
             assert!(error.contains(title), "{error}");
             assert_eq!(error.matches("install the packages of the scenario: one two").count(), 1, "{error}");
         }

@@ -117,7 +117,9 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     })?;
 
     if args.json {
-        console.json(&judgement)?;
+        let mut object = serde_json::json!(judgement);
+        object["type"] = "history".into();
+        console.json(&object)?;
     } else {
         console.print(&format!("{judgement}\n"))?;
     }

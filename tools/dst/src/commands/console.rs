@@ -32,7 +32,7 @@ pub struct Console {
     /// The progress bar that is currently shown. It is hidden while other output is written.
     bar: Arc<Mutex<Option<ProgressBar>>>,
     /// Whether stderr is a terminal.
-    live: bool,
+    is_interactive: bool,
     /// The widths of the streams that are terminals. Pipes and files get whole lines, for `grep`.
     out_columns: Option<usize>,
     err_columns: Option<usize>,
@@ -61,16 +61,16 @@ impl Console {
         let err = io::stderr();
         let out_color = AutoStream::choice(&out);
         let err_color = AutoStream::choice(&err);
-        let own = File::from(out.as_fd().try_clone_to_owned().context("cannot redirect standard output")?);
+        let original_out = File::from(out.as_fd().try_clone_to_owned().context("cannot redirect standard output")?);
         nix::unistd::dup2_stdout(&err).context("cannot redirect standard output")?;
-        let own = Arc::new(own);
+        let original_out = Arc::new(original_out);
         Ok(Console {
-            raw_out: Some(own.clone()),
+            raw_out: Some(original_out.clone()),
             bar: Arc::default(),
-            live: err.is_terminal(),
-            out_columns: columns_of(&own),
+            is_interactive: err.is_terminal(),
+            out_columns: columns_of(&original_out),
             err_columns: columns_of(&err),
-            out: stream(own, out_color),
+            out: stream(original_out, out_color),
             err: stream(err, err_color),
         })
     }
@@ -87,7 +87,7 @@ impl Console {
             err: stream(err, ColorChoice::Never),
             bar: Arc::default(),
             raw_out: None,
-            live: false,
+            is_interactive: false,
             out_columns: None,
             err_columns: None,
         }
@@ -108,7 +108,11 @@ impl Console {
     /// The standard output of the process, for bytes that must not be changed.
     pub(crate) fn raw_stdout(&self) -> io::Result<File> {
         let stdout = io::stdout();
-        self.raw_out.as_ref().map_or(stdout.as_fd(), AsFd::as_fd).try_clone_to_owned().map(File::from)
+        let descriptor = match &self.raw_out {
+            Some(original) => original.as_fd(),
+            None => stdout.as_fd(),
+        };
+        descriptor.try_clone_to_owned().map(File::from)
     }
 
     /// The width of stdout, if it is a terminal.
@@ -141,7 +145,7 @@ impl Console {
     ///
     /// If the text cannot be written, except to a closed pipe.
     pub(crate) fn print_verbatim(&self, text: &str) -> Result<()> {
-        match self.beside_bar(|| write(&self.out, text)) {
+        match self.with_bar_hidden(|| write(&self.out, text)) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => {
                 Err(error).context("cannot write to standard output")
             }
@@ -161,12 +165,12 @@ impl Console {
 
     /// Writes to stderr. Errors are ignored, because there is nowhere left to report them.
     pub(crate) fn say(&self, text: &str) {
-        let _ = self.beside_bar(|| write(&self.err, &fit(text, self.err_columns)));
+        let _ = self.with_bar_hidden(|| write(&self.err, &fit(text, self.err_columns)));
     }
 
     /// Shows a progress bar until [`Console::remove_bar`] is called, if the console is a terminal.
     pub(crate) fn progress_bar(&self, length: u64) -> Option<ProgressBar> {
-        if !self.live {
+        if !self.is_interactive {
             return None;
         }
         let style = ProgressStyle::with_template("{bar:30.green} {wide_msg}").expect("a valid template");
@@ -182,7 +186,7 @@ impl Console {
     }
 
     /// Calls `write` while the progress bar, if there is one, is hidden.
-    fn beside_bar<R>(&self, write: impl FnOnce() -> R) -> R {
+    fn with_bar_hidden<R>(&self, write: impl FnOnce() -> R) -> R {
         match &*self.bar.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(bar) => bar.suspend(write),
             None => write(),
@@ -192,7 +196,10 @@ impl Console {
 
 /// Wraps text if the stream has a width, and spells the commands in it as the user invokes `dst`.
 fn fit(text: &str, columns: Option<usize>) -> String {
-    text::with_dst(&columns.map_or_else(|| text.to_owned(), |columns| wrap(text, columns)))
+    match columns {
+        Some(columns) => text::with_dst(&wrap(text, columns)),
+        None => text::with_dst(text),
+    }
 }
 
 fn write(stream: &Mutex<Stream>, text: &str) -> io::Result<()> {

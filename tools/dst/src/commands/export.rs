@@ -92,7 +92,7 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
         return Err(BadInput::error(title, "for the other formats, specify a scenario and a seed"));
     }
 
-    let origin = Origin::of(&args.run, registry, console)?;
+    let origin = Origin::resolve(&args.run, registry, console)?;
     let payloads = args.pcap.is_some();
     let options = RecordOptions { payloads, ..RecordOptions::default() };
     let batch = Batch::new(workers, args.limits.get(), Arc::new(console.clone())).interruptible()?;

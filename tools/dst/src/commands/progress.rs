@@ -62,8 +62,9 @@ impl Gauge for Indicator<'_> {
 /// The progress of one search.
 struct Search<'a> {
     indicator: Indicator<'a>,
-    made: u64,
-    what: String,
+    runs: u64,
+    /// The message that follows the number of runs.
+    status: String,
 }
 
 impl Observer for Console {
@@ -72,19 +73,19 @@ impl Observer for Console {
     }
 
     fn search(&self, limit: u64) -> Box<dyn Progress + '_> {
-        Box::new(Search { indicator: Indicator::new(self, limit, FIRST_INTERVAL), made: 0, what: String::new() })
+        Box::new(Search { indicator: Indicator::new(self, limit, FIRST_INTERVAL), runs: 0, status: String::new() })
     }
 }
 
 impl Progress for Search<'_> {
     fn made(&mut self, runs: u64) {
-        self.made += runs;
-        let line = format!("{}, {}", count(self.made, "run"), self.what);
-        self.indicator.update(self.made, line.clone(), &line);
+        self.runs += runs;
+        let line = format!("{}, {}", count(self.runs, "run"), self.status);
+        self.indicator.update(self.runs, line.clone(), &line);
     }
 
-    fn now(&mut self, what: String) {
-        self.what = what;
+    fn now(&mut self, status: String) {
+        self.status = status;
         self.made(0);
     }
 }

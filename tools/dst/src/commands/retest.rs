@@ -1,4 +1,11 @@
 //! `dst retest`: tells whether the bug of a saved run is fixed.
+//!
+//! One passing replay proves little, because an edit of the code turns a seed into another run. So the command has
+//! three steps:
+//!
+//! 1. It runs the saved seed on today's code. If the bug occurs, that is the answer.
+//! 2. It determines the *rate* of the bug: the share of seeds that failed with the old code.
+//! 3. It runs so many seeds on today's code that a bug with that rate would very probably have occurred.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,9 +13,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use clap::Args;
-use seedbed::Outcome;
 use seedbed::host::Executables;
 use seedbed::scenario::{Draft, Replay, Source};
+use seedbed::{Outcome, Report};
 
 use crate::analysis::rate::Rate;
 use crate::analysis::retest::{self, Evidence, Goal, continue_if};
@@ -22,7 +29,7 @@ use crate::commands::console::Console;
 use crate::commands::flags::{self, CurrentBuild, Parallel, Planted, RunArgs};
 use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Workers;
 use crate::exec::worker::capture::Capture;
 use crate::report::retest::{Answer, Retested};
@@ -85,7 +92,7 @@ pub(crate) fn run(args: &RetestArgs, registry: &Registry<'_>, console: &Console,
         planted: args.planted.clone(),
         build: CurrentBuild { is_current: true },
     };
-    let origin = &Origin::of(&run, registry, console)?;
+    let origin = &Origin::resolve(&run, registry, console)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let batch = &Batch { observer: Arc::new(OnlyProgress(batch.observer.clone())), ..batch };
     let retest = Retest { args, origin, registry, console, batch, began: Instant::now() };
@@ -98,6 +105,7 @@ pub(crate) fn run(args: &RetestArgs, registry: &Registry<'_>, console: &Console,
     Ok(result.exit())
 }
 
+/// One execution of the command.
 struct Retest<'a> {
     args: &'a RetestArgs,
     origin: &'a Origin<'a>,
@@ -112,98 +120,105 @@ impl<'a> Retest<'a> {
         let mut bug = self.origin.record.clone().unwrap_or_default();
         let searched = self.scenario_to_search(&mut bug)?;
         let [failed, runs] = bug.rate.unwrap_or_default();
-        let mut before = Rate { failed, runs };
+        let mut old_rate = Rate { failed, runs };
 
-        // The scenario in a bundle is a copy, which lacks a fix of its settings or its included files.
-        // A frozen run always has its planted bugs, and a saved attempt adds nothing to its original.
+        // Step 1. The seed normally runs in the file that was named. The original scenario is used instead for a
+        // bundle, whose copy lacks a fix of the settings or the included files; with --no-planted, since a frozen run
+        // always has its planted bugs; and for a request of a test suite, whose saved run adds nothing to it.
         let uses_original = self.args.scenario.is_dir() || self.args.no_planted || bug.request.is_some();
         let own = if uses_original { &searched } else { &self.origin.subject };
         let mut evidence = Evidence::new(&bug, Goal::OneBug);
-        _ = evidence.add(Box::new(self.batch.observe(&own.task(), self.origin.seed, &Capture::default(), drop)?));
+        let report = self.batch.observe(&own.task(), self.origin.seed, &Capture::default(), drop)?;
+        _ = evidence.add(Box::new(report));
         if evidence.failing.is_some() {
-            return Ok(self.conclude(own, &bug, &evidence, before, None));
+            return Ok(self.conclude(own, &bug, &evidence, old_rate, None));
         }
 
         if let Some(request) = &bug.request {
-            return self.try_points(&searched, &bug, request, before);
+            return self.try_points(&searched, &bug, request, old_rate);
         }
 
-        let mut independent = before.of_groups(searched.loaded.scenario.draft().seeds_per_setup());
+        // Step 2. Seeds that share a setup are not independent samples, so they are counted in groups.
+        let mut independent = old_rate.of_groups(searched.loaded.scenario.draft().seeds_per_setup());
         if independent.failed < ENOUGH_FAILURES && bug.failure.is_some() {
-            let measured = self.measure(&searched, &mut bug, ENOUGH_FAILURES - independent.failed)?;
-            before += measured;
+            let measured = self.measure_rate(&searched, &mut bug, ENOUGH_FAILURES - independent.failed)?;
+            old_rate += measured;
             independent += measured;
         }
+
+        // Step 3.
         let needed = independent.seeds_to_refute();
         let evidence = self.search(&searched, &bug, needed.unwrap_or(SEEDS_WITHOUT_RATE))?;
-        Ok(self.conclude(&searched, &bug, &evidence, before, needed))
+        Ok(self.conclude(&searched, &bug, &evidence, old_rate, needed))
     }
 
-    /// Today's version of the scenario in which the bug was found, or the nearest thing to it.
-    fn scenario_to_search(&self, bug: &mut Replay) -> Result<Subject<'a>> {
-        let Subject { loaded: own, planted } = &self.origin.subject;
+    /// Today's version of the scenario in which the bug was found, or else a saved version. If the rate in `bug` does
+    /// not apply to that scenario, it is removed.
+    fn scenario_to_search(&self, bug: &mut Replay) -> Result<RunSubject<'a>> {
+        let RunSubject { loaded: own, planted } = &self.origin.subject;
         let loaded = match (retest::original(bug, self.registry)?, &bug.from) {
             (Some(original), _) => original,
             (None, None) => own.clone(),
             (None, Some(from)) => {
                 self.console.say(&format!("note: `{from}` does not exist here, so the saved scenario is searched\n"));
-                if let Some(text) = self.origin.original_text() {
-                    self.load(&text)?
-                } else {
-                    if !self.args.scenario.is_dir() {
-                        // These describe a scenario that is lost.
-                        bug.rate = None;
-                        bug.faults.clear();
-                    }
-                    own.clone()
-                }
+                self.saved_scenario(bug)?
             }
         };
         if retest::is_pinned(&loaded) {
             bug.rate = None;
         }
         let planted = if self.args.no_planted { Vec::new() } else { planted.clone() };
-        Ok(Subject { loaded: retest::unpinned(loaded, self.registry)?, planted })
+        Ok(RunSubject { loaded: retest::unpinned(loaded, self.registry)?, planted })
     }
 
+    /// The scenario to search if the original file is gone: its saved text, or else the file that was named.
+    fn saved_scenario(&self, bug: &mut Replay) -> Result<scenarios::Loaded<'a>> {
+        if let Some(text) = self.origin.original_text() {
+            return self.load(&text);
+        }
+        if !self.args.scenario.is_dir() {
+            // The rate and the names of the faults refer to the lost scenario.
+            bug.rate = None;
+            bug.faults.clear();
+        }
+        Ok(self.origin.subject.loaded.clone())
+    }
+
+    /// Loads another text under the path of the scenario that was named.
     fn load(&self, text: &str) -> Result<scenarios::Loaded<'a>> {
         let draft = Draft::new(Source::new(self.origin.subject.loaded.scenario.path(), text));
         Ok(scenarios::load_draft(&draft, self.registry).map_err(BadScenarios::from)?)
     }
 
     /// Runs further seeds on the code that had the bug, if that is available, until `wanted` of them have failed.
-    fn measure(&self, searched: &Subject<'_>, bug: &mut Replay, wanted: u64) -> Result<Rate> {
+    fn measure_rate(&self, searched: &RunSubject<'_>, bug: &mut Replay, wanted: u64) -> Result<Rate> {
         let mut rate = Rate::default();
         let text = self.origin.original_text().unwrap_or_else(|| searched.loaded.scenario.source().to_owned());
         let today = Executables::provided();
-        // The code of a native system is this executable.
+
+        // The old code is available if its programs were saved, if it is a native system of this very build, or if it
+        // differs only by a planted bug.
         let is_same_native =
             self.origin.stored.as_ref().is_some_and(|run| run.inputs.is_none() && run.build == saved::this_build());
         let was_planted = bug.planted.iter().any(|name| !searched.planted.contains(name));
-        if !self.origin.provide_saved_inputs(self.console)? && !is_same_native && !was_planted {
+        let has_saved_inputs = self.origin.provide_saved_inputs(self.console)?;
+        if !has_saved_inputs && !is_same_native && !was_planted {
             return Ok(rate);
         }
+
         self.console.say("few failures are known, so the rate of the bug is measured with the saved inputs\n");
-        let old = Subject { loaded: retest::unpinned(self.load(&text)?, self.registry)?, planted: bug.planted.clone() };
+        let old =
+            RunSubject { loaded: retest::unpinned(self.load(&text)?, self.registry)?, planted: bug.planted.clone() };
         let mut progress = self.console.search(0);
         let sampled = retest::sample(&old, FIRST_SEED_OF_MEASUREMENT, self.batch, |report| {
-            rate.runs += 1;
-            if retest::shows(bug, &report) {
-                rate.failed += 1;
-                let effective = saved::effective_faults(&report);
-                bug.faults.retain(|name| effective.contains(name));
-            } else if report.outcome == Outcome::Fail
-                && let Some(other) = report.failure
-                && !bug.other_failures.contains(&other.signature)
-            {
-                bug.other_failures.push(other.signature);
-            }
+            add_old_run(&report, &mut rate, bug);
             progress.now(format!("{} with the old bug", rate.failed));
             progress.made(1);
-            // The search needs about twice as many runs.
+            // The search needs about twice as many runs, so two thirds of the time are left for it.
             continue_if(rate.failed < wanted && self.began.elapsed() < self.args.lasts / 3)
         });
         today.provide();
+
         // Another seed may read a file that the saved run has not, and that has changed since.
         if let Err(error) = sampled {
             self.console.say(&format!("note: the measurement has ended early: {error:#}\n"));
@@ -211,8 +226,9 @@ impl<'a> Retest<'a> {
         Ok(rate)
     }
 
-    /// Tries all points of the request at which the bug was found, which needs no rate.
-    fn try_points(&self, subject: &Subject<'_>, bug: &Replay, request: &str, before: Rate) -> Result<Retested> {
+    /// For a bug of a test suite, injects a fault at each point of the request at which the bug was found. This search
+    /// is exhaustive, so it needs no rate.
+    fn try_points(&self, subject: &RunSubject<'_>, bug: &Replay, request: &str, old_rate: Rate) -> Result<Retested> {
         let seeds = retest::seeds_of_request(subject, request, self.batch)?;
         let total = seeds.len() as u64;
         let mut evidence = Evidence::new(bug, Goal::OneBug);
@@ -223,10 +239,11 @@ impl<'a> Retest<'a> {
             evidence.add(report)?;
             continue_if(self.began.elapsed() < self.args.lasts)
         })?;
-        Ok(self.conclude(subject, bug, &evidence, before, Some(total - evidence.failed_otherwise)))
+        Ok(self.conclude(subject, bug, &evidence, old_rate, Some(total - evidence.failed_otherwise)))
     }
 
-    fn search<'b>(&self, subject: &Subject<'_>, bug: &'b Replay, needed: u64) -> Result<Evidence<'b>> {
+    /// Runs seeds on today's code until one shows the bug, `needed` have passed, or the time is over.
+    fn search<'b>(&self, subject: &RunSubject<'_>, bug: &'b Replay, needed: u64) -> Result<Evidence<'b>> {
         let mut evidence = Evidence::new(bug, Goal::OneBug);
         let mut progress = self.console.search(needed);
         progress.now(format!("of {needed} that must pass"));
@@ -240,12 +257,13 @@ impl<'a> Retest<'a> {
         Ok(evidence)
     }
 
+    /// Turns the evidence into the answer. `needed` is the number of seeds that must pass, if that is known.
     fn conclude(
         &self,
-        subject: &Subject<'_>,
+        subject: &RunSubject<'_>,
         bug: &Replay,
         evidence: &Evidence<'_>,
-        before: Rate,
+        old_rate: Rate,
         needed: Option<u64>,
     ) -> Retested {
         let answer = match evidence.save_failing(subject, self.console) {
@@ -264,7 +282,7 @@ impl<'a> Retest<'a> {
             answer,
             signature: bug.failure.clone(),
             scenario: subject.loaded.scenario.path().to_owned(),
-            before,
+            before: old_rate,
             needed,
             passed: evidence.passed,
             failed_otherwise: evidence.failed_otherwise,
@@ -273,19 +291,22 @@ impl<'a> Retest<'a> {
         }
     }
 
-    /// A milder scenario passes without any fix.
-    fn why_rate_is_outdated(&self, searched: &Subject<'_>) -> Option<String> {
+    /// Returns a reason if the conditions of the scenario have changed, since a milder scenario passes without any fix.
+    fn why_rate_is_outdated(&self, searched: &RunSubject<'_>) -> Option<String> {
         // `dst test` generates its scenarios, and adapts them to the code.
         if searched.loaded.entry.description.name == programs::TEST {
             return None;
         }
-        let old = retest::unpinned(self.load(&self.origin.original_text()?).ok()?, self.registry).ok()?;
+        let old_text = self.origin.original_text()?;
+        let old = self.load(&old_text).ok()?;
+        let old = retest::unpinned(old, self.registry).ok()?;
         let table = retest::changed_conditions(old.scenario.source(), searched.loaded.scenario.source())?;
         Some(format!(
             "no seed failed, but `{table}` is not what it was when the bug was found; restore it in the scenario"
         ))
     }
 
+    /// Returns a reason if the passing seeds do not suffice to call the bug fixed.
     fn why_inconclusive(&self, evidence: &Evidence<'_>, needed: Option<u64>) -> Option<String> {
         let passed = count(evidence.passed, "seed");
         let Some(needed) = needed else {
@@ -307,5 +328,21 @@ impl<'a> Retest<'a> {
             ));
         }
         (evidence.passed < needed).then(|| format!("{passed} passed, but {needed} must"))
+    }
+}
+
+/// Counts a run of the old code. It also refines the record of the bug: the faults that all its failures have needed,
+/// and the unrelated failures that the old code had too.
+fn add_old_run(report: &Report, rate: &mut Rate, bug: &mut Replay) {
+    rate.runs += 1;
+    if retest::shows(bug, report) {
+        rate.failed += 1;
+        let effective = saved::effective_faults(report);
+        bug.faults.retain(|name| effective.contains(name));
+    } else if report.outcome == Outcome::Fail
+        && let Some(other) = &report.failure
+        && !bug.other_failures.contains(&other.signature)
+    {
+        bug.other_failures.push(other.signature.clone());
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(long, requires = "output")]
     pub force: bool,
     /// The maximum number of candidate scenarios to run [default: 400, or 2000 for a short run with a race]
-    #[arg(long = "shrink-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long = "max-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
     /// Stop the search after this much real time, and write the smallest scenario found so far
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
@@ -73,7 +73,7 @@ the file contains the smallest scenario found so far, with a note that it may no
 pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let destination = args.output.as_deref().map(|file| Destination::check_or_force(file, Kind::Record, args.force));
     let destination = destination.transpose()?;
-    let origin = Origin::of(&args.run, registry, console)?;
+    let origin = Origin::resolve(&args.run, registry, console)?;
     let subject = &origin.subject;
     let batch = args.parallel.batch(workers, console).interruptible()?;
 

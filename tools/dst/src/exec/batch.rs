@@ -52,7 +52,10 @@ impl Batch {
     ///
     /// If the signals cannot be caught.
     pub(crate) fn interruptible(self) -> Result<Batch> {
-        Ok(if self.workers == Workers::Processes { Batch { stop: Stop::on_signals()?, ..self } } else { self })
+        match self.workers {
+            Workers::Processes => Ok(Batch { stop: Stop::on_signals()?, ..self }),
+            Workers::Threads => Ok(self),
+        }
     }
 
     /// A batch with the same settings and workers, for work that follows this one even after an interruption. It reacts
@@ -91,8 +94,7 @@ impl Batch {
         let stop = self.stop.renewed();
         let plan = Plan::of(runs.len() as u64);
         let mut consumer = ReportConsumer { take, result: Ok(()) };
-        let shared = Vec::from_iter(tasks.iter().map(|task| task.scenario.draft().seeds_per_setup()));
-        let setups = &Vec::from_iter(runs.iter().map(|run| (run.scenario, run.seed / shared[run.scenario])));
+        let setups = &shared_setups(tasks, runs);
         let new_pipeline = || ListPipeline { lane: Lane::new(&runners, &stop), runs, setups, waiting: VecDeque::new() };
         pool::in_order(self.jobs.min(runs.len()), new_pipeline, Schedule::new(&plan), &stop, &mut consumer);
         consumer.result
@@ -135,13 +137,28 @@ impl Batch {
     }
 }
 
+/// Identifies a setup phase. With `seeds_per_setup`, adjacent seeds of a scenario share one.
+#[derive(PartialEq)]
+struct SetupId {
+    scenario: usize,
+    number: u64,
+}
+
+/// The setup of each run.
+fn shared_setups(tasks: &[Task<'_>], runs: &[Run]) -> Vec<SetupId> {
+    let seeds_per_setup = Vec::from_iter(tasks.iter().map(|task| task.scenario.draft().seeds_per_setup()));
+    runs.iter()
+        .map(|run| SetupId { scenario: run.scenario, number: run.seed / seeds_per_setup[run.scenario] })
+        .collect()
+}
+
 /// Adapts a list of arbitrary runs to the pool, whose schedule has only the seeds 0, 1, 2, ... of one scenario. Job n
 /// stands for run n of the list.
 struct ListPipeline<'a> {
     lane: Lane<'a>,
     runs: &'a [Run],
-    /// The scenario of each run, and the number of its setup.
-    setups: &'a [(usize, u64)],
+    /// The setup of each run.
+    setups: &'a [SetupId],
     /// The jobs for which the lane has no capacity yet.
     waiting: VecDeque<Job>,
 }
@@ -150,18 +167,22 @@ impl Pipeline<RunResult> for ListPipeline<'_> {
     fn is_idle(&self) -> bool {
         self.lane.is_idle() && self.waiting.is_empty()
     }
+
     fn has_capacity(&self) -> bool {
         self.lane.has_capacity() && self.waiting.is_empty()
     }
-    /// Each worker that got one of the runs with a shared setup would have to make that setup.
+
+    /// Runs with a shared setup go to the same worker. Otherwise each of their workers would have to repeat that setup.
     fn is_tied_to_next(&self, job: Job) -> bool {
         let index = job.index as usize;
         self.setups.get(index + 1) == Some(&self.setups[index]) && self.runs[index + 1].seed != self.runs[index].seed
     }
+
     fn begin(&mut self, job: Job) {
         self.waiting.push_back(Job { run: self.runs[job.index as usize], ..job });
         self.feed_lane();
     }
+
     fn finish(&mut self) -> Option<Done<RunResult>> {
         self.feed_lane();
         let done = self.lane.finish()?;

@@ -40,7 +40,8 @@ impl From<Record> for TraceLine {
         let text = format!("{} {} {} {text}", Stamp(at_ns), node.as_deref().unwrap_or("-"), kind.name());
         let step = match payload {
             Payload::Poll(task) | Payload::Timer(task) => {
-                Some(Step::Task { spawned_at: (task.number > 1).then_some(task.spawned_at) })
+                let is_spawned = task.number > 1;
+                Some(Step::Task { spawned_at: is_spawned.then_some(task.spawned_at) })
             }
             _ => (kind == Kind::Syscall).then_some(Step::Syscall),
         };
@@ -109,6 +110,25 @@ impl Context {
     fn shows(self, line: &TraceLine) -> bool {
         self.has_steps || line.step.is_none()
     }
+
+    /// The last of the common lines that are shown.
+    fn lines_before(self, past: &[TraceLine]) -> Vec<String> {
+        let shown: Vec<&TraceLine> = past.iter().filter(|line| self.shows(line)).collect();
+        let start = shown.len().saturating_sub(self.before);
+        shown[start..].iter().map(|line| line.text.clone()).collect()
+    }
+
+    /// The lines that are shown of the rest of one trace. With `forces_first`, its first line is shown even if it is a
+    /// step.
+    fn lines_from_difference(self, rest: &[TraceLine], forces_first: bool) -> Vec<String> {
+        let Some((first, later)) = rest.split_first() else { return vec!["no more events".to_owned()] };
+        let mut shown = Vec::new();
+        if forces_first || self.shows(first) {
+            shown.push(first);
+        }
+        shown.extend(later.iter().filter(|line| self.shows(line)));
+        shown.iter().take(1 + self.after).map(|line| line.text.clone()).collect()
+    }
 }
 
 /// The first difference between two traces.
@@ -133,24 +153,23 @@ impl Divergence {
         if same == first.events() && same == second.events() {
             return None;
         }
+
         let past = &first.0[same.saturating_sub(SEARCHED_LINES)..same];
         let one = first.following(same);
         let other = second.following(same);
-        let place = one.first().into_iter().chain(other.first()).find_map(|event| place(past, event));
+        // There is only one differing event if a trace has ended.
+        let differing: Vec<&TraceLine> = [one.first(), other.first()].into_iter().flatten().collect();
+        let place = differing.iter().find_map(|event| describe_place(past, event));
 
-        // If the context hides steps and the differing events are steps in both traces, they are shown nevertheless.
-        let is_difference_shown = one.first().into_iter().chain(other.first()).any(|line| context.shows(line));
-        let rest = |lines: &[TraceLine]| {
-            let shown = lines
-                .iter()
-                .enumerate()
-                .filter(|(index, line)| context.shows(line) || (*index == 0 && !is_difference_shown));
-            let texts: Vec<String> = shown.take(1 + context.after).map(|(_, line)| line.text.clone()).collect();
-            if lines.is_empty() { vec!["no more events".to_owned()] } else { texts }
-        };
-        let shown: Vec<&TraceLine> = past.iter().filter(|line| context.shows(line)).collect();
-        let both = shown[shown.len().saturating_sub(context.before)..].iter().map(|line| line.text.clone()).collect();
-        Some(Divergence { same, both, first: rest(one), second: rest(other), place })
+        // If the context would hide all differing events, they are shown nevertheless.
+        let forces_first = !differing.iter().any(|event| context.shows(event));
+        Some(Divergence {
+            same,
+            both: context.lines_before(past),
+            first: context.lines_from_difference(one, forces_first),
+            second: context.lines_from_difference(other, forces_first),
+            place,
+        })
     }
 
     /// The divergence as text.
@@ -169,7 +188,7 @@ impl Divergence {
 /// Describes the node of an event and the task that this node polled last:
 /// `server-1, in the task spawned at src/server.rs:12:5`. For a program only the node is named, because its tasks are
 /// all spawned by the simulator.
-fn place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
+fn describe_place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
     let node = event.node.as_ref()?;
     let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);
     let is_program = of_node.clone().any(|line| line.step == Some(Step::Syscall));
@@ -201,7 +220,7 @@ mod tests {
         Trace([past.concat(), read(rest)].concat())
     }
 
-    fn part(one: &str, other: &str) -> Option<Divergence> {
+    fn diverge(one: &str, other: &str) -> Option<Divergence> {
         Divergence::find(&trace(one), &trace(other), Context { before: 1, after: 1, has_steps: true })
     }
 
@@ -213,8 +232,8 @@ mod tests {
     }
 
     #[test]
-    fn it_names_event_node_and_task() {
-        let divergence = part("0.3s server-0 send y\n0.4s server-0 send z", "0.3s server-0 send w").unwrap();
+    fn a_divergence_names_its_event_node_and_task() {
+        let divergence = diverge("0.3s server-0 send y\n0.4s server-0 send z", "0.3s server-0 send w").unwrap();
         assert_eq!((divergence.same, divergence.both.len()), (3, 1));
         assert_eq!(divergence.first, ["0.3s server-0 send y", "0.4s server-0 send z"]);
         assert_eq!(divergence.second, ["0.3s server-0 send w"]);
@@ -222,9 +241,9 @@ mod tests {
     }
 
     #[test]
-    fn one_may_end_earlier() {
-        let divergence = part("", "0.3s - phase heal").unwrap();
+    fn a_trace_that_ends_earlier_diverges_at_its_end() {
+        let divergence = diverge("", "0.3s - phase heal").unwrap();
         assert_eq!((divergence.first, divergence.place), (vec!["no more events".to_owned()], None));
-        assert_eq!(part("0.3s - phase heal", "0.3s - phase heal"), None);
+        assert_eq!(diverge("0.3s - phase heal", "0.3s - phase heal"), None);
     }
 }

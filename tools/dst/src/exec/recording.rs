@@ -25,7 +25,7 @@ pub(crate) struct Recording {
     pub dropped: usize,
     /// The report, including the history.
     pub report: Report,
-    /// What the checks of programs have read, for the export of the history.
+    /// For programs, the input of the checks: the operations with their versions, watches and dumps.
     pub of_clients: Option<check::recording::Recording>,
     /// Whether the client is the test suite of an application. The records then have the bytes of the messages.
     pub has_suite: bool,
@@ -60,12 +60,14 @@ impl Recording {
     ) -> Result<Recording> {
         let plan = task.plan(seed).map_err(BadScenarios::from)?;
         let mut nodes = nodes(task.system, &plan)?;
+
         let RecordOptions { last, payloads, frozen: freeze } = options;
         let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
         // The messages and files of programs have no types, so a narrative must search their bytes.
         let has_programs = !task.system.description().executables.is_empty();
         let trace = Tracing::WithCauses { payloads: payloads || has_suite || has_programs, acks: payloads };
         let capture = Capture { trace, history: true, freeze, inputs: false };
+
         let mut window = Window::new(last, has_suite);
         let mut history = None;
         let mut report = batch.observe(task, seed, &capture, |item| match item {
@@ -81,6 +83,7 @@ impl Recording {
             }
             Item::History(whole) => history = Some(whole),
         })?;
+
         let (mut records, dropped) = window.take();
         if death::is_death(&report) {
             report.draws = plan.draws;
@@ -106,15 +109,17 @@ impl Recording {
     /// that moment.
     pub(crate) fn failed_at(&self) -> Option<usize> {
         let failure = self.failure()?;
-        let last = |is_it: &dyn Fn(&Record) -> bool| self.records.iter().rposition(is_it);
-        let now = |record: &Record| record.at_ns == failure.at_ns;
-        // The client may begin its next operation at the moment at which the blamed one ends.
-        let is_invocation = |record: &Record| matches!(record.payload, Payload::Invocation { .. });
         let violation = Payload::Failure { signature: failure.signature.clone() };
-        last(&|record| now(record) && record.payload == violation)
-            .or_else(|| last(&|record| now(record) && matches!(record.kind, Kind::Panic | Kind::Failure)))
-            .or_else(|| last(&|record| now(record) && record.kind == Kind::Op && !is_invocation(record)))
-            .or_else(|| last(&|record| record.at_ns <= failure.at_ns && is_shown(record.kind)))
+        self.last_at(failure.at_ns, |record| record.payload == violation)
+            .or_else(|| self.last_at(failure.at_ns, |record| matches!(record.kind, Kind::Panic | Kind::Failure)))
+            // The client may begin its next operation at the moment at which the blamed one ends.
+            .or_else(|| self.last_at(failure.at_ns, is_end_of_operation))
+            .or_else(|| self.records.iter().rposition(|record| record.at_ns <= failure.at_ns && is_shown(record.kind)))
+    }
+
+    /// The index of the last matching record at exactly this virtual time.
+    fn last_at(&self, at_ns: u64, matches: impl Fn(&Record) -> bool) -> Option<usize> {
+        self.records.iter().rposition(|record| record.at_ns == at_ns && matches(record))
     }
 
     /// Whether any node has run a program.
@@ -129,29 +134,36 @@ impl Recording {
 
     /// Returns one flag for each record, which is set for `event` and for all its direct and indirect causes.
     pub(crate) fn causes_of(&self, event: usize) -> Vec<bool> {
-        let mut inside = vec![false; self.records.len()];
-        inside[event] = true;
+        let mut is_cause = vec![false; self.records.len()];
+        is_cause[event] = true;
         // Causes precede their effects, so one backward pass is enough.
         for i in (0..=event).rev() {
-            if inside[i] {
+            if is_cause[i] {
                 for &cause in &self.records[i].causes {
-                    inside[cause as usize] = true;
+                    is_cause[cause as usize] = true;
                 }
             }
         }
-        inside
+        is_cause
     }
 }
 
-/// Gives the report of a run that has not finished what its records tell, and ends these with its failure.
+fn is_end_of_operation(record: &Record) -> bool {
+    record.kind == Kind::Op && !matches!(record.payload, Payload::Invocation { .. })
+}
+
+/// Completes a run that has hung, aborted or been interrupted. Its report gets the time and the faults from the
+/// records, and a last record is added for its failure.
 fn conclude_unfinished(report: &mut Report, records: &mut Vec<Record>) {
     let at_ns = records.last().map_or(0, |last| last.at_ns);
     report.virtual_ns = at_ns;
     let faults = records.iter().filter(|record| matches!(record.payload, Payload::Fault(_)));
     report.faults = faults.map(|record| format!("{} {}", Stamp(record.at_ns), record.text)).collect();
+
     let Some(failure) = report.failure.as_mut().or(report.declared.as_mut()) else { return };
     failure.at_ns = at_ns;
-    let causes = Vec::from_iter((records.len() as u64).checked_sub(1));
+    let last_record = (records.len() as u64).checked_sub(1);
+    let causes = Vec::from_iter(last_record);
     let text = format!("{}: {}", failure.signature, failure.explanation);
     let payload = Payload::Failure { signature: failure.signature.clone() };
     records.push(Record { at_ns, node: None, kind: Kind::Failure, text, payload, causes });

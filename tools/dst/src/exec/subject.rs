@@ -4,15 +4,15 @@ use crate::catalog::scenarios::Loaded;
 use crate::exec::worker::task::Task;
 
 /// A scenario, and the planted bugs that are on in its runs.
-pub(crate) struct Subject<'a> {
+pub(crate) struct RunSubject<'a> {
     pub loaded: Loaded<'a>,
     pub planted: Vec<String>,
 }
 
-impl<'a> Subject<'a> {
+impl<'a> RunSubject<'a> {
     /// The task that a worker needs to run this scenario.
     pub(crate) fn task(&self) -> Task<'a> {
-        let Subject { loaded: Loaded { scenario, entry, .. }, planted } = self;
+        let RunSubject { loaded: Loaded { scenario, entry, .. }, planted } = self;
         Task::new(scenario.clone(), entry.system, planted.clone())
     }
 

@@ -34,42 +34,61 @@ pub(crate) const MINIMAL: &str = "minimal.toml";
 /// The linearizability violation as JSON. Only a run that has one gets this file.
 pub(crate) const DETAILS: &str = "linearization.json";
 
-/// Makes the run of `replay`, and writes its files to a directory. If it ends its process, they go up to that point.
+/// Makes the run of `replay`, and writes its files to a directory. If the run hangs or aborts, the files cover it
+/// up to that point.
 ///
 /// # Errors
 ///
 /// If a file cannot be written, the scenario is wrong, or the harness fails.
 pub(crate) fn write(task: &Task<'_>, replay: &Replay, directory: &Path, batch: &Batch) -> Result<Report> {
-    let names = recording::nodes(task.system, &task.plan(replay.seed)?)?;
-    let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    let mut trace = BufWriter::new(File::create(directory.join("trace.txt"))?);
-    let mut written = Ok(());
-    let write_line = |record: &Record| {
-        if written.is_ok() && is_shown(record.kind) {
-            written = write!(trace, "{}", strip_str(&run::trace_line(record, width)));
-        }
-    };
-    let options = RecordOptions { frozen: true, last: Some(explain::page::MAX_EVENTS), payloads: false };
-    let mut run = Recording::make(task, replay.seed, options, batch, write_line)?;
-    written?;
-    trace.flush()?;
-
+    let mut run = record_with_trace(task, replay.seed, &directory.join("trace.txt"), batch)?;
     run.replay = task.named_replay_line(&run.report);
-    fs::write(directory.join(PAGE), Kind::Page.marked(explain::page::html(&run, None)?))?;
+    let page = explain::page::html(&run, None)?;
+    fs::write(directory.join(PAGE), Kind::Page.marked(page))?;
+
     let report = run.report;
     if let Some(lines) = &report.history {
         let file = directory.join("history.jsonl");
         fs::write(&file, history::serialize(lines, run.of_clients.as_ref(), &file))?;
     }
+
     let saved_run = SavedRun::new(&task.scenario, task.system, replay.clone(), &report);
     fs::write(directory.join(SCENARIO), saved::file::text(&saved_run))?;
     if let Some(frozen) = saved_run.frozen(&report) {
         fs::write(directory.join(FROZEN), saved::file::text(&frozen))?;
     }
+
     if let Some(details) = run::details(&report) {
-        fs::write(directory.join(DETAILS), serde_json::to_string_pretty(details)? + "\n")?;
+        write_json(&directory.join(DETAILS), details)?;
     }
-    let object = run::object(&report, &task.planted);
-    fs::write(directory.join("report.json"), serde_json::to_string_pretty(&object)? + "\n")?;
+    write_json(&directory.join("report.json"), &run::object(&report, &task.planted))?;
     Ok(report)
+}
+
+/// Makes a run, and writes its trace to a file meanwhile. The recording itself may lack the early events of a long run.
+fn record_with_trace(task: &Task<'_>, seed: u64, file: &Path, batch: &Batch) -> Result<Recording> {
+    let plan = task.plan(seed)?;
+    let node_names = recording::nodes(task.system, &plan)?;
+    let name_width = node_names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+
+    // The callback cannot return an error, so the first one is kept until the run has ended.
+    let mut trace = BufWriter::new(File::create(file)?);
+    let mut write_result = Ok(());
+    let write_line = |record: &Record| {
+        if write_result.is_ok() && is_shown(record.kind) {
+            write_result = write!(trace, "{}", strip_str(&run::trace_line(record, name_width)));
+        }
+    };
+
+    let options = RecordOptions { frozen: true, last: Some(explain::page::MAX_EVENTS), payloads: false };
+    let run = Recording::make(task, seed, options, batch, write_line)?;
+    write_result?;
+    trace.flush()?;
+    Ok(run)
+}
+
+fn write_json(file: &Path, value: &impl serde::Serialize) -> Result<()> {
+    let json = serde_json::to_string_pretty(value)?;
+    fs::write(file, json + "\n")?;
+    Ok(())
 }

@@ -1,4 +1,5 @@
-//! What a sweep has checked, and the excuses that it has used.
+//! The lines of a sweep's report that say what the sweep has checked, and which failures it has excused. The terminal
+//! and the Markdown report share them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,19 +12,23 @@ use crate::sweep::summary::{ScenarioRow, Summary};
 /// More checks than this are only counted.
 const MAX_NAMED: usize = 6;
 
-/// A line with what has taken effect, and one with the checks that have held.
+/// Returns one line for the faults and operations that have taken effect, and one for the checks that have held.
 pub(crate) fn lines(summary: &Summary) -> Vec<String> {
     let mut effects = BTreeMap::<ObligationKind, u64>::new();
     let mut checks = BTreeSet::new();
-    for obligation in summary.scenarios.iter().flat_map(|row| &row.obligations.0).filter(|it| it.effects > 0) {
+    let obligations = summary.scenarios.iter().flat_map(|row| &row.obligations.0);
+    for obligation in obligations.filter(|obligation| obligation.effects > 0) {
         match obligation.kind {
-            ObligationKind::Check => _ = checks.insert(obligation.name.as_str()),
-            // Their faults and their operations say more.
+            ObligationKind::Check => {
+                checks.insert(obligation.name.as_str());
+            }
+            // Triggers and workloads are counted through the faults and operations that they cause.
             ObligationKind::Trigger | ObligationKind::Workload => {}
             ObligationKind::Alternative => *effects.entry(ObligationKind::Fault).or_default() += obligation.effects,
             kind => *effects.entry(kind).or_default() += obligation.effects,
         }
     }
+
     let effects = Vec::from_iter(effects.into_iter().map(|(kind, effects)| count(effects, kind.noun())));
     let effects = if effects.is_empty() { "nothing".to_owned() } else { effects.join(", ") };
     let checks = match checks.len() {
@@ -34,7 +39,7 @@ pub(crate) fn lines(summary: &Summary) -> Vec<String> {
     vec![format!("took effect: {effects}"), format!("checked: liveness{checks}")]
 }
 
-/// `etcd 3.4.23 and etcd 3.5.16`
+/// Names the releases that a scenario has tested, as in `etcd 3.4.23 and etcd 3.5.16`.
 pub(crate) fn releases(row: &ScenarioRow) -> String {
     Vec::from_iter(row.scope.releases.iter().map(Release::to_string)).join(" and ")
 }
@@ -42,8 +47,8 @@ pub(crate) fn releases(row: &ScenarioRow) -> String {
 /// The guarantees of a scenario, by the number of runs that have checked them.
 pub(crate) fn guarantees(row: &ScenarioRow) -> BTreeMap<u64, Vec<String>> {
     let mut by_runs = BTreeMap::<u64, Vec<String>>::new();
-    for check in row.obligations.0.iter().filter(|it| it.kind == ObligationKind::Check) {
-        // That check stands for all assertions, which are listed by their messages.
+    for check in row.obligations.0.iter().filter(|obligation| obligation.kind == ObligationKind::Check) {
+        // The check `always` stands for all assertions, which are listed by their messages.
         if check.name != "always" {
             by_runs.entry(check.effective_runs).or_default().push(check.name.clone());
         }
@@ -59,14 +64,25 @@ pub(crate) fn known_bugs(row: &ScenarioRow) -> impl Iterator<Item = String> {
 }
 
 /// What the operations with an unknown outcome could hide from the checks, if anything.
-pub(crate) fn hidden(excuses: &Excuses) -> Option<String> {
+pub(crate) fn hidden_anomalies(excuses: &Excuses) -> Option<String> {
     let kinds = [(Excuse::PossibleLoss, "lost write"), (Excuse::PossibleReordering, "reordered message")];
-    let each = Vec::from_iter(kinds.iter().filter_map(|(excuse, noun)| Some(count(*excuses.get(excuse)?, noun))));
-    (!each.is_empty()).then(|| format!("the unknown outcomes could hide up to {}", each.join(" and ")))
+    let mut counts = Vec::new();
+    for (excuse, noun) in kinds {
+        if let Some(&uses) = excuses.get(&excuse) {
+            counts.push(count(uses, noun));
+        }
+    }
+    if counts.is_empty() {
+        return None;
+    }
+    Some(format!("the unknown outcomes could hide up to {}", counts.join(" and ")))
 }
 
-/// `excused: 2 known-failure, 1 vacuous-run`, or `None` if no excuse was used.
+/// Counts the excuses, as in `excused: 2 known-failure, 1 vacuous-run`. Returns `None` if none was used.
 pub(crate) fn excuses(excuses: &Excuses) -> Option<String> {
-    let each = Vec::from_iter(excuses.iter().map(|(excuse, uses)| format!("{uses} {}", excuse.name())));
-    (!each.is_empty()).then(|| format!("excused: {}", each.join(", ")))
+    let counts = Vec::from_iter(excuses.iter().map(|(excuse, uses)| format!("{uses} {}", excuse.name())));
+    if counts.is_empty() {
+        return None;
+    }
+    Some(format!("excused: {}", counts.join(", ")))
 }

@@ -8,7 +8,7 @@
 //! | `checked` | what a sweep has checked, and the excuses that it has used |
 //! | `run` | one run: header, trace, result |
 //! | `file_systems` | where a failure that needs a power loss still occurs |
-//! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
+//! | `explain`, `export` | one run as a page or a narrative, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle` | the files of one run |
 //! | `trends` | many sweeps across commits: bugs by state, and the page of `merge --trends` |
 //! | `sweep`, `test`, `shrink`, `retest` | the results of these commands |

@@ -17,7 +17,7 @@ pub(crate) enum Answer {
         failure: Box<Failure>,
         replay: String,
     },
-    /// The text says why.
+    /// The runs allow no conclusion, for the given reason.
     Inconclusive(String),
 }
 
@@ -32,10 +32,11 @@ pub(crate) struct Retested {
     pub before: Rate,
     /// The number of seeds that must pass at that rate.
     pub needed: Option<u64>,
+    /// The number of seeds that have passed with the new code.
     pub passed: u64,
     /// The number of seeds with another failure that the old code had too.
     pub failed_otherwise: u64,
-    /// The faults that all its known failures had.
+    /// The faults that occurred in every known run with the bug.
     pub faults: Vec<String>,
     /// The request whose points were tried, if an attempt has found the bug.
     pub request: Option<String>,
@@ -60,6 +61,7 @@ impl Retested {
         if self.failed_otherwise > 0 {
             text += &format!("  now: {} had another failure, which is not new\n", count(self.failed_otherwise, "seed"));
         }
+
         let conclusion = match &self.answer {
             Answer::Fixed => {
                 if !self.faults.is_empty() {
@@ -72,7 +74,9 @@ impl Retested {
                 format!("FIXED: {} passed, {why}", count(self.passed, "seed")).green().to_string()
             }
             Answer::Fails { seed, failure, replay } => {
-                text += &format!("  now: {}\n  {}\n", text::one_line(WIDTH - 7, &failure.explanation), replay.cyan());
+                let prefix = "  now: ";
+                let explanation = text::one_line(WIDTH - prefix.len(), &failure.explanation);
+                text += &format!("{prefix}{explanation}\n  {}\n", replay.cyan());
                 let is_same = self.signature.as_ref().is_none_or(|signature| *signature == failure.signature);
                 let how = if is_same { "STILL FAILS" } else { "FAILS IN ANOTHER WAY" };
                 format!("{how}: {} with seed {seed}", text::signature(&failure.signature)).red().to_string()

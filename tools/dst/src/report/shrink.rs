@@ -17,14 +17,14 @@ use crate::base::text::{self, count, short, toml_comment};
 use crate::catalog::inputs::Inputs;
 use crate::catalog::saved::{self, SavedRun, name};
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::capture::Capture;
 use crate::exec::worker::task::Task;
 
 /// The data from which the scenario file and the summary are made.
 pub(crate) struct Output<'a> {
     /// Where the run came from.
-    pub subject: &'a Subject<'a>,
+    pub subject: &'a RunSubject<'a>,
     /// The run.
     pub original: &'a Original,
     /// The result of the search.
@@ -118,7 +118,7 @@ impl Output<'_> {
             Cutoff::Interrupt => format!("the search was interrupted after {runs}"),
             // Nothing can be removed from an attempt.
             Cutoff::Runs if self.original.report.programs.points.is_some() => return None,
-            Cutoff::Runs => format!("the search was cut short by --shrink-runs {limit}, so try a higher limit"),
+            Cutoff::Runs => format!("the search was cut short by --max-runs {limit}, so try a higher limit"),
             Cutoff::Time => format!("the search ran out of time after {runs}, see --for"),
         })
     }

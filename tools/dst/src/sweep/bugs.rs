@@ -11,12 +11,13 @@ use toolchains::test::is_test_failure;
 use toolchains::test::suite::is_suite_failure;
 
 use super::definition::Swept;
+use super::summary::Secondary;
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
 use crate::catalog::programs::PROGRAMS;
 use crate::catalog::saved;
 use crate::exec::batch::Batch;
 use crate::exec::recording;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
@@ -26,23 +27,48 @@ const MAX_BUGS_OF_RUN: usize = 10;
 /// The failures of a run that count as bugs: the earliest, and each further test that has failed. Any other later
 /// failure is probably a consequence of the earliest.
 pub(crate) fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
-    let tests = report.later_failures.iter().filter(|it| is_test_failure(&it.kind) || is_suite_failure(&it.kind));
-    let mut seen = BTreeSet::new();
-    report.failure.iter().chain(tests).filter(move |&it| seen.insert(&it.identity)).take(MAX_BUGS_OF_RUN)
+    let failed_tests =
+        report.later_failures.iter().filter(|later| is_test_failure(&later.kind) || is_suite_failure(&later.kind));
+    let mut bugs: Vec<&Failure> = Vec::new();
+    for failure in report.failure.iter().chain(failed_tests) {
+        let is_new = bugs.iter().all(|bug| bug.identity != failure.identity);
+        if is_new && bugs.len() < MAX_BUGS_OF_RUN {
+            bugs.push(failure);
+        }
+    }
+    bugs.into_iter()
 }
 
 /// The node at which to look first in a run of programs: the one that has failed, or else the first server. A client
 /// may be the built-in one, which has no shell, so it is chosen only for a test suite.
-fn node_to_inspect(subject: &Subject<'_>, report: &Report, failure: &Failure) -> Option<String> {
-    let task = (report.system == PROGRAMS).then(|| subject.task())?;
+fn node_to_inspect(subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Option<String> {
+    if report.system != PROGRAMS {
+        return None;
+    }
     if let FailureKind::ProgramDeadlock { node, .. } = &failure.kind {
         return Some(node.clone());
     }
-    let nodes = recording::nodes(task.system, &task.plan(report.seed).ok()?).ok()?;
+
+    let task = subject.task();
+    let plan = task.plan(report.seed).ok()?;
+    let nodes = recording::nodes(task.system, &plan).ok()?;
     // A history shows its violation on a client, whichever server has caused it.
     let named = failure.mentions.nodes.first();
     let has_shell = |node: &&String| !node.starts_with("client-") || is_suite_failure(&failure.kind);
     named.filter(has_shell).or(nodes.first()).cloned()
+}
+
+/// Identifies a bug within a sweep.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct BugKey {
+    pub system: String,
+    pub identity: String,
+}
+
+impl BugKey {
+    fn new(report: &Report, failure: &Failure) -> BugKey {
+        BugKey { system: report.system.clone(), identity: failure.identity.clone() }
+    }
 }
 
 /// A bug, and the shortest run that shows it.
@@ -77,7 +103,8 @@ impl Bug {
         }
 
         for (scenario, faults) in other.faults {
-            self.faults.entry(scenario).and_modify(|own| own.retain(|name| faults.contains(name))).or_insert(faults);
+            let common = self.faults.entry(scenario).or_insert_with(|| faults.clone());
+            common.retain(|name| faults.contains(name));
         }
         self.examples.extend(other.examples);
         sort::ascending(&mut self.examples);
@@ -98,11 +125,13 @@ impl Bug {
             self.file_systems = None;
         }
 
+        // Afterwards, `other.best` is the worse of the two examples.
         if other.best.cost() < self.best.cost() {
             std::mem::swap(&mut self.best, &mut other.best);
         }
         if other.best.kind.is_hang() {
-            self.other_hangs.extend(other.other_hangs.into_iter().chain([other.best]));
+            self.other_hangs.extend(other.other_hangs);
+            self.other_hangs.push(other.best);
             sort::by_key(&mut self.other_hangs, Example::cost);
         }
     }
@@ -136,9 +165,18 @@ pub(crate) struct Example {
     pub replay: String,
 }
 
+/// The order of examples: the lowest is the best. The fields are compared from first to last.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Cost {
+    is_later: bool,
+    events: u64,
+    seed: u64,
+    scenario: usize,
+}
+
 impl Example {
-    fn cost(&self) -> (bool, u64, u64, usize) {
-        (self.is_later, self.events, self.seed, self.scenario)
+    fn cost(&self) -> Cost {
+        Cost { is_later: self.is_later, events: self.events, seed: self.seed, scenario: self.scenario }
     }
 }
 
@@ -149,48 +187,36 @@ const EXAMPLES: usize = 5;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Bugs {
     /// The bugs, by system and identity.
-    pub by_identity: BTreeMap<(String, String), Bug>,
+    pub by_identity: BTreeMap<BugKey, Bug>,
     /// The number of runs with each secondary violation, by system and signature.
-    pub also: BTreeMap<(String, String), u64>,
+    secondary: BTreeMap<(String, String), u64>,
 }
 
 impl Bugs {
-    /// Adds the failures of a run. Returns whether the earliest has not been the earliest of any other run.
-    pub(crate) fn add_run(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report) -> bool {
+    /// Adds the failures of a run. Returns whether its first failure is new, which means that no other run began with
+    /// it.
+    pub(crate) fn add_run(&mut self, scenario: usize, subject: &RunSubject<'_>, report: &Report) -> bool {
         let Some(failure) = &report.failure else { return false };
-        let key = |signature: &str| (report.system.clone(), signature.to_owned());
 
-        let others: BTreeSet<&str> = report.later_failures.iter().map(|also| also.signature.as_str()).collect();
+        let others: BTreeSet<&str> = report.later_failures.iter().map(|later| later.signature.as_str()).collect();
         for other in others.into_iter().filter(|other| *other != failure.signature) {
-            *self.also.entry(key(other)).or_default() += 1;
+            *self.secondary.entry((report.system.clone(), other.to_owned())).or_default() += 1;
         }
 
         for later in bugs_of(report).skip(1) {
             self.add_failure(scenario, subject, report, later);
         }
-        let is_new = self.by_identity.get(&key(&failure.identity)).is_none_or(|bug| bug.best.is_later);
+        let is_new = self.by_identity.get(&BugKey::new(report, failure)).is_none_or(|bug| bug.best.is_later);
         self.add_failure(scenario, subject, report, failure);
         is_new
     }
 
-    fn add_failure(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report, failure: &Failure) {
-        let mut record =
-            Replay { failure: Some(failure.signature.clone()), ..saved::replay_table(report, &subject.planted) };
-        if let Some(saved_run) = subject.loaded.saved_run() {
-            // The one run of a corpus entry says nothing about a rate, but its file may.
-            let is_same_bug = saved_run.failure == record.failure;
-            record = Replay {
-                digest: record.digest,
-                failure: record.failure,
-                rate: saved_run.rate.filter(|_| is_same_bug),
-                ..saved_run.clone()
-            };
-        }
+    fn add_failure(&mut self, scenario: usize, subject: &RunSubject<'_>, report: &Report, failure: &Failure) {
         let best = Example {
             scenario,
             seed: report.seed,
             events: report.events,
-            record,
+            record: replay_table_of_failure(subject, report, failure),
             kind: failure.kind.clone(),
             signature: failure.signature.clone(),
             is_later: report.failure.as_ref() != Some(failure),
@@ -209,7 +235,7 @@ impl Bugs {
             suspects: Suspect::of(scenario, report).map(|suspect| vec![suspect]),
             file_systems: None,
         };
-        self.insert((report.system.clone(), failure.identity.clone()), bug);
+        self.insert(BugKey::new(report, failure), bug);
     }
 
     /// Adds the bugs of other runs.
@@ -217,13 +243,13 @@ impl Bugs {
         for (key, bug) in other.by_identity {
             self.insert(key, bug);
         }
-        for (key, runs) in other.also {
-            *self.also.entry(key).or_default() += runs;
+        for (key, runs) in other.secondary {
+            *self.secondary.entry(key).or_default() += runs;
         }
     }
 
     /// Adds runs with one bug.
-    fn insert(&mut self, key: (String, String), bug: Bug) {
+    fn insert(&mut self, key: BugKey, bug: Bug) {
         match self.by_identity.get_mut(&key) {
             Some(known) => known.add(bug),
             None => _ = self.by_identity.insert(key, bug),
@@ -236,12 +262,13 @@ impl Bugs {
         if swept.frozen_seed.is_some() {
             return record.clone();
         }
-        let others = self
-            .by_identity
-            .values()
-            .filter(|other| other.scenarios.contains_key(scenario))
-            .map(|other| &other.best.signature);
-        let others = BTreeSet::from_iter(others.filter(|other| *other != signature));
+
+        let mut others = BTreeSet::new();
+        for other in self.by_identity.values() {
+            if other.scenarios.contains_key(scenario) && other.best.signature != *signature {
+                others.insert(&other.best.signature);
+            }
+        }
         Replay {
             faults: bug.faults[scenario].iter().cloned().collect(),
             rate: Some([bug.scenarios[scenario], runs]),
@@ -251,7 +278,7 @@ impl Bugs {
     }
 
     /// Removes the best example of a hang, and returns it. The next best run takes its place, if there is one.
-    pub(super) fn remove_best_hang(&mut self, key: &(String, String)) -> Option<Example> {
+    pub(super) fn remove_best_hang(&mut self, key: &BugKey) -> Option<Example> {
         let bug = self.by_identity.get_mut(key)?;
         if bug.other_hangs.is_empty() {
             return self.by_identity.remove(key).map(|bug| bug.best);
@@ -282,7 +309,7 @@ impl Bugs {
         batch: &Batch,
     ) -> Result<()> {
         let budget = SWEEP_BUDGET / self.suspected().max(1) as u32;
-        for ((_, identity), Bug { suspects, file_systems, .. }) in &mut self.by_identity {
+        for (BugKey { identity, .. }, Bug { suspects, file_systems, .. }) in &mut self.by_identity {
             let Some(suspects) = suspects.as_mut().filter(|runs| !runs.is_empty()) else { continue };
             // If the sweep is so short that all its seeds fit into the trials, they are all tried. Otherwise the trials
             // go to variants of the failing runs, which are more informative.
@@ -300,13 +327,29 @@ impl Bugs {
         Ok(())
     }
 
-    /// The violations that were never the earliest of any run, by system and signature, each with its number of runs.
-    pub(crate) fn only_later(&self) -> impl Iterator<Item = (&(String, String), u64)> {
-        let is_first = |(system, signature): &(String, String)| {
-            self.by_identity.iter().any(|((of, _), bug)| of == system && bug.best.signature == *signature)
-        };
-        self.also.iter().filter(move |(key, _)| !is_first(key)).map(|(key, count)| (key, *count))
+    /// The violations that were never the earliest of any run.
+    pub(crate) fn secondary_failures(&self) -> Vec<Secondary> {
+        let mut secondary_failures = Vec::new();
+        for ((system, signature), &count) in &self.secondary {
+            let is_bug =
+                self.by_identity.iter().any(|(key, bug)| key.system == *system && bug.best.signature == *signature);
+            if !is_bug {
+                secondary_failures.push(Secondary { system: system.clone(), signature: signature.clone(), count });
+            }
+        }
+        secondary_failures
     }
+}
+
+/// The table `[replay]` for one failure of a run.
+fn replay_table_of_failure(subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Replay {
+    let mut record = saved::replay_table(report, &subject.planted);
+    record.failure = Some(failure.signature.clone());
+    let Some(in_file) = subject.loaded.saved_run() else { return record };
+
+    // The one run of a corpus entry says nothing about a rate, but its file may have the rate of this bug.
+    let rate = if in_file.failure == record.failure { in_file.rate } else { None };
+    Replay { digest: record.digest, failure: record.failure, rate, ..in_file.clone() }
 }
 
 #[cfg(test)]
@@ -319,7 +362,7 @@ mod tests {
     #[test]
     fn a_hang_that_is_withdrawn_leaves_those_of_other_seeds() {
         let mut bugs = Bugs::default();
-        let key = <(String, String)>::default();
+        let key = BugKey::default();
         for seed in [2, 0, 1] {
             let best = json!({
                 "scenario": 0, "seed": seed, "events": 0, "digest": "", "kind": HANG, "signature": "", "at_ns": 0,

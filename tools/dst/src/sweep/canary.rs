@@ -16,7 +16,7 @@ use crate::exec::batch::Batch;
 use crate::exec::pool::lane::Lane;
 use crate::exec::pool::shard::Shard;
 use crate::exec::pool::{self, Done};
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Runner};
 
@@ -24,10 +24,10 @@ use crate::exec::worker::{Run, RunResult, Runner};
 const TIME_PARTS: u32 = 10;
 
 /// The scenarios that can show a planted bug, each with that bug enabled.
-pub(crate) fn subjects<'a>(name: &str, swept: &[Subject<'a>]) -> Vec<Subject<'a>> {
+pub(crate) fn subjects<'a>(name: &str, swept: &[RunSubject<'a>]) -> Vec<RunSubject<'a>> {
     let all = swept.iter().map(|subject| &subject.loaded);
     let with_it = all.filter(|loaded| loaded.only_seed().is_none() && loaded.entry.planted_info(name).is_some());
-    with_it.map(|loaded| Subject { loaded: loaded.clone(), planted: vec![name.to_owned()] }).collect()
+    with_it.map(|loaded| RunSubject { loaded: loaded.clone(), planted: vec![name.to_owned()] }).collect()
 }
 
 /// Searches the seeds of a shard for a planted bug.
@@ -39,7 +39,7 @@ pub(crate) fn search(
     name: &str,
     sweep: &Request,
     shard: Shard,
-    swept: &[Subject<'_>],
+    swept: &[RunSubject<'_>],
     batch: &Batch,
 ) -> Result<Search> {
     if batch.stop.is_interrupted() {
@@ -50,7 +50,7 @@ pub(crate) fn search(
     let request = Request { planted: vec![name.to_owned()], stop_after: StopAfter::Found, budget, ..sweep.clone() };
     let definition = Definition::new(request, &subjects);
 
-    let tasks: Vec<Task<'_>> = subjects.iter().map(Subject::task).collect();
+    let tasks: Vec<Task<'_>> = subjects.iter().map(RunSubject::task).collect();
     let without_bug: Vec<Task<'_>> = subjects.iter().map(|it| Task { planted: Vec::new(), ..it.task() }).collect();
     let runners = batch.runners(&tasks)?;
     let controls = batch.runners(&without_bug)?;
@@ -66,7 +66,7 @@ pub(crate) fn search(
 /// Counts the runs of a search, except those whose failure has another cause.
 struct ControlledSearch<'a> {
     name: &'a str,
-    subjects: &'a [Subject<'a>],
+    subjects: &'a [RunSubject<'a>],
     tally: Tally<'a>,
     /// Makes the control runs, in which the bug is disabled.
     control: Box<dyn Runner + 'a>,

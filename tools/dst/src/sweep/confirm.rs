@@ -1,11 +1,9 @@
 //! Repeats the best example of each bug in a fresh process before its replay line is printed. A run that differs
-//! depends on more than its seed, so a replay would not reproduce it. Any other is saved with its inputs.
-
-use std::collections::BTreeSet;
+//! depends on more than its seed, so a replay would not reproduce it. A run that is the same is saved with its inputs.
 
 use seedbed::{Outcome, Report};
 
-use super::bugs::{Example, bugs_of};
+use super::bugs::{BugKey, Example, bugs_of};
 use super::tally::Tally;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
@@ -26,65 +24,83 @@ enum Repetition {
     OnlySlow(Box<Report>),
     /// The harness could not repeat the run.
     Broken(String),
+    /// The repetition neither confirms nor contradicts the failure.
+    Inconclusive,
 }
 
 /// Repeats the run of each bug, and counts differing runs as nondeterministic.
 pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop, observer: &dyn Observer) {
-    // The retraction of a hang gives that bug another best run, and may add a bug.
-    let mut repeated = BTreeSet::new();
-    while let Some((key, bug)) = (tally.totals.bugs.by_identity.iter())
-        .find(|(key, bug)| repeated.insert((key.1.clone(), bug.best.scenario, bug.best.seed)))
-    {
-        let key = key.clone();
-        let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
-        match repeat(&key.1, &bug.best, run, runners, stop) {
-            None => {}
-            Some(Repetition::Same(again)) => tally.save(&key, &again, observer),
-            Some(Repetition::Differs(how)) => tally.add_differing(run, how),
-            Some(Repetition::OnlySlow(again)) => tally.retract_hang(&key, *again),
-            Some(Repetition::Broken(why)) => tally.add_broken(run, format!("it could not be repeated: {why}")),
+    // The retraction of a hang gives that bug another best run, and may add a bug. So the bugs are searched anew after
+    // each repetition.
+    let mut repeated = Vec::new();
+    while let Some((key, run)) = next_to_repeat(tally, &repeated) {
+        let best = &tally.totals.bugs.by_identity[&key].best;
+        match repeat(&key.identity, best, run, runners, stop) {
+            Repetition::Same(again) => tally.save(&key, &again, observer),
+            Repetition::Differs(how) => tally.add_differing(run, how),
+            Repetition::OnlySlow(again) => tally.retract_hang(&key, *again),
+            Repetition::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),
+            Repetition::Inconclusive => {}
         }
+        repeated.push((key, run));
     }
 }
 
-/// Repeats a failing run in a fresh process. Returns `None` if that neither confirms nor contradicts its failure.
-///
-/// A run that has reached a limit is not repeated, because it has no verdict that could be confirmed.
-fn repeat(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<Repetition> {
-    if best.kind.is_limit() {
-        return None;
-    }
-    let mut fresh = runners.runner_on(Side::First, stop);
-    let (ran, _) = fresh.run(run)?;
-    let what = match ran {
-        RunResult::Ended(again) => {
-            let Some(what) = compare(identity, best, &again) else { return Some(Repetition::Same(again)) };
-            if best.kind.is_hang() {
-                return Some(Repetition::OnlySlow(again));
-            } else if death::is_cut_short(&again) {
-                // The repetition did not get as far as the failure, so it does not contradict it.
-                return None;
-            } else if death::is_death(&again) {
-                what
-            } else {
-                format!("{what}\n{}", first_event(&mut *fresh, run, runners, stop).unwrap_or_else(|why| why))
-            }
+/// The first bug whose best run has not been repeated yet, with that run.
+fn next_to_repeat(tally: &Tally<'_>, repeated: &[(BugKey, Run)]) -> Option<(BugKey, Run)> {
+    for (key, bug) in &tally.totals.bugs.by_identity {
+        let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
+        let is_repeated = repeated.iter().any(|(other_key, other_run)| *other_run == run && other_key == key);
+        if !is_repeated {
+            return Some((key.clone(), run));
         }
+    }
+    None
+}
+
+/// Repeats a failing run in a fresh process.
+fn repeat(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Repetition {
+    // A run that has reached a limit has no verdict that could be confirmed.
+    if best.kind.is_limit() {
+        return Repetition::Inconclusive;
+    }
+
+    let mut fresh = runners.runner_on(Side::First, stop);
+    let Some((result, _)) = fresh.run(run) else { return Repetition::Inconclusive };
+    let again = match result {
+        RunResult::Ended(again) => again,
+        RunResult::BadScenario(_) => return not_reproducible(identity, "its scenario was invalid"),
         RunResult::Broken(why)
         | RunResult::NoWorker(why)
         | RunResult::NotCopied { why, .. }
-        | RunResult::Differs { how: why, .. } => {
-            return Some(Repetition::Broken(why));
-        }
-        RunResult::BadScenario(_) => "its scenario was invalid".to_owned(),
+        | RunResult::Differs { how: why, .. } => return Repetition::Broken(why),
     };
-    let how = format!("it is not reproducible: in the sweep it failed with {identity}; in a fresh process {what}");
-    Some(Repetition::Differs(how))
+
+    let Some(difference) = compare(identity, best, &again) else { return Repetition::Same(again) };
+    if best.kind.is_hang() {
+        Repetition::OnlySlow(again)
+    } else if death::is_cut_short(&again) {
+        // The repetition did not get as far as the failure, so it does not contradict it.
+        Repetition::Inconclusive
+    } else if death::is_death(&again) {
+        not_reproducible(identity, &difference)
+    } else {
+        // If the event cannot be found, the reason for that is shown in its place.
+        let event = first_event(&mut *fresh, run, runners, stop).unwrap_or_else(|why| why);
+        not_reproducible(identity, &format!("{difference}\n{event}"))
+    }
+}
+
+fn not_reproducible(identity: &str, difference: &str) -> Repetition {
+    let how =
+        format!("it is not reproducible: in the sweep it failed with {identity}; in a fresh process {difference}");
+    Repetition::Differs(how)
 }
 
 /// Describes how the repetition `again` differs from the run `best`. Returns `None` if it has failed in the same way.
 fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
-    match bugs_of(again).find(|it| it.identity == identity).or(again.violations().next()) {
+    let same_bug = bugs_of(again).find(|failure| failure.identity == identity);
+    match same_bug.or(again.violations().next()) {
         None if again.outcome == Outcome::Pass => Some("it passed".to_owned()),
         None => Some("a check gave up".to_owned()),
         Some(other) if other.identity != identity => Some(format!("it failed with {}", other.identity)),

@@ -17,7 +17,7 @@ use crate::catalog::saved::name;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::sample::Sample;
 use crate::exec::pool::shard::Shard;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
 use crate::exec::worker::limits::Limits;
 
@@ -102,7 +102,7 @@ pub(crate) struct Swept {
 }
 
 impl Swept {
-    fn new(Subject { loaded, planted }: &Subject<'_>) -> Swept {
+    fn new(RunSubject { loaded, planted }: &RunSubject<'_>) -> Swept {
         let Expectations { bounds, runs_for_minimums, fails, known_rates } = loaded.expectations.clone();
         Swept {
             path: loaded.scenario.path().to_owned(),
@@ -144,7 +144,7 @@ impl Request {
 
 impl Definition {
     /// Defines a sweep of these subjects by the current build. The field `executables` is left empty.
-    pub(crate) fn new(request: Request, subjects: &[Subject<'_>]) -> Definition {
+    pub(crate) fn new(request: Request, subjects: &[RunSubject<'_>]) -> Definition {
         Definition {
             build: Build::this(),
             executables: BTreeMap::new(),

@@ -3,8 +3,8 @@
 //! Such a run may have missed the bug for which it was kept, so a few further seeds [search](retest) for that.
 
 use anyhow::Result;
+use seedbed::scenario::Replay;
 use seedbed::{Outcome, Report};
-
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::rate::MIN_SEEDS;
@@ -13,7 +13,7 @@ use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::name;
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::capture::Capture;
 
 /// A corpus entry whose run has changed.
@@ -41,12 +41,14 @@ pub(crate) enum FurtherSeeds {
 }
 
 impl Drift {
-    /// `None` unless the scenario is a saved run, and this is another run.
-    pub(super) fn of(subject: &Subject<'_>, report: &Report) -> Option<Drift> {
+    /// Returns the drift if the scenario is a saved run, and the report has another digest than its file.
+    pub(super) fn detect(subject: &RunSubject<'_>, report: &Report) -> Option<Drift> {
         let record = subject.loaded.saved_run()?;
+        let found = name::differing_digest(record, report)?;
+        let expected = name::recorded(record)?.to_owned();
         Some(Drift {
-            found: name::differing_digest(record, report)?,
-            expected: name::recorded(record)?.to_owned(),
+            found,
+            expected,
             scenario: report.scenario.clone(),
             has_programs: report.has_programs(),
             further_seeds: FurtherSeeds::NotRun,
@@ -58,54 +60,43 @@ impl Drift {
     /// # Errors
     ///
     /// If the original scenario is invalid, or a run cannot be made.
-    pub(super) fn search<'a>(&mut self, entry: &Subject<'a>, registry: &'a Registry<'_>, batch: &Batch) -> Result<()> {
+    pub(super) fn search<'a>(
+        &mut self,
+        entry: &RunSubject<'a>,
+        registry: &'a Registry<'_>,
+        batch: &Batch,
+    ) -> Result<()> {
         let record = entry.loaded.saved_run().expect("only a saved run drifts");
         let mut bug = record.clone();
         let original = retest::original(&bug, registry)?;
         if original.is_none() && bug.from.is_some() {
-            // These are names in a scenario that is lost.
+            // The names of the faults refer to the original scenario, which no longer exists.
             bug.faults.clear();
         }
+
+        // The original scenario is searched if it exists, and otherwise the entry's own.
         let is_shrunk = original.is_some() && entry.loaded.frozen().is_none() && bug.request.is_none();
         let loaded = retest::unpinned(original.unwrap_or_else(|| entry.loaded.clone()), registry)?;
-        let mut subject = Subject { loaded, planted: entry.planted.clone() };
+        let mut subject = RunSubject { loaded, planted: entry.planted.clone() };
 
-        // The entry's own seed draws its faults even if few others do.
         let mut evidence = Evidence::new(&bug, Goal::AnyFailure);
-        let own = batch.observe(&subject.task(), bug.seed, &Capture::default(), drop)?;
-        if evidence.add(Box::new(own)).is_continue() {
-            let take = |report| {
-                evidence.add(report)?;
-                continue_if(evidence.runs <= MIN_SEEDS)
-            };
-            match &bug.request {
-                Some(request) => {
-                    retest::run_seeds(&subject, retest::seeds_of_request(&subject, request, batch)?, batch, take)?
-                }
-                None => retest::sample(&subject, 0, batch, take)?,
-            }
-        }
+        search_for_any_failure(&subject, &bug, batch, &mut evidence)?;
 
         // A shrunk scenario often has its bug far more frequently than the original. But it has lost settings that
         // other seeds may need, so only that bug counts.
         if is_shrunk && evidence.failing.is_none() {
             subject.loaded = retest::unpinned(entry.loaded.clone(), registry)?;
-            let mut runs = 0;
-            retest::sample(&subject, 0, batch, |report| {
-                if report.outcome == Outcome::Fail && retest::shows(&bug, &report) {
-                    evidence.add(report)?;
-                }
-                runs += 1;
-                continue_if(runs < MIN_SEEDS)
-            })?;
+            search_for_bug(&subject, &bug, batch, &mut evidence)?;
         }
+
         if let Some((report, replay)) = evidence.save_failing(&subject, &*batch.observer) {
             let signature = report.failure.as_ref().expect("the run has failed").signature.clone();
             self.further_seeds = FurtherSeeds::Failed { seed: report.seed, signature, replay };
         } else if !batch.stop.is_interrupted() {
-            self.further_seeds = evidence
-                .why_inconclusive()
-                .map_or(FurtherSeeds::Passed, |reason| FurtherSeeds::Inconclusive { reason });
+            self.further_seeds = match evidence.why_inconclusive() {
+                Some(reason) => FurtherSeeds::Inconclusive { reason },
+                None => FurtherSeeds::Passed,
+            };
         }
         Ok(())
     }
@@ -130,4 +121,43 @@ impl Drift {
     pub(crate) fn refresh_line(&self) -> String {
         format!("{} sweep {} --refresh", text::dst(), text::quoted(&self.scenario))
     }
+}
+
+/// Runs the saved seed and [`MIN_SEEDS`] further ones, until one fails.
+fn search_for_any_failure(
+    subject: &RunSubject<'_>,
+    bug: &Replay,
+    batch: &Batch,
+    evidence: &mut Evidence<'_>,
+) -> Result<()> {
+    // The saved seed draws the faults of the bug, even if few other seeds do.
+    let report = batch.observe(&subject.task(), bug.seed, &Capture::default(), drop)?;
+    let flow = evidence.add(Box::new(report));
+    if flow.is_break() {
+        return Ok(());
+    }
+
+    let add_run = |report| {
+        evidence.add(report)?;
+        continue_if(evidence.runs <= MIN_SEEDS)
+    };
+    match &bug.request {
+        Some(request) => {
+            let seeds = retest::seeds_of_request(subject, request, batch)?;
+            retest::run_seeds(subject, seeds, batch, add_run)
+        }
+        None => retest::sample(subject, 0, batch, add_run),
+    }
+}
+
+/// Runs up to [`MIN_SEEDS`] seeds. Only a run that shows the saved bug is added to the evidence.
+fn search_for_bug(subject: &RunSubject<'_>, bug: &Replay, batch: &Batch, evidence: &mut Evidence<'_>) -> Result<()> {
+    let mut runs = 0;
+    retest::sample(subject, 0, batch, |report| {
+        if report.outcome == Outcome::Fail && retest::shows(bug, &report) {
+            evidence.add(report)?;
+        }
+        runs += 1;
+        continue_if(runs < MIN_SEEDS)
+    })
 }

@@ -1,4 +1,5 @@
-//! Evaluates what only the totals of a scenario's runs can show, with the harness's [`Tally`].
+//! Evaluates the conditions that apply to all runs of a scenario together: the bounds of `[expect.sweep]`, the
+//! obligations, and the rule that most runs must test something. The harness's [`Tally`] compares the counts.
 
 use seedbed::is_mostly_vacuous;
 use seedbed::tally::{Consequence, Extent, Tally};
@@ -17,20 +18,23 @@ impl Summary {
             return;
         }
         for row in &mut self.scenarios {
-            row.is_mostly_vacuous = row.vacuous.as_ref().is_some_and(|it| is_mostly_vacuous(it.runs, row.counts.runs));
+            row.is_mostly_vacuous =
+                row.vacuous.as_ref().is_some_and(|vacuous| is_mostly_vacuous(vacuous.runs, row.counts.runs));
         }
     }
 
-    /// Sorts the expectations that are not met into `unmet` and `not_yet`. A shard leaves that to the merge.
+    /// Sorts the expectations that are not met into `unmet` and `unenforced`. A shard leaves that to the merge.
     pub(super) fn judge_expectations(&mut self) {
         if self.shard.is_some() {
             return;
         }
         for row in &self.scenarios {
-            let extent = match self.seeds {
-                _ if row.frozen_seed.is_some() => Extent::OneRun,
-                Some(_) => Extent::Seeds,
-                None => Extent::Time,
+            let extent = if row.frozen_seed.is_some() {
+                Extent::OneRun
+            } else if self.seeds.is_some() {
+                Extent::Seeds
+            } else {
+                Extent::Time
             };
             let runs = row.counts.runs;
             let tally = Tally {
@@ -42,6 +46,7 @@ impl Summary {
                 is_strict: self.strict,
                 why_counts_are_low: self.why_minimums_are_not_enforced(row),
             };
+
             for shortfall in tally.shortfalls() {
                 let consequence = shortfall.consequence;
                 let replay = self.sweep_line(row, self.first_seed.saturating_add(shortfall.runs_to_enforce));
@@ -55,7 +60,7 @@ impl Summary {
                 if consequence.is_enforced() {
                     self.unmet.push(unmet);
                 } else {
-                    self.not_yet.push(unmet);
+                    self.unenforced.push(unmet);
                 }
             }
         }

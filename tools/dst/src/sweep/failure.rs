@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use check::sort;
 use seedbed::scenario::Replay;
 use seedbed::{FailureKind, Report};
 use serde::Serialize;
 
-use super::bugs::Bug;
+use super::bugs::{Bug, BugKey};
 use super::definition::Swept;
+use super::totals::Totals;
 use crate::analysis::file_systems::FileSystems;
 use crate::base::text::{self, Look};
 
@@ -100,7 +102,7 @@ impl Failure {
     /// same signature.
     pub(crate) fn name_among(&self, all: &[Failure]) -> &str {
         let is_sibling = |other: &Failure| {
-            (&other.system, &other.signature) == (&self.system, &self.signature) && other.identity != self.identity
+            other.system == self.system && other.signature == self.signature && other.identity != self.identity
         };
         if all.iter().any(is_sibling) { &self.identity } else { &self.signature }
     }
@@ -110,23 +112,40 @@ impl Failure {
     pub(crate) fn next_steps(&self) -> Vec<String> {
         let shrink = self.shrink();
         let is_bug = self.repeats && !self.kind.is_inconclusive();
-        let is_explained = shrink.is_some() || (is_bug && self.kind.ends_process());
-        let explain = is_explained.then(|| text::with_subcommand(&self.replay, "explain"));
-        let retest = is_bug.then(|| text::with_subcommand(&self.replay, "retest"));
-        [self.minimal.clone().or(shrink), explain, self.look_inside(), retest].into_iter().flatten().collect()
+        let can_be_explained = shrink.is_some() || (is_bug && self.kind.ends_process());
+
+        let mut steps = Vec::new();
+        steps.extend(self.minimal.clone().or(shrink));
+        if can_be_explained {
+            steps.push(text::with_subcommand(&self.replay, "explain"));
+        }
+        steps.extend(self.look_inside());
+        if is_bug {
+            steps.push(text::with_subcommand(&self.replay, "retest"));
+        }
+        steps
     }
 
     /// The command that looks inside a run of programs just before its failure.
     fn look_inside(&self) -> Option<String> {
-        let look = Look::before(&self.kind);
-        self.shrink().and(Some(text::look_inside(&self.replay, self.at_ns?, self.node.as_ref()?, look)))
+        if !self.can_be_shrunk() {
+            return None;
+        }
+        let at_ns = self.at_ns?;
+        let node = self.node.as_ref()?;
+        Some(text::look_inside(&self.replay, at_ns, node, Look::before(&self.kind)))
     }
 
-    /// The command that shrinks the run. It is `None` if the run is not reproducible, has ended its process, has no
-    /// verdict, has only missed an expectation, or has an earlier failure.
+    /// The command that shrinks the run, if that is possible.
     pub(crate) fn shrink(&self) -> Option<String> {
+        self.can_be_shrunk().then(|| text::with_subcommand(&self.replay, "shrink"))
+    }
+
+    /// A run cannot be shrunk if it is not reproducible, has ended its process, has no verdict, has only missed an
+    /// expectation, or has an earlier failure.
+    fn can_be_shrunk(&self) -> bool {
         let is_bug = !self.kind.ends_process() && !self.kind.is_inconclusive() && self.kind.counter().is_none();
-        (self.repeats && is_bug && !self.is_later).then(|| text::with_subcommand(&self.replay, "shrink"))
+        self.repeats && is_bug && !self.is_later
     }
 
     /// The command that replays the run, or a note that the run is not reproducible.
@@ -148,15 +167,21 @@ pub(crate) struct Example {
     pub seed: u64,
 }
 
+/// The bugs of a sweep, in the order in which they are reported.
+pub(super) fn list_failures(totals: &Totals, scenarios: &[Swept]) -> Vec<Failure> {
+    let mut bugs = Vec::from_iter(totals.bugs.by_identity.clone());
+    // A test that fails only after another one probably has the same cause, so it is listed last.
+    sort::by_key(&mut bugs, |(_, bug)| (bug.best.is_later, bug.best.scenario, bug.best.seed));
+    bugs.into_iter().map(|(key, bug)| to_failure(key, bug, totals, scenarios)).collect()
+}
+
 /// Converts a bug of the totals to its reported form, which names scenarios by their paths instead of their indices.
-pub(super) fn failure(
-    system: String,
-    identity: String,
-    bug: Bug,
-    record: Replay,
-    repeats: bool,
-    scenarios: &[Swept],
-) -> Failure {
+fn to_failure(key: BugKey, bug: Bug, totals: &Totals, scenarios: &[Swept]) -> Failure {
+    let BugKey { system, identity } = key;
+    let scenario = bug.best.scenario;
+    let repeats = !totals.unrepeated.contains(&(scenario, bug.best.seed));
+    let record = totals.bugs.record_of(&bug, &scenarios[scenario], totals.rows[scenario].counts.runs);
+
     let path = |scenario: usize| scenarios[scenario].path.clone();
     let example = |(seed, scenario)| Example { scenario: path(scenario), seed };
     let best = bug.best;

@@ -6,7 +6,7 @@ use seedbed::system::PlantedInfo;
 use seedbed::{Failure, Report};
 use serde::{Deserialize, Serialize};
 
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::death;
 
 /// The result of the search for one planted bug.
@@ -42,7 +42,7 @@ impl Search {
     }
 
     /// Records the result of a run. `position` is the index of its seed among those of its scenario.
-    pub(crate) fn add_run(&mut self, subject: &Subject<'_>, position: u64, report: &Report) {
+    pub(crate) fn add_run(&mut self, subject: &RunSubject<'_>, position: u64, report: &Report) {
         let Some(bug) = subject.loaded.entry.planted_info(&self.name) else { return };
         if !subject.planted.contains(&self.name) {
             return;

@@ -1,4 +1,7 @@
-//! How many points of a test suite a sweep has tried, and which tests have met no fault.
+//! Counts the points of a test suite that a sweep has tried, and finds the tests that have met no fault.
+//!
+//! A *point* is one fault at one of the calls between services that a request of the suite causes. A run tries at most
+//! one point, and its request is then *disturbed*.
 
 use std::collections::BTreeSet;
 
@@ -9,16 +12,19 @@ use serde::{Deserialize, Serialize};
 /// The points of some runs of one scenario. If their setups lead to different lists, the longest counts.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct TriedPoints {
+    /// The number of points of the suite.
     total: usize,
+    /// The indices of the points at which a fault was injected.
     tried: BTreeSet<usize>,
-    /// The marked tests.
+    /// The names of all tests, if the test runner marks them.
     tests: BTreeSet<String>,
-    /// The [names](name) of the requests with points, and of those at which one was tried.
+    /// The [names](display_name) of the requests that have points.
     with_points: BTreeSet<String>,
+    /// The names of the requests at which a fault was injected.
     disturbed: BTreeSet<String>,
 }
 
-/// The same in a summary.
+/// [`TriedPoints`] as the summary reports them.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct PointCoverage {
     pub total: usize,
@@ -29,7 +35,8 @@ pub(crate) struct PointCoverage {
     pub without_points: Vec<String>,
 }
 
-fn name(request: &SuiteRequest) -> String {
+/// The name under which a request is reported: that of its test, or else its own.
+fn display_name(request: &SuiteRequest) -> String {
     request.test.as_ref().unwrap_or(&request.name).clone()
 }
 
@@ -38,13 +45,14 @@ impl TriedPoints {
         let Some(points) = &report.programs.points else { return };
         self.total = self.total.max(points.request_of.len());
         self.tests.extend(points.tests.iter().cloned());
-        self.with_points.extend(points.requests.iter().map(name));
+        self.with_points.extend(points.requests.iter().map(display_name));
         if !report.faults.is_empty() {
             self.tried.insert(points.tried);
-            self.disturbed.insert(name(points.disturbed_request()));
+            self.disturbed.insert(display_name(points.disturbed_request()));
         }
     }
 
+    /// Adds the runs of another shard.
     pub(super) fn add(&mut self, other: &TriedPoints) {
         self.total = self.total.max(other.total);
         self.tried.extend(&other.tried);
@@ -53,6 +61,7 @@ impl TriedPoints {
         self.disturbed.extend(other.disturbed.iter().cloned());
     }
 
+    /// Returns `None` if no run had any points.
     pub(super) fn coverage(&self) -> Option<PointCoverage> {
         (self.total > 0).then(|| PointCoverage {
             total: self.total,

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::probe::{MissedProbe, PROBES, Probe, ProbeKind};
 
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 
 /// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the
 /// names of the probes that held, and `known` has the names of all systems.
 pub(crate) fn never(
     held: &BTreeMap<String, u64>,
-    subjects: &[Subject<'_>],
+    subjects: &[RunSubject<'_>],
     known: &BTreeSet<&str>,
 ) -> BTreeSet<MissedProbe> {
     let mut missed = BTreeSet::new();

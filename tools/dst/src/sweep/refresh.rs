@@ -12,7 +12,7 @@ impl Summary {
     /// The expectations must have been evaluated.
     pub(crate) fn refresh_digests(&mut self) {
         for drift in std::mem::take(&mut self.drifted) {
-            let is_unmet = self.unmet.iter().chain(&self.not_yet).any(|unmet| unmet.scenario == drift.scenario);
+            let is_unmet = self.unmet.iter().chain(&self.unenforced).any(|unmet| unmet.scenario == drift.scenario);
             if is_unmet || drift.further_seeds != FurtherSeeds::Passed {
                 self.drifted.push(drift);
                 continue;

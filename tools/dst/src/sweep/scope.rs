@@ -45,10 +45,10 @@ impl Scope {
     }
 
     fn add_occurrences(&mut self, more: Occurrences) {
-        match self.known_bugs.binary_search_by_key(&&more.bug, |it| &it.bug) {
-            Err(at) => self.known_bugs.insert(at, more),
-            Ok(at) => {
-                let sum = &mut self.known_bugs[at];
+        match self.known_bugs.binary_search_by_key(&&more.bug, |known| &known.bug) {
+            Err(index) => self.known_bugs.insert(index, more),
+            Ok(index) => {
+                let sum = &mut self.known_bugs[index];
                 sum.runs += more.runs;
                 sum.seed = sum.seed.min(more.seed);
             }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
-use check::sort;
 use seedbed::Counters;
 use seedbed::fault::Fault;
 use seedbed::host::ReachedCode;
@@ -18,7 +17,7 @@ use serde::Serialize;
 use super::code_coverage::ExecutableCoverage;
 use super::definition::{Definition, Swept};
 use super::drift::Drift;
-use super::failure::{Failure, failure};
+use super::failure::{Failure, list_failures};
 use super::planted::Search;
 use super::points::PointCoverage;
 use super::scope::Scope;
@@ -56,7 +55,7 @@ pub(crate) struct Summary {
     /// Which part of the sweep this is; none if it is the whole.
     pub shard: Option<Shard>,
     /// How many runs were asked for; none if only time limits the sweep.
-    pub asked: Option<u64>,
+    pub requested_runs: Option<u64>,
     /// When the sweep began, in milliseconds since 1970.
     #[serde(skip)]
     pub began_ms: u64,
@@ -89,7 +88,7 @@ pub(crate) struct Summary {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trends: Option<Context>,
     /// Violations that came only after another one of the same run.
-    pub only_later: Vec<Secondary>,
+    pub secondary_failures: Vec<Secondary>,
     /// The counters, summed over the runs.
     pub counters: Counters,
     /// How often each excuse was used in all scenarios.
@@ -100,7 +99,7 @@ pub(crate) struct Summary {
     /// The number of runs in which each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
     /// The probes that never held.
-    pub never: Vec<MissedProbe>,
+    pub missed_probes: Vec<MissedProbe>,
     /// For each system, the operations, settings and kinds of fault that no run has exercised.
     pub unexercised: Unexercised,
     /// With `--coverage`, the code coverage of each executable that a run has started. The engine fills it in from
@@ -115,7 +114,7 @@ pub(crate) struct Summary {
     /// The expectations of `[expect.sweep]` and the obligations that are not met, and fail the sweep.
     pub unmet: Vec<Unmet>,
     /// The expectations that are not met so far, and that this sweep does not enforce.
-    pub not_yet: Vec<Unmet>,
+    pub unenforced: Vec<Unmet>,
     /// The corpus entries that pass with another digest.
     pub drifted: Vec<Drift>,
     /// The corpus entries whose new digests `--refresh` has recorded.
@@ -133,7 +132,7 @@ pub(crate) struct Summary {
     /// How many runs the harness could not make.
     pub harness_failures: u64,
     /// The first few nondeterministic runs, and the first few runs that could not be made.
-    pub harness: Vec<Harness>,
+    pub harness_examples: Vec<Harness>,
     /// The scenario that turned out to be wrong, with the seed that showed it: the sweep ended there.
     pub bad_scenario: Option<RunError>,
     /// Failures of the harness outside the runs, such as a file that cannot be written.
@@ -143,7 +142,7 @@ pub(crate) struct Summary {
 /// The minimums of `[expect.sweep]` that a sweep enforces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Minimums {
-    /// Those whose scenarios have had enough runs.
+    /// Only the minimums of scenarios that have had enough runs.
     WithEnoughRuns,
     /// All, however short the sweep is.
     All,
@@ -254,29 +253,19 @@ impl Summary {
     pub(crate) fn new(definition: &Definition, shard: Option<Shard>, totals: Totals) -> Summary {
         let Definition { build, request, scenarios: swept, .. } = definition;
         let (scenarios, systems) = rows(swept, &totals);
-        let only_later = totals.bugs.only_later().map(|((system, signature), count)| Secondary {
-            system: system.clone(),
-            signature: signature.clone(),
-            count,
-        });
-        let only_later = only_later.collect();
+        let secondary_failures = totals.bugs.secondary_failures();
+        let failures = list_failures(&totals, swept);
         let asked = request.seeds.as_ref().map(|_| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
         let complete = asked == Some(totals.made());
 
-        let mut bugs: Vec<_> = totals.bugs.by_identity.clone().into_iter().collect();
-        // A test that fails only after another one probably has the same cause, so it is listed last.
-        sort::by_key(&mut bugs, |(_, bug)| (bug.best.is_later, bug.best.scenario, bug.best.seed));
-        let failures = bugs.into_iter().map(|((system, identity), bug)| {
-            let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
-            let record =
-                totals.bugs.record_of(&bug, &swept[bug.best.scenario], totals.rows[bug.best.scenario].counts.runs);
-            failure(system, identity, bug, record, repeats, swept)
-        });
-
         let virtual_ns = nanos(totals.rows.iter().map(|row| row.virtual_ns).sum());
-        let harness = |kind| move |error| Harness { kind, error };
-        let differing = totals.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
-        let broken = totals.broken.first.into_iter().map(harness(HarnessKind::Broken));
+        let mut harness = Vec::new();
+        for error in totals.differing.first {
+            harness.push(Harness { kind: HarnessKind::Nondeterministic, error });
+        }
+        for error in totals.broken.first {
+            harness.push(Harness { kind: HarnessKind::Broken, error });
+        }
 
         Summary {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -286,7 +275,7 @@ impl Summary {
             first_seed: request.first_seed(),
             label: request.label.clone(),
             shard,
-            asked,
+            requested_runs: asked,
             began_ms: totals.cost.began_ms,
             counts: totals.counts,
             virtual_seconds: seconds(virtual_ns),
@@ -299,20 +288,24 @@ impl Summary {
             unfinished: Vec::new(),
             unfinished_shards: Vec::new(),
             strict: false,
-            failures: failures.collect(),
+            failures,
             trends: None,
-            only_later,
+            secondary_failures,
             counters: totals.counters.sums(),
             excuses: Excuses::new(),
-            crash_states: CrashStates::of(scenarios.iter().map(|row| (&row.counters, row.runs_with_images()))),
-            never: totals.never.into_iter().filter(|probe| !totals.sometimes.contains_key(&probe.name)).collect(),
+            crash_states: CrashStates::of(scenarios.iter().map(|row| (&row.counters, row.runs_with_crash_states()))),
+            missed_probes: totals
+                .never
+                .into_iter()
+                .filter(|probe| !totals.sometimes.contains_key(&probe.name))
+                .collect(),
             sometimes: totals.sometimes,
             unexercised: totals.unexercised,
             code_coverage: request.measures_code.then(Vec::new),
             reached_code: totals.reached_code,
             warnings: totals.warnings,
             unmet: Vec::new(),
-            not_yet: Vec::new(),
+            unenforced: Vec::new(),
             drifted: totals.drifted.into_values().collect(),
             refreshed: Vec::new(),
             scenarios,
@@ -321,7 +314,7 @@ impl Summary {
             canaries: totals.canaries,
             nondeterministic: totals.differing.count,
             harness_failures: totals.broken.count,
-            harness: differing.chain(broken).collect(),
+            harness_examples: harness,
             bad_scenario: totals.bad_scenario,
             errors: Vec::new(),
         }
@@ -332,8 +325,11 @@ impl Summary {
         self.strict = minimums == Minimums::All;
         self.judge_vacuous_runs();
         self.judge_expectations();
+
+        // Count the shortfalls that were tolerated, so that the reports can show them.
         for row in &mut self.scenarios {
-            let too_short = self.not_yet.iter().filter(|unmet| unmet.too_short && unmet.scenario == row.path).count();
+            let too_short =
+                self.unenforced.iter().filter(|unmet| unmet.too_short && unmet.scenario == row.path).count();
             let vacuous = if row.is_mostly_vacuous { 0 } else { row.vacuous_runs() };
             add_excuses(&mut row.excuses, [(Excuse::ShortSweep, too_short as u64), (Excuse::VacuousRun, vacuous)]);
             add_excuses(&mut self.excuses, row.excuses.clone());
@@ -380,7 +376,7 @@ impl ScenarioRow {
     }
 
     /// The number of runs that were to open crash states. A swarm does so only in some.
-    fn runs_with_images(&self) -> u64 {
+    fn runs_with_crash_states(&self) -> u64 {
         match self.obligations.0.iter().find(|obligation| obligation.kind == ObligationKind::CrashState) {
             Some(_) => self.counts.runs,
             None => [STATES_COMPLETE, STATES_CUT].iter().filter_map(|name| self.counters.get(*name)).sum(),

@@ -8,7 +8,7 @@ use seedbed::system::Excuse;
 use seedbed::tally::rated_failures;
 use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, Report};
 
-use super::bugs::Example;
+use super::bugs::{BugKey, Example};
 use super::definition::{Definition, StopAfter};
 use super::drift::Drift;
 use super::totals::{RunError, Totals, Warning, add_excuses};
@@ -16,13 +16,13 @@ use super::vacuous::Vacuous;
 use crate::base::observer::Observer;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::schedule::Schedule;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::{Run, RunResult, death};
 
 /// The totals of a sweep that is in progress.
 pub(crate) struct Tally<'a> {
     definition: &'a Definition,
-    subjects: &'a [Subject<'a>],
+    subjects: &'a [RunSubject<'a>],
     /// The runs so far, with those of earlier attempts.
     pub totals: Totals,
     /// The error of a scenario that turned out to be wrong.
@@ -33,7 +33,7 @@ pub(crate) struct Tally<'a> {
 
 impl<'a> Tally<'a> {
     /// Continues counting from `totals`, which may come from an earlier attempt.
-    pub(crate) fn new(definition: &'a Definition, subjects: &'a [Subject<'a>], totals: Totals) -> Tally<'a> {
+    pub(crate) fn new(definition: &'a Definition, subjects: &'a [RunSubject<'a>], totals: Totals) -> Tally<'a> {
         Tally { definition, subjects, totals, bad_scenario: None, has_no_worker: false }
     }
 
@@ -51,7 +51,7 @@ impl<'a> Tally<'a> {
     }
 
     /// Saves the best run of a bug with its inputs, given the report of its repetition.
-    pub(super) fn save(&self, key: &(String, String), report: &Report, observer: &dyn Observer) {
+    pub(super) fn save(&self, key: &BugKey, report: &Report, observer: &dyn Observer) {
         let Totals { bugs, rows, .. } = &self.totals;
         let bug = &bugs.by_identity[key];
         let scenario = bug.best.scenario;
@@ -61,20 +61,21 @@ impl<'a> Tally<'a> {
 
     /// Records a nondeterministic run, once.
     pub(crate) fn add_differing(&mut self, run: Run, how: String) {
-        if self.totals.unrepeated.insert((run.scenario, run.seed)) {
-            self.totals.differing.add_run(self.error(run, how));
+        let is_new = self.totals.unrepeated.insert((run.scenario, run.seed));
+        if is_new {
+            self.totals.differing.add_run(self.run_error(run, how));
             self.totals.rows[run.scenario].differing += 1;
         }
     }
 
     /// Records a failure of the harness in a run that is counted already.
     pub(crate) fn add_broken(&mut self, run: Run, what: String) {
-        self.totals.broken.add_run(self.error(run, what));
+        self.totals.broken.add_run(self.run_error(run, what));
     }
 
     /// Withdraws the best example of a hang, because its repetition `again` has not hung. The run has the failure of
     /// that repetition instead, or else no verdict. Other runs with the same hang stay as they are.
-    pub(super) fn retract_hang(&mut self, key: &(String, String), mut again: Report) {
+    pub(super) fn retract_hang(&mut self, key: &BugKey, mut again: Report) {
         let Totals { bugs, counts, rows, .. } = &mut self.totals;
         let Some(Example { scenario, .. }) = bugs.remove_best_hang(key) else { return };
         let row = &mut rows[scenario];
@@ -94,7 +95,7 @@ impl<'a> Tally<'a> {
     pub(crate) fn add(
         &mut self,
         run: Run,
-        ran: RunResult,
+        result: RunResult,
         took: Duration,
         failed: impl FnOnce(Box<Report>, bool),
     ) -> ControlFlow<()> {
@@ -105,7 +106,7 @@ impl<'a> Tally<'a> {
             return ControlFlow::Continue(());
         }
         row.took += took;
-        let mut report = match ran {
+        let mut report = match result {
             RunResult::Ended(report) => report,
             RunResult::Differs { first, how } => {
                 self.add_differing(run, how);
@@ -113,11 +114,11 @@ impl<'a> Tally<'a> {
             }
             RunResult::Broken(what) => {
                 row.broken += 1;
-                self.totals.broken.add_run(self.error(run, what));
-                return self.flow();
+                self.totals.broken.add_run(self.run_error(run, what));
+                return self.continue_or_stop();
             }
             RunResult::NoWorker(what) | RunResult::NotCopied { why: what, .. } => {
-                self.totals.broken.add_run(self.error(run, what));
+                self.totals.broken.add_run(self.run_error(run, what));
                 self.has_no_worker = true;
                 return ControlFlow::Break(());
             }
@@ -125,7 +126,8 @@ impl<'a> Tally<'a> {
         };
 
         self.totals.reached_code.add(std::mem::take(&mut report.measured.code));
-        self.add_report(run, &report);
+        self.add_to_row(run, &report);
+        self.add_to_totals(run, &report);
         if let Some(error) = self.start_error(run, &report) {
             return self.reject_scenario(run, Box::new(error));
         }
@@ -133,12 +135,12 @@ impl<'a> Tally<'a> {
             let is_new = self.totals.bugs.add_run(run.scenario, &self.subjects[run.scenario], &report);
             failed(report, is_new);
         }
-        self.flow()
+        self.continue_or_stop()
     }
 
     /// Ends the sweep with an error in the scenario of a run.
     fn reject_scenario(&mut self, run: Run, error: Box<ScenarioError>) -> ControlFlow<()> {
-        self.totals.bad_scenario = Some(self.error(run, error.render(false)));
+        self.totals.bad_scenario = Some(self.run_error(run, error.render(false)));
         self.bad_scenario = Some(error);
         ControlFlow::Break(())
     }
@@ -161,18 +163,14 @@ impl<'a> Tally<'a> {
         Some(ScenarioError::new(source, vec![Diagnostic::error(title).help(failure.explanation.clone())]))
     }
 
-    fn flow(&self) -> ControlFlow<()> {
+    fn continue_or_stop(&self) -> ControlFlow<()> {
         if self.should_stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Adds everything in the report of a run to the totals, except for its bug and its code coverage.
-    fn add_report(&mut self, run: Run, report: &Report) {
+    /// Adds a run to the row of its scenario.
+    fn add_to_row(&mut self, run: Run, report: &Report) {
         let subject = &self.subjects[run.scenario];
-        let position = self.definition.position(run);
-        let totals = &mut self.totals;
-        totals.counts.add_run(report.outcome);
-
-        let row = &mut totals.rows[run.scenario];
+        let row = &mut self.totals.rows[run.scenario];
         row.counts.add_run(report.outcome);
         row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(subject, report));
         row.unmatched.add_run(&report.programs.unmatched_replies);
@@ -183,6 +181,8 @@ impl<'a> Tally<'a> {
         add_excuses(&mut row.excuses, [(Excuse::RetriedRun, u64::from(report.measured.is_retry))]);
         row.setup_cpu += report.measured.setup_cpu;
         row.virtual_ns += u128::from(report.virtual_ns);
+
+        // A scenario is abandoned after too many hangs.
         if let Some(Failure { kind, .. }) = &report.failure {
             if matches!(*kind, death::TIMEOUT | FailureKind::Process(ProcessEnd::Hang { .. } | ProcessEnd::Locked)) {
                 row.hangs += 1;
@@ -191,14 +191,23 @@ impl<'a> Tally<'a> {
                 row.hangs_in_start += 1;
             }
         }
-        if position < self.definition.measured_seeds() {
+        if self.definition.position(run) < self.definition.measured_seeds() {
             row.metrics.add(&report.metrics);
         }
+    }
 
-        // A run that has ended its process may count as passed, and each further seed might take a whole timeout.
+    /// Adds a run to the totals that all scenarios share, except for the bugs and the code coverage.
+    fn add_to_totals(&mut self, run: Run, report: &Report) {
+        let subject = &self.subjects[run.scenario];
+        let position = self.definition.position(run);
+        let totals = &mut self.totals;
+        totals.counts.add_run(report.outcome);
+
+        // A drifted run gets further seeds. That is omitted for a run that passes although it has ended its process,
+        // since each of these seeds might take a whole timeout.
         if report.outcome == Outcome::Pass
             && !death::is_death(report)
-            && let Some(drift) = Drift::of(subject, report)
+            && let Some(drift) = Drift::detect(subject, report)
         {
             totals.drifted.insert(run.scenario, drift);
         }
@@ -238,7 +247,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    fn error(&self, Run { scenario, seed }: Run, what: String) -> RunError {
+    fn run_error(&self, Run { scenario, seed }: Run, what: String) -> RunError {
         let subject = &self.subjects[scenario];
         RunError { scenario: subject.loaded.scenario.path().to_owned(), seed, what, replay: subject.replay_line(seed) }
     }

@@ -7,7 +7,7 @@ use seedbed::Report;
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::count;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 
 /// Some vacuous runs of one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub(crate) struct Vacuous {
 
 impl Vacuous {
     /// Describes a run if it has tested nothing. A run that shows a bug never counts as vacuous.
-    pub(super) fn of_run(subject: &Subject<'_>, report: &Report) -> Option<Vacuous> {
+    pub(super) fn of_run(subject: &RunSubject<'_>, report: &Report) -> Option<Vacuous> {
         if report.failure.is_some() && !report.is_only_vacuous() {
             return None;
         }

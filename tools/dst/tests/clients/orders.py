@@ -1,4 +1,23 @@
-"""An API on Redis with planted bugs, and its tests for pytest. The variable CASE lists the variants."""
+"""A small HTTP API on Redis with planted bugs, and its tests for pytest.
+
+`POST /CART` adds an order to a cart, and `GET /CART` counts its orders. Run as a script, this file is the server.
+The environment variable CASE lists the variants that are enabled:
+
+    retry          repeats a write whose outcome is unknown, and so may apply it twice
+    two-steps      makes a second write to the same Redis, without a transaction
+    two-stores     makes that write to another Redis
+    audit          makes a further write, and ignores its errors
+    noise          writes keys that expire, have random names, or change in the background
+    stays-broken   fails all requests after the first error
+    mysql          stores the orders in MySQL
+
+These variants change how the tests reach the API:
+
+    loopback       through 127.0.0.1
+    in-process     through the test client of Werkzeug
+    direct         by calling the application as a function
+    marked         with a mark that makes each test count as one request
+"""
 
 import contextlib
 import os
@@ -14,6 +33,7 @@ broken = threading.Event()
 
 
 def redis(command, host="db"):
+    """Sends one command on a new connection, and returns the reply without the byte for its type."""
     if broken.is_set():
         raise OSError("the connection is closed")
     try:
@@ -58,7 +78,7 @@ def order(cart):
             redis(f"SET link:{''.join(random.SystemRandom().choices('ghijklmnop', k=9))} 1")
 
 
-def beat():
+def write_heartbeats():
     while "noise" in CASE:
         time.sleep(3)
         with contextlib.suppress(OSError):
@@ -73,6 +93,7 @@ def application(environ, start_response):
 
 
 def request(method, cart):
+    """Sends a request of a test to the API, and returns the body of the response."""
     if "direct" in CASE:
         return application({"REQUEST_METHOD": method, "PATH_INFO": f"/{cart}"}, print)[0]
     if "in-process" in CASE:
@@ -82,9 +103,10 @@ def request(method, cart):
 
 
 if __name__ == "__main__":
-    threading.Thread(target=beat).start()
+    threading.Thread(target=write_heartbeats).start()
     make_server("", 80, application).serve_forever()
 
+# The server never gets here, so only the tests pay for these imports.
 import pytest  # noqa: E402
 
 if "in-process" in CASE:
@@ -102,4 +124,5 @@ def test_order(number):
 
 
 def test_nothing():
+    """Calls no service, so there is no point at which a fault could disturb it."""
     pass

@@ -55,6 +55,7 @@ class RealServerTest(unittest.TestCase):
                 self.perform(name)
         for action in actions:
             self.perform(action)
+
         if any("dump" in role for role in roles.values()):
             before = self.perform("dump")
             self.check_model(operations)
@@ -63,7 +64,11 @@ class RealServerTest(unittest.TestCase):
             self.check_watch("write" if "write" in operations else "add")
 
     def check_model(self, operations):
-        key, first, second = "k000", self.new_value(), self.new_value()
+        """Performs each of the operations, and checks that a read sees its effect."""
+        key = "k000"
+        first = self.new_value()
+        second = self.new_value()
+
         if "write" in operations:
             self.perform("write", key=key, value=first)
             self.assertEqual(self.perform("read", key=key), first)
@@ -81,14 +86,18 @@ class RealServerTest(unittest.TestCase):
             asked = [["r", "k002", None], ["append", "k002", first], ["r", "k002", None]]
             # Before the heal, a client may roll back of its own accord.
             steps = self.perform("txn", value=asked, final=True)
-            self.assertEqual(steps[2][2], [*(steps[0][2] or []), first])
+            before, _, after = [value for _function, _key, value in steps]
+            self.assertEqual(after, [*(before or []), first])
 
     def check_watch(self, write):
+        """Checks that a watch in one session reports a change that the operation `write` makes in another."""
         self.perform("watch", session=2, key="k001")
         value = self.new_value()
         self.send(write, session=1, key="k001", value=value)
-        while (line := self.receive()).get("value") != value:
+        line = self.receive()
+        while line.get("value") != value:
             self.assertIn(line["type"], ("ok", "change"), line)
+            line = self.receive()
         self.assertEqual((line["type"], line["session"], line["key"]), ("change", 2, "k001"))
 
     def new_value(self):

@@ -1,3 +1,5 @@
+"""Tests the client program for MariaDB against a real server."""
+
 import subprocess
 
 from real import RealServerTest

@@ -1,3 +1,5 @@
+"""Tests the client program for MongoDB against a real server."""
+
 import shutil
 import unittest
 

@@ -1,3 +1,5 @@
+"""Tests the client program for NATS against a real server."""
+
 from real import RealServerTest
 
 

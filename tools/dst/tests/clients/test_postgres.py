@@ -1,3 +1,5 @@
+"""Tests the client program for PostgreSQL against a real server."""
+
 import os
 import subprocess
 from pathlib import Path

@@ -1,3 +1,5 @@
+"""Tests the client program for Redis against a real server."""
+
 import subprocess
 import time
 
@@ -17,10 +19,10 @@ class Redis(RealServerTest):
 
     def test_cluster_of_one_server(self):
         self.start("redis-server", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1")
+        # Assign all slots to the server, as soon as it accepts commands.
+        assign_slots = ["redis-cli", "-e", "CLUSTER", "ADDSLOTSRANGE", "0", "16383"]
         deadline = time.monotonic() + PATIENCE
-        while subprocess.run(
-            ["redis-cli", "-e", "CLUSTER", "ADDSLOTSRANGE", "0", "16383"], capture_output=True
-        ).returncode:
+        while subprocess.run(assign_slots, capture_output=True).returncode != 0:
             self.assertLess(time.monotonic(), deadline)
             time.sleep(0.1)
         self.check("redis-cluster", "cluster", actions=["rewrite", "save"])

@@ -154,3 +154,22 @@ impl Drop for Browser {
         let _ = self.process.wait();
     }
 }
+
+/// Checks the page of a failing run, which `write_page` writes to the path that it is given.
+///
+/// The page must open at the failure without errors, its narrative must contain all `phrases`, a click on each sentence
+/// must select its event, and each tab must show something.
+#[track_caller]
+pub(crate) fn assert_page_explains(phrases: &[&str], write_page: impl FnOnce(&str)) {
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("run.html").display().to_string();
+    write_page(&page);
+
+    let mut browser = Browser::start();
+    browser.open(&format!("file://{page}"), (1600, 1000), "light");
+    let observed = browser.value(include_str!("page/narrative.js"));
+    let expected = json!({ "opensAtFailure": true, "drawsEvents": true, "deadSentences": [], "emptyTabs": [] });
+    assert_eq!(observed["behaviour"], expected);
+    crate::dst::assert_has(observed["text"].as_str().unwrap(), phrases);
+    assert_eq!(browser.errors, [""; 0]);
+}

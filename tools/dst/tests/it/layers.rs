@@ -103,7 +103,7 @@ fn modules_do_not_import_each_other_in_a_cycle() {
 }
 
 #[test]
-fn each_way_upwards_is_noticed() {
+fn each_form_of_upward_import_is_detected() {
     for line in [
         "use crate::report::run;",
         "crate::commands::main();",

@@ -1,7 +1,7 @@
-//! The commands over small systems. One test program, because linking takes the time. The tests with the real systems
-//! are in `tools/dev`.
+//! Tests of the commands, with small systems. They form one test program, because linking is slow. The tests with the
+//! example systems are in `tools/dev`.
 //!
-//! | module | what |
+//! | module | contents |
 //! |---|---|
 //! | [`dst`] | each command, called as a function |
 //! | [`browser`] | a headless Chromium, for pages |

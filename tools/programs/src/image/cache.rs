@@ -20,19 +20,30 @@ use super::store::{Store, sha256};
 use super::tree::Tree;
 use super::{checksums, config};
 
-pub(super) struct Cache(PathBuf);
+pub(super) struct Cache {
+    directory: PathBuf,
+}
 
 impl Cache {
+    /// Opens the cache, and creates its directory if necessary.
     pub(super) fn open() -> io::Result<Cache> {
-        let base = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-        let directory = base.unwrap_or(env::home_dir().unwrap_or_default().join(".cache")).join("seedbed/images");
-        fs::create_dir_all(&directory).and_then(|()| directory.canonicalize()).map(Cache).map_err(|error| {
-            Error::other(format!("cannot create the cache `{}`: {error}; set XDG_CACHE_HOME", directory.display()))
-        })
+        let base = match env::var_os("XDG_CACHE_HOME").map(PathBuf::from) {
+            Some(path) if path.is_absolute() => path,
+            _ => env::home_dir().unwrap_or_default().join(".cache"),
+        };
+        let path = base.join("seedbed/images");
+
+        let cannot_create = |error: Error| {
+            Error::other(format!("cannot create the cache `{}`: {error}; set XDG_CACHE_HOME", path.display()))
+        };
+        fs::create_dir_all(&path).map_err(cannot_create)?;
+        let directory = path.canonicalize().map_err(cannot_create)?;
+        Ok(Cache { directory })
     }
 
+    /// Creates a temporary directory within the cache, so that its files can be renamed into place.
     fn scratch(&self) -> io::Result<TempDir> {
-        TempDir::with_prefix_in("unpacking-", &self.0)
+        TempDir::with_prefix_in("unpacking-", &self.directory)
     }
 
     /// Unpacks an image unless the cache has it intact, and returns the path of its configuration.
@@ -43,7 +54,8 @@ impl Cache {
         if digests.len() != parts.layers.len() {
             return Err(Error::other(format!("expected {} layers, found {}", digests.len(), parts.layers.len())));
         }
-        let directory = self.0.join(sha256(digests.join(" ")));
+
+        let directory = self.directory.join(sha256(digests.join(" ")));
         let path = directory.join(format!("sha256-{}.json", sha256(&config)));
         if is_intact(&path) {
             return Ok(path);
@@ -51,47 +63,64 @@ impl Cache {
 
         let scratch = self.scratch()?;
         if !checksums::is_intact(&directory) {
-            let mut tree = Tree::new(scratch.path());
-            for (name, digest) in parts.layers.iter().zip(&digests) {
-                tree.apply(store.layer(name, digest, scratch.path())?)
-                    .map_err(|error| Error::other(format!("cannot unpack the layer `{name}`: {error}")))?;
-            }
-            let new = scratch.path().join("image");
-            fs::create_dir(&new)?;
-            tree.write(&new.join(ROOT))?;
-            checksums::write(&new)?;
-            if directory.exists() && !checksums::is_intact(&directory) {
-                // If this fails, another command has removed it.
-                _ = fs::rename(&directory, scratch.path().join("damaged"));
-            }
-            // Another command may have been faster.
-            fs::rename(new, &directory)
-                .or_else(|error| if checksums::is_intact(&directory) { Ok(()) } else { Err(error) })?;
+            let unpacked = unpack_layers(store, &parts.layers, &digests, scratch.path())?;
+            move_into_place(&unpacked, &directory, scratch.path())?;
         }
-        let new = scratch.path().join("config");
-        fs::write(&new, config)?;
-        fs::rename(new, &path).and(Ok(path))
+        let new_config = scratch.path().join("config");
+        fs::write(&new_config, config)?;
+        fs::rename(new_config, &path)?;
+        Ok(path)
     }
 
     /// Returns the configuration of the image that was fetched under a key. If there is none, `save` must write the
     /// image to the path that it is given.
-    pub(super) fn fetched(&self, key: &str, save: impl FnOnce(&str) -> io::Result<()>) -> io::Result<PathBuf> {
-        let link = self.0.join(format!("fetched-{}", sha256(key)));
+    pub(super) fn get_or_fetch(&self, key: &str, save: impl FnOnce(&str) -> io::Result<()>) -> io::Result<PathBuf> {
+        let link = self.directory.join(format!("fetched-{}", sha256(key)));
         if !fs::read_link(&link).is_ok_and(|config| is_intact(&config)) {
             let scratch = self.scratch()?;
             let saved = scratch.path().join("image");
-            let new = scratch.path().join("link");
             save(&saved.to_string_lossy())?;
-            symlink(self.unpack(&Store::open(&saved)?, None)?, &new)?;
-            fs::rename(new, &link)?;
+            let config = self.unpack(&Store::open(&saved)?, None)?;
+
+            let new_link = scratch.path().join("link");
+            symlink(config, &new_link)?;
+            fs::rename(new_link, &link)?;
         }
         fs::read_link(link)
     }
 }
 
+/// Unpacks the layers into a new entry below `scratch`, and returns the directory of that entry.
+fn unpack_layers(store: &Store, layers: &[String], digests: &[String], scratch: &Path) -> io::Result<PathBuf> {
+    let mut tree = Tree::new(scratch);
+    for (name, digest) in layers.iter().zip(digests) {
+        let layer = store.layer(name, digest, scratch)?;
+        tree.apply(layer).map_err(|error| Error::other(format!("cannot unpack the layer `{name}`: {error}")))?;
+    }
+
+    let entry = scratch.join("image");
+    fs::create_dir(&entry)?;
+    tree.write(&entry.join(ROOT))?;
+    checksums::write(&entry)?;
+    Ok(entry)
+}
+
+/// Renames a new entry to `destination`. A damaged entry at that place is first moved away, into `scratch`.
+fn move_into_place(entry: &Path, destination: &Path, scratch: &Path) -> io::Result<()> {
+    if destination.exists() && !checksums::is_intact(destination) {
+        // If this fails, another command has removed the damaged entry.
+        _ = fs::rename(destination, scratch.join("damaged"));
+    }
+    match fs::rename(entry, destination) {
+        // Another command has unpacked the same layers in the meantime.
+        Err(_) if checksums::is_intact(destination) => Ok(()),
+        result => result,
+    }
+}
+
 /// Whether the configuration of an image and the files beside it are as they were unpacked.
 fn is_intact(config: &Path) -> bool {
-    let has_its_digest =
-        fs::read(config).is_ok_and(|bytes| digest_of(config) == Some(format!("sha256:{}", sha256(bytes))));
+    let Ok(bytes) = fs::read(config) else { return false };
+    let has_its_digest = digest_of(config) == Some(format!("sha256:{}", sha256(bytes)));
     has_its_digest && config.parent().is_some_and(checksums::is_intact)
 }

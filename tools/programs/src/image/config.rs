@@ -51,9 +51,11 @@ pub(super) struct Config {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Healthcheck {
+    /// The command, as `["CMD", EXECUTABLE, ARGUMENTS..]` or `["CMD-SHELL", LINE]`.
     pub test: Option<Vec<String>>,
 }
 
+/// Parses a configuration file. Fails if the image is for another platform than linux/amd64.
 pub(super) fn parse(bytes: &[u8]) -> io::Result<ConfigFile> {
     let file: ConfigFile = serde_json::from_slice(bytes)
         .map_err(|error| io::Error::other(format!("its configuration is invalid: {error}")))?;

@@ -26,7 +26,7 @@ impl Check for Echoed {
     const NAME: &'static str = "echo";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
-        Ok(replies::echoed(&run.history.of::<Echo>(), |Echo(text)| Any::of(&text.as_str().into())).into())
+        Ok(replies::check_echoes(&run.history.of::<Echo>(), |Echo(text)| Any::of(&text.as_str().into())).into())
     }
 }
 
@@ -37,7 +37,7 @@ impl Check for UniqueIds {
     const NAME: &'static str = "unique-ids";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
-        Ok(replies::unique(&run.history.of::<Generate>()).into())
+        Ok(replies::check_unique_ids(&run.history.of::<Generate>()).into())
     }
 }
 

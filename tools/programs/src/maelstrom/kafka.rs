@@ -42,7 +42,7 @@ impl Request for LogOp {
     }
 }
 
-/// Applies [`kafka::check`]. The polls are final once the nodes must have converged.
+/// Applies [`kafka::check`]. A poll counts as final if it begins after the time by which the nodes must have converged.
 pub(super) struct Logs;
 
 impl Check for Logs {
@@ -50,8 +50,10 @@ impl Check for Logs {
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         let mut findings = kafka::check(&run.history.of::<LogOp>(), &|invoked| invoked >= converged_ns(run));
-        // A run without a heal has failed already.
-        findings.undecided.take_if(|_| run.healed_ns.is_none());
+        // A run that has ended before the heal has failed already, so it need not also be reported as undecided.
+        if run.healed_ns.is_none() {
+            findings.undecided = None;
+        }
         Ok(findings.into())
     }
 }

@@ -16,7 +16,8 @@ use crate::programs::base::template::CLIENT;
 use crate::programs::config::operations;
 use crate::programs::config::params::Params;
 use crate::programs::config::request::Requests;
-use crate::programs::config::role::{Role, Source, first_installed, installed};
+use crate::programs::config::role::Role;
+use crate::programs::config::source::{Source, first_installed, installed};
 use crate::programs::wire::SHELL;
 
 /// The system of a scenario with `name = "programs"`; see "Programs" in the Seedbed book. It holds `[system]` as
@@ -33,6 +34,7 @@ struct PlacedCommand<'a> {
 }
 
 impl Programs {
+    /// Whether `[system]` has a key.
     pub(super) fn has(&self, key: &str) -> bool {
         self.0.contains_key(key)
     }
@@ -56,19 +58,10 @@ impl Programs {
 
     /// Whether the client has an operation in some runs or in all. It may be within a draw.
     pub(super) fn may_have_operation(&self, name: &str) -> bool {
-        fn mentions(value: &Value, name: &str) -> bool {
-            match value {
-                Value::Table(table) => {
-                    table.contains_key(name) || table.get("one_of").is_some_and(|it| mentions(it, name))
-                }
-                Value::Array(items) => items.iter().any(|item| mentions(item, name)),
-                other => other.as_str() == Some(name),
-            }
-        }
         let Some(client) = self.role(CLIENT) else { return false };
         // A client program may have the operations of several models.
         let model = client.get("history").and_then(|history| history.get("model")?.as_str());
-        model != Some("list-append") && client.get("operations").is_some_and(|it| mentions(it, name))
+        model != Some("list-append") && client.get("operations").is_some_and(|operations| mentions(operations, name))
     }
 
     /// The names of the client program's custom operations.
@@ -92,8 +85,14 @@ impl Programs {
     }
 
     /// Returns the `image` of a role, given the name of the role or of one of its nodes.
-    fn image_of(&self, on: &str) -> Option<&str> {
-        let role = self.role(on).or_else(|| self.role(on.rsplit_once('-')?.0))?;
+    fn image_of(&self, name: &str) -> Option<&str> {
+        let role = match self.role(name) {
+            Some(role) => role,
+            None => {
+                let (role_name, _index) = name.rsplit_once('-')?;
+                self.role(role_name)?
+            }
+        };
         role.get("image")?.as_str()
     }
 
@@ -106,35 +105,49 @@ impl Programs {
         self.files().filter_map(|entry| entry.get("host")?.as_str()).collect()
     }
 
-    /// The executables of the roles and their versions, and those that steps and requests run. Each is listed once.
-    /// Those in images are left out.
+    /// Returns the executables that the host must provide for the roles, their versions, the steps and the requests.
+    /// Each is listed once. A role with an image needs none.
     pub(super) fn executables(&self) -> Vec<Executable> {
-        let mut all = Vec::from_iter(first_installed(&self.read::<Vec<String>>("installation")));
-        let mut commands = Vec::new();
+        let mut all = Vec::new();
+        all.extend(first_installed(&self.read::<Vec<String>>("installation")));
         for (name, role) in self.roles() {
-            let versions = entries(role.get("versions")).filter_map(|(_, command)| command.as_str()).map(installed);
             if self.image_of(name).is_none() {
                 all.extend(role.as_table().and_then(|table| Source::in_table(table).executable()));
-                all.extend(versions);
+                let versions = entries(role.get("versions")).filter_map(|(_, command)| command.as_str());
+                all.extend(versions.map(installed));
             }
-            for requests in requests_of(role) {
-                add_commands(requests, name, &mut commands);
-            }
-        }
-        for steps in self.actions().map(|(_, steps)| steps).chain(self.0.get("setup")) {
-            add_commands(steps, CLIENT, &mut commands);
         }
 
         // A shell line copies the host's files to the disk.
         if self.files().any(|entry| entry.get("host").is_some() && may_be_writable(entry)) {
             all.push(installed(SHELL));
         }
-        commands.retain(|command| self.image_of(command.on).is_none());
-        all.extend(commands.iter().map(|command| installed(command.executable)));
+        for command in self.commands() {
+            if self.image_of(command.on).is_none() {
+                all.push(installed(command.executable));
+            }
+        }
 
         let mut names = BTreeSet::new();
         all.retain(|executable| names.insert(executable.name().to_owned()));
         all
+    }
+
+    /// Returns the commands that the requests of the roles, the actions and the setup run.
+    fn commands(&self) -> Vec<PlacedCommand<'_>> {
+        let mut commands = Vec::new();
+        for (name, role) in self.roles() {
+            for requests in requests_of(role) {
+                add_commands(requests, name, &mut commands);
+            }
+        }
+        for (_, steps) in self.actions() {
+            add_commands(steps, CLIENT, &mut commands);
+        }
+        if let Some(steps) = self.0.get("setup") {
+            add_commands(steps, CLIENT, &mut commands);
+        }
+        commands
     }
 
     /// Returns the first error in the parameters of a run, which includes any disagreement with the declared table.
@@ -182,20 +195,25 @@ impl Programs {
     fn is_role_unchanged(&self, name: &str, role: &Role, declared: &[Executable]) -> bool {
         let Some(written) = self.role(name) else { return false };
 
-        let versions = role.versions.values().map(|command| installed(command));
-        let mut executables = versions.chain(role.executable());
+        let mut executables = Vec::from_iter(role.versions.values().map(|command| installed(command)));
+        executables.extend(role.executable());
+        let mut requests = vec![&role.init, &role.after_start, &role.dump];
+        requests.extend(role.operations.all());
+        if let Some(connect) = &role.connect {
+            requests.push(&connect.handshake);
+        }
+        let runs_same_programs = role.image.as_deref() == self.image_of(name)
+            && executables.iter().all(|executable| self.is_declared(executable, declared))
+            && requests.iter().all(|requests| self.are_commands_declared(requests, declared));
 
-        let handshake = role.connect.as_ref().map(|connect| &connect.handshake);
-        let mut requests = role.operations.all().chain([&role.init, &role.after_start, &role.dump]).chain(handshake);
-
+        // These keys decide which workloads, checks and obligations the manifest has.
         let has_operations = !role.operations.is_empty();
-        executables.all(|executable| self.is_declared(&executable, declared))
-            && role.image.as_deref() == self.image_of(name)
-            && requests.all(|requests| self.are_commands_declared(requests, declared))
-            && has_operations == written.get("operations").is_some()
+        let has_same_keys = has_operations == written.get("operations").is_some()
             && role.tests.is_some() == written.get("tests").is_some()
-            && (name != CLIENT || self.custom_operations().eq(&role.custom))
-            && role.ready.is_some() == written.get("ready").is_some()
+            && role.ready.is_some() == written.get("ready").is_some();
+        let has_same_custom_operations = name != CLIENT || self.custom_operations().eq(&role.custom);
+
+        runs_same_programs && has_same_keys && has_same_custom_operations
     }
 
     fn are_commands_declared(&self, requests: &Requests, declared: &[Executable]) -> bool {
@@ -216,8 +234,26 @@ impl Programs {
 
 /// As [`Role::has_program`], for the table of the role `client`.
 pub(super) fn has_program(client: &Value) -> bool {
-    let is_built_in = client.get("operations").map_or(client.get("connect").is_some(), Value::is_table);
-    ["command", "bin"].iter().any(|key| client.get(key).is_some()) || (client.get("image").is_some() && !is_built_in)
+    if client.get("command").is_some() || client.get("bin").is_some() {
+        return true;
+    }
+    // The built-in client can have an image too, in which its commands run.
+    let is_built_in = match client.get("operations") {
+        Some(operations) => operations.is_table(),
+        None => client.get("connect").is_some(),
+    };
+    client.get("image").is_some() && !is_built_in
+}
+
+/// Whether the value of `operations` names an operation, directly or in any alternative of a `one_of`.
+fn mentions(operations: &Value, name: &str) -> bool {
+    match operations {
+        Value::Table(table) => {
+            table.contains_key(name) || table.get("one_of").is_some_and(|choices| mentions(choices, name))
+        }
+        Value::Array(items) => items.iter().any(|item| mentions(item, name)),
+        other => other.as_str() == Some(name),
+    }
 }
 
 /// The entries of a table. There are none if the value is absent, or is not a table.
@@ -232,12 +268,15 @@ fn may_be_writable(entry: &Value) -> bool {
 }
 
 /// The values in the table of a role that can run commands.
-fn requests_of(role: &Value) -> impl Iterator<Item = &Value> {
-    let own = ["init", "after_start", "dump"].into_iter().filter_map(|key| role.get(key));
-    let handshake = role.get("connect").and_then(|connect| connect.get("handshake"));
-    let operations = entries(role.get("operations")).map(|(_, requests)| requests);
-    let health_check = role.get("ready").and_then(|ready| ready.get("check"));
-    own.chain(handshake).chain(health_check).chain(operations)
+fn requests_of(role: &Value) -> Vec<&Value> {
+    let mut all = Vec::new();
+    for key in ["init", "after_start", "dump"] {
+        all.extend(role.get(key));
+    }
+    all.extend(role.get("connect").and_then(|connect| connect.get("handshake")));
+    all.extend(role.get("ready").and_then(|ready| ready.get("check")));
+    all.extend(entries(role.get("operations")).map(|(_, requests)| requests));
+    all
 }
 
 /// Adds the commands that a request or a list of requests runs. A request without the key `on` runs on `default_on`.

@@ -33,19 +33,18 @@ use std::any::Any;
 use std::collections::BTreeMap;
 
 use seedbed::scenario::Diagnostic;
-use seedbed::system::{ObligationKind, Swarm, skip_trial};
+use seedbed::system::{ObligationKind, Swarm, skip_smoke_test};
 use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
 use toolchains::test::suite::ORACLE;
 
 use crate::image::Image;
 use base::template::CLIENT;
-use clients::{checks, connect, custom, mixed, program, read_all, restart, suite, trial};
+use clients::{checks, connect, custom, mixed, program, read_all, restart, smoke_test, suite};
 use config::events::{Event, READY, event_name};
 use config::folds::{Candidates, Invariant, Metrics, Selector};
 use config::operations::COMMAND;
 use config::params::Params;
-use config::role::Role;
-pub(crate) use config::role::Source;
+pub(crate) use config::source::Source;
 pub(crate) use declared::Programs;
 
 pub(crate) const NAME: &str = "programs";
@@ -53,6 +52,32 @@ pub(crate) const NAME: &str = "programs";
 /// The values for the last argument of [`Manifest::named_event`]. A run fails if a required event never occurs.
 const REQUIRED: bool = true;
 const OPTIONAL: bool = false;
+
+/// The features of a scenario that decide which workloads and checks its client has.
+struct ClientFeatures {
+    /// The client is a program that chooses its own operations, and prints them.
+    prints_history: bool,
+    /// The built-in client chooses the operations.
+    has_operations: bool,
+    has_watches: bool,
+    /// The client has neither a program nor operations.
+    only_connects: bool,
+    is_suite: bool,
+    compares_replicas: bool,
+    compares_restarts: bool,
+}
+
+impl ClientFeatures {
+    const ALL: ClientFeatures = ClientFeatures {
+        prints_history: true,
+        has_operations: true,
+        has_watches: true,
+        only_connects: true,
+        is_suite: true,
+        compares_replicas: true,
+        compares_restarts: true,
+    };
+}
 
 impl Programs {
     /// Declares what the nodes need from the host.
@@ -71,59 +96,74 @@ impl Programs {
         }
     }
 
+    fn client_features(&self) -> ClientFeatures {
+        // There is no client if `dst` describes the system without a scenario. It then lists everything.
+        let Some(client) = self.role(CLIENT) else { return ClientFeatures::ALL };
+
+        let has_program = declared::has_program(client);
+        let has_operations = client.get("operations").is_some();
+        let is_suite = client.get("tests").is_some();
+        let has_dumps = self.any_role_has("dump");
+        ClientFeatures {
+            prints_history: has_program && !is_suite && !has_operations,
+            has_operations,
+            has_watches: self.may_have_operation("watch"),
+            only_connects: !has_program && !has_operations,
+            is_suite,
+            compares_replicas: has_dumps && !is_suite,
+            compares_restarts: has_dumps && self.custom_operations().any(|name| name == COMMAND),
+        }
+    }
+
     /// Declares the workloads and the checks that suit the scenario's kind of client.
     fn declare_clients(&self, m: &mut Manifest<Self>) {
-        // There is no client if `dst` describes the system without a scenario. It then lists everything.
-        let client = self.role(CLIENT);
-        let client_has = |key| client.is_none_or(|client| client.get(key).is_some());
-        let has_program = client.is_none_or(declared::has_program);
-        let has_operations = client_has("operations");
-        let only_connects = !has_program && !has_operations;
-        let is_suite = client.is_some() && client_has("tests");
-
-        if has_program && !is_suite && (client.is_none() || !has_operations) {
+        let features = self.client_features();
+        if features.prints_history {
             m.workload("program", program::run);
         }
-        if has_operations {
+        if features.has_operations {
             m.workload("mixed", mixed::run).precondition("mixed", mixed::check).workload("read-all", read_all::run);
             m.suggest_on(Phase::Final, "read-all", "client-0");
         }
-        if (has_program && !is_suite) || has_operations {
+
+        if features.prints_history || features.has_operations {
+            let client = self.role(CLIENT);
             m.some_ops::<Printed>(|kind| client.is_none_or(|client| declared::may_record(client, kind)));
             m.check::<checks::HistoryIsLinearizable>().check::<checks::TransactionsAreIsolated>();
             m.check::<checks::HistoryFitsModel>();
         }
-        if has_operations {
+        if features.has_operations {
             m.check::<checks::RepliesAreIntact>().check::<checks::VersionsHold>().check::<checks::ServersServe>();
         }
-        if has_operations || self.has("actions") {
+        if features.has_operations || self.has("actions") {
             m.check::<checks::RepliesAreUnderstood>();
         }
-        if client.is_none() || self.may_have_operation("watch") {
+        if features.has_watches {
             m.check::<checks::WatchesHold>();
         }
-        if client.is_none() || (self.any_role_has("dump") && !is_suite) {
+        if features.compares_replicas {
             m.check::<checks::ReplicasAgree>().named_event(read_all::AGREED, &[], OPTIONAL);
         }
         if self.custom_operations().next().is_some() {
             m.ops::<custom::Custom>();
         }
-        if client.is_none() || (self.any_role_has("dump") && self.custom_operations().any(|name| name == COMMAND)) {
+
+        if features.compares_restarts {
             m.workload("restart", restart::run).check::<checks::RestartsChangeNothing>();
             m.named_event(restart::DUMPED, &[], OPTIONAL);
         }
-        if client.is_none() || only_connects {
+        if features.only_connects {
             m.workload("connect", connect::any).workload("connect-all", connect::all).ops::<connect::Connection>();
             m.suggest_on(Phase::Final, "connect-all", "client-0");
         }
-        if client_has("tests") {
+        if features.is_suite {
             m.workload("tests", suite::during_faults).workload("tests-after-heal", suite::after_heal);
             m.ops::<suite::Tests>().suggest_on(Phase::Final, "tests-after-heal", "client-0");
         }
         m.client_role(CLIENT);
     }
 
-    /// Declares what the scenario has that only this system can count.
+    /// Declares the parts of the scenario that must take effect in some run, and that the harness cannot count itself.
     fn declare_obligations(&self, m: &mut Manifest<Self>) {
         const IS_OPTIONAL: bool = false;
         if self.role(CLIENT).is_some_and(declared::has_program) {
@@ -137,6 +177,7 @@ impl Programs {
         for name in self.custom_operations() {
             m.obligation(ObligationKind::Operation, name, "roles.client.custom", IS_OPTIONAL);
         }
+
         let is_suite = self.role(CLIENT).is_some_and(|client| client.get("tests").is_some());
         if !is_suite && let Some((name, _)) = self.roles().find(|(_, role)| role.get("dump").is_some()) {
             m.obligation(ObligationKind::Comparison, checks::DUMP, &format!("roles.{name}.dump"), IS_OPTIONAL);
@@ -160,7 +201,7 @@ impl Programs {
 
         // Only `ready.line` causes the event.
         let mut conditions = self.roles().filter_map(|(_, role)| role.get("ready"));
-        if conditions.any(|ready| ready.is_table() && ready.get("port").or(ready.get("check")).is_none()) {
+        if conditions.any(|ready| ready.is_table() && ready.get("port").is_none() && ready.get("check").is_none()) {
             m.named_event(&event_name(READY), &[], REQUIRED);
         }
     }
@@ -174,6 +215,7 @@ impl Programs {
             let is_required = !event.optional && !is_forbidden;
             m.named_event(&event_name(name), &event.field_names(), is_required);
         }
+
         for (name, invariant) in invariants {
             let check = format!("invariant:{name}");
             if !invariant.never {
@@ -186,8 +228,8 @@ impl Programs {
             m.named_selector(&name, move |on| selector.subscribe(on), Candidates::nodes);
         }
 
-        // The validation of the parameters reports an error.
-        let Metrics { work, consistency } = Metrics::of(&events).unwrap_or_default();
+        // An error can be ignored here, because the validation of the parameters reports it.
+        let Metrics { work, consistency } = Metrics::from_events(&events).unwrap_or_default();
         if let Some(event) = work {
             m.named_work(&event_name(&event));
         }
@@ -199,20 +241,24 @@ impl Programs {
 
 /// The workload `ready`: it waits for the servers, runs the steps of `setup`, and tries the operations or the tests.
 async fn get_ready(cx: Client<Params>, _: NoArgs) {
-    let has_operations = !cx.params.roles[CLIENT].operations.is_empty();
     if cx.index != 0 {
         return;
     }
     let is_set_up = setup::run(&cx.params).await;
-    if is_set_up && cx.params.roles[CLIENT].tests.is_some() {
-        suite::end_setup(&cx.params).await;
-    }
-    if !is_set_up || !has_operations {
+    if !is_set_up {
         return;
     }
-    // `skip_trial` records that the trial was skipped, so it must be called only if there is one to skip.
-    if cx.params.trial || !skip_trial() {
-        trial::run(&cx.params).await;
+
+    let client = &cx.params.roles[CLIENT];
+    if client.tests.is_some() {
+        suite::end_setup(&cx.params).await;
+    }
+    if client.operations.is_empty() {
+        return;
+    }
+    // `skip_smoke_test` records that the smoke test was skipped, so it must be called only if there is one to skip.
+    if cx.params.smoke_test || !skip_smoke_test() {
+        smoke_test::run(&cx.params).await;
     }
 }
 
@@ -246,7 +292,7 @@ impl System for Programs {
             && let Some(params) = params()
             && self.first_error(&params).is_none()
         {
-            return setup::hold_images(&params, date);
+            return setup::hold_initial_disks(&params, date);
         }
         Ok(Box::new(()))
     }
@@ -263,22 +309,26 @@ impl System for Programs {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        // A program that chooses its own operations may write the same values again after a restart.
-        let is_driven = |client: &Role| !client.has_program() || client.operations.are_calls();
-        let client_restarts = params.roles.get(CLIENT).is_some_and(is_driven);
-        // The workload `restart` needs the faults of its episode.
-        let has_operations = params.roles.get(CLIENT).is_some_and(|client| !client.operations.is_empty());
-        let workloads = Vec::from_iter(has_operations.then(|| "mixed".to_owned()));
-        let has_suite = params.roles.get(CLIENT).is_some_and(|client| client.tests.is_some());
-        let points = has_suite.then_some(suite::POINTS_PER_SWARM);
         // Most servers exit at a disk error by design, and an action such as a promotion is safe only at some times.
-        Swarm {
+        let mut swarm = Swarm {
             disk_errors: false.into(),
             actions: Some(Vec::new()),
-            client_restarts,
-            workloads,
-            points,
+            client_restarts: false,
+            workloads: Vec::new(),
+            points: None,
             ..Swarm::default()
+        };
+        let Some(client) = params.roles.get(CLIENT) else { return swarm };
+
+        // A program that chooses its own operations may write the same values again after a restart.
+        swarm.client_restarts = !client.has_program() || client.operations.are_calls();
+        if !client.operations.is_empty() {
+            // The workload `restart` is not drawn, because it needs the faults of its episode.
+            swarm.workloads.push("mixed".to_owned());
         }
+        if client.tests.is_some() {
+            swarm.points = Some(suite::POINTS_PER_SWARM);
+        }
+        swarm
     }
 }

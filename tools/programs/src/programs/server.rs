@@ -35,11 +35,15 @@ const START_LIMIT: u32 = 5;
 /// How much longer a server stays down once it has started more than [`START_LIMIT`] times in the setup.
 const SLOW_RESTART: Duration = Duration::from_secs(2);
 
+/// How often [`too_many_refuse`] looks at the servers.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
 thread_local! {
     // Each run has a thread of its own. `Params` cannot hold this, since a fault can give a node other parameters.
     static STARTS: RefCell<BTreeMap<NodeId, Starts>> = RefCell::default();
 }
 
+/// When and how often a server has booted.
 #[derive(Clone, Copy, Default)]
 struct Starts {
     /// The time of the last start, in virtual nanoseconds.
@@ -52,7 +56,19 @@ fn starts_of(server: NodeId) -> Starts {
     STARTS.with_borrow(|starts| starts.get(&server).copied().unwrap_or_default())
 }
 
-/// When a server has booted last, in virtual nanoseconds.
+fn count_start(server: NodeId) {
+    let mut starts = starts_of(server);
+    starts.last_ns = history::now_ns();
+    if setup_time_left().is_some() {
+        starts.in_setup += 1;
+    }
+    if quiet_time_left().is_some() {
+        starts.since_heal += 1;
+    }
+    STARTS.with_borrow_mut(|all| all.insert(server, starts));
+}
+
+/// The time of a server's latest boot, in virtual nanoseconds.
 pub(crate) fn booted_ns(server: NodeId) -> u64 {
     starts_of(server).last_ns
 }
@@ -76,35 +92,31 @@ pub(crate) fn surviving(params: &Params) -> Vec<&Node> {
 /// Completes when a server refuses to start, and at least half of the servers of its role are lost. The others then
 /// have no majority, and cannot be expected to serve.
 pub(crate) async fn too_many_refuse(params: &Params) {
-    let servers = || params.nodes().iter().filter(|node| node.role != CLIENT);
-    if !servers().any(|server| has_had_disk_fault(server.id)) {
+    let servers = Vec::from_iter(params.nodes().iter().filter(|node| node.role != CLIENT));
+    if !servers.iter().any(|server| has_had_disk_fault(server.id)) {
         return pending().await;
     }
-    let lacks_majority = |role: &String| {
-        let lost = servers().filter(|server| server.role == *role && is_lost(server.id)).count();
-        2 * lost >= params.roles[role].count
-    };
-    while !servers().any(|server| refuses_to_start(server.id) && lacks_majority(&server.role)) {
-        time::sleep(Duration::from_millis(500)).await;
+    while !servers.iter().any(|server| refuses_to_start(server.id) && lacks_majority(params, &server.role)) {
+        time::sleep(POLL_INTERVAL).await;
     }
+}
+
+fn lacks_majority(params: &Params, role: &str) -> bool {
+    let lost = params.nodes().iter().filter(|node| node.role == role && is_lost(node.id)).count();
+    2 * lost >= params.roles[role].count
 }
 
 /// The code that a server runs at each boot.
 pub(crate) async fn serve(params: Rc<Params>) {
     let this = node::this();
-    STARTS.with_borrow_mut(|starts| {
-        let starts = starts.entry(this).or_default();
-        starts.last_ns = history::now_ns();
-        starts.in_setup += u32::from(setup_time_left().is_some());
-        starts.since_heal += u32::from(quiet_time_left().is_some());
-    });
+    count_start(this);
     if refuses_to_start(this) {
         note_excuse(Excuse::RefusedStart);
         note_hint(format!("{} refuses to start after a fault of its disk, and is left down", this.name()));
         return pending().await;
     }
 
-    // Without a health check, only the failures of its clients would show this.
+    // Without a health check, only the failures of its clients would show that the server has exited.
     if setup_time_left().is_some() && starts_of(this).in_setup > 1 && params.roles[CLIENT].tests.is_some() {
         let name = this.name();
         note_hint(format!("{name} has restarted during the setup; `--node {name} --kind log` shows its output"));
@@ -121,6 +133,7 @@ pub(crate) async fn serve(params: Rc<Params>) {
     }
     setup::prepare(&params).await;
     params.starts.borrow_mut().entry(this).or_default().has_started = true;
+
     let server = params.program();
     let role = params.this().role.clone();
     let (ready_sender, ready_lines) = mpsc::unbounded_channel();
@@ -166,6 +179,8 @@ fn watcher(params: Rc<Params>, ready_sender: mpsc::UnboundedSender<()>) -> impl 
             Some(Ready::Line(pattern)) => search::captures(&pattern.0, line).is_some(),
             _ => false,
         };
+
+        // The setup waits for `is_ready`, and shows the last lines if it fails.
         if is_ready || setup_time_left().is_some() {
             let mut starts = params.starts.borrow_mut();
             let start = starts.entry(this).or_default();
@@ -175,6 +190,7 @@ fn watcher(params: Rc<Params>, ready_sender: mpsc::UnboundedSender<()>) -> impl 
                 start.last_lines.pop_front();
             }
         }
+
         if is_ready {
             _ = ready_sender.send(());
             event::observe_named(&events::event_name(READY), toml::Table::new());

@@ -15,6 +15,7 @@ const STACK_LINES: usize = 200;
 #[derive(Default)]
 pub(super) struct Excerpt {
     first: Vec<String>,
+    /// The number of lines that were dropped between `first` and `last`.
     omitted: usize,
     last: VecDeque<String>,
     /// The number of lines since the stacks began.
@@ -23,14 +24,18 @@ pub(super) struct Excerpt {
 
 impl Excerpt {
     pub(super) fn push(&mut self, line: &str, part: OutputPart) {
-        self.stack_lines = match part {
-            OutputPart::Own => 0,
-            OutputPart::Stacks if self.stack_lines < STACK_LINES => self.stack_lines + 1,
-            OutputPart::Stacks | OutputPart::Framing => return,
-        };
-        if self.first.len() < FIRST_LINES {
-            return self.first.push(line.to_owned());
+        match part {
+            OutputPart::Framing => return,
+            OutputPart::Stacks if self.stack_lines >= STACK_LINES => return,
+            OutputPart::Stacks => self.stack_lines += 1,
+            OutputPart::Own => self.stack_lines = 0,
         }
+        if self.first.len() < FIRST_LINES {
+            self.first.push(line.to_owned());
+            return;
+        }
+
+        // Stack traces get additional room, so that they do not displace the message that precedes them.
         self.last.push_back(line.to_owned());
         let surplus = self.last.len().saturating_sub(LAST_LINES + self.stack_lines);
         self.last.drain(..surplus);
@@ -40,9 +45,12 @@ impl Excerpt {
 
 impl fmt::Display for Excerpt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let gap = (self.omitted > 0).then(|| format!("[{} lines omitted]", self.omitted));
-        let lines = self.first.iter().chain(&gap).chain(&self.last);
-        f.write_str(Vec::from_iter(lines.map(String::as_str)).join("\n").trim_matches('\n'))
+        let mut lines = self.first.clone();
+        if self.omitted > 0 {
+            lines.push(format!("[{} lines omitted]", self.omitted));
+        }
+        lines.extend(self.last.iter().cloned());
+        f.write_str(lines.join("\n").trim_matches('\n'))
     }
 }
 
@@ -57,7 +65,10 @@ mod tests {
         let mut parts = OutputParts::default();
         let panic = ["panic: why", "goroutine 7 [running]:"];
         let lines = [&["first"][..], &["log"; 1000], &panic, &["frame"; 1000]].concat();
-        lines.into_iter().for_each(|line| excerpt.push(line, parts.of(line)));
+        for line in lines {
+            excerpt.push(line, parts.of(line));
+        }
+
         let shown = excerpt.to_string();
         assert!(shown.starts_with("first\nlog") && shown.contains("log\n[802 lines omitted]\nlog"));
         assert!(shown.contains("log\npanic: why\ngoroutine 7 [running]:\nframe"));

@@ -1,39 +1,41 @@
 //! The system `test`: an existing test, as a program on one node. `dst test` writes its scenarios.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `workloads` | runs the test, and reports its verdict |
+//! | `transcript`, `excerpt` | the failures in the output of a test, and the lines that their reports show |
+//! | `cluster` | the nodes and faults that a cluster test adds |
 
 mod cluster;
 mod excerpt;
 mod transcript;
+mod workloads;
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use seedbed::history::{self, Op};
 use seedbed::host::{Executables, Places};
 use seedbed::scenario::Diagnostic;
-use seedbed::sync::oneshot;
-use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System};
-use seedbed_linux::program::{Child, Executable, Program};
+use seedbed::{Cluster, Manifest, NoArgs, Phase, System};
+use seedbed_linux::program::{Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
-use toolchains::test::runner::{Ending, Judge, Runner, Verdict};
-use toolchains::test::{CLUSTER_BEGAN, FAILED, LEAKED, NAME, PANICKED, START, name_of_tests, places, variables};
+use toolchains::test::runner::Runner;
+use toolchains::test::{CLUSTER_BEGAN, NAME, START, places, variables};
 
 use crate::programs::{HistoryFitsModel, HistoryIsLinearizable, Printed, TransactionsAreIsolated};
-use crate::violations::{self, report_violation, report_violation_at};
-use cluster::TestCluster;
-use transcript::{Bug, Transcript};
+use crate::violations;
+use workloads::{Run, run, start};
 
 /// How long a test may be busy before that counts as a livelock. A test may well be busy for seconds, and libtest too
 /// warns about one only after a minute.
 const LIVELOCK: Duration = Duration::from_secs(60);
 
-/// It starts a command as a shell would, by the name and the PATH that the user has given.
+/// Commands are started through `env`, which looks them up in the `PATH` of the test as a shell would.
 const ENV: &str = "/usr/bin/env";
 
-/// The executable of a scenario, which is the same for all seeds.
+/// The keys of [`Params`] that determine the executable. It is built before any run, so they cannot be drawn.
 #[derive(Debug, Default, Deserialize, PartialEq)]
 #[serde(default)]
 pub(crate) struct Test {
@@ -97,15 +99,15 @@ impl System for Test {
         // Only the last phase ends with its workload, however long that takes.
         m.workload("idle", async |_, _: NoArgs| {}).workload("run", run).suggest(Phase::Final, "run");
         m.workload(START, start).allow_snapshots();
-        m.named_event(CLUSTER_BEGAN, &[], false).named_event(
-            cluster::EVENT,
-            &["name".to_owned(), "with".to_owned()],
-            false,
-        );
+
+        // Only cluster tests have events, and a history to check.
+        m.named_event(CLUSTER_BEGAN, &[], false);
+        m.named_event(cluster::EVENT, &["name".to_owned(), "with".to_owned()], false);
         m.ops::<Printed>()
             .check::<HistoryIsLinearizable>()
             .check::<TransactionsAreIsolated>()
             .check::<HistoryFitsModel>();
+
         m.ops::<Run>().named_invariant(NAME, violations::oracle);
     }
 
@@ -115,7 +117,9 @@ impl System for Test {
         let project = &expand(project);
         let flags = &Vec::from_iter(flags.iter().map(&expand));
         let target = &expand(target);
-        let go = GoCommand::new(project, flags, env.iter().map(|(name, value)| (name.clone(), expand(value))));
+        let env = env.iter().map(|(name, value)| (name.clone(), expand(value)));
+        let go = GoCommand::new(project, flags, env);
+
         for helper in helpers {
             m.executable(Executable::go_helper(go.clone(), &expand(helper)));
         }
@@ -131,7 +135,8 @@ impl System for Test {
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         let Params { runner, project, flags, plain_build, target, helpers, env, .. } = params.clone();
-        if *self != (Test { runner, project, flags, plain_build, target, helpers, env }) {
+        let drawn = Test { runner, project, flags, plain_build, target, helpers, env };
+        if drawn != *self {
             cluster.refuse(Diagnostic::error(
                 "`runner`, `project`, `flags`, `plain_build`, `target`, `helpers` and `env` cannot be drawn",
             ));
@@ -145,17 +150,7 @@ impl System for Test {
     }
 }
 
-/// The one operation of a run: the test with this name.
-#[derive(Clone, Debug, Hash, Serialize)]
-struct Run(String);
-
-impl Op for Run {
-    /// The exit code.
-    type Ret = i32;
-    const KINDS: &'static [&'static str] = &["test"];
-}
-
-/// Returns the function that replaces the placeholders in a setting.
+/// Returns a function that replaces `{project}` and `{home}` in a setting.
 fn expander() -> impl Fn(&String) -> String {
     let provided = Executables::provided();
     // The directories are noted with the first executable, and thus before any run.
@@ -163,6 +158,7 @@ fn expander() -> impl Fn(&String) -> String {
     move |text| places::expand(text, &places)
 }
 
+/// The program that runs the test.
 fn program(params: &Params) -> Program {
     let expand = expander();
     let program = Program::new(expand(&params.target)).args(params.args.iter().map(&expand));
@@ -174,6 +170,7 @@ fn equip(mut program: Program, params: &Params) -> Program {
     let Params { helpers, directory, cpus, overlays, env, pass_env, .. } = params;
     let expand = expander();
     program = program.current_dir(&expand(directory)).cpus(*cpus).livelock_after(LIVELOCK);
+
     for directory in overlays {
         program = program.overlay(expand(directory));
     }
@@ -181,6 +178,7 @@ fn equip(mut program: Program, params: &Params) -> Program {
     for helper in helpers.iter().map(&expand) {
         program = program.mount(&built[&helper], &helper);
     }
+
     for (name, value) in env {
         program = program.env(name, expand(value));
     }
@@ -188,88 +186,4 @@ fn equip(mut program: Program, params: &Params) -> Program {
         program = program.secret_env(name, &variables::get(name).expect("`build` has found the variable"));
     }
     program
-}
-
-/// A test executable that is running.
-struct Started {
-    child: Child,
-    seen: Rc<RefCell<(Box<dyn Judge>, Transcript)>>,
-    /// The test is held for as long as this exists.
-    hold: Option<oneshot::Sender<()>>,
-}
-
-seedbed::node_local! {
-    /// The test that the setup phase has started.
-    static STARTED: Cell<Option<Started>> = Cell::new(None);
-}
-
-impl Started {
-    fn new(params: &Params) -> Started {
-        let seen = Rc::new(RefCell::new((params.runner.judge(&params.tests), Transcript::new(params.runner))));
-        let by_output = seen.clone();
-        let by_failures = seen.clone();
-        let mut child = program(params).spawn();
-        child.close_stdin();
-        child.watch(move |line, _| {
-            let (judge, transcript) = &mut *by_output.borrow_mut();
-            judge.read(line);
-            transcript.push(line);
-        });
-        child.watch_failures(move || by_failures.borrow_mut().1.mark_failure());
-        Started { child, seen, hold: None }
-    }
-}
-
-/// The workload `start`: it runs the test for as long as all seeds would give it the same schedule.
-async fn start(cx: Client<Params>, _: NoArgs) {
-    let mut started = Started::new(&cx.params);
-    started.hold = started.child.hold_before_schedule().await;
-    STARTED.with(|kept| kept.set(Some(started)));
-}
-
-/// The workload `run`: it runs the test, or the rest of it, and reports the verdict of its runner.
-async fn run(cx: Client<Params>, _: NoArgs) {
-    let Params { target, tests, .. } = &*cx.params;
-    let test = name_of_tests(tests);
-    let call = history::invoke(Run(test.clone()));
-    let cluster = TestCluster::new(cx.params.clone());
-    if cx.params.runner == Runner::Cargo {
-        cluster.clone().serve();
-    }
-
-    let Started { mut child, seen, hold } = STARTED.with(Cell::take).unwrap_or_else(|| Started::new(&cx.params));
-    drop(hold);
-    let code = child.wait().await;
-
-    let (judge, transcript) = &*seen.borrow();
-    // Only the runner can fail the run. A panic alone does not, because a test may be expected to panic.
-    let verdict = judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() });
-    // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
-    if let Verdict::Skipped(why) = verdict {
-        call.note_error(why);
-        return call.fail();
-    }
-    call.ok(code);
-
-    match (verdict, child.leak()) {
-        (Verdict::Passed, Some(leak)) => report_violation(LEAKED, format!("the test {leak}")),
-        (Verdict::Passed | Verdict::Skipped(_), _) => {}
-        (Verdict::Missing, _) => report_violation("missing", format!("`{target}` has no test `{test}`")),
-        (Verdict::Failed(about, what), _) => {
-            let bugs = match about {
-                FAILED => transcript.bugs(),
-                PANICKED => vec![transcript.whole()],
-                // Where a test is at its time limit is a matter of chance.
-                _ => vec![Bug { place: None, ..transcript.whole() }],
-            };
-            for Bug { place, test, output } in bugs {
-                let named = test.map_or(String::new(), |test| format!(" after {test} had failed"));
-                report_violation_at(
-                    about,
-                    place.as_deref(),
-                    format!("the test {what}{named}\n{output}{}", cluster.last_output()),
-                );
-            }
-        }
-    }
 }

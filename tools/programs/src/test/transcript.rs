@@ -16,7 +16,7 @@ use super::excerpt::Excerpt;
 /// The most bugs that are reported for one run.
 const MAX_BUGS: usize = 10;
 
-/// If a failure belongs to no test in particular, this many of those that printed last are shown.
+/// If a failure belongs to no particular test, its report shows this many of the sections that have printed last.
 const MAX_SECTIONS: usize = 5;
 
 /// The beginning of a message of Go's `testing` package, which `t.Log` and `t.Error` print alike.
@@ -35,7 +35,10 @@ fn pattern(text: &str) -> Regex {
 
 /// The text of the one group that has matched.
 fn capture(pattern: &Regex, line: &str) -> Option<String> {
-    Some(pattern.captures(line)?.iter().skip(1).flatten().next()?.as_str().to_owned())
+    let captures = pattern.captures(line)?;
+    // The first capture is the whole match.
+    let group = captures.iter().skip(1).flatten().next()?;
+    Some(group.as_str().to_owned())
 }
 
 /// One of the failures of a run.
@@ -58,21 +61,30 @@ struct Section {
     place: Option<String>,
 }
 
+/// A message of Go's `testing` package, which may turn out to be that of a failure.
+struct GoMessage {
+    section: String,
+    place: String,
+}
+
 /// The output of one run.
 #[derive(Default)]
 pub(super) struct Transcript {
     runner: Runner,
     parts: OutputParts,
+    /// The number of lines so far.
     lines: usize,
     /// The sections of the tests that have not passed.
     sections: BTreeMap<String, Section>,
+    /// The name of the section to which the next line belongs.
     current: String,
-    /// The latest message of Go: its section and its place.
-    message: Option<(String, String)>,
-    /// The first panic, since it usually causes the others.
+    /// The latest message of a Go test.
+    message: Option<GoMessage>,
+    /// The place of the first panic, which usually causes any others.
     panic: Option<String>,
     /// The innermost frame of the last traceback of Python.
     exception: Option<String>,
+    /// The tests that a command, such as pytest, has named as failed.
     failed_tests: Vec<String>,
 }
 
@@ -85,8 +97,8 @@ impl Transcript {
         let part = self.parts.of(line);
         self.lines += 1;
         match self.runner {
-            Runner::Go => self.follow_go(line, part),
-            Runner::Cargo | Runner::Command => self.find_places(line),
+            Runner::Go => self.read_go_line(line, part),
+            Runner::Cargo | Runner::Command => self.read_other_line(line),
         }
         if part != OutputPart::Framing {
             let section = self.sections.entry(self.current.clone()).or_default();
@@ -97,85 +109,114 @@ impl Transcript {
 
     /// Notes that the latest message of a Go test was that of a failure.
     pub(super) fn mark_failure(&mut self) {
-        if let Some((name, place)) = self.message.take()
-            && let Some(section) = self.sections.get_mut(&name)
+        let message = self.message.take();
+        if let Some(GoMessage { section, place }) = message
+            && let Some(section) = self.sections.get_mut(&section)
         {
             section.place.get_or_insert(place);
         }
     }
 
-    fn follow_go(&mut self, line: &str, part: OutputPart) {
+    /// Tracks which Go test is printing, and the places of messages and panics.
+    fn read_go_line(&mut self, line: &str, part: OutputPart) {
         let resumed = ["=== CONT ", "=== NAME "].iter().find_map(|start| line.strip_prefix(start));
-        match (resumed, go_event(line)) {
-            (Some(name), _) | (_, Some((name, GoState::Running))) => self.current = name.trim().to_owned(),
-            (_, Some((name, GoState::Failed))) => {
-                self.current = name.to_owned();
-                self.sections.entry(name.to_owned()).or_default().has_failed = true;
+        if let Some(name) = resumed {
+            self.set_go_state(name, GoState::Running);
+        } else if let Some((name, state)) = go_event(line) {
+            self.set_go_state(name, state);
+        } else if part == OutputPart::Stacks {
+            let is_in_runtime = line.contains("/runtime/") || line.contains("/testing/");
+            if self.panic.is_none() && !is_in_runtime {
+                self.panic = capture(&GO_FRAME, line);
             }
-            (_, Some((name, _))) => {
-                self.sections.remove(name);
-                // What follows, such as the output of `TestMain`, must not be dropped with a test.
-                self.current = name.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned();
+        } else if line.starts_with("panic: ") || line.starts_with("fatal error: ") {
+            // Any stacks before this line were only logged, and are not those of the panic.
+            self.panic = None;
+        } else if line.contains(".go:")
+            && let Some(place) = capture(&GO_MESSAGE, line)
+        {
+            self.message = Some(GoMessage { section: self.current.clone(), place });
+        }
+    }
+
+    fn set_go_state(&mut self, test: &str, state: GoState) {
+        match state {
+            GoState::Running => self.current = test.trim().to_owned(),
+            GoState::Failed => {
+                self.current = test.to_owned();
+                self.sections.entry(test.to_owned()).or_default().has_failed = true;
             }
-            _ if part == OutputPart::Stacks => {
-                let is_of_runtime = ["/runtime/", "/testing/"].iter().any(|directory| line.contains(directory));
-                if self.panic.is_none() && !is_of_runtime {
-                    self.panic = capture(&GO_FRAME, line);
-                }
-            }
-            // Stacks before this line were only logged.
-            _ if line.starts_with("panic: ") || line.starts_with("fatal error: ") => self.panic = None,
-            _ => {
-                if let Some(place) = line.contains(".go:").then(|| capture(&GO_MESSAGE, line)).flatten() {
-                    self.message = Some((self.current.clone(), place));
-                }
+            GoState::Passed | GoState::Skipped | GoState::NotBegun => {
+                self.sections.remove(test);
+                // Later output, such as that of `TestMain`, belongs to the parent and must not be dropped.
+                self.current = test.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned();
             }
         }
     }
 
-    /// The cheap tests come first, because a test may print a great many lines.
-    fn find_places(&mut self, line: &str) {
+    /// Looks for a panic of Rust, a traceback of Python, or the name of a failed test. A cheap comparison precedes each
+    /// regular expression, because a test may print a great many lines.
+    fn read_other_line(&mut self, line: &str) {
         if self.panic.is_none() && line.contains(" panicked at ") {
             self.panic = capture(&RUST_PANIC, line);
         } else if line.starts_with("  File ") {
             self.exception = capture(&PYTHON_FRAME, line).map(|place| place.replace("\", line ", ":"));
         } else if line.starts_with(['F', 'E']) && self.runner == Runner::Command && self.failed_tests.len() < MAX_BUGS {
-            let test = capture(&FAILED_TEST, line).filter(|test| !self.failed_tests.contains(test));
-            self.failed_tests.extend(test);
+            let Some(test) = capture(&FAILED_TEST, line) else { return };
+            if !self.failed_tests.contains(&test) {
+                self.failed_tests.push(test);
+            }
         }
     }
 
     /// The bugs of a run whose tests have ended, and have reported that they failed. There is at least one.
     pub(super) fn bugs(&self) -> Vec<Bug> {
-        let of_command = |test: &String| Bug { place: Some(test.clone()), test: Some(test.clone()), ..self.whole() };
-        let mut bugs = Vec::from_iter(self.failed_tests.iter().map(of_command));
+        let mut bugs = Vec::new();
+        for test in &self.failed_tests {
+            bugs.push(Bug { place: Some(test.clone()), test: Some(test.clone()), ..self.as_one_bug() });
+        }
 
-        let failed = || self.sections.iter().filter(|(_, section)| section.has_failed);
-        for (name, section) in failed() {
-            // A test fails with each of its subtests.
-            let is_cause = section.place.is_some() || !failed().any(|(other, _)| is_ancestor(name, other));
-            let place = section.place.clone().unwrap_or_else(|| name.clone());
-            if is_cause && bugs.len() < MAX_BUGS && bugs.iter().all(|bug| bug.place.as_ref() != Some(&place)) {
-                let shown = self.sections.iter().filter(|(other, _)| *other == name || is_ancestor(other, name));
-                bugs.push(Bug { place: Some(place), test: None, output: join(shown.map(|(_, section)| section)) });
+        for (name, section) in self.sections.iter().filter(|(_, section)| section.has_failed) {
+            // A Go test fails whenever a subtest does. That is no further bug, unless it has an error of its own.
+            let is_cause = section.place.is_some() || !self.has_failed_subtest(name);
+            let place = section.place.as_ref().unwrap_or(name);
+            let is_new = bugs.iter().all(|bug| bug.place.as_ref() != Some(place));
+            if is_cause && is_new && bugs.len() < MAX_BUGS {
+                bugs.push(Bug { place: Some(place.clone()), test: None, output: self.output_with_ancestors(name) });
             }
         }
+
         if bugs.is_empty() {
-            let is_go = self.runner == Runner::Go;
-            bugs.push(if is_go { Bug { place: None, ..self.whole() } } else { self.whole() });
+            let mut bug = self.as_one_bug();
+            // A Go test that has ended regularly has not panicked, so any stack in its output was only logged.
+            if self.runner == Runner::Go {
+                bug.place = None;
+            }
+            bugs.push(bug);
         }
         bugs
     }
 
+    fn has_failed_subtest(&self, test: &str) -> bool {
+        self.sections.iter().any(|(name, section)| section.has_failed && is_ancestor(test, name))
+    }
+
+    fn output_with_ancestors(&self, test: &str) -> String {
+        let shown = self.sections.iter().filter(|(name, _)| *name == test || is_ancestor(name, test));
+        join(shown.map(|(_, section)| section))
+    }
+
     /// The run as one bug, as after a panic.
-    pub(super) fn whole(&self) -> Bug {
+    pub(super) fn as_one_bug(&self) -> Bug {
         let mut sections = Vec::from_iter(self.sections.values());
         sort::by_key(&mut sections, |section| section.latest);
-        let output = join(sections[sections.len().saturating_sub(MAX_SECTIONS)..].iter().copied());
+        let first_shown = sections.len().saturating_sub(MAX_SECTIONS);
+        let output = join(sections.into_iter().skip(first_shown));
         Bug { place: self.panic.clone().or_else(|| self.exception.clone()), test: None, output }
     }
 }
 
+/// Whether `test` contains `subtest`, as `T` contains `T/a/b`. The section with the empty name contains all tests.
 fn is_ancestor(test: &str, subtest: &str) -> bool {
     test.is_empty() || subtest.strip_prefix(test).is_some_and(|rest| rest.starts_with('/'))
 }
@@ -216,7 +257,7 @@ mod tests {
     #[test]
     fn a_panic_or_an_exception_has_the_place_of_its_cause() {
         let go = "panic: no|goroutine 7 [running]:|panic()|\t/go/src/runtime/panic.go:8 +0x2|f()|\t/a/f.go:9 +0x1";
-        assert_eq!(read(Runner::Go, go).whole().place.unwrap(), "f.go:9");
+        assert_eq!(read(Runner::Go, go).as_one_bug().place.unwrap(), "f.go:9");
         let rust = "thread 'a' (7) panicked at src/a.rs:3:9:|no|thread 'b' (6) panicked at src/a.rs:8:1:";
         assert_eq!(places(Runner::Cargo, rust), ["src/a.rs:3"]);
         let python = "  File \"/a/b.py\", line 3, in <module>|  File \"/a/c.py\", line 8, in f|KeyError";

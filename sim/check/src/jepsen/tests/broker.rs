@@ -21,10 +21,18 @@ struct Op {
     action: Action,
     invoked: usize,
     ended: usize,
-    /// The `:type` of the completion.
-    end: &'static str,
+    end: End,
 }
 
+/// The `:type` of a completion.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum End {
+    Ok,
+    Info,
+    Fail,
+}
+
+/// The state of a correct broker, which performs one operation at a time.
 #[derive(Clone, Default)]
 struct Broker {
     /// The messages that have never been delivered, in order.
@@ -41,15 +49,20 @@ impl Broker {
         match op.action {
             Action::Enqueue(value) => {
                 self.waiting.push(value);
-                self.owed.extend((op.end == "ok").then_some(value));
+                if op.end == End::Ok {
+                    self.owed.insert(value);
+                }
             }
-            Action::Dequeue(value) if op.end == "ok" && self.delivered.contains(&value) => {}
+            // A redelivery changes nothing.
+            Action::Dequeue(value) if op.end == End::Ok && self.delivered.contains(&value) => {}
             Action::Dequeue(value) => {
-                let place = self.waiting.iter().position(|it| *it == value || op.end == "info")?;
+                // A dequeue with an unknown outcome takes the first message.
+                let place = self.waiting.iter().position(|it| *it == value || op.end == End::Info)?;
                 if place > 0 && level != "eventual" {
                     return None;
                 }
-                self.delivered.insert(self.waiting.remove(place));
+                let message = self.waiting.remove(place);
+                self.delivered.insert(message);
             }
             Action::Ack(value) => {
                 self.owed.remove(&value);
@@ -61,45 +74,69 @@ impl Broker {
         Some(self)
     }
 
-    /// Whether it can perform all successful operations and some unknown ones, and owes nothing at a final drain.
+    /// Whether the broker can perform all successful operations and some unknown ones, in an order that respects real
+    /// time. If the history ends with an empty drain, no confirmed message may remain unacknowledged.
     fn explains(&self, ops: &[&Op], level: &str, is_drained: bool) -> bool {
-        let deadline = ops.iter().filter(|op| op.end == "ok").map(|op| op.ended).min();
+        let deadline = ops.iter().filter(|op| op.end == End::Ok).map(|op| op.ended).min();
         if deadline.is_none() && (self.owed.is_empty() || !is_drained) {
             return true;
         }
-        (0..ops.len()).any(|next| {
+
+        for (index, op) in ops.iter().enumerate() {
+            // An operation cannot come next if another one had already succeeded when it began.
+            if op.end == End::Fail || deadline.is_some_and(|deadline| op.invoked >= deadline) {
+                continue;
+            }
+            let Some(broker) = self.clone().after(op, level) else { continue };
+
             let mut rest = ops.to_vec();
-            let op = rest.remove(next);
-            let may_be_next = op.end != "fail" && deadline.is_none_or(|deadline| op.invoked < deadline);
-            may_be_next && self.clone().after(op, level).is_some_and(|it| it.explains(&rest, level, is_drained))
-        })
+            rest.remove(index);
+            if broker.explains(&rest, level, is_drained) {
+                return true;
+            }
+        }
+        false
     }
 }
 
-/// Histories whose dequeues return any of the messages so far, or now and then the next one.
+/// Random histories, which may or may not be legal. Most operations succeed, and overlap no later one.
 fn histories() -> impl Strategy<Value = Vec<Op>> {
-    let end = prop::sample::select(&["ok", "ok", "ok", "ok", "ok", "ok", "ok", "info", "info", "fail"][..]);
-    let overlap = prop::sample::select(&[0_usize, 0, 0, 1, 3][..]);
+    let end = prop::sample::select([vec![End::Ok; 7], vec![End::Info; 2], vec![End::Fail]].concat());
+    let overlap = prop::sample::select(vec![0_usize, 0, 0, 1, 3]);
     prop::collection::vec((0..12, 0..60_usize, overlap, end), 2..11).prop_map(|draws| {
         let mut ops: Vec<Op> = Vec::new();
         for (nth, (kind, choice, overlap, end)) in draws.into_iter().enumerate() {
+            // Invocations have even times, and completions have odd times.
             let invoked = 2 * nth;
-            let enqueues = ops.iter().filter(|op| matches!(op.action, Action::Enqueue(_))).count();
-            let value = choice % enqueues.max(1);
-            let has_received = |op: &Op| op.action == Action::Dequeue(value) && op.end == "ok" && op.ended < invoked;
-            let action = match kind {
-                _ if kind < 3 || nth == 0 => Action::Enqueue(enqueues),
-                3..9 if ops.iter().any(has_received) => Action::Ack(value),
-                _ if choice < 3 => Action::Dequeue(enqueues),
-                _ => Action::Dequeue(value),
-            };
+            let action = choose_action(&ops, invoked, kind, choice);
             ops.push(Op { action, invoked, ended: invoked + 2 * overlap + 1, end });
         }
         ops
     })
 }
 
-/// The rows of a history. They begin with a failed acknowledgement, since it may have no other.
+/// Turns two random numbers into the next action. `kind` selects its function, and `choice` its message.
+fn choose_action(earlier: &[Op], invoked: usize, kind: i32, choice: usize) -> Action {
+    let new_message = earlier.iter().filter(|op| matches!(op.action, Action::Enqueue(_))).count();
+    if kind < 3 || earlier.is_empty() {
+        return Action::Enqueue(new_message);
+    }
+
+    let message = choice % new_message;
+    let was_received =
+        earlier.iter().any(|op| op.action == Action::Dequeue(message) && op.end == End::Ok && op.ended < invoked);
+    if kind < 9 && was_received {
+        Action::Ack(message)
+    } else if choice < 3 {
+        // Now and then, a dequeue returns a message that has not been enqueued yet.
+        Action::Dequeue(new_message)
+    } else {
+        Action::Dequeue(message)
+    }
+}
+
+/// A history in the notation of [`edn`]. It begins with a failed acknowledgement, so that it is checked as a queue with
+/// acknowledgements even if it has no other.
 fn rows(ops: &[Op], is_drained: bool) -> String {
     let mut events = vec![(0, "0 invoke ack 0; 0 fail ack 0".to_owned())];
     for (process, op) in ops.iter().enumerate() {
@@ -110,9 +147,13 @@ fn rows(ops: &[Op], is_drained: bool) -> String {
         };
         let invocation = if matches!(op.action, Action::Dequeue(_)) { "dequeue nil" } else { &completion };
         events.push((op.invoked, format!("{process} invoke {invocation}")));
-        events.push((op.ended, format!("{process} {} {completion}", op.end)));
+        let end = format!("{:?}", op.end).to_lowercase();
+        events.push((op.ended, format!("{process} {end} {completion}")));
     }
-    events.extend(is_drained.then(|| (usize::MAX, "0 drain nil -> []".to_owned())));
+    if is_drained {
+        events.push((usize::MAX, "0 drain nil -> []".to_owned()));
+    }
+
     crate::sort::by_key(&mut events, |(time, _)| *time);
     Vec::from_iter(events.into_iter().map(|(_, row)| row)).join(";")
 }
@@ -143,7 +184,7 @@ fn each_level_adds_a_kind_of_violation() {
 #[test]
 fn an_unknown_outcome_excuses_the_loss_of_no_other_message() {
     let before = "0 enqueue 1; 0 enqueue 2; 1 invoke dequeue nil; 2 dequeue nil -> 1; 2 invoke ack 1";
-    decides(at_level(Model::Queue, "eventual"), before, "0 drain nil -> [2]", "0 drain nil -> [1]");
+    assert_pass_and_fail(at_level(Model::Queue, "eventual"), before, "0 drain nil -> [2]", "0 drain nil -> [1]");
     assert_eq!(verdict(before, at_level(Model::Queue, "eventual")), Unknown);
 }
 

@@ -49,7 +49,7 @@ fn error(rows: &str, options: impl Into<Options>) -> String {
 
 /// Asserts that the history passes if it ends with `right`, and fails with `wrong`.
 #[track_caller]
-fn decides(options: impl Into<Options>, before: &str, right: &str, wrong: &str) {
+fn assert_pass_and_fail(options: impl Into<Options>, before: &str, right: &str, wrong: &str) {
     let options = options.into();
     let of = |last| verdict(&format!("{before}; {last}"), options.clone());
     assert_eq!((of(right), of(wrong)), (Pass, Fail));
@@ -59,6 +59,6 @@ fn at_level(model: Model, level: &str) -> Options {
     Options { level: Some(level.to_owned()), ..model.into() }
 }
 
-fn beginning(model: Model, initial: &str) -> Options {
+fn with_initial(model: Model, initial: &str) -> Options {
     Options { initial: Some(initial.parse().unwrap()), ..model.into() }
 }

@@ -138,7 +138,7 @@ fn without_a_success_the_verdict_is_unknown() {
 
 #[test]
 fn completions_alone_have_only_the_order_of_their_process() {
-    decides(Model::Register, "0 ok write 1", "1 ok read nil", "0 ok read nil");
+    assert_pass_and_fail(Model::Register, "0 ok write 1", "1 ok read nil", "0 ok read nil");
 }
 
 #[test]
@@ -156,14 +156,14 @@ fn tuples_are_recognised_where_they_are_unambiguous() {
     assert_eq!(keys("0 txn [0 [[:w 1 1] [:w 2 1]]]", Model::MultiRegister), Some(1));
     assert_eq!(keys("0 txn [[:w 1 1] [:w 2 1]]", Model::MultiRegister), None);
     assert_eq!(keys("0 cas [nil 1]; 0 cas [1 nil]", Model::Register), None);
-    decides(
+    assert_pass_and_fail(
         Model::Register,
         "0 write [0 1]; 0 write [1 2]; 0 cas [0 [1 3]]",
         "0 read [0 nil] -> [0 3]",
         "0 read [1 nil] -> [1 3]",
     );
     let pairs = "0 write [1 2]; 0 cas [[1 2] [3 4]]";
-    decides(Model::Register, pairs, "0 read nil -> [3 4]", "0 read nil -> [1 2]");
+    assert_pass_and_fail(Model::Register, pairs, "0 read nil -> [3 4]", "0 read nil -> [1 2]");
     assert!(judged(&edn(pairs), Model::Register).unwrap().notes[0].contains("values of one object"));
     let forced = |independent| Options { independent: Some(independent), ..Model::Register.into() };
     let ambiguous = "0 write [1 2]; 0 write [3 4]; 0 read nil -> [1 2]";
@@ -176,7 +176,7 @@ fn tuples_are_recognised_where_they_are_unambiguous() {
 #[test]
 fn explanations_have_the_values_processes_and_lines_of_the_file() {
     let rows = "\"a\" write [:k -1]; \"a\" write [:k {:v 4000000000}] :time 7; :b read [:k nil] -> [:k -1] :time 5";
-    insta::assert_snapshot!("explanation", judged(&edn(rows), beginning(Model::Register, "\"none\"")).unwrap());
+    insta::assert_snapshot!("explanation", judged(&edn(rows), with_initial(Model::Register, "\"none\"")).unwrap());
     let rows = "0 txn [[:append :x \"a\"]]; 1 txn [[:r :x nil]]; 1 txn [[:r :x nil]] -> [[:r :x [\"a\"]]]";
     let said = judged(&edn(rows), Model::ListAppend).unwrap().to_string();
     assert!(said.contains("process 0, line 1 to line 2: append \"a\" to :x"), "{said}");
@@ -191,7 +191,7 @@ fn an_option_that_does_not_apply_is_an_error() {
     assert!(refused(Options::default()));
     assert!(refused(at_level(Model::Register, "serializable")) && refused(at_level(Model::Lock, "eventual")));
     assert!(refused(at_level(Model::Bank, "linearizable")) && refused(at_level(Model::ListAppend, "serialisable")));
-    assert!(refused(beginning(Model::Lock, "1")) && refused(beginning(Model::Counter, ":a")));
+    assert!(refused(with_initial(Model::Lock, "1")) && refused(with_initial(Model::Counter, ":a")));
     assert!(refused(Options { independent: Some(true), ..Model::Kv.into() }));
     assert!(refused(Options { allow_negative_balances: true, ..Model::Counter.into() }));
 }

@@ -1,11 +1,15 @@
-//! The accesses of a recording in the form in which the search orders them.
+//! Converts the accesses of a recording into *steps*, which the search puts in order.
+//!
+//! A step has a precondition on the contents of its key, and an effect on them. For example, a compare-and-set from 1
+//! to 2 requires the contents 1, and replaces them by 2. Contents are represented by hashes, so that the states of the
+//! search are cheap to copy and to compare.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use crate::hash::{FixedMap, mix};
 use crate::jepsen::Value;
-use crate::recording::changes::{Changes, describe};
+use crate::recording::changes::{Access, Changes, describe};
 use crate::recording::{Function, Moment, Numbers, Request, Scale};
 
 /// A hash of the contents of a key: that of its latest value, or for a set the sum of those of its elements.
@@ -13,6 +17,7 @@ pub(super) type Contents = u64;
 
 pub(super) const EMPTY: Contents = 0;
 
+/// What a step does to the contents of its key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     Read,
@@ -26,67 +31,121 @@ pub(super) enum Effect {
     Add(Contents),
 }
 
+/// One operation that the search must, or may, place in the order.
 pub(super) struct Step<'r> {
     pub request: &'r Request,
     /// When it must have taken effect. Without a deadline, the order may leave it out.
     pub deadline: Option<Moment>,
     pub numbers: Numbers,
     pub effect: Effect,
-    /// The contents that its key must have before it.
-    pub finds: Option<Contents>,
+    /// The contents that the key must have before the step, if they matter.
+    pub precondition: Option<Contents>,
     /// For the read of a set, its elements.
     elements: Option<BTreeSet<&'r Value>>,
 }
 
 /// The steps that can matter, in the order of their invocations.
-pub(super) fn of<'r>(changes: &Changes<'r>) -> Vec<Step<'r>> {
-    // A value that nobody has written gets a hash that no write has.
-    let hash = |key, value| mix(changes.index_of(key, value).map_or(u64::MAX, |index| index as u64 + 1));
-    let requests = || changes.accesses.iter().map(|access| access.request);
-    let old = |cas: &'r Request| cas.argument.items().filter(|_| cas.function == Function::Cas)?.first();
-    let compared: BTreeSet<Contents> = requests().filter_map(|cas| Some(hash(&cas.key, old(cas)?))).collect();
-
-    // A read of several values shows what each of them was appended to.
-    let mut readers: FixedMap<Contents, usize> = FixedMap::default();
-    let mut predecessors = FixedMap::default();
-    for read in requests().filter(|request| request.function == Function::Read && !changes.is_set()) {
-        let mut contents = EMPTY;
-        for value in changes.shown(read) {
-            let before = std::mem::replace(&mut contents, hash(&read.key, value));
-            predecessors.insert(contents, before);
-        }
-        *readers.entry(contents).or_default() += 1;
-    }
-
-    let mut steps = Vec::new();
+pub(super) fn build<'r>(changes: &Changes<'r>) -> Vec<Step<'r>> {
+    let mut builder =
+        Builder { changes, compared: BTreeSet::new(), readers: FixedMap::default(), predecessors: FixedMap::default() };
     for access in &changes.accesses {
-        let request = access.request;
-        let key = access.request.key.as_str();
-        let (effect, finds, elements) = match (request.function, request.written().map(|value| hash(key, value))) {
-            (Function::Read, _) if changes.is_set() => {
-                let elements: BTreeSet<&Value> = changes.shown(request).iter().collect();
-                let sum = elements.iter().fold(EMPTY, |sum, value| sum.wrapping_add(hash(key, value)));
-                (Effect::Read, Some(sum), Some(elements))
-            }
-            (Function::Read, _) => {
-                (Effect::Read, Some(changes.shown(request).last().map_or(EMPTY, |value| hash(key, value))), None)
-            }
-            (_, None) => (Effect::Delete, None, None),
-            // Any order is still valid without a write that nobody has seen.
-            (_, Some(contents)) if access.deadline.is_none() && !compared.contains(&contents) => continue,
-            (Function::Add, Some(element)) => (Effect::Add(element), None, None),
-            (function, Some(contents)) => {
-                let finds = match (function, old(request)) {
-                    (Function::Append, _) => predecessors.get(&contents).copied(),
-                    (_, Some(Value::Nil)) => Some(EMPTY),
-                    (_, old) => old.map(|old| hash(key, old)),
-                };
-                (Effect::Replace { contents, readers: readers.get(&contents).copied().unwrap_or(0) }, finds, None)
-            }
-        };
-        steps.push(Step { request, deadline: access.deadline, numbers: access.numbers, effect, finds, elements });
+        builder.observe(access.request);
     }
-    steps
+    changes.accesses.iter().filter_map(|access| builder.step(access)).collect()
+}
+
+/// The facts about each value that the steps need from other requests.
+struct Builder<'r, 'c> {
+    changes: &'c Changes<'r>,
+    /// The values that some compare-and-set expects.
+    compared: BTreeSet<Contents>,
+    /// For each value, the number of reads that have returned it as the latest one.
+    readers: FixedMap<Contents, usize>,
+    /// For each value that was read, the value to which it was appended.
+    predecessors: FixedMap<Contents, Contents>,
+}
+
+impl<'r> Builder<'r, '_> {
+    fn hash(&self, key: &'r str, value: &'r Value) -> Contents {
+        match self.changes.index_of(key, value) {
+            // The hash of 0 would be `EMPTY`.
+            Some(index) => mix(index as u64 + 1),
+            // A value that nobody has written gets a hash that no write has.
+            None => mix(u64::MAX),
+        }
+    }
+
+    /// Notes the values that a request expects or has read.
+    fn observe(&mut self, request: &'r Request) {
+        if let Some(expected) = expected_value(request) {
+            let contents = self.hash(&request.key, expected);
+            self.compared.insert(contents);
+        }
+
+        if request.function == Function::Read && !self.changes.is_set() {
+            let mut latest = EMPTY;
+            for value in self.changes.values_read(request) {
+                let contents = self.hash(&request.key, value);
+                self.predecessors.insert(contents, latest);
+                latest = contents;
+            }
+            *self.readers.entry(latest).or_default() += 1;
+        }
+    }
+
+    /// The step of an access, or `None` if the access cannot matter.
+    fn step(&self, access: &Access<'r>) -> Option<Step<'r>> {
+        let Access { request, deadline, numbers } = *access;
+        if request.function == Function::Read {
+            return Some(self.read_step(access));
+        }
+        let step = |effect, precondition| Step { request, deadline, numbers, effect, precondition, elements: None };
+        let Some(value) = request.written() else { return Some(step(Effect::Delete, None)) };
+
+        // Any order is still valid without a write that nobody has seen.
+        let contents = self.hash(&request.key, value);
+        if deadline.is_none() && !self.compared.contains(&contents) {
+            return None;
+        }
+        if request.function == Function::Add {
+            return Some(step(Effect::Add(contents), None));
+        }
+
+        let precondition = match expected_value(request) {
+            Some(Value::Nil) => Some(EMPTY),
+            Some(expected) => Some(self.hash(&request.key, expected)),
+            None if request.function == Function::Append => self.predecessors.get(&contents).copied(),
+            None => None,
+        };
+        let readers = self.readers.get(&contents).copied().unwrap_or(0);
+        Some(step(Effect::Replace { contents, readers }, precondition))
+    }
+
+    fn read_step(&self, access: &Access<'r>) -> Step<'r> {
+        let Access { request, deadline, numbers } = *access;
+        let values = self.changes.values_read(request);
+
+        let mut contents = EMPTY;
+        let mut elements = None;
+        if self.changes.is_set() {
+            let distinct: BTreeSet<&'r Value> = values.iter().collect();
+            for &value in &distinct {
+                contents = contents.wrapping_add(self.hash(&request.key, value));
+            }
+            elements = Some(distinct);
+        } else if let Some(latest) = values.last() {
+            contents = self.hash(&request.key, latest);
+        }
+        Step { request, deadline, numbers, effect: Effect::Read, precondition: Some(contents), elements }
+    }
+}
+
+/// The value that a request expects to find, if the request is a compare-and-set.
+fn expected_value(request: &Request) -> Option<&Value> {
+    if request.function != Function::Cas {
+        return None;
+    }
+    request.argument.items()?.first()
 }
 
 impl Step<'_> {
@@ -94,28 +153,46 @@ impl Step<'_> {
         self.effect == Effect::Read
     }
 
-    /// Whether this step cannot follow another one that has these numbers.
-    pub(super) fn must_precede(&self, other: &Step<'_>, numbers: Numbers) -> bool {
-        let has_same_key = self.request.key == other.request.key;
-        // A read of a number follows the change that has it.
-        let is_lower = |(scale, number): (Scale, u64)| {
-            let is_comparable = has_same_key || scale == Scale::Revision;
-            is_comparable && numbers.on(scale).is_some_and(|its| (number, self.is_read()) < (its, other.is_read()))
-        };
-        let misses_element = || {
-            let added = other.request.written().filter(|_| has_same_key);
-            self.elements.as_ref().zip(added).is_some_and(|(elements, added)| !elements.contains(added))
-        };
-        self.deadline.is_some() && (self.numbers.iter().any(is_lower) || misses_element())
+    /// Whether this step must be in the order before `other`, if `other` has these numbers.
+    pub(super) fn must_precede(&self, other: &Step<'_>, other_numbers: Numbers) -> bool {
+        self.deadline.is_some() && (self.precedes_by_number(other, other_numbers) || self.lacks_element_of(other))
     }
 
-    /// Whether this step, which began earlier than another, can take the other's place in any order.
-    pub(super) fn stands_for(&self, other: &Step<'_>) -> bool {
-        let does_the_same = (self.effect, self.finds, self.numbers) == (other.effect, other.finds, other.numbers);
-        // Two reads can then follow each other. Two deletions swap places, so the other must be able to wait.
-        let can_wait = self.is_read() || other.deadline.is_none_or(|its| self.deadline.is_some_and(|own| own < its));
-        let is_needed = self.deadline.is_none() || other.deadline.is_some();
-        does_the_same && self.request.key == other.request.key && can_wait && is_needed
+    fn precedes_by_number(&self, other: &Step<'_>, other_numbers: Numbers) -> bool {
+        self.numbers.iter().any(|(scale, number)| {
+            let Some(other_number) = other_numbers.on(scale) else { return false };
+            let is_comparable = scale == Scale::Revision || self.request.key == other.request.key;
+            // A change precedes the reads that have the same number.
+            let is_read_by_other = number == other_number && !self.is_read() && other.is_read();
+            is_comparable && (number < other_number || is_read_by_other)
+        })
+    }
+
+    /// Whether this step has read a set without the element that `addition` adds to that set.
+    fn lacks_element_of(&self, addition: &Step<'_>) -> bool {
+        let Some(elements) = &self.elements else { return false };
+        let Some(added) = addition.request.written() else { return false };
+        self.request.key == addition.request.key && !elements.contains(added)
+    }
+
+    /// Whether this step can take the place of a step that began `later` in any order. The search then need not try the
+    /// later step first.
+    pub(super) fn can_replace(&self, later: &Step<'_>) -> bool {
+        let does_the_same = self.effect == later.effect
+            && self.precondition == later.precondition
+            && self.numbers == later.numbers
+            && self.request.key == later.request.key;
+        if !does_the_same {
+            return false;
+        }
+
+        match (self.deadline, later.deadline) {
+            // Two reads can follow each other. Two deletions swap places, so the later one must be able to wait.
+            (Some(own), Some(other)) => self.is_read() || own < other,
+            (None, None) => true,
+            // An optional step and a required one are not interchangeable.
+            (Some(_), None) | (None, Some(_)) => false,
+        }
     }
 }
 

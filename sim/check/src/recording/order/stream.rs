@@ -1,31 +1,42 @@
-//! The notifications of a subscription that must follow one order, and how a change advances through them.
+//! Matches the changes of a candidate order against the notifications of a subscription.
+//!
+//! A *stream* is a list of notifications that must have the same order as their changes. A *cursor* is the number of
+//! notifications that the order has explained so far. When the search appends a change to the order, the stream either
+//! delivers the change, which advances the cursor, or skips it. If neither is allowed, the order is wrong.
+//!
+//! Both may be allowed, because deletions without numbers look alike. The search then keeps several cursors.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use super::steps::Step;
 use crate::jepsen::Value;
-use crate::recording::{Moment, Notification, Numbers, Subscription};
+use crate::recording::{Moment, Notification, Numbers, Request, Subscription};
 
 /// The notifications of one subscription for one key, or for all.
 pub(in crate::recording) struct Stream<'r> {
     pub subscription: &'r Subscription,
+    /// If set, the stream must have delivered the changes that took effect before this moment.
     pub due: Option<Moment>,
+    /// The only key of the stream, or `None` for all keys of the subscription.
     key: Option<&'r str>,
     notifications: Vec<&'r Notification>,
-    /// The keys and values among them.
+    /// The key and the value of each notification that shows a write.
     writes: BTreeSet<(&'r str, &'r Value)>,
 }
 
-/// A step that takes effect.
-pub(super) struct Change<'r, 's> {
+/// A step that the search is about to append to the order.
+pub(super) struct Placement<'r, 's> {
     pub step: &'s Step<'r>,
+    /// The numbers that the search assumes for the step.
     pub numbers: Numbers,
-    /// The highest numbers before it.
-    pub floors: Numbers,
-    /// This is `false` for a deletion that has nothing to delete.
-    pub is_change: bool,
-    /// The earliest and the latest time of its effect.
-    pub now: Moment,
+    /// The highest numbers in the order before the step.
+    pub previous_numbers: Numbers,
+    /// Whether the step is a deletion that has neither a value to delete nor a number.
+    pub is_no_op: bool,
+    /// The earliest time at which the step can take effect.
+    pub earliest: Moment,
+    /// The latest time at which the step can take effect, if there is a limit.
     pub latest: Option<Moment>,
 }
 
@@ -35,7 +46,12 @@ impl<'r> Stream<'r> {
         key: Option<&'r str>,
         notifications: Vec<&'r Notification>,
     ) -> Stream<'r> {
-        let writes = notifications.iter().filter_map(|it| Some((it.key.as_str(), it.value.as_ref()?))).collect();
+        let mut writes = BTreeSet::new();
+        for &notification in &notifications {
+            if let Some(value) = &notification.value {
+                writes.insert((notification.key.as_str(), value));
+            }
+        }
         Stream { subscription, due: subscription.due, key, notifications, writes }
     }
 
@@ -43,8 +59,9 @@ impl<'r> Stream<'r> {
         self.key.is_none_or(|own| own == key) && self.subscription.covers(key)
     }
 
+    /// Whether the stream relates the changes of different keys to each other.
     pub(super) fn has_revisions(&self) -> bool {
-        self.key.is_none() || self.notifications.iter().any(|it| it.numbers.revision.is_some())
+        self.key.is_none() || self.notifications.iter().any(|notification| notification.numbers.revision.is_some())
     }
 
     /// The notification that follows `cursor` others.
@@ -52,60 +69,102 @@ impl<'r> Stream<'r> {
         self.notifications.get(cursor).copied()
     }
 
-    /// When it has delivered the deletion that has these numbers.
+    /// When the stream has delivered the deletion that has these numbers.
     pub(super) fn time_of_deletion(&self, key: &str, numbers: Numbers) -> Option<Moment> {
-        let mut deletions = self.notifications.iter().filter(|it| it.value.is_none() && !it.numbers.is_empty());
-        deletions.find(|it| numbers.include(it.numbers) && it.key == key).map(|it| it.at)
-    }
-
-    /// Calls `reach` with each cursor that the stream can have after a change, if it had `cursor` before.
-    pub(super) fn advance(&self, cursor: usize, change: &Change<'r, '_>, reach: &mut dyn FnMut(usize)) {
-        let key = change.step.request.key.as_str();
-        let value = change.step.request.written();
-        let is_covered = !change.step.is_read() && self.covers(key);
-        let is_owed = is_covered && change.is_change && self.owes(change);
-        let Some(next) = self.get(cursor) else {
-            let is_due = change.latest.zip(self.due).is_some_and(|(latest, due)| latest < due);
-            return if !(is_owed && is_due) {
-                reach(cursor)
-            };
-        };
-        // It is too late for the change that the next notification shows.
-        if next.at < change.now {
-            return;
-        }
-
-        if !is_owed && !value.is_some_and(|value| self.writes.contains(&(key, value))) {
-            reach(cursor);
-        }
-        if is_covered
-            && (next.key.as_str(), next.value.as_ref()) == (key, value)
-            && change.numbers.include(next.numbers)
-        {
-            reach(cursor + 1);
-            (cursor + 1..).take_while(|cursor| self.may_be_repeated(*cursor)).for_each(|cursor| reach(cursor + 1));
-        }
-    }
-
-    fn owes(&self, change: &Change<'_, '_>) -> bool {
-        match self.subscription.from {
-            // A change whose number nobody has seen has at least the next one.
-            Some((scale, from)) => {
-                let least = change.floors.on(scale).map(|floor| floor.saturating_add(1));
-                change.numbers.on(scale).or(least) >= Some(from)
+        for notification in &self.notifications {
+            let is_numbered_deletion = notification.value.is_none() && !notification.numbers.is_empty();
+            if is_numbered_deletion && numbers.include(notification.numbers) && notification.key == key {
+                return Some(notification.at);
             }
-            None => Some(change.now) > self.subscription.confirmed,
+        }
+        None
+    }
+
+    /// The cursors that the stream can have after a step, if it had `cursor` before. The range is empty if the stream
+    /// contradicts the step.
+    pub(super) fn cursors_after(&self, cursor: usize, placement: &Placement<'r, '_>) -> Range<usize> {
+        let mut start = cursor;
+        if !self.may_skip(cursor, placement) {
+            start += 1;
+        }
+
+        let mut end = cursor + 1;
+        if self.may_deliver(cursor, placement) {
+            end += 1;
+            // The duplicates that follow the notification need no step of their own.
+            while self.may_be_duplicate(end - 1) {
+                end += 1;
+            }
+        }
+        start..end
+    }
+
+    /// Whether a step can take effect without a notification at `cursor`.
+    fn may_skip(&self, cursor: usize, placement: &Placement<'r, '_>) -> bool {
+        let Some(next) = self.get(cursor) else {
+            // After the last notification, a change may still be on its way unless it is overdue.
+            return !(self.must_deliver(placement) && self.is_overdue(placement));
+        };
+
+        // The change that the next notification shows could no longer take effect before that notification.
+        if next.at < placement.earliest {
+            return false;
+        }
+        !self.must_deliver(placement) && !self.contains_write(placement.step.request)
+    }
+
+    /// Whether the notification at `cursor` can be the notification of a step.
+    fn may_deliver(&self, cursor: usize, placement: &Placement<'_, '_>) -> bool {
+        let Some(next) = self.get(cursor) else { return false };
+        let request = placement.step.request;
+        self.watches(placement.step)
+            && next.at >= placement.earliest
+            && next.key == request.key
+            && next.value.as_ref() == request.written()
+            && placement.numbers.include(next.numbers)
+    }
+
+    /// Whether a step writes or deletes one of the stream's keys.
+    fn watches(&self, step: &Step<'_>) -> bool {
+        !step.is_read() && self.covers(&step.request.key)
+    }
+
+    fn contains_write(&self, request: &'r Request) -> bool {
+        request.written().is_some_and(|value| self.writes.contains(&(request.key.as_str(), value)))
+    }
+
+    /// Whether a step changes one of the stream's keys after the start of the subscription.
+    fn must_deliver(&self, placement: &Placement<'_, '_>) -> bool {
+        if !self.watches(placement.step) || placement.is_no_op {
+            return false;
+        }
+        let Some((scale, from)) = self.subscription.from else {
+            return self.subscription.confirmed.is_none_or(|confirmed| placement.earliest > confirmed);
+        };
+
+        match placement.numbers.on(scale) {
+            Some(number) => number >= from,
+            // Nobody has seen the number of the change, but it must exceed the previous number.
+            None => placement.previous_numbers.on(scale).is_some_and(|previous| previous.saturating_add(1) >= from),
         }
     }
 
-    /// Whether a notification may repeat an earlier deletion. Other duplicates can be recognized, and are not here.
-    fn may_be_repeated(&self, cursor: usize) -> bool {
-        self.get(cursor).filter(|next| self.subscription.allows_duplicates && next.value.is_none()).is_some_and(
-            |next| {
-                let is_same = |it: &&Notification| (&it.key, &it.value, it.numbers) == (&next.key, &None, next.numbers);
-                self.notifications[..cursor].iter().any(is_same)
-            },
-        )
+    fn is_overdue(&self, placement: &Placement<'_, '_>) -> bool {
+        match (placement.latest, self.due) {
+            (Some(latest), Some(due)) => latest < due,
+            _ => false,
+        }
+    }
+
+    /// Whether the notification at `cursor` may be a permitted duplicate of an earlier deletion. Duplicates of writes
+    /// are recognized by their values, and have been removed from the stream.
+    fn may_be_duplicate(&self, cursor: usize) -> bool {
+        let Some(next) = self.get(cursor) else { return false };
+        if !self.subscription.allows_duplicates || next.value.is_some() {
+            return false;
+        }
+        let earlier = &self.notifications[..cursor];
+        earlier.iter().any(|other| other.key == next.key && other.value.is_none() && other.numbers == next.numbers)
     }
 
     /// Says what the stream does after `cursor` notifications.

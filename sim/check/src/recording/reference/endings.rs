@@ -1,5 +1,5 @@
-//! The checkers of replicas, of restarts, of durability, of service after the faults, and of unrecognized replies,
-//! against their references.
+//! Compares the checkers of replicas, of service after the faults, of restarts, of durability and of unrecognized
+//! replies with their definitions, on small random recordings.
 
 use proptest::prelude::*;
 
@@ -11,18 +11,16 @@ use super::*;
 /// Three replicas with the same lines, in orders of their own.
 pub(super) struct Replicas;
 
-impl Subject for Replicas {
+impl Checker for Replicas {
     type Event = Dump;
 
     const MUTATIONS: &'static [Mutation<Dump>] = &[
-        ("drop a line", |dumps, draws| lines(dumps, draws)?.pop().map(drop)),
-        ("repeat a line", |dumps, draws| {
-            lines(dumps, draws).filter(|lines| !lines.is_empty()).map(|lines| lines.push(lines[0].clone()))
-        }),
-        ("swap two lines", |dumps, draws| lines(dumps, draws).filter(|it| it.len() > 1).map(|lines| lines.swap(0, 1))),
-        ("alter a line", |dumps, draws| lines(dumps, draws)?.first_mut().map(|line| line.push('x'))),
-        ("leave out a replica", |dumps, draws| draws.pick(dumps).map(|dump| *dump = Ok(None))),
-        ("fail a dump", |dumps, draws| draws.pick(dumps).map(|dump| *dump = Err("no reply".to_owned()))),
+        ("drop a line", |dumps, draws| edit_lines(dumps, draws, 1, |lines| lines.truncate(lines.len() - 1))),
+        ("repeat a line", |dumps, draws| edit_lines(dumps, draws, 1, |lines| lines.push(lines[0].clone()))),
+        ("swap two lines", |dumps, draws| edit_lines(dumps, draws, 2, |lines| lines.swap(0, 1))),
+        ("alter a line", |dumps, draws| edit_lines(dumps, draws, 1, |lines| lines[0].push('x'))),
+        ("leave out a replica", |dumps, draws| replace_dump(dumps, draws, Dump::NotReplica)),
+        ("fail a dump", |dumps, draws| replace_dump(dumps, draws, Dump::Failed("no reply".to_owned()))),
     ];
 
     fn name(&self) -> String {
@@ -31,35 +29,57 @@ impl Subject for Replicas {
 
     fn generate(&self, draws: &mut Draws) -> Vec<Dump> {
         let lines = Vec::from_iter((0..3).map(|_| draws.below(3).to_string()));
-        (0..3).map(|first| Ok(Some([&lines[first..], &lines[..first]].concat()))).collect()
+        (0..3).map(|first| Dump::Lines([&lines[first..], &lines[..first]].concat())).collect()
     }
 
     /// Any two replicas have each line equally often.
     fn is_legal(&self, dumps: &[Dump]) -> bool {
-        let all = || dumps.iter().flatten().flatten();
-        let count = |lines: &[String], line| lines.iter().filter(|it| *it == line).count();
-        all().all(|one| all().all(|other| one.iter().all(|line| count(one, line) == count(other, line))))
+        let all = Vec::from_iter(dumps.iter().filter_map(Dump::lines));
+        all.iter().all(|lines| have_same_lines(lines, all[0]))
     }
 
     fn check(&self, dumps: &[Dump]) -> Validity {
-        let mut recording = Recording::new(Model::Register.into());
-        let round = |dumps: &[Dump]| Round {
-            at: Moment::default(),
-            dumps: dumps.iter().map(|it| (String::new(), it.clone())).collect(),
-        };
         // Neither an earlier round nor a later comparison changes the verdict.
-        let different = [Ok(Some(vec![])), Ok(Some(vec![String::new()]))];
-        let equal = [Ok(Some(vec![])), Ok(Some(vec![]))];
-        recording.comparisons = vec![vec![round(&different), round(dumps)], vec![round(&equal)]];
+        let at = Moment::default();
+        let different = round(at, &[Dump::Lines(vec![]), Dump::Lines(vec![String::new()])]);
+        let equal = round(at, &[Dump::Lines(vec![]), Dump::Lines(vec![])]);
+        let mut recording = Recording::new(Model::Register.into());
+        recording.comparisons = vec![vec![different, round(at, dumps)], vec![equal]];
         let verdict = verdict(&[replicas::check(&recording)]);
-        let is_incomplete = dumps.iter().any(Result::is_err) && dumps.iter().filter(|it| **it != Ok(None)).count() > 1;
-        assert!(!(is_incomplete && verdict == Validity::Pass), "{dumps:?}");
+
+        // A failed dump is not illegal, but it must not pass if there was something to compare.
+        let replica_count = dumps.iter().filter(|dump| **dump != Dump::NotReplica).count();
+        if replica_count > 1 && dumps.iter().any(Dump::has_failed) {
+            assert_ne!(verdict, Validity::Pass, "{dumps:?}");
+        }
         verdict
     }
 }
 
-fn lines<'d>(dumps: &'d mut [Dump], draws: &mut Draws) -> Option<&'d mut Vec<String>> {
-    draws.pick(dumps.iter_mut().flatten().flatten())
+/// Edits a random dump, provided that it has at least `min_lines` lines.
+fn edit_lines(dumps: &mut [Dump], draws: &mut Draws, min_lines: usize, edit: fn(&mut Vec<String>)) -> Option<()> {
+    let all = dumps.iter_mut().filter_map(|dump| if let Dump::Lines(lines) = dump { Some(lines) } else { None });
+    let lines = draws.pick(all)?;
+    if lines.len() < min_lines {
+        return None;
+    }
+    edit(lines);
+    Some(())
+}
+
+fn replace_dump(dumps: &mut [Dump], draws: &mut Draws, replacement: Dump) -> Option<()> {
+    let dump = draws.pick(dumps)?;
+    *dump = replacement;
+    Some(())
+}
+
+fn round(at: Moment, dumps: &[Dump]) -> Round {
+    Round { at, dumps: dumps.iter().map(|dump| (String::new(), dump.clone())).collect() }
+}
+
+fn have_same_lines(one: &[String], other: &[String]) -> bool {
+    let count = |lines: &[String], wanted: &String| lines.iter().filter(|line| *line == wanted).count();
+    one.iter().chain(other).all(|line| count(one, line) == count(other, line))
 }
 
 #[test]
@@ -67,33 +87,158 @@ fn replicas_are_judged_as_their_reference_says() {
     mutation::compare(&Replicas, 100, 100_000);
 }
 
-/// A server, whether it is asked to write, a key, and what it answers. A fault precedes the request if the last is set.
-type Exchange = (usize, bool, usize, Result<(), Cause>, bool);
+/// One request and its answer.
+#[derive(Clone, Debug)]
+struct Exchange {
+    server: usize,
+    function: Function,
+    key: usize,
+    result: Result<(), Cause>,
+    /// Whether a fault has ended just before the request.
+    follows_fault: bool,
+}
 
+impl Exchange {
+    fn is_same_request(&self, other: &Exchange) -> bool {
+        self.server == other.server && self.function == other.function && self.key == other.key
+    }
+}
+
+/// Random exchanges, most of which read key 0 on server 0.
 fn exchanges() -> impl Strategy<Value = Vec<Exchange>> {
-    let result = prop_oneof![3 => Just(Ok(())), 2 => Just(Err(Cause::Unrecognized)), 1 => Just(Err(Cause::Silence))];
     let rarely = || prop::bool::weighted(0.1);
-    let exchange = (rarely().prop_map(usize::from), rarely(), rarely().prop_map(usize::from), result, rarely());
+    let mostly_zero = || rarely().prop_map(usize::from);
+    let function = rarely().prop_map(|is_write| if is_write { Function::Write } else { Function::Read });
+    let result = prop_oneof![3 => Just(Ok(())), 2 => Just(Err(Cause::Unrecognized)), 1 => Just(Err(Cause::Silence))];
+    let exchange = (mostly_zero(), function, mostly_zero(), result, rarely()).prop_map(
+        |(server, function, key, result, follows_fault)| Exchange { server, function, key, result, follows_fault },
+    );
     prop::collection::vec(exchange, 0..16)
 }
 
-/// The recording of requests that follow each other, ten nanoseconds apart.
-fn sequential(exchanges: &[Exchange]) -> Recording {
+/// When the exchange with an index begins. It ends one nanosecond later.
+fn start_time(index: usize) -> u64 {
+    10 * (index as u64 + 1)
+}
+
+/// A moment between the exchange with an index and the previous exchange.
+fn moment_before(index: usize) -> Moment {
+    moment(start_time(index) - 5)
+}
+
+fn record_exchanges(exchanges: &[Exchange]) -> Recording {
     let mut recording = Recording::new(Model::Register.into());
     let mut fault_free_since = Some(0);
-    for (ns, (server, is_write, key, result, has_fault)) in (10..).step_by(10).zip(exchanges) {
-        fault_free_since = if *has_fault { Some(ns - 1) } else { fault_free_since };
-        let function = if *is_write { Function::Write } else { Function::Read };
-        let request = Request::new("client", function, &key.to_string(), Value::Nil, recording.moment(ns));
-        let result = result.map(|()| Reply::default()).map_err(|cause| Failure {
-            cause,
-            may_take_effect: true,
-            text: String::new(),
-        });
-        let completion = Some(Completion { fault_free_since, ..recording.completion(ns + 1, result) });
-        recording.invoke(Request { server: Some(server.to_string()), completion, ..request });
+    for (index, exchange) in exchanges.iter().enumerate() {
+        let start = start_time(index);
+        if exchange.follows_fault {
+            fault_free_since = Some(start - 1);
+        }
+        let result = match exchange.result {
+            Ok(()) => Ok(Reply::default()),
+            Err(cause) => Err(Failure { cause, may_take_effect: true, text: String::new() }),
+        };
+
+        let key = exchange.key.to_string();
+        let mut request = Request::new("client", exchange.function, &key, Value::Nil, moment(start));
+        request.server = Some(exchange.server.to_string());
+        request.completion = Some(Completion { at: moment(start + 1), result, fault_free_since });
+        recording.invoke(request);
     }
     recording
+}
+
+/// Whether server 0 serves after the heal, and performs each request again that it has performed before.
+fn has_recovered(before: &[Exchange], after: &[Exchange]) -> bool {
+    let is_served = |exchange: &Exchange| exchange.server == 0 && exchange.result.is_ok();
+    let works_again = |old: &Exchange| {
+        let mut attempts = after.iter().filter(|new| new.is_same_request(old));
+        // For a read, only the last attempt counts.
+        if old.function == Function::Read {
+            attempts.next_back().is_some_and(is_served)
+        } else {
+            attempts.any(is_served)
+        }
+    };
+    after.iter().any(is_served) && before.iter().filter(|old| is_served(old)).all(works_again)
+}
+
+/// Whether the exchange at `index` is an unrecognized reply of a server that has recovered, both from the last fault
+/// and from the relapse at `previous`.
+fn is_relapse(all: &[Exchange], previous: usize, index: usize) -> bool {
+    let exchange = &all[index];
+    if exchange.result != Err(Cause::Unrecognized) {
+        return false;
+    }
+    let Some(fault) = all[..=index].iter().rposition(|earlier| earlier.follows_fault) else {
+        return all[..index].iter().any(|earlier| earlier.result.is_ok() && earlier.server == exchange.server);
+    };
+    all[fault.max(previous)..index].iter().any(|earlier| earlier.result.is_ok() && earlier.is_same_request(exchange))
+}
+
+fn has_three_relapses_without_a_fault(all: &[Exchange]) -> bool {
+    let relapses_after = |previous: usize| {
+        let until_next_fault = (previous + 1..all.len()).take_while(|index| !all[*index].follows_fault);
+        Vec::from_iter(until_next_fault.filter(|index| is_relapse(all, previous, *index)))
+    };
+    let firsts = (0..all.len()).filter(|index| is_relapse(all, 0, *index));
+    let mut seconds = firsts.flat_map(relapses_after);
+    seconds.any(|second| !relapses_after(second).is_empty())
+}
+
+fn dump_lines() -> impl Strategy<Value = Vec<String>> {
+    prop::collection::vec((0..2_u8).prop_map(|line| line.to_string()), 0..3)
+}
+
+/// A committed transaction with one step.
+#[derive(Debug)]
+struct Transaction {
+    key: usize,
+    step: ListStep,
+    invoked: u64,
+    ended: u64,
+}
+
+#[derive(Debug)]
+enum ListStep {
+    Append(u64),
+    Read(Vec<u64>),
+}
+
+impl Transaction {
+    /// Whether this transaction reads a list without the value that `writer` had appended to it before.
+    fn misses(&self, writer: &Transaction) -> bool {
+        let ListStep::Read(found) = &self.step else { return false };
+        let ListStep::Append(value) = &writer.step else { return false };
+        writer.key == self.key && writer.ended < self.invoked && !found.contains(value)
+    }
+
+    fn to_request(&self) -> Request {
+        let steps = match &self.step {
+            ListStep::Read(found) => format!("[[:r :{} {found:?}]]", self.key),
+            ListStep::Append(value) => format!("[[:append :{} {value}]]", self.key),
+        };
+        let value: Value = steps.parse().unwrap();
+        let mut request = Request::new("client", Function::Transaction, "", value.clone(), moment(self.invoked));
+        let reply = Reply { value, ..Reply::default() };
+        request.completion = Some(Completion { at: moment(self.ended), result: Ok(reply), fault_free_since: None });
+        request
+    }
+}
+
+/// Overlapping transactions. The n-th one either appends n, or reads a random subset of the values.
+fn transactions() -> impl Strategy<Value = Vec<Transaction>> {
+    prop::collection::vec((0..2_usize, 0..8_u64, any::<Option<u8>>()), 1..5).prop_map(|draws| {
+        let mut all = Vec::new();
+        for (nth, (key, overlap, subset)) in (0_u64..).zip(draws) {
+            let step = match subset {
+                Some(bits) => ListStep::Read((0..5_u64).filter(|value| bits & (1_u8 << *value) != 0).collect()),
+                None => ListStep::Append(nth),
+            };
+            all.push(Transaction { key, step, invoked: 2 * nth, ended: 2 * (nth + overlap) + 1 });
+        }
+        all
+    })
 }
 
 proptest! {
@@ -102,85 +247,54 @@ proptest! {
     #[test]
     fn each_server_does_again_what_it_has_done(all in exchanges(), heal in 0..8_usize) {
         let (before, after) = all.split_at(heal.min(all.len()));
-        let mut recording = sequential(&all);
-        let began = Moment { position: 2 * before.len() as u64, ns: u64::MAX };
+        let mut recording = record_exchanges(&all);
+        let began = moment_before(before.len());
         recording.recovery = Some(Recovery { began, servers: vec!["0".to_owned()], ..Recovery::default() });
 
-        let successes = |part: &[Exchange]| BTreeSet::from_iter(part.iter().filter(|it| it.0 == 0 && it.3.is_ok()).map(|it| (it.1, it.2)));
-        let last = |access| after.iter().rfind(|it| it.0 == 0 && (it.1, it.2) == access);
-        let works = |access: (bool, usize)| successes(after).contains(&access) && (access.0 || last(access).unwrap().3.is_ok());
-        let has_recovered = !successes(after).is_empty() && successes(before).into_iter().all(works);
-        prop_assert_eq!(service::check(&recording).undecided.is_none(), has_recovered);
+        prop_assert_eq!(service::check(&recording).undecided.is_none(), has_recovered(before, after));
     }
 
     #[test]
     fn only_a_write_explains_other_data_after_a_restart(
         all in exchanges(),
-        [booted, began, ended] in [0..17_usize, 0..17, 0..17].prop_map(|mut at| { at.sort(); at }),
-        dumps in [prop::collection::vec(0..2_u8, 0..3), prop::collection::vec(0..2_u8, 0..3)],
+        mut indexes in [0..17_usize, 0..17, 0..17],
+        old in dump_lines(),
+        new in dump_lines(),
     ) {
-        // Each of these moments lies just before the request with its index.
-        let mut recording = sequential(&all);
-        for request in &mut recording.requests {
-            request.invoked.position *= 2;
-            request.completion.as_mut().unwrap().at.position *= 2;
-        }
-        let at = |index: usize| Moment { position: 4 * index as u64 + 1, ns: 10 * index as u64 + 5 };
-        let round = |index, lines: &[u8]| {
-            Round { at: at(index), dumps: vec![(String::new(), Ok(Some(lines.iter().map(u8::to_string).collect())))] }
-        };
-        let (before, after) = (round(began, &dumps[0]), round(ended, &dumps[1]));
-        let restart = Restart { began: at(began), booted_ns: at(booted).ns, commands: Vec::new(), before, after };
-        recording.restarts.push(restart);
+        indexes.sort();
+        let [booted, began, ended] = indexes;
+        let is_same = have_same_lines(&old, &new);
+        let mut recording = record_exchanges(&all);
+        recording.restarts.push(Restart {
+            began: moment_before(began),
+            booted_ns: moment_before(booted).ns,
+            commands: Vec::new(),
+            before: round(moment_before(began), &[Dump::Lines(old)]),
+            after: round(moment_before(ended), &[Dump::Lines(new)]),
+        });
 
         // A write takes effect at once, or if its outcome is unknown, at any time until the servers have restarted.
-        let may_fall_between = |index: usize| {
-            let is_late = all[index].3.is_err() && index >= booted;
-            all[index].1 && index < ended && (index >= began || is_late)
-        };
-        let count = |lines: &[u8], line| lines.iter().filter(|it| **it == line).count();
-        let is_same = (0..2).all(|line| count(&dumps[0], line) == count(&dumps[1], line));
-        prop_assert_eq!(restarts::check(&recording).is_empty(), is_same || (0..all.len()).any(may_fall_between));
+        let may_have_written = all.iter().enumerate().any(|(index, exchange)| {
+            let first = if exchange.result.is_ok() { began } else { booted };
+            exchange.function == Function::Write && (first..ended).contains(&index)
+        });
+        prop_assert_eq!(restarts::check(&recording).is_empty(), is_same || may_have_written);
     }
 
     #[test]
-    fn a_final_read_has_each_earlier_commit(all in prop::collection::vec((0..2_usize, 0..8_u64, any::<Option<u8>>()), 1..5)) {
-        // The n-th transaction begins at 2n and lasts for some time. It appends n, or reads the appends in a bit set.
-        let ends = |nth: usize| 2 * (nth as u64 + all[nth].1) + 1;
+    fn a_final_read_has_each_earlier_commit(all in transactions()) {
         let mut recording = Recording::new(Model::ListAppend.into());
-        for (nth, (key, _, read)) in all.iter().enumerate() {
-            let step = match read {
-                Some(bits) => format!("[[:r :{key} {:?}]]", Vec::from_iter((0..5).filter(|bit| bits >> bit & 1 == 1))),
-                None => format!("[[:append :{key} {nth}]]"),
-            };
-            let (value, at) = (step.parse::<Value>().unwrap(), |position| Moment { position, ns: position });
-            let request = Request::new("client", Function::Transaction, "", value.clone(), at(2 * nth as u64));
-            let result = Ok(Reply { value, ..Reply::default() });
-            let completion = Some(Completion { at: at(ends(nth)), result, fault_free_since: None });
-            recording.invoke(Request { completion, ..request });
+        for transaction in &all {
+            recording.invoke(transaction.to_request());
         }
-        let misses = |reader: usize, writer: usize| {
-            let is_earlier = all[writer].2.is_none() && all[writer].0 == all[reader].0 && ends(writer) < 2 * reader as u64;
-            is_earlier && all[reader].2.is_some_and(|bits| bits >> writer & 1 == 0)
-        };
-        let is_lost = (0..all.len()).any(|reader| (0..all.len()).any(|writer| misses(reader, writer)));
-        prop_assert_eq!(durability::lost(&recording, |_| true).is_empty(), !is_lost);
+
+        let is_lost = all.iter().any(|reader| all.iter().any(|writer| reader.misses(writer)));
+        prop_assert_eq!(durability::check(&recording, |_| true).is_empty(), !is_lost);
     }
 
     #[test]
     fn three_relapses_without_a_fault_leave_the_verdict_unknown(all in exchanges()) {
-        // An unrecognized reply is a relapse if the server has recovered since the last fault or relapse.
-        let is_relapse = |after: usize, at: usize| {
-            let shows_recovery = |it: &Exchange| it.3.is_ok() && it.0 == all[at].0;
-            all[at].3 == Err(Cause::Unrecognized) && match all[..=at].iter().rposition(|it| it.4) {
-                None => all[..at].iter().any(shows_recovery),
-                Some(fault) => all[fault.max(after)..at].iter().any(|it| shows_recovery(it) && (it.1, it.2) == (all[at].1, all[at].2)),
-            }
-        };
-        let mut triples = (0..all.len()).flat_map(|c| (0..c).flat_map(move |b| (0..b).map(move |a| (a, b, c))));
-        let keeps_coming = triples.any(|(a, b, c)| {
-            !all[a + 1..=c].iter().any(|it| it.4) && is_relapse(0, a) && is_relapse(a, b) && is_relapse(b, c)
-        });
-        prop_assert_eq!(replies::understood(&sequential(&all)).undecided.is_some(), keeps_coming);
+        let conclusion = replies::check_understood(&record_exchanges(&all));
+        prop_assert_eq!(conclusion.undecided.is_some(), has_three_relapses_without_a_fault(&all));
     }
 }

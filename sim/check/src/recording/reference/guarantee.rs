@@ -1,7 +1,11 @@
-//! The guarantees of versions and watches, as a statement about all orders of the operations.
+//! The reference for the versions and watches of a linearizable store.
+//!
+//! It tries every order of the operations that agrees with their times, their results and their numbers. For each such
+//! order, it tries every way in which each watch could have delivered or skipped the changes.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use super::evidence::{
+    NumbersByValue, deliveries, is_early, is_known_by, notifications, numbers_by_value, orders_all_keys,
+};
 use super::*;
 
 /// An operation at its place in an order.
@@ -17,213 +21,196 @@ struct Placed<'e> {
 
 /// Whether some order of the operations explains all results, numbers and notifications.
 pub(super) fn holds(model: Model, events: &[Event]) -> bool {
-    let candidates = ops(events)
-        .filter(|op| op.result.is_ok() || (op.result == Err(Error::Unknown) && op.function != Function::Read));
-    numbers_of_values(events, model)
-        .is_some_and(|numbers| extend(model, events, &numbers, &[], &Vec::from_iter(candidates)))
-}
-
-/// The notifications that count: a subscription that may repeat changes may also begin too early.
-fn notifications(events: &[Event]) -> Vec<(&Watch, Vec<&Change>)> {
-    let mut all = subscriptions(events);
-    all.iter_mut().for_each(|(watch, changes)| changes.retain(|it| !(watch.allows_duplicates && is_early(watch, it))));
-    all
-}
-
-fn is_early(watch: &Watch, change: &Change) -> bool {
-    watch.from.is_some_and(|(scale, from)| change.numbers.on(scale).is_some_and(|number| number < from))
-}
-
-fn is_repeated(earlier: &[&Change], change: &Change) -> bool {
-    earlier.iter().any(|it| {
-        (it.key, it.value) == (change.key, change.value) && (it.value.is_some() || it.numbers == change.numbers)
-    })
-}
-
-/// The numbers of each key and value, unless two replies or notifications disagree.
-fn numbers_of_values(events: &[Event], model: Model) -> Option<BTreeMap<(usize, i64), Numbers>> {
-    let of_ops = ops(events).filter_map(|op| match (op.function, op.result.ok()?) {
-        (Function::Read, _) if model == Model::Set => None,
-        (Function::Read, numbers) => Some(((op.key, *op.values.last()?), Numbers { revision: None, ..numbers })),
-        (_, numbers) => Some(((op.key, op.written()?), numbers)),
+    let Some(numbers) = numbers_by_value(events, model) else { return false };
+    let candidates = ops(events).filter(|op| match op.result {
+        Ok(_) => true,
+        Err(Error::Unknown) => op.function != Function::Read,
+        Err(Error::Failed) => false,
     });
-    let changes = notifications(events).into_iter().flat_map(|(_, changes)| changes);
-    let claims = Vec::from_iter(of_ops.chain(changes.filter_map(|it| Some(((it.key, it.value?), it.numbers)))));
-    let mut all: BTreeMap<_, Numbers> = BTreeMap::new();
-    claims
-        .iter()
-        .for_each(|(value, numbers)| _ = all.insert(*value, all.get(value).map_or(*numbers, |it| it.or(*numbers))));
-    claims.iter().all(|(value, numbers)| all[value].include(*numbers)).then_some(all)
+    Search { model, events, numbers }.can_complete(&[], &Vec::from_iter(candidates))
 }
 
-fn extend(
+struct Search<'e> {
     model: Model,
-    events: &[Event],
-    numbers: &BTreeMap<(usize, i64), Numbers>,
-    order: &[Placed<'_>],
-    rest: &[&Op],
-) -> bool {
-    if rest.iter().all(|op| op.result.is_err())
-        && notifications(events).iter().all(|it| delivers(events, order, it.0, &it.1))
-    {
-        return true;
-    }
-    (0..rest.len()).any(|next| {
-        let op = rest[next];
-        let rest = [&rest[..next], &rest[next + 1..]].concat();
-        let mut choices = BTreeSet::from([op.result.unwrap_or_default()]);
-        if let Some(value) = op.written() {
-            choices = [numbers.get(&(op.key, value)).copied().unwrap_or_default()].into();
-        } else if op.function == Function::Delete {
-            for change in
-                notifications(events).iter().flat_map(|it| &it.1).filter(|it| it.value.is_none() && it.key == op.key)
-            {
-                let extended = choices.iter().map(|numbers| numbers.or(change.numbers));
-                choices.extend(Vec::from_iter(extended.filter(|numbers| numbers.include(change.numbers))));
+    events: &'e [Event],
+    numbers: NumbersByValue,
+}
+
+impl<'e> Search<'e> {
+    /// Whether an order can be completed with all successful operations of `rest`, and any of the unknown ones.
+    fn can_complete(&self, order: &[Placed<'e>], rest: &[&'e Op]) -> bool {
+        if rest.iter().all(|op| op.result.is_err()) && self.explains_all_watches(order) {
+            return true;
+        }
+
+        for (index, &op) in rest.iter().enumerate() {
+            let mut others = rest.to_vec();
+            others.remove(index);
+            for numbers in self.possible_numbers(op) {
+                let Some(placed) = self.place(order, op, numbers) else { continue };
+                let mut longer = order.to_vec();
+                longer.push(placed);
+                if self.can_complete(&longer, &others) {
+                    return true;
+                }
             }
         }
-        let mut placed = choices.into_iter().filter_map(|numbers| place(model, order, op, numbers));
-        placed.any(|placed| extend(model, events, numbers, &[order, &[placed]].concat(), &rest))
-    })
-}
-
-/// An operation at the end of an order, if its time, its result and its numbers allow that.
-fn place<'e>(model: Model, order: &[Placed<'_>], op: &'e Op, numbers: Numbers) -> Option<Placed<'e>> {
-    let mut contents = Vec::new();
-    for earlier in order.iter().map(|it| it.op).filter(|it| it.key == op.key && it.function != Function::Read) {
-        if !matches!(earlier.function, Function::Append | Function::Add) {
-            contents.clear();
-        }
-        contents.extend(earlier.written());
+        false
     }
-    let fits = match op.function {
-        Function::Read if model == Model::Set => {
-            op.values.len() == contents.len() && contents.iter().all(|it| op.values.contains(it))
+
+    /// The numbers that an operation may have. A deletion may get them from any notifications of deletions of its key.
+    fn possible_numbers(&self, op: &Op) -> BTreeSet<Numbers> {
+        if let Some(value) = op.written() {
+            return [self.numbers.get(&(op.key, value)).copied().unwrap_or_default()].into();
         }
-        Function::Read => op.values == contents,
-        Function::Cas => contents == [op.old],
-        _ => true,
-    };
-    let increases = numbers.iter().all(|(scale, number)| {
-        floor(order, scale, op.key)
-            .is_none_or(|floor| number > floor || (number == floor && op.function == Function::Read))
-    });
-    let at = order.iter().map(|it| it.at).fold(op.invoked, u64::max);
-    let is_change =
-        op.written().is_some() || (op.function == Function::Delete && !(contents.is_empty() && numbers.is_empty()));
-    (fits && increases && (op.result.is_err() || at < op.ended)).then_some(Placed { op, numbers, at, is_change })
+
+        let mut possible = BTreeSet::from([op.result.unwrap_or_default()]);
+        if op.function == Function::Delete {
+            for change in notifications(self.events).filter(|change| change.matches(op)) {
+                let merged = Vec::from_iter(possible.iter().filter_map(|numbers| numbers.merge(change.numbers)));
+                possible.extend(merged);
+            }
+        }
+        possible
+    }
+
+    /// Places an operation at the end of an order, if its time, its result and its numbers allow that.
+    fn place(&self, order: &[Placed<'e>], op: &'e Op, numbers: Numbers) -> Option<Placed<'e>> {
+        let at = order.iter().map(|placed| placed.at).fold(op.invoked, u64::max);
+        let is_in_time = op.result.is_err() || at < op.ended;
+
+        let contents = contents_after(order, op.key);
+        let has_right_result = match op.function {
+            Function::Read if self.model == Model::Set => {
+                op.values.len() == contents.len() && contents.iter().all(|element| op.values.contains(element))
+            }
+            Function::Read => op.values == contents,
+            Function::Cas => contents == [op.old],
+            _ => true,
+        };
+
+        let has_right_numbers = numbers.iter().all(|(scale, number)| match highest_number(order, scale, op.key) {
+            Some(highest) if op.function == Function::Read => number >= highest,
+            Some(highest) => number > highest,
+            None => true,
+        });
+
+        let is_change = match op.function {
+            Function::Delete => !contents.is_empty() || !numbers.is_empty(),
+            _ => op.written().is_some(),
+        };
+        (is_in_time && has_right_result && has_right_numbers).then_some(Placed { op, numbers, at, is_change })
+    }
+
+    fn explains_all_watches(&self, order: &[Placed<'e>]) -> bool {
+        for (watch, all_changes) in deliveries(self.events) {
+            if all_changes.iter().any(|change| is_early(watch, change)) {
+                return false;
+            }
+
+            let scopes: &[&[usize]] = if orders_all_keys(watch, &all_changes) { &[&[0, 1]] } else { &[&[0], &[1]] };
+            for &keys in scopes {
+                let changes = all_changes.iter().copied().filter(|change| keys.contains(&change.key)).collect();
+                let delivery = Delivery { events: self.events, order, watch, keys, changes };
+                if !delivery.matches_from(0, 0) {
+                    return false;
+                }
+            }
+        }
+        true
+    }
 }
 
-fn floor(order: &[Placed<'_>], scale: Scale, key: usize) -> Option<u64> {
-    order.iter().filter(|it| scale == Scale::Revision || it.op.key == key).filter_map(|it| it.numbers.on(scale)).max()
+fn contents_after(order: &[Placed<'_>], key: usize) -> Vec<i64> {
+    let mut contents = Vec::new();
+    for Placed { op, .. } in order.iter().filter(|placed| placed.op.key == key) {
+        match op.function {
+            Function::Read => {}
+            Function::Append | Function::Add => contents.extend(op.written()),
+            _ => contents = Vec::from_iter(op.written()),
+        }
+    }
+    contents
 }
 
-/// The keys whose changes a subscription delivers in one order.
-fn scopes(watch: &Watch, changes: &[&Change]) -> &'static [&'static [usize]] {
-    let has_revisions =
-        changes.iter().all(|it| it.numbers.revision.is_some()) || matches!(watch.from, Some((Scale::Revision, _)));
-    if has_revisions { &[&[0, 1]] } else { &[&[0], &[1]] }
+/// The highest revision in an order, or the highest version of a key.
+fn highest_number(order: &[Placed<'_>], scale: Scale, key: usize) -> Option<u64> {
+    let comparable = order.iter().filter(|placed| scale == Scale::Revision || placed.op.key == key);
+    comparable.filter_map(|placed| placed.numbers.on(scale)).max()
 }
 
-fn delivers(events: &[Event], order: &[Placed<'_>], watch: &Watch, changes: &[&Change]) -> bool {
-    !changes.iter().any(|change| is_early(watch, change))
-        && scopes(watch, changes).iter().all(|keys| {
-            let changes = Vec::from_iter(changes.iter().copied().filter(|change| keys.contains(&change.key)));
-            Delivery { events, order, watch, keys, changes }.continues(0, 0)
-        })
-}
-
+/// The notifications of one watch that must follow an order of the operations.
 struct Delivery<'e> {
     events: &'e [Event],
     order: &'e [Placed<'e>],
     watch: &'e Watch,
+    /// The keys whose changes are delivered in one sequence.
     keys: &'e [usize],
     changes: Vec<&'e Change>,
 }
 
 impl Delivery<'_> {
-    /// Whether the order from one index on explains the notifications from another.
-    fn continues(&self, place: usize, nth: usize) -> bool {
-        let next = self.changes.get(nth);
-        if next.is_some_and(|it| self.watch.allows_duplicates && is_repeated(&self.changes[..nth], it))
-            && self.continues(place, nth + 1)
-        {
+    /// Whether `order[position..]` explains `changes[cursor..]`.
+    fn matches_from(&self, position: usize, cursor: usize) -> bool {
+        // The next notification may be a duplicate, which needs no operation.
+        if self.is_allowed_duplicate(cursor) && self.matches_from(position, cursor + 1) {
             return true;
         }
-        let Some(Placed { op, numbers, at, is_change }) = self.order.get(place).copied() else { return next.is_none() };
-        let is_covered = op.function != Function::Read
-            && self.keys.contains(&op.key)
-            && self.watch.key.is_none_or(|it| it == op.key);
-        let is_in_range = match self.watch.from {
+        let next = self.changes.get(cursor);
+        let Some(placed) = self.order.get(position) else { return next.is_none() };
+
+        // It may show the next operation.
+        if next.is_some_and(|change| self.shows(change, placed)) && self.matches_from(position + 1, cursor + 1) {
+            return true;
+        }
+
+        // Otherwise that operation has no notification. After the last notification, it may still be on its way.
+        let may_skip = !self.must_deliver(position) || (next.is_none() && !self.is_overdue(position));
+        may_skip && self.matches_from(position + 1, cursor)
+    }
+
+    fn is_allowed_duplicate(&self, cursor: usize) -> bool {
+        let Some(change) = self.changes.get(cursor) else { return false };
+        let mut alike =
+            self.changes[..cursor].iter().filter(|earlier| earlier.key == change.key && earlier.value == change.value);
+        // A write is identified by its value, and a deletion by its numbers.
+        self.watch.allows_duplicates && alike.any(|earlier| change.value.is_some() || earlier.numbers == change.numbers)
+    }
+
+    fn covers(&self, op: &Op) -> bool {
+        op.function != Function::Read && self.keys.contains(&op.key) && self.watch.covers(op.key)
+    }
+
+    fn shows(&self, change: &Change, placed: &Placed<'_>) -> bool {
+        self.covers(placed.op)
+            && change.matches(placed.op)
+            && placed.numbers.include(change.numbers)
+            && placed.at < change.at
+    }
+
+    fn must_deliver(&self, position: usize) -> bool {
+        let Placed { op, numbers, at, is_change } = self.order[position];
+        let is_after_start = match self.watch.from {
             Some((scale, from)) => {
-                numbers.on(scale).or(floor(&self.order[..place], scale, op.key).map(|it| it + 1)) >= Some(from)
+                // A change whose number nobody has seen has at least the next one.
+                let next_number = highest_number(&self.order[..position], scale, op.key).map(|highest| highest + 1);
+                numbers.on(scale).or(next_number).is_some_and(|number| number >= from)
             }
             None => at > self.watch.confirmed,
         };
-        let is_due =
-            self.watch.due.is_some_and(|due| self.order[place..].iter().any(|it| is_known_by(self.events, it.op, due)));
-        let shows_deletion = |it: &&Change| {
-            (it.key, it.value) == (op.key, None) && !it.numbers.is_empty() && numbers.include(it.numbers)
-        };
-        let others = notifications(self.events).into_iter().flat_map(|(_, changes)| changes);
-        let is_due = is_due || others.filter(shows_deletion).any(|it| Some(it.at) < self.watch.due);
-        let may_skip = !(is_covered && is_change && is_in_range) || (next.is_none() && !is_due);
-        let is_shown = next.is_some_and(|it| {
-            (it.key, it.value) == (op.key, op.written()) && numbers.include(it.numbers) && at < it.at
-        });
-        (is_covered && is_shown && self.continues(place + 1, nth + 1)) || (may_skip && self.continues(place + 1, nth))
+        self.covers(op) && is_change && is_after_start
     }
-}
 
-/// Whether a client has learnt by some time that an operation has taken effect.
-fn is_known_by(events: &[Event], op: &Op, time: u64) -> bool {
-    let shows = |it: &&Change| it.key == op.key && it.value.is_some() && it.value == op.written() && it.at < time;
-    let has_read = |it: &Op| {
-        it.key == op.key
-            && it.function == Function::Read
-            && op.written().is_some_and(|value| it.values.contains(&value))
-    };
-    ops(events).any(|it| (it == op || has_read(it)) && it.result.is_ok() && op.invoked < it.ended && it.ended < time)
-        || notifications(events).iter().any(|(_, changes)| changes.iter().any(shows))
-}
+    /// Whether an operation is known to have taken effect before the time up to which the watch must be complete.
+    fn is_overdue(&self, position: usize) -> bool {
+        let Some(due) = self.watch.due else { return false };
+        if self.order[position..].iter().any(|placed| is_known_by(self.events, placed.op, due)) {
+            return true;
+        }
 
-/// The guarantee for a set that need not be linearizable. Only the numbers, of one scale, order its additions.
-pub(super) fn holds_eventually(events: &[Event]) -> bool {
-    let Some(numbers) = numbers_of_values(events, Model::Set) else { return false };
-    let additions = Vec::from_iter(ops(events).filter(|op| op.written().is_some() && op.result != Err(Error::Failed)));
-    let numbers_of = |op: &Op| numbers.get(&(op.key, op.values[0])).copied().unwrap_or_default();
-    let compare = |one: &Op, other: &Op| {
-        let comparable = numbers_of(one).iter().filter(|(scale, _)| *scale == Scale::Revision || one.key == other.key);
-        comparable.filter_map(|(scale, number)| Some(number.cmp(&numbers_of(other).on(scale)?))).next()
-    };
-    let are_distinct = additions
-        .iter()
-        .all(|one| additions.iter().all(|it| it == one || !compare(one, it).is_some_and(|it| it.is_eq())));
-
-    let delivers = |(watch, changes): &(&Watch, Vec<&Change>)| {
-        let covers = |op: &Op| watch.key.is_none_or(|key| key == op.key);
-        let made = |it: &Change| {
-            additions
-                .iter()
-                .copied()
-                .find(|op| (op.key, op.written()) == (it.key, it.value) && op.invoked < it.at && covers(op))
-        };
-        let Some(all) = changes.iter().map(|change| made(change)).collect::<Option<Vec<&Op>>>() else { return false };
-        let firsts = Vec::from_iter((0..all.len()).filter(|nth| !all[..*nth].contains(&all[*nth])).map(|nth| all[nth]));
-        let precedes = |one: &Op, other: &Op| {
-            (scopes(watch, changes).len() == 1 || one.key == other.key)
-                && compare(one, other).is_some_and(|it| it.is_lt())
-        };
-        let is_owed = |op: &Op| {
-            watch.from.map_or(op.invoked > watch.confirmed, |(scale, from)| numbers_of(op).on(scale) >= Some(from))
-        };
-        let is_missed = |op: &Op| {
-            firsts.iter().any(|it| precedes(op, it)) || watch.due.is_some_and(|due| is_known_by(events, op, due))
-        };
-        (watch.allows_duplicates || firsts.len() == all.len())
-            && !changes.iter().any(|change| is_early(watch, change))
-            && (0..firsts.len()).all(|nth| !firsts[..nth].iter().any(|earlier| precedes(firsts[nth], earlier)))
-            && !additions.iter().any(|op| covers(op) && is_owed(op) && !firsts.contains(op) && is_missed(op))
-    };
-    are_distinct && notifications(events).iter().all(delivers)
+        // A deletion is also known if any watch has delivered its numbers.
+        let Placed { op, numbers, .. } = self.order[position];
+        let mut deletions = notifications(self.events).filter(|change| change.key == op.key && change.value.is_none());
+        deletions.any(|change| !change.numbers.is_empty() && numbers.include(change.numbers) && change.at < due)
+    }
 }

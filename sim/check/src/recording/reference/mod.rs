@@ -1,6 +1,11 @@
-//! The checkers of a recording against their references, on correct recordings that are mutated mechanically.
+//! Compares the checkers of versions and watches with their reference; see [`crate::mutation`].
+//!
+//! [`server`] generates a correct list of [`Event`]s, and [`mutations`] changes it. [`guarantee`] or [`eventual`] then
+//! judges it by brute force, while the real checkers get it as a [`Recording`]. [`endings`] tests the other checkers.
 
 mod endings;
+mod eventual;
+mod evidence;
 mod guarantee;
 mod mutations;
 mod server;
@@ -8,9 +13,9 @@ mod server;
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::Findings;
+use crate::Conclusion;
 use crate::jepsen::{Model, Rejected, Validity};
-use crate::mutation::{self, Draws, Mutation, Subject};
+use crate::mutation::{self, Checker, Draws, Mutation};
 
 /// A part of a recording. The keys are 0 and 1, and no two times are equal.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,6 +46,7 @@ enum Error {
     Unknown,
 }
 
+/// A [`Subscription`] without its notifications.
 #[derive(Clone, Debug, PartialEq)]
 struct Watch {
     id: usize,
@@ -51,8 +57,10 @@ struct Watch {
     due: Option<u64>,
 }
 
+/// A [`Notification`].
 #[derive(Clone, Debug, PartialEq)]
 struct Change {
+    /// The id of the watch that delivers it.
     watch: usize,
     at: u64,
     key: usize,
@@ -62,8 +70,75 @@ struct Change {
 
 impl Op {
     fn written(&self) -> Option<i64> {
-        self.values.first().copied().filter(|_| self.function != Function::Read)
+        if self.function == Function::Read { None } else { self.values.first().copied() }
     }
+
+    fn to_request(&self, model: Model) -> Request {
+        let argument = match self.written() {
+            Some(new) if self.function == Function::Cas => Value::Seq([to_value(self.old), to_value(new)].into()),
+            Some(value) => to_value(value),
+            None => Value::Nil,
+        };
+        let mut values = self.values.iter().copied().map(to_value);
+        let found = match self.function {
+            Function::Read if model == Model::Register => values.next().unwrap_or_default(),
+            Function::Read => Value::Seq(values.collect()),
+            _ => Value::Nil,
+        };
+        let result = match self.result {
+            Ok(numbers) => Ok(Reply { value: found, numbers }),
+            Err(error) => {
+                Err(Failure { cause: Cause::Refusal, may_take_effect: error == Error::Unknown, text: String::new() })
+            }
+        };
+
+        let mut request = Request::new("client", self.function, &self.key.to_string(), argument, moment(self.invoked));
+        request.completion = Some(Completion { at: moment(self.ended), result, fault_free_since: None });
+        request
+    }
+}
+
+impl Watch {
+    fn covers(&self, key: usize) -> bool {
+        self.key.is_none_or(|watched| watched == key)
+    }
+
+    fn to_subscription(&self, changes: &[&Change]) -> Subscription {
+        Subscription {
+            key: self.key.map(|key| key.to_string()),
+            from: self.from,
+            allows_duplicates: self.allows_duplicates,
+            confirmed: Some(moment(self.confirmed)),
+            notifications: changes.iter().map(|change| change.to_notification()).collect(),
+            due: self.due.map(moment),
+            ..Subscription::default()
+        }
+    }
+}
+
+impl Change {
+    /// Whether the notification has the key and the written value of an operation.
+    fn matches(&self, op: &Op) -> bool {
+        self.key == op.key && self.value == op.written()
+    }
+
+    fn to_notification(&self) -> Notification {
+        Notification {
+            at: moment(self.at),
+            key: self.key.to_string(),
+            value: self.value.map(to_value),
+            numbers: self.numbers,
+        }
+    }
+}
+
+fn moment(time: u64) -> Moment {
+    Moment { position: time, ns: time }
+}
+
+/// A number as a string that stays recognizable when the model `kv` concatenates it with others.
+fn to_value(number: i64) -> Value {
+    Value::String(format!("v{number}.").into())
 }
 
 fn ops(events: &[Event]) -> impl Iterator<Item = &Op> {
@@ -72,87 +147,76 @@ fn ops(events: &[Event]) -> impl Iterator<Item = &Op> {
 
 /// Each subscription with its notifications, in order.
 fn subscriptions(events: &[Event]) -> Vec<(&Watch, Vec<&Change>)> {
-    let mut changes =
-        Vec::from_iter(events.iter().filter_map(|it| if let Event::Change(it) = it { Some(it) } else { None }));
+    let mut watches = Vec::new();
+    let mut changes = Vec::new();
+    for event in events {
+        match event {
+            Event::Watch(watch) => watches.push(watch),
+            Event::Change(change) => changes.push(change),
+            Event::Op(_) => {}
+        }
+    }
     changes.sort_by_key(|change| change.at);
-    let watches = events.iter().filter_map(|it| if let Event::Watch(it) = it { Some(it) } else { None });
-    watches.map(|watch| (watch, changes.iter().copied().filter(|change| change.watch == watch.id).collect())).collect()
+
+    let mut subscriptions = Vec::new();
+    for watch in watches {
+        let delivered = changes.iter().copied().filter(|change| change.watch == watch.id).collect();
+        subscriptions.push((watch, delivered));
+    }
+    subscriptions
 }
 
-fn verdict(all: &[Findings]) -> Validity {
-    if all.iter().any(|findings| !findings.violations.is_empty()) {
+fn are_distinct<T: Ord>(items: &[T]) -> bool {
+    BTreeSet::from_iter(items).len() == items.len()
+}
+
+fn verdict(all: &[Conclusion]) -> Validity {
+    if all.iter().any(|conclusion| !conclusion.violations.is_empty()) {
         Validity::Fail
-    } else if all.iter().any(|findings| findings.undecided.is_some()) {
+    } else if all.iter().any(|conclusion| conclusion.undecided.is_some()) {
         Validity::Unknown
     } else {
         Validity::Pass
     }
 }
 
-/// A model, and whether its operations are linearizable.
-struct Case(Model, bool);
+/// A model at a level.
+struct Case {
+    model: Model,
+    is_linearizable: bool,
+}
 
-const CASES: [Case; 4] =
-    [Case(Model::Register, true), Case(Model::Kv, true), Case(Model::Set, true), Case(Model::Set, false)];
+const CASES: [Case; 4] = [
+    Case { model: Model::Register, is_linearizable: true },
+    Case { model: Model::Kv, is_linearizable: true },
+    Case { model: Model::Set, is_linearizable: true },
+    Case { model: Model::Set, is_linearizable: false },
+];
 
 impl Case {
     fn recording(&self, events: &[Event]) -> Recording {
-        let level = (!self.1).then(|| "eventual".to_owned());
-        let mut recording = Recording::new(Options { level, ..self.0.into() });
-        let at = |time| Moment { position: time, ns: time };
-        let value = |number: i64| Value::String(format!("v{number}.").into());
+        let level = if self.is_linearizable { None } else { Some("eventual".to_owned()) };
+        let mut recording = Recording::new(Options { level, ..self.model.into() });
 
         let mut ops = Vec::from_iter(ops(events));
         ops.sort_by_key(|op| op.invoked);
         for (process, op) in (0..).zip(ops) {
-            let (argument, found) = match op.function {
-                Function::Read if self.0 == Model::Register => (None, op.values.first().copied().map(value)),
-                Function::Read => (None, Some(Value::Seq(op.values.iter().copied().map(value).collect()))),
-                Function::Cas => (Some(Value::Seq([value(op.old), value(op.values[0])].into())), None),
-                _ => (op.written().map(value), None),
-            };
-            let result = match op.result {
-                Ok(numbers) => Ok(Reply { value: found.unwrap_or_default(), numbers }),
-                Err(error) => Err(Failure {
-                    cause: Cause::Refusal,
-                    may_take_effect: error == Error::Unknown,
-                    text: String::new(),
-                }),
-            };
-            let completion = Some(Completion { at: at(op.ended), result, fault_free_since: None });
-            let request =
-                Request::new("client", op.function, &op.key.to_string(), argument.unwrap_or_default(), at(op.invoked));
-            recording.invoke(Request { process, completion, ..request });
+            recording.invoke(Request { process, ..op.to_request(self.model) });
         }
-
         for (watch, changes) in subscriptions(events) {
-            let notification = |it: &Change| Notification {
-                at: at(it.at),
-                key: it.key.to_string(),
-                value: it.value.map(value),
-                numbers: it.numbers,
-            };
-            recording.subscriptions.push(Subscription {
-                key: watch.key.map(|key| key.to_string()),
-                from: watch.from,
-                allows_duplicates: watch.allows_duplicates,
-                confirmed: Some(at(watch.confirmed)),
-                notifications: changes.into_iter().map(notification).collect(),
-                due: watch.due.map(at),
-                ..Subscription::default()
-            });
+            recording.subscriptions.push(watch.to_subscription(&changes));
         }
         recording
     }
 }
 
-impl Subject for Case {
+impl Checker for Case {
     type Event = Event;
 
     const MUTATIONS: &'static [Mutation<Event>] = mutations::ALL;
 
     fn name(&self) -> String {
-        format!("`{}`{}", self.0, if self.1 { "" } else { " eventual" })
+        format!("`{}`{}", self.model, if self.is_linearizable { "" } else { " eventual" })
     }
 
     fn generate(&self, draws: &mut Draws) -> Vec<Event> {
@@ -160,36 +224,47 @@ impl Subject for Case {
     }
 
     fn is_legal(&self, history: &[Event]) -> bool {
-        if self.1 { guarantee::holds(self.0, history) } else { guarantee::holds_eventually(history) }
+        if self.is_linearizable { guarantee::holds(self.model, history) } else { eventual::holds(history) }
     }
 
     fn check(&self, history: &[Event]) -> Validity {
         let recording = self.recording(history);
         // The search leaves a history that is not linearizable to the checker of the model.
         let of_model = recording.recorder().unwrap().check(&recording.options, &|_| 0);
-        let is_wrong = self.1 && matches!(of_model, Err(Rejected::Violated(_)));
+        let is_wrong = self.is_linearizable && matches!(of_model, Err(Rejected::Violated(_)));
         if is_wrong { Validity::Fail } else { verdict(&[versions::check(&recording), watches::check(&recording)]) }
     }
 
     fn is_well_formed(&self, history: &[Event]) -> bool {
-        let mut values = BTreeSet::new();
-        let mut times = BTreeSet::new();
-        let is_single = |op: &Op| self.0 != Model::Register || op.values.len() <= 1;
-        let is_sound = |event: &Event| match event {
-            Event::Op(op) => {
-                let is_new = op.written().is_none_or(|value| values.insert((op.key, value)));
-                is_new && is_single(op) && op.invoked < op.ended && times.insert(op.invoked) && times.insert(op.ended)
+        let mut writes = Vec::new();
+        let mut times: Vec<u64> = Vec::new();
+        for event in history {
+            match event {
+                Event::Op(op) => {
+                    if op.invoked >= op.ended || (self.model == Model::Register && op.values.len() > 1) {
+                        return false;
+                    }
+                    if let Some(value) = op.written() {
+                        writes.push((op.key, value));
+                    }
+                    times.extend([op.invoked, op.ended]);
+                }
+                Event::Watch(watch) => {
+                    times.push(watch.confirmed);
+                    times.extend(watch.due);
+                }
+                Event::Change(change) => times.push(change.at),
             }
-            Event::Watch(watch) => times.insert(watch.confirmed) && watch.due.is_none_or(|due| times.insert(due)),
-            Event::Change(change) => times.insert(change.at),
-        };
-        history.iter().all(is_sound)
+        }
+        are_distinct(&writes) && are_distinct(&times)
     }
 }
 
 #[test]
 fn versions_and_watches_are_judged_as_their_reference_says() {
-    CASES.iter().for_each(|case| mutation::compare(case, 150, 100_000));
+    for case in &CASES {
+        mutation::compare(case, 150, 100_000);
+    }
 }
 
 #[test]

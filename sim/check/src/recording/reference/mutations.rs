@@ -1,106 +1,192 @@
 //! The mechanical changes of a recording: each kind of event is dropped, repeated, swapped or altered.
+//!
+//! A mutation returns `None` if the recording has no event to which it applies.
 
+use std::mem;
+
+use super::server::{MAX_OPERATIONS, TICK};
 use super::*;
 
+type Events = Vec<Event>;
+
+// Copies are delayed by these fractions of a tick, so that their times differ from those of all generated events.
+const OPERATION_DELAY: u64 = 500;
+const NOTIFICATION_DELAY: u64 = 400;
+
+/// A time after all generated events.
+const END_OF_TIME: u64 = 20 * TICK + 90;
+
 pub(super) const ALL: &[Mutation<Event>] = &[
-    ("drop an operation", |events, draws| take(events, draws, is_op).map(drop)),
-    ("repeat an operation", |events, draws| {
-        let mut op = op(events, draws, |op| op.written().is_none())?.clone();
-        let shift = 500 + 1000 * draws.below(3) as u64;
-        op.invoked += shift;
-        op.ended += shift;
-        events.push(Event::Op(op));
-        Some(())
-    }),
-    ("swap two operations", |events, draws| {
-        let Event::Op(mut one) = take(events, draws, is_op)? else { return None };
-        let other = op(events, draws, |_| true)?;
-        std::mem::swap(&mut one.invoked, &mut other.invoked);
-        std::mem::swap(&mut one.ended, &mut other.ended);
-        events.push(Event::Op(one));
-        Some(())
-    }),
-    ("lose a reply", |events, draws| {
-        op(events, draws, |op| op.result.is_ok()).map(|op| op.result = Err(Error::Unknown))
-    }),
-    ("alter an outcome", |events, draws| {
-        op(events, draws, |_| true).map(|op| {
-            op.result = if op.result == Err(Error::Failed) { Ok(Numbers::default()) } else { Err(Error::Failed) }
-        })
-    }),
-    ("alter a read", |events, draws| {
-        let values = &mut op(events, draws, |op| op.function == Function::Read && op.result.is_ok())?.values;
-        values.pop();
-        values.extend((draws.below(2) == 0).then(|| draws.below(6) as i64));
-        Some(())
-    }),
-    ("drop a number", |events, draws| number(events, draws).map(|number| *number = None)),
-    ("alter a number", |events, draws| {
-        let step = draws.pick([-2, -1, 1, 2])?;
-        number(events, draws).map(|number| *number = number.map(|it| it.saturating_add_signed(step)))
-    }),
-    ("drop a notification", |events, draws| take(events, draws, |it| matches!(it, Event::Change(_))).map(drop)),
-    ("repeat a notification", |events, draws| {
-        let copy = change(events, draws)?.clone();
-        events.push(Event::Change(Change { at: copy.at + 400 + 1000 * draws.below(3) as u64, ..copy }));
-        Some(())
-    }),
-    ("swap two notifications", |events, draws| {
-        let Event::Change(mut one) = take(events, draws, |it| matches!(it, Event::Change(_)))? else { return None };
-        let other = change(events, draws).filter(|other| other.watch == one.watch)?;
-        std::mem::swap(&mut one.at, &mut other.at);
-        events.push(Event::Change(one));
-        Some(())
-    }),
-    ("alter a notification", |events, draws| {
-        let change = change(events, draws)?;
-        match draws.below(4) {
-            0 => change.key = 1 - change.key,
-            1 => change.at = change.at.checked_sub(1000 * (1 + draws.below(3) as u64))?,
-            _ => change.value = (draws.below(2) == 0).then(|| draws.below(6) as i64),
-        }
-        Some(())
-    }),
-    ("alter a subscription", |events, draws| {
-        let watches = events.iter_mut().filter_map(|it| if let Event::Watch(it) = it { Some(it) } else { None });
-        let watch = draws.pick(watches)?;
-        match (draws.below(3), &mut watch.from) {
-            (0, _) => watch.due = Some(20_090 + watch.id as u64),
-            (1, _) => watch.key = watch.key.xor(Some(0)),
-            (_, Some((_, from))) => *from = 1 + draws.below(6) as u64,
-            (_, None) => watch.confirmed = watch.confirmed.checked_sub(2000)?,
-        }
-        Some(())
-    }),
+    ("drop an operation", drop_operation),
+    ("repeat an operation", repeat_operation),
+    ("swap two operations", swap_operations),
+    ("lose a reply", lose_reply),
+    ("alter an outcome", alter_outcome),
+    ("alter a read", alter_read),
+    ("drop a number", drop_number),
+    ("alter a number", alter_number),
+    ("drop a notification", drop_notification),
+    ("repeat a notification", repeat_notification),
+    ("swap two notifications", swap_notifications),
+    ("alter a notification", alter_notification),
+    ("alter a subscription", alter_subscription),
 ];
+
+fn drop_operation(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    remove_event(events, draws, is_op)?;
+    Some(())
+}
+
+/// Repeats a read or a deletion. A write cannot be repeated, since its value must be unique.
+fn repeat_operation(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let mut op = pick_op(events, draws, |op| op.written().is_none())?.clone();
+    let delay = OPERATION_DELAY + TICK * draws.below(3) as u64;
+    op.invoked += delay;
+    op.ended += delay;
+    events.push(Event::Op(op));
+    Some(())
+}
+
+fn swap_operations(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let Some(Event::Op(mut one)) = remove_event(events, draws, is_op) else { return None };
+    let other = pick_op(events, draws, |_| true)?;
+    mem::swap(&mut one.invoked, &mut other.invoked);
+    mem::swap(&mut one.ended, &mut other.ended);
+    events.push(Event::Op(one));
+    Some(())
+}
+
+fn lose_reply(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let op = pick_op(events, draws, |op| op.result.is_ok())?;
+    op.result = Err(Error::Unknown);
+    Some(())
+}
+
+fn alter_outcome(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let op = pick_op(events, draws, |_| true)?;
+    op.result = if op.result == Err(Error::Failed) { Ok(Numbers::default()) } else { Err(Error::Failed) };
+    Some(())
+}
+
+/// Removes or replaces the last value of a read.
+fn alter_read(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let read = pick_op(events, draws, |op| op.function == Function::Read && op.result.is_ok())?;
+    read.values.pop();
+    read.values.extend(draw_value(draws));
+    Some(())
+}
+
+fn drop_number(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let number = pick_number(events, draws)?;
+    *number = None;
+    Some(())
+}
+
+fn alter_number(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let step = draws.pick([-2, -1, 1, 2])?;
+    let number = pick_number(events, draws)?;
+    *number = number.map(|number| number.saturating_add_signed(step));
+    Some(())
+}
+
+fn drop_notification(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    remove_event(events, draws, is_notification)?;
+    Some(())
+}
+
+fn repeat_notification(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let mut copy = pick_notification(events, draws)?.clone();
+    copy.at += NOTIFICATION_DELAY + TICK * draws.below(3) as u64;
+    events.push(Event::Change(copy));
+    Some(())
+}
+
+fn swap_notifications(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let Some(Event::Change(mut one)) = remove_event(events, draws, is_notification) else { return None };
+    let other = pick_notification(events, draws)?;
+    if other.watch != one.watch {
+        return None;
+    }
+    mem::swap(&mut one.at, &mut other.at);
+    events.push(Event::Change(one));
+    Some(())
+}
+
+/// Gives a notification the other key, an earlier time, or another value.
+fn alter_notification(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let change = pick_notification(events, draws)?;
+    match draws.below(4) {
+        0 => change.key = 1 - change.key,
+        1 => {
+            let ticks = 1 + draws.below(3) as u64;
+            change.at = change.at.checked_sub(ticks * TICK)?;
+        }
+        _ => change.value = draw_value(draws),
+    }
+    Some(())
+}
+
+/// Requires a subscription to be complete, or changes its keys or its start.
+fn alter_subscription(events: &mut Events, draws: &mut Draws) -> Option<()> {
+    let watches = events.iter_mut().filter_map(|event| match event {
+        Event::Watch(watch) => Some(watch),
+        _ => None,
+    });
+    let watch = draws.pick(watches)?;
+    match draws.below(3) {
+        0 => watch.due = Some(END_OF_TIME + watch.id as u64),
+        1 => watch.key = if watch.key.is_some() { None } else { Some(0) },
+        _ => match &mut watch.from {
+            Some((_, from)) => *from = 1 + draws.below(MAX_OPERATIONS) as u64,
+            None => watch.confirmed = watch.confirmed.checked_sub(2 * TICK)?,
+        },
+    }
+    Some(())
+}
+
+/// Draws no value, or one that some operation may have written.
+fn draw_value(draws: &mut Draws) -> Option<i64> {
+    if draws.one_in(2) { Some(draws.below(MAX_OPERATIONS) as i64) } else { None }
+}
 
 fn is_op(event: &Event) -> bool {
     matches!(event, Event::Op(_))
 }
 
-fn take(events: &mut Vec<Event>, draws: &mut Draws, is_wanted: fn(&Event) -> bool) -> Option<Event> {
+fn is_notification(event: &Event) -> bool {
+    matches!(event, Event::Change(_))
+}
+
+fn remove_event(events: &mut Events, draws: &mut Draws, is_wanted: fn(&Event) -> bool) -> Option<Event> {
     let index = draws.pick((0..events.len()).filter(|index| is_wanted(&events[*index])))?;
     Some(events.remove(index))
 }
 
-fn op<'e>(events: &'e mut [Event], draws: &mut Draws, is_wanted: fn(&Op) -> bool) -> Option<&'e mut Op> {
-    draws.pick(
-        events
-            .iter_mut()
-            .filter_map(|it| if let Event::Op(it) = it { Some(it) } else { None })
-            .filter(|op| is_wanted(op)),
-    )
-}
-
-fn change<'e>(events: &'e mut [Event], draws: &mut Draws) -> Option<&'e mut Change> {
-    draws.pick(events.iter_mut().filter_map(|it| if let Event::Change(it) = it { Some(it) } else { None }))
-}
-
-/// One of the numbers in a reply or a notification.
-fn number<'e>(events: &'e mut [Event], draws: &mut Draws) -> Option<&'e mut Option<u64>> {
-    let all = events.iter_mut().filter_map(|event| match event {
-        Event::Op(Op { result: Ok(numbers), .. }) | Event::Change(Change { numbers, .. }) => Some(numbers),
+fn pick_op<'e>(events: &'e mut [Event], draws: &mut Draws, is_wanted: fn(&Op) -> bool) -> Option<&'e mut Op> {
+    let ops = events.iter_mut().filter_map(|event| match event {
+        Event::Op(op) => Some(op),
         _ => None,
     });
-    draws.pick(all.flat_map(|numbers| [&mut numbers.version, &mut numbers.revision]).filter(|it| it.is_some()))
+    draws.pick(ops.filter(|op| is_wanted(op)))
+}
+
+fn pick_notification<'e>(events: &'e mut [Event], draws: &mut Draws) -> Option<&'e mut Change> {
+    let changes = events.iter_mut().filter_map(|event| match event {
+        Event::Change(change) => Some(change),
+        _ => None,
+    });
+    draws.pick(changes)
+}
+
+/// Picks a version or a revision that a reply or a notification has.
+fn pick_number<'e>(events: &'e mut [Event], draws: &mut Draws) -> Option<&'e mut Option<u64>> {
+    let mut candidates = Vec::new();
+    for event in events {
+        if let Event::Op(Op { result: Ok(numbers), .. }) | Event::Change(Change { numbers, .. }) = event {
+            candidates.push(&mut numbers.version);
+            candidates.push(&mut numbers.revision);
+        }
+    }
+    candidates.retain(|number| number.is_some());
+    draws.pick(candidates)
 }

@@ -423,7 +423,7 @@ impl File {
         }
         match synced {
             Synced::Done(_) if world.mutates(Mutation::SyncDoesNothing) => 0,
-            Synced::Done(misdirection) if misdirection.none() => content().finish_sync(),
+            Synced::Done(misdirection) if misdirection.is_impossible() => content().finish_sync(),
             Synced::Done(misdirection) => {
                 let (written, misdirected) = world.disk().finish_misdirected(&self.inode, misdirection);
                 world.effects.misdirected += misdirected;

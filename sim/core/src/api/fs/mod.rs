@@ -52,17 +52,19 @@
 //! Paths are `/`-separated and relative to the node's own disk. The directory `""` is the disk's root and always
 //! exists. Paths that are not UTF-8 are not supported (`InvalidInput`).
 
+mod crash_state;
 mod failed;
 mod file;
-mod image;
 #[doc(hidden)]
 pub mod names;
 mod open;
 mod request;
 
+pub use crash_state::{
+    CrashState, crash_state, crash_states, damaged, damaged_disk, damaged_file, durable_bytes, survives,
+};
 pub use failed::{aborted, evictions, failed_operations, failed_syncs};
 pub use file::File;
-pub use image::{CrashImage, crash_image, crash_images, damaged, damaged_disk, damaged_file, durable_bytes, survives};
 pub use open::OpenOptions;
 
 use std::io;

@@ -1,4 +1,8 @@
-//! An I/O request to a device: queued, in progress, or stalled.
+//! The wait for one read, write or sync of the node's disk.
+//!
+//! The device decides how long an operation takes and whether it fails. This file turns that time into a future, and
+//! counts and traces the faults that have hit the operation. A fault can be *limited* to the files that match a
+//! pattern, so each request carries the path and the inode of its file.
 
 use std::future::Future;
 use std::io;
@@ -39,7 +43,7 @@ pub(super) async fn write(path: &str, inode: u64) -> Result<(), Draw> {
     })
 }
 
-/// Waits for a sync of this many bytes of a file, or without an inode for that of a directory.
+/// Waits for a sync of this many bytes of a file. For a directory, `inode` is `None`.
 pub(super) async fn sync(path: &str, inode: Option<u64>, bytes: u64) -> Synced {
     let number = Request::new(Operation::Sync(bytes), path, inode).await;
     world::with(|world| {
@@ -75,12 +79,19 @@ pub(super) fn flip(path: &str, bytes: &mut [u8], bit: Draw) {
     }
 }
 
+#[derive(Clone, Copy)]
+struct Timer {
+    id: TimerId,
+    deadline: u64,
+}
+
 /// An operation that has begun.
 struct InProgress {
     node: NodeId,
     timing: Timing,
-    /// The timer for its end, and the time for which that is set.
-    timer: Option<(TimerId, u64)>,
+    /// The timer for the end of the operation.
+    timer: Option<Timer>,
+    /// Whether the operation has been counted as stalled.
     was_stalled: bool,
     /// Whether the device lists the operation as waiting.
     is_listed: bool,
@@ -96,6 +107,20 @@ impl InProgress {
         let timing = world.disk_of(node).device.begin(now, operation, &limited);
         world.effects.disk_queued += u64::from(timing.start > now);
         InProgress { node, timing, timer: None, was_stalled: false, is_listed: false }
+    }
+
+    /// Sets the timer, or only updates its waker if the deadline is unchanged.
+    #[inline]
+    fn wake_at(&mut self, world: &mut World, deadline: u64, waker: &Waker) {
+        if let Some(timer) = self.timer {
+            if timer.deadline == deadline && world.kernel.is_timer_pending(timer.id) {
+                world.kernel.rearm_timer(timer.id, waker);
+                return;
+            }
+            world.kernel.cancel_timer(timer.id, timer.deadline);
+        }
+        let id = world.kernel.add_true_timer(deadline, waker);
+        self.timer = Some(Timer { id, deadline });
     }
 }
 
@@ -121,6 +146,8 @@ impl<'a> Request<'a> {
         let now = world.kernel.now;
         let op =
             self.in_progress.get_or_insert_with(|| InProgress::begin(world, self.operation, self.path, self.inode));
+
+        // If a fault has ended since the last poll, the device may have sped up the operations that it lists.
         let device = &mut world.disk_of(op.node).device;
         if op.is_listed
             && let Some(waiting) = device.waiting.get(&op.timing.number)
@@ -128,36 +155,29 @@ impl<'a> Request<'a> {
             op.timing.start = waiting.start;
             op.timing.transfer = waiting.transfer;
         }
-        let due = op.timing.passed().saturating_add(op.timing.latency);
+
+        let due = op.timing.transfer_end().saturating_add(op.timing.latency);
         let stalled = device.stalls > 0;
         if !stalled && now >= due {
             let number = op.timing.number;
             self.release(world);
             return Poll::Ready(number);
         }
-        // A faster device shortens queue and transfer, and the end of a stall has no timer. In both cases the device
-        // wakes the task.
-        if stalled || op.timing.passed() > now {
+
+        // A timer is not enough if the device may still get faster, or if a stall must end first. The device then lists
+        // the operation, so that it can wake the task.
+        if stalled || op.timing.transfer_end() > now {
             op.is_listed = true;
             let waiting = Waiting { start: op.timing.start, transfer: op.timing.transfer, waker: waker.clone() };
             let old = device.waiting.insert(op.timing.number, waiting);
             world.kernel.discard(old.map(|old| old.waker));
         }
+
         if stalled {
             world.effects.disk_stalled += u64::from(!op.was_stalled);
             op.was_stalled = true;
-            return Poll::Pending;
-        }
-        match op.timer {
-            Some((timer, at)) if at == due && world.kernel.is_timer_pending(timer) => {
-                world.kernel.rearm_timer(timer, waker)
-            }
-            old => {
-                if let Some((timer, at)) = old {
-                    world.kernel.cancel_timer(timer, at);
-                }
-                op.timer = Some((world.kernel.add_true_timer(due, waker), due));
-            }
+        } else {
+            op.wake_at(world, due, waker);
         }
         Poll::Pending
     }
@@ -165,8 +185,8 @@ impl<'a> Request<'a> {
     /// Frees the timer and the place among the waiting operations, when the operation ends or its future is dropped.
     fn release(&mut self, world: &mut World) {
         let Some(op) = self.in_progress.take() else { return };
-        if let Some((timer, at)) = op.timer {
-            world.kernel.cancel_timer(timer, at);
+        if let Some(timer) = op.timer {
+            world.kernel.cancel_timer(timer.id, timer.deadline);
         }
         if op.is_listed {
             let waiting = world.disk_of(op.node).device.waiting.remove(&op.timing.number);

@@ -29,7 +29,7 @@ forward! {
 }
 
 /// What a call on files acts on.
-pub(super) enum Subject {
+pub(super) enum FileOperand {
     Descriptor,
     /// The path that is the argument with this index.
     Path(usize),
@@ -37,20 +37,20 @@ pub(super) enum Subject {
     Host,
 }
 
-/// The subject of a call, if it is a call on files.
-pub(super) fn subject(call: Sysno) -> Option<Subject> {
+/// The operand of a call, if it is a call on files.
+pub(super) fn operand(call: Sysno) -> Option<FileOperand> {
     use Sysno::*;
     Some(match call {
         read | readv | pread64 | preadv | write | writev | pwrite64 | pwritev | lseek | close | dup | dup2 | dup3
         | fcntl | ioctl | fstat | fstatfs | fchmod | fchown | fchdir | ftruncate | fallocate | fsync | fdatasync
         | syncfs | flock | getdents64 | fadvise64 | readahead | sync_file_range | sendfile | copy_file_range
-        | splice | mmap => Subject::Descriptor,
+        | splice | mmap => FileOperand::Descriptor,
         open | creat | stat | lstat | statfs | access | chmod | chown | lchown | readlink | mkdir | rmdir | unlink
-        | rename | link | truncate | chdir => Subject::Path(0),
+        | rename | link | truncate | chdir => FileOperand::Path(0),
         symlink | openat | openat2 | newfstatat | statx | faccessat | faccessat2 | fchmodat | fchmodat2 | fchownat
-        | readlinkat | mkdirat | unlinkat | renameat | renameat2 | linkat | utimensat | mknodat => Subject::Path(1),
-        symlinkat => Subject::Path(2),
-        sync | umask => Subject::Host,
+        | readlinkat | mkdirat | unlinkat | renameat | renameat2 | linkat | utimensat | mknodat => FileOperand::Path(1),
+        symlinkat => FileOperand::Path(2),
+        sync | umask => FileOperand::Host,
         _ => return None,
     })
 }
@@ -63,19 +63,19 @@ pub(super) fn subject(call: Sysno) -> Option<Subject> {
 pub(super) unsafe fn handle(call: Sysno, arguments: [Word; 6]) -> Option<Word> {
     let [first, second, third, ..] = arguments;
     let descriptor = first as c_int;
-    match (subject(call)?, call) {
-        (Subject::Descriptor, Sysno::close) => {
+    match (operand(call)?, call) {
+        (FileOperand::Descriptor, Sysno::close) => {
             RANDOM_FILES.with_borrow_mut(|files| files.retain(|open| *open != descriptor));
             None
         }
-        (Subject::Descriptor, Sysno::read) if RANDOM_FILES.with_borrow(|files| files.contains(&descriptor)) => {
+        (FileOperand::Descriptor, Sysno::read) if RANDOM_FILES.with_borrow(|files| files.contains(&descriptor)) => {
             // SAFETY: the caller of `read` passes a buffer of this length.
             Some(unsafe { random(second as *mut c_void, third as usize) } as Word)
         }
-        (Subject::Descriptor, Sysno::read) if descriptor == libc::STDIN_FILENO => refused!(Files, "read", -1),
-        (Subject::Descriptor, _) => None,
-        (Subject::Host, _) => refused!(Files, call.name(), -1),
-        (Subject::Path(index), _) => {
+        (FileOperand::Descriptor, Sysno::read) if descriptor == libc::STDIN_FILENO => refused!(Files, "read", -1),
+        (FileOperand::Descriptor, _) => None,
+        (FileOperand::Host, _) => refused!(Files, call.name(), -1),
+        (FileOperand::Path(index), _) => {
             let path = arguments[index] as *const c_char;
             // SAFETY: this argument of the call is a path.
             if matches!(call, Sysno::open | Sysno::openat) && RANDOM.contains(&unsafe { text(path) }) {

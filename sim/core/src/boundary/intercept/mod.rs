@@ -305,7 +305,7 @@ unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
         }
         S::nanosleep | S::clock_nanosleep => return refused!(Sleeps, "nanosleep", 0),
         // SAFETY: guaranteed by the caller.
-        _ if files::subject(call).is_some() => return unsafe { files::handle(call, arguments) },
+        _ if files::operand(call).is_some() => return unsafe { files::handle(call, arguments) },
         // These concern only the memory and the signals of this process.
         S::futex
         | S::munmap

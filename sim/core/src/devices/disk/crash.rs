@@ -18,7 +18,7 @@
 use check::sort;
 
 use super::content::{Content, Damage};
-use super::draws::{CrashDraws, Mode, Subject};
+use super::draws::{CrashDraws, Decision, Mode};
 use super::lengths::{At, LengthAt};
 use super::pages::{PAGE, Pages};
 use super::sector::{self, Block, SECTOR};
@@ -168,7 +168,7 @@ impl Content {
             let later = self.lengths.moments(&boundaries).filter(|moment| moment.seq > oldest.seq);
             return draws.choose([oldest].into_iter().chain(later).collect());
         }
-        let draw = draws.draw(Subject::Length, inode, 0);
+        let draw = draws.draw(Decision::Length, inode, 0);
         if draws.keeps(seq, draw) {
             return newest;
         }

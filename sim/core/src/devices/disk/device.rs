@@ -7,7 +7,6 @@
 //! stall is active. All durations are in true time, independent of the node's clock. Writes go to the page cache and
 //! are not limited; their bytes use bandwidth when they are synced.
 
-use crate::base::collections::Map;
 use std::borrow::Cow;
 use std::io;
 use std::task::Waker;
@@ -15,6 +14,7 @@ use std::task::Waker;
 use super::config::{DiskConfig, DiskPatch};
 use super::model::Behaviour;
 use super::os_error;
+use crate::base::collections::Map;
 use crate::base::seed::{Draw, Key, Probability};
 use crate::base::{Iops, Rate};
 
@@ -51,14 +51,14 @@ pub(crate) struct Misdirection {
 
 impl Misdirection {
     /// Whether no sector can be misdirected.
-    pub(crate) fn none(&self) -> bool {
+    pub(crate) fn is_impossible(&self) -> bool {
         self.misdirect.is_zero()
     }
 
     /// Whether the i-th sector of this sync is misdirected. The draw selects its target.
-    pub(crate) fn of(&self, i: u64) -> Option<Draw> {
+    pub(crate) fn target_of(&self, i: u64) -> Option<Draw> {
         let slot = slot::SECTORS + 2 * i;
-        let misdirected = !self.none() && self.key.draw(self.number, slot).chance(self.misdirect);
+        let misdirected = !self.is_impossible() && self.key.draw(self.number, slot).chance(self.misdirect);
         misdirected.then(|| self.key.draw(self.number, slot + 1))
     }
 }
@@ -77,14 +77,15 @@ pub(crate) struct Timing {
     pub number: u64,
     /// The end of its wait in the queue.
     pub start: u64,
-    /// The duration of the transfer, and the latency after the transfer.
+    /// The duration of the transfer.
     pub transfer: u64,
+    /// The time from the end of the transfer to the completion.
     pub latency: u64,
 }
 
 impl Timing {
     /// The end of the transfer.
-    pub(crate) fn passed(&self) -> u64 {
+    pub(crate) fn transfer_end(&self) -> u64 {
         self.start.saturating_add(self.transfer)
     }
 }
@@ -99,17 +100,19 @@ pub(super) struct Patch {
 
 /// The device of one disk.
 ///
-/// It knows no files. So each operation comes with `limited`, the faults whose patterns match its file.
+/// The device knows nothing of files, but a fault can be limited to some of them. So each operation comes with
+/// `limited`: the ids of those limited faults whose patterns match its file.
 pub struct Device {
     pub(super) key: Key,
     /// The number of operations so far, which keys the draws of the next one.
     begun: u64,
+    /// The settings without any fault.
     base: DiskConfig,
     /// Active patches, oldest first.
     pub(super) patches: Vec<Patch>,
     /// The base with the patches that apply to all files.
     pub(super) effective: DiskConfig,
-    /// The end of the last queued operation, on a limited device.
+    /// The end of the last queued operation, if `iops` or `bandwidth` is limited.
     pub(super) busy_until: u64,
     /// The number of active stalls.
     pub stalls: u32,
@@ -119,7 +122,7 @@ pub struct Device {
     pub aborted: Option<i32>,
     /// Operations that are queued, transferring or stalled, by number.
     pub waiting: Map<u64, Waiting>,
-    /// The space limit of each `disk_full` fault, in bytes.
+    /// The id of each `disk_full` fault, with its space limit in bytes.
     pub(super) full: Vec<(u32, u64)>,
     /// The number of faults that have damaged data at rest.
     pub damages: u64,
@@ -146,6 +149,7 @@ struct ServiceTime {
 }
 
 impl ServiceTime {
+    /// Scales a duration by the same factor by which the service time has changed.
     fn rescaled(self, nanos: u64) -> u64 {
         if self.before == 0 {
             return nanos;
@@ -158,23 +162,25 @@ impl ServiceTime {
 impl Waiting {
     /// Speeds up the rest of the operation, if the new settings are faster.
     fn speed_up(&mut self, now: u64, queue: ServiceTime, bytes: ServiceTime) {
-        let passed = now.saturating_sub(self.start).min(self.transfer);
-        let left = self.transfer - passed;
-        self.transfer = passed + left.min(bytes.rescaled(left));
-        let ahead = self.start.saturating_sub(now);
-        self.start -= ahead - ahead.min(queue.rescaled(ahead));
+        let transferred = now.saturating_sub(self.start).min(self.transfer);
+        let to_transfer = self.transfer - transferred;
+        self.transfer = transferred + to_transfer.min(bytes.rescaled(to_transfer));
+
+        let old_wait = self.start.saturating_sub(now);
+        let new_wait = old_wait.min(queue.rescaled(old_wait));
+        self.start -= old_wait - new_wait;
     }
 }
 
 /// The assumed size of queued operations when a limit changes.
-const TYPICAL: u64 = 4096;
+const TYPICAL_BYTES: u64 = 4096;
 
 /// The time for which an operation of this many bytes occupies the device.
-fn occupied(iops: Iops, bandwidth: Rate, bytes: u64) -> u64 {
-    iops.interval().max(transfer(bandwidth, bytes))
+fn busy_time(iops: Iops, bandwidth: Rate, bytes: u64) -> u64 {
+    iops.interval().max(transfer_time(bandwidth, bytes))
 }
 
-fn transfer(bandwidth: Rate, bytes: u64) -> u64 {
+fn transfer_time(bandwidth: Rate, bytes: u64) -> u64 {
     if bandwidth == Rate::UNLIMITED { 0 } else { bandwidth.time_for(bytes) }
 }
 
@@ -196,27 +202,38 @@ impl Device {
             lied: false,
             empty: false,
         };
-        device.settle(0);
+        device.update_settings(0);
         device
     }
 
     /// Applies the active patches to the base. Returns the wakers of queued and transferring operations, if the speed
     /// has changed.
-    fn settle(&mut self, now: u64) -> Vec<Waker> {
+    fn update_settings(&mut self, now: u64) -> Vec<Waker> {
         let before = self.effective;
-        let config = self.patched(&[]);
-        self.effective = config;
-        let service_time = |of: fn(&DiskConfig) -> u64| ServiceTime { before: of(&before), after: of(&config) };
-        let queue = service_time(|config| occupied(config.iops, config.bandwidth, TYPICAL));
-        let bytes = service_time(|config| transfer(config.bandwidth, TYPICAL));
+        let after = self.patched(&[]);
+        self.effective = after;
+
+        let queue = ServiceTime {
+            before: busy_time(before.iops, before.bandwidth, TYPICAL_BYTES),
+            after: busy_time(after.iops, after.bandwidth, TYPICAL_BYTES),
+        };
+        let bytes = ServiceTime {
+            before: transfer_time(before.bandwidth, TYPICAL_BYTES),
+            after: transfer_time(after.bandwidth, TYPICAL_BYTES),
+        };
         if queue.before == queue.after && bytes.before == bytes.after {
             return Vec::new();
         }
-        self.busy_until = now.saturating_add(queue.rescaled(self.busy_until.saturating_sub(now)));
-        self.waiting.values_mut().for_each(|waiting| waiting.speed_up(now, queue, bytes));
+
+        let backlog = self.busy_until.saturating_sub(now);
+        self.busy_until = now.saturating_add(queue.rescaled(backlog));
+        for waiting in self.waiting.values_mut() {
+            waiting.speed_up(now, queue, bytes);
+        }
         self.wakers()
     }
 
+    /// The base with the patches that apply to all files, and with those of the `limited` faults.
     fn patched(&self, limited: &[u32]) -> DiskConfig {
         let patches = self.patches.iter().filter(|patch| patch.files.is_none() || limited.contains(&patch.fault));
         patches.fold(self.base, |config, patch| config.patched(&patch.set))
@@ -246,13 +263,15 @@ impl Device {
                 return Timing { number: self.begun, start: now, transfer: 0, latency: config.write.sample(draw) };
             }
         };
-        let occupied = occupied(config.iops, config.bandwidth, bytes);
+
+        // A device without limits has no queue.
+        let occupied = busy_time(config.iops, config.bandwidth, bytes);
         if occupied == 0 {
             return Timing { number: self.begun, start: now, transfer: 0, latency };
         }
         let start = now.max(self.busy_until);
         self.busy_until = start.saturating_add(occupied);
-        Timing { number: self.begun, start, transfer: transfer(self.effective.bandwidth, bytes), latency }
+        Timing { number: self.begun, start, transfer: transfer_time(self.effective.bandwidth, bytes), latency }
     }
 
     /// The outcome of a read. A draw selects a bit to flip.
@@ -260,9 +279,8 @@ impl Device {
         if self.happens(number, slot::ERROR, self.config(limited).read_error) {
             return Err(os_error(libc::EIO));
         }
-        Ok(self
-            .happens(number, slot::CORRUPT, self.config(limited).corrupt_read)
-            .then(|| self.key.draw(number, slot::BIT)))
+        let is_corrupt = self.happens(number, slot::CORRUPT, self.config(limited).corrupt_read);
+        Ok(is_corrupt.then(|| self.key.draw(number, slot::BIT)))
     }
 
     /// The outcome of a write. The draw of a failed write decides how much of it is performed.
@@ -274,27 +292,34 @@ impl Device {
         }
     }
 
-    /// The outcome of a sync. That of a directory writes only the journal.
+    /// The outcome of a sync. The sync of a directory writes only the journal.
     pub(crate) fn end_sync(&mut self, number: u64, is_directory: bool, limited: &[u32]) -> Synced {
-        let model = self.base.model;
-        let part = || self.key.draw(number, slot::PART);
         if self.aborts > 0 {
-            let shuts_down = !model.allows(Behaviour::AbortToReadOnly)
-                || model.allows(Behaviour::AbortToShutdown) && part().again().below(2) == 0;
-            self.aborted.get_or_insert(if shuts_down { libc::EIO } else { libc::EROFS });
-            Synced::Failed(part())
-        } else if self.happens(number, slot::ERROR, self.config(limited).sync_error)
-            && (!is_directory || model.allows(Behaviour::DirectorySyncFails))
-        {
-            Synced::Failed(part())
-        } else if self.config(limited).lying_sync {
-            self.lied = true;
-            Synced::Lied
-        } else {
-            self.empty = false;
-            let misdirect = Probability::new(self.config(limited).misdirect);
-            Synced::Done(Misdirection { key: self.key, number, misdirect })
+            let draw = self.key.draw(number, slot::PART);
+            self.abort_journal(draw);
+            return Synced::Failed(draw);
         }
+
+        let has_error = self.happens(number, slot::ERROR, self.config(limited).sync_error);
+        if has_error && (!is_directory || self.base.model.allows(Behaviour::DirectorySyncFails)) {
+            return Synced::Failed(self.key.draw(number, slot::PART));
+        }
+        if self.config(limited).lying_sync {
+            self.lied = true;
+            return Synced::Lied;
+        }
+
+        self.empty = false;
+        let misdirect = Probability::new(self.config(limited).misdirect);
+        Synced::Done(Misdirection { key: self.key, number, misdirect })
+    }
+
+    /// Shuts the file system down, or makes it read-only. The draw decides if the model allows both.
+    fn abort_journal(&mut self, draw: Draw) {
+        let may_become_read_only = self.base.model.allows(Behaviour::AbortToReadOnly);
+        let may_shut_down = self.base.model.allows(Behaviour::AbortToShutdown);
+        let shuts_down = !may_become_read_only || (may_shut_down && draw.again().below(2) == 0);
+        self.aborted.get_or_insert(if shuts_down { libc::EIO } else { libc::EROFS });
     }
 
     /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
@@ -302,13 +327,13 @@ impl Device {
     pub(super) fn patch(&mut self, now: u64, fault: u32, patch: Option<Patch>) -> Vec<Waker> {
         self.patches.retain(|patch| patch.fault != fault);
         self.patches.extend(patch);
-        self.settle(now)
+        self.update_settings(now)
     }
 
     /// Replaces the settings below all patches. Returns the wakers of operations whose timing may have changed.
     pub(super) fn rebase(&mut self, now: u64, base: DiskConfig) -> Vec<Waker> {
         self.base = base;
-        self.settle(now)
+        self.update_settings(now)
     }
 
     /// Undoes one stall. After the last stall, returns the wakers of all waiting operations.

@@ -28,9 +28,9 @@ pub(super) enum Mode {
     Chosen,
 }
 
-/// The subject of a draw.
+/// The decision for which a draw is made.
 #[derive(Clone, Copy)]
-pub(super) enum Subject {
+pub(super) enum Decision {
     Mode = 1,
     Sector,
     Unwritten,
@@ -61,9 +61,9 @@ impl CrashDraws {
     /// The draws of a disk's n-th crash. `span` is the first and the last unsynced sequence number.
     pub(super) fn drawn(key: Key, crash: u64, span: (u64, u64), model: CrashModel) -> CrashDraws {
         let mut draws = CrashDraws { key: Some(key), crash, ..CrashDraws::fixed(Mode::Nothing, model) };
-        let draw = draws.draw(Subject::Mode, 0, 0);
+        let draw = draws.draw(Decision::Mode, 0, 0);
         draws.mode = match draw.below(16) {
-            _ if draws.draw(Subject::Mode, 0, 1).below(8) == 0 => Mode::Metadata,
+            _ if draws.draw(Decision::Mode, 0, 1).below(8) == 0 => Mode::Metadata,
             0..3 => Mode::Nothing,
             3..5 => Mode::Everything,
             5..9 => Mode::Until(draw.again().between(span.0.saturating_sub(1).min(span.1), span.1)),
@@ -89,11 +89,11 @@ impl CrashDraws {
     }
 
     /// The draw about something, such as a sector of an inode.
-    pub(super) fn draw(&self, subject: Subject, which: u64, part: u64) -> Draw {
+    pub(super) fn draw(&self, decision: Decision, which: u64, part: u64) -> Draw {
         match self.key {
             Some(key) => {
                 let entity = fold(which ^ 0xD6E8_FEB8_6659_FD93, part ^ 0x8EBC_6AF0_9C88_C6E3);
-                key.draw(entity, (subject as u64) << 56 ^ self.crash)
+                key.draw(entity, (decision as u64) << 56 ^ self.crash)
             }
             None => Draw(0),
         }

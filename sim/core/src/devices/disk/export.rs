@@ -15,44 +15,61 @@ impl Disk {
     /// Writes the files as they are cached to the new directory `live`, and as a power loss would leave them now to the
     /// new directory `power_loss`. The outcome is the one that the run itself would draw.
     pub fn export(&self, live: &Path, power_loss: &Path) -> io::Result<()> {
-        let cached = |inode: &Inode| inode.content.borrow().bytes.clone();
-        write(&self.namespace.cached_tree(), &cached, live)?;
+        write_tree(&self.namespace.cached_tree(), &cached_bytes, live)?;
 
-        let outcome = self.outcome(&self.draws(self.key, self.crashes + 1, None));
-        let surviving = |inode: &Inode| survived(cached(inode), &outcome.files[&inode.number].1);
-        write(&self.namespace.after(&outcome.changes), &surviving, power_loss)
+        let next_crash = self.draws(self.key, self.crashes + 1, None);
+        let outcome = self.outcome(&next_crash);
+        let surviving = |inode: &Inode| {
+            let (_, survival) = &outcome.files[&inode.number];
+            survived(cached_bytes(inode), survival)
+        };
+        write_tree(&self.namespace.after(&outcome.changes), &surviving, power_loss)
     }
 }
 
+fn cached_bytes(inode: &Inode) -> Pages {
+    inode.content.borrow().bytes.clone()
+}
+
 /// Writes the directories, the regular files and the symbolic links of a tree.
-fn write(tree: &Tree<Rc<Inode>>, contents: &dyn Fn(&Inode) -> Pages, root: &Path) -> io::Result<()> {
+fn write_tree(tree: &Tree<Rc<Inode>>, contents: &dyn Fn(&Inode) -> Pages, root: &Path) -> io::Result<()> {
     // PostgreSQL refuses a data directory that others can read.
     let create_dir = |path: &Path| fs::DirBuilder::new().mode(0o700).create(path);
     create_dir(root)?;
     for path in &tree.directories {
         create_dir(&root.join(on_host(path)?))?;
     }
+
     // All directories exist by now, and nothing replaces an entry. So no path can lead through a symbolic link.
     for (path, inode) in &tree.files {
         let depth = path.matches('/').count();
         let path = root.join(on_host(path)?);
         if let Some(target) = &inode.target {
-            symlink(within_copy(on_host(target)?.into(), depth), path)?;
+            let target = PathBuf::from(on_host(target)?);
+            symlink(within_copy(target, depth), path)?;
         } else if inode.metadata().is_file() {
-            let mode = inode.attributes.get().mode & 0o777 | 0o600;
-            let file = fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
-            let bytes = contents(inode).to_vec();
-            file.set_len(bytes.len() as u64)?;
-            // Databases reserve large files, which stay sparse.
-            for (index, page) in bytes.chunks(PAGE).enumerate().filter(|(_, page)| **page != [0; PAGE]) {
-                file.write_all_at(page, (index * PAGE) as u64)?;
-            }
+            // The user can always read and change the copy.
+            let mode = (inode.attributes.get().mode & 0o777) | 0o600;
+            write_sparse_file(&path, mode, &contents(inode).to_vec())?;
         }
     }
     Ok(())
 }
 
-/// The target of a link that lies `depth` directories below the root. An absolute one would lead to the host's files.
+/// Creates a file in which pages of zeros are holes, because databases reserve large files.
+fn write_sparse_file(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+    let file = fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
+    file.set_len(bytes.len() as u64)?;
+    for (index, page) in bytes.chunks(PAGE).enumerate() {
+        if *page != [0; PAGE] {
+            file.write_all_at(page, (index * PAGE) as u64)?;
+        }
+    }
+    Ok(())
+}
+
+/// Makes the target of a link relative, since an absolute one would lead to the host's files. The link lies `depth`
+/// directories below the root.
 fn within_copy(target: PathBuf, depth: usize) -> PathBuf {
     match target.strip_prefix("/") {
         Ok(from_root) => Path::new(".").join("../".repeat(depth)).join(from_root),
@@ -60,7 +77,8 @@ fn within_copy(target: PathBuf, depth: usize) -> PathBuf {
     }
 }
 
-/// The bytes of a path. Native code could spell `..` or `/` with escapes, which must not lead out of the copy.
+/// Converts a path to the host's bytes. The disk stores bytes that are not UTF-8 as reserved characters. Native code
+/// could use these to spell `..` or `/`, which would lead out of the copy, so such a name is refused.
 fn on_host(path: &str) -> io::Result<OsString> {
     let bytes = path_to_bytes(path);
     if path_from_bytes(&bytes) != path {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{CrashState, Disk, DiskConfig, IMAGE_DRAWS, Inode};
+use super::{CRASH_STATE_DRAWS, ChosenState, Disk, DiskConfig, Inode};
 use crate::base::seed::Seed;
 use crate::base::{Latency, Time};
 
@@ -15,7 +15,7 @@ impl Disk {
 
     /// The files that a power loss leaves now, on a device without delays, limits and errors. Without a state, each
     /// seed draws its own outcome.
-    pub fn fork(&self, seed: Seed, state: Option<&CrashState>) -> Disk {
+    pub fn fork(&self, seed: Seed, state: Option<&ChosenState>) -> Disk {
         let instant = Latency::Constant(Time::from_nanos(0));
         let device = DiskConfig {
             model: self.model.file_system,
@@ -25,7 +25,7 @@ impl Disk {
             ..DiskConfig::default()
         };
         let fork = Disk { created: self.created, model: self.model, ..Disk::new(seed, "image", device) };
-        let outcome = self.outcome(&self.draws(fork.key, IMAGE_DRAWS, state));
+        let outcome = self.outcome(&self.draws(fork.key, CRASH_STATE_DRAWS, state));
         let mut inodes = BTreeMap::new();
         for (number, (original, survival)) in outcome.files {
             let copy = Inode::new(number, &fork.space, original.attributes.get(), original.target.clone());

@@ -98,7 +98,7 @@ impl Inode {
     }
 
     /// What a crash state shows, given the bytes that are left: for a symbolic link, its target.
-    pub(super) fn in_image(&self, mut bytes: Pages) -> Pages {
+    pub(super) fn in_crash_state(&self, mut bytes: Pages) -> Pages {
         if let Some(target) = &self.target {
             bytes.write(0, target.as_bytes());
         }

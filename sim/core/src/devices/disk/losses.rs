@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::{CrashState, Disk};
+use super::{ChosenState, Disk};
 use crate::trace::Unsynced;
 
 impl Disk {
     /// What the next [`Disk::crash`] with this `state` will lose. Files that had no name any more are left out.
-    pub(crate) fn losses(&self, state: Option<&CrashState>) -> Vec<Unsynced> {
+    pub(crate) fn losses(&self, state: Option<&ChosenState>) -> Vec<Unsynced> {
         let outcome = self.outcome(&self.draws(self.key, self.crashes + 1, state));
         let paths: BTreeMap<u64, String> =
             self.namespace.cached().into_iter().map(|(path, inode)| (inode.number, path)).collect();

@@ -53,7 +53,7 @@ pub(crate) use pages::Pages;
 pub use path::{path_from_bytes, path_to_bytes};
 pub use permissions::Caller;
 pub(crate) use shadow::WriteStamp;
-pub use states::{CrashState, CrashStates};
+pub use states::{ChosenState, CrashStates};
 
 use crate::base::seed::{Draw, GOLDEN_RATIO, Key, Purpose, Seed, fold};
 use crate::trace::digest::hash_bytes;
@@ -70,8 +70,8 @@ use space::Space;
 /// Selects how much unsynced data a crash state loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// All unsynced data is lost. The image may contain old directory entries and data that a different crash would
-    /// replace; see [`survives`](crate::api::fs::survives).
+    /// All unsynced data is lost. The crash state may contain old directory entries and data that a different crash
+    /// would replace; see [`survives`](crate::api::fs::survives).
     Everything,
     /// Nothing is lost.
     Nothing,
@@ -136,8 +136,8 @@ fn stale_block(inodes: &BTreeMap<u64, Rc<Inode>>, draw: Draw) -> Option<Block> {
     None
 }
 
-/// Separates the draws of images from the draws of crashes.
-const IMAGE_DRAWS: u64 = 1 << 48;
+/// Separates the draws of crash states from the draws of crashes.
+const CRASH_STATE_DRAWS: u64 = 1 << 48;
 
 /// Separates the order of listings from both.
 const LISTING_DRAWS: u64 = 1 << 49;
@@ -298,7 +298,7 @@ impl Disk {
     // ---- crashes ----------------------------------------------------------------------------------------------
 
     /// The draws of a crash with this number, or the choices that lead to a state.
-    fn draws(&self, key: Key, crash: u64, state: Option<&CrashState>) -> CrashDraws {
+    fn draws(&self, key: Key, crash: u64, state: Option<&ChosenState>) -> CrashDraws {
         if let Some(state) = state {
             return CrashDraws::chosen(state.choices.clone(), self.model);
         }
@@ -334,11 +334,11 @@ impl Disk {
 
     /// The unsynced directory operations that survive.
     fn surviving_changes(&self, draws: &CrashDraws) -> BTreeSet<u64> {
-        self.namespace.survivors(|seq| draws.keeps(seq, draws.draw(draws::Subject::Name, seq, 0)))
+        self.namespace.survivors(|seq| draws.keeps(seq, draws.draw(draws::Decision::Name, seq, 0)))
     }
 
     /// Loses power, with this outcome or a drawn one. Returns the effects, and a hash of the surviving data.
-    pub(crate) fn crash(&mut self, state: Option<&CrashState>) -> (Counts, u64) {
+    pub(crate) fn crash(&mut self, state: Option<&ChosenState>) -> (Counts, u64) {
         self.device.busy_until = 0;
         self.device.aborted = None;
         self.crashes += 1;
@@ -376,23 +376,23 @@ impl Disk {
     }
 
     /// The files after a crash.
-    pub(crate) fn image(&self, loss: Loss) -> Tree<Pages> {
+    pub(crate) fn files_after_loss(&self, loss: Loss) -> Tree<Pages> {
         match loss {
             Loss::Everything => self.files_after(&CrashDraws::fixed(Mode::Nothing, self.model)),
-            Loss::Drawn(i) => self.files_after(&self.draws(self.key, IMAGE_DRAWS ^ i, None)),
-            Loss::Nothing => self.namespace.cached_tree().image(|inode| inode.content.borrow().bytes.clone()),
+            Loss::Drawn(i) => self.files_after(&self.draws(self.key, CRASH_STATE_DRAWS ^ i, None)),
+            Loss::Nothing => self.namespace.cached_tree().with_contents(|inode| inode.content.borrow().bytes.clone()),
         }
     }
 
     /// The files in one of the [`Disk::crash_states`].
-    pub(crate) fn image_of(&self, state: &CrashState) -> Tree<Pages> {
+    pub(crate) fn files_in_state(&self, state: &ChosenState) -> Tree<Pages> {
         self.files_after(&CrashDraws::chosen(state.choices.clone(), self.model))
     }
 
     fn files_after(&self, draws: &CrashDraws) -> Tree<Pages> {
         let outcome = self.outcome(draws);
         let bytes = |inode: &Inode| survived(inode.content.borrow().bytes.clone(), &outcome.files[&inode.number].1);
-        self.namespace.after(&outcome.changes).image(bytes)
+        self.namespace.after(&outcome.changes).with_contents(bytes)
     }
 
     /// A range of the durable bytes of a file; `None` if the file or the range is not durable.

@@ -1,12 +1,25 @@
-//! The namespace: the cached and the durable directory tree, and the changes between the two.
+//! The directories of a disk.
 //!
-//! `lookup` resolves paths, and `operations` creates, removes and moves names. `invariants` checks the result.
-//! `losses` describes what a crash takes.
+//! Each directory has two sets of entries. Programs see the *cached* ones, and the *durable* ones are on the device.
+//! The unsynced [changes](super::changes) lead from the durable tree to the cached tree. A change is identified by its
+//! sequence number, and to *commit* it means to apply it to the durable tree.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `lookup` | resolves paths |
+//! | `operations`, `rename` | create, remove and move names, by adding changes |
+//! | `sync` | decides which changes a sync commits |
+//! | `crash` | the tree that is left if a crash keeps some of the changes |
+//! | `losses` | describes the changes that a crash loses |
+//! | `invariants` | checks that both trees and the changes agree |
 
+mod crash;
 mod invariants;
 mod lookup;
 mod losses;
 mod operations;
+mod rename;
+mod sync;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +27,7 @@ use std::rc::Rc;
 
 pub use lookup::{Dentry, Follow};
 pub(crate) use operations::DIRECTORY_MODE;
-pub use operations::Rename;
+pub use rename::Rename;
 
 use check::sort;
 
@@ -23,7 +36,6 @@ use super::inode::Inode;
 use super::metadata::{Attributes, S_IFDIR};
 use super::model::{Behaviour, FileSystem};
 use super::pages::Pages;
-use super::{SyncKind, path};
 
 type Entries = BTreeMap<Rc<str>, Entry>;
 
@@ -49,14 +61,14 @@ impl Directory {
     }
 }
 
-/// What a new change depends on besides the changes of its own entries. See [`Change`].
+/// The changes on which a new one depends, besides those of its own entries. The fields are as in [`Change`].
 #[derive(Default)]
 struct Dependencies {
     after: BTreeSet<u64>,
     anchors: Vec<u64>,
 }
 
-/// All that is below the root, in the order of the paths.
+/// The files and the directories below the root, in the order of the paths.
 pub(crate) struct Tree<File> {
     pub files: Vec<(String, File)>,
     pub directories: Vec<String>,
@@ -64,8 +76,8 @@ pub(crate) struct Tree<File> {
 
 impl Tree<Rc<Inode>> {
     /// The tree with these bytes in its files.
-    pub(super) fn image(self, bytes: impl Fn(&Inode) -> Pages) -> Tree<Pages> {
-        let files = self.files.into_iter().map(|(path, inode)| (path, inode.in_image(bytes(&inode))));
+    pub(super) fn with_contents(self, bytes: impl Fn(&Inode) -> Pages) -> Tree<Pages> {
+        let files = self.files.into_iter().map(|(path, inode)| (path, inode.in_crash_state(bytes(&inode))));
         Tree { files: files.collect(), directories: self.directories }
     }
 }
@@ -93,127 +105,106 @@ impl Namespace {
 
     /// The directory and its ancestors.
     fn ancestors(&self, dir: DirNo) -> impl Iterator<Item = DirNo> {
-        std::iter::successors(Some(dir), |dir| Some(self.dirs.get(dir).filter(|_| *dir != ROOT)?.parent))
+        std::iter::successors(Some(dir), |&dir| self.parent_of(dir))
     }
 
-    // ---- updates ----------------------------------------------------------------------------------------------
+    fn parent_of(&self, dir: DirNo) -> Option<DirNo> {
+        if dir == ROOT { None } else { self.dirs.get(&dir).map(|dir| dir.parent) }
+    }
 
     /// Applies a change to the cache. The change depends on the last changes of its entries, and on `others`.
-    fn change(&mut self, seq: u64, sets: Vec<EntryUpdate>, others: Dependencies) {
+    fn change(&mut self, seq: u64, updates: Vec<EntryUpdate>, others: Dependencies) {
         let Dependencies { mut after, mut anchors } = others;
+        // A stricter file system has more dependencies: its syncs save the anchors too, or it keeps changes in order.
         if !self.model.allows(Behaviour::SyncOrphansEntries) {
             after.extend(anchors.drain(..));
         }
         if !self.model.allows(Behaviour::NamesOutOfOrder) {
             after.extend(self.changes.last());
         }
-        let is_creation = match &sets[..] {
+        for update in &updates {
+            let previous = self.mark_pending(seq, update);
+            after.extend(previous);
+        }
+        after.remove(&seq);
+
+        let is_creation = match &updates[..] {
             [EntryUpdate { value: Some(Entry::File(inode)), .. }] => inode.links.get() == 0,
-            sets => matches!(sets, [EntryUpdate { value: Some(_), .. }]),
+            [EntryUpdate { value: Some(Entry::Dir(_)), .. }] => true,
+            _ => false,
         };
+        let replaced = self.update_cache(&updates);
+        let unlinks = replaced.last().map(Entry::number);
+        let after = after.into_iter().collect();
+        self.changes.add(seq, Change { first: seq, updates, after, anchors, is_creation, unlinks });
+        self.merge_old_changes();
+    }
+
+    /// Notes that a change is the latest one of an entry. Returns the previous change, if that is unsynced.
+    fn mark_pending(&mut self, seq: u64, update: &EntryUpdate) -> Option<u64> {
+        if let Some(Entry::Dir(child)) = &update.value
+            && let Some(child) = self.dirs.get_mut(child)
+        {
+            child.linked = Some(seq);
+        }
+        self.dirs.get_mut(&update.dir)?.pending.insert(update.name.clone(), seq)
+    }
+
+    /// Applies updates to the cached tree, and returns the entries that they have replaced or removed.
+    fn update_cache(&mut self, updates: &[EntryUpdate]) -> Vec<Entry> {
         let mut replaced = Vec::new();
-        for EntryUpdate { dir, name, value } in &sets {
-            if let Some(Entry::Dir(below)) = value
-                && let Some(below) = self.dirs.get_mut(below)
+        for EntryUpdate { dir, name, value } in updates {
+            if let Some(Entry::Dir(child)) = value
+                && let Some(child) = self.dirs.get_mut(child)
             {
-                below.parent = *dir;
-                below.linked = Some(seq);
+                child.parent = *dir;
             }
             let Some(dir) = self.dirs.get_mut(dir) else { continue };
-            after.extend(dir.pending.insert(name.clone(), seq));
             if let Some(Entry::File(inode)) = value {
                 inode.links.update(|links| links + 1);
             }
-            replaced.extend(match value {
+            let old = match value {
                 Some(entry) => dir.cached.insert(name.clone(), entry.clone()),
                 None => dir.cached.remove(name),
-            });
+            };
+            replaced.extend(old);
         }
-        for entry in &replaced {
-            if let Entry::File(inode) = entry {
-                inode.links.update(|links| links - 1);
-                inode.free_if_unused();
-            }
+
+        // Links are taken away last, so that a file is not freed in the middle of its rename.
+        for inode in replaced.iter().filter_map(file) {
+            inode.links.update(|links| links - 1);
+            inode.free_if_unused();
         }
-        let after = after.into_iter().filter(|&before| before != seq).collect();
-        let unlinks = replaced.last().map(Entry::number);
-        self.changes.add(seq, Change { first: seq, sets, after, anchors, is_creation, unlinks });
+        replaced
+    }
+
+    /// Keeps the list of changes short if a program never syncs its directories.
+    fn merge_old_changes(&mut self) {
         let dirs = &self.dirs;
-        if self.changes.merge(|set| dirs.get(&set.dir).is_some_and(|dir| dir.durable.contains_key(&set.name))) {
+        let is_durable =
+            |update: &EntryUpdate| dirs.get(&update.dir).is_some_and(|dir| dir.durable.contains_key(&update.name));
+        let has_merged = self.changes.merge(is_durable);
+        if has_merged {
             self.index_changes();
         }
     }
 
+    /// Rebuilds `pending` and `linked` of all directories from the list of changes.
     fn index_changes(&mut self) {
         for dir in self.dirs.values_mut() {
             dir.pending.clear();
             dir.linked = None;
         }
         for (id, change) in self.changes.iter() {
-            for set in &change.sets {
-                if let Some(Entry::Dir(below)) = &set.value
-                    && let Some(below) = self.dirs.get_mut(below)
+            for update in &change.updates {
+                if let Some(Entry::Dir(child)) = &update.value
+                    && let Some(child) = self.dirs.get_mut(child)
                 {
-                    below.linked = Some(id);
+                    child.linked = Some(id);
                 }
-                if let Some(dir) = self.dirs.get_mut(&set.dir) {
-                    dir.pending.insert(set.name.clone(), id);
+                if let Some(dir) = self.dirs.get_mut(&update.dir) {
+                    dir.pending.insert(update.name.clone(), id);
                 }
-            }
-        }
-    }
-
-    // ---- syncs and crashes ------------------------------------------------------------------------------------
-
-    /// Makes a directory's changes up to `since` durable. Returns their number.
-    pub(crate) fn sync(&mut self, dir: DirNo, since: u64) -> u64 {
-        let own = self.sync_name(dir, since, SyncKind::All);
-        own + self.commit_all(|change| change.first <= since && change.sets.iter().any(|set| set.dir == dir))
-    }
-
-    /// Makes the name of a synced file or directory durable, where the file system does that, and returns the number of
-    /// changes. Except on Btrfs, fdatasync(2) saves only its creation, and that of the directories above it.
-    pub(crate) fn sync_name(&mut self, number: u64, since: u64, kind: SyncKind) -> u64 {
-        if self.model.allows(Behaviour::SyncedFileLosesName) {
-            return 0;
-        }
-        let is_former = |set: &EntryUpdate| {
-            matches!(&set.value, Some(Entry::File(inode)) if inode.number == number)
-                && self.dirs.get(&set.dir).is_some_and(|dir| !dir.cached.contains_key(&set.name))
-        };
-        let skips = self.model.allows(Behaviour::SyncSkipsFormerNames)
-            && self.changes.iter().flat_map(|(_, change)| &change.sets).any(is_former)
-            && self.changes.iter().all(|(id, _)| id <= since);
-        if skips {
-            self.forget_former_names(number);
-        }
-        let saves_renames = kind == SyncKind::All || skips || !self.model.allows(Behaviour::DataSyncSkipsRename);
-        let is_own = |change: &Change| {
-            let is_named = change.links(number) || change.unlinks == Some(number);
-            change.first <= since && is_named && (change.is_creation || saves_renames)
-        };
-        let sets = self.changes.iter().filter(|(_, change)| is_own(change)).flat_map(|(_, change)| &change.sets);
-        let above: BTreeSet<DirNo> = sets.flat_map(|set| self.ancestors(set.dir)).collect();
-        self.commit_all(|change| is_own(change) || change.is_creation && above.iter().any(|&dir| change.links(dir)))
-    }
-
-    /// Permanently takes from a file the names that are vacant now. Their removal from other files stays unsynced.
-    fn forget_former_names(&mut self, file: u64) {
-        let is_file = |entry: &Entry| entry.number() == file;
-        for change in self.changes.iter_mut() {
-            let mut vacant = 0;
-            for EntryUpdate { dir, name, value } in &mut change.sets {
-                let Some(dir) = self.dirs.get_mut(dir).filter(|dir| !dir.cached.contains_key(name)) else { continue };
-                if value.as_ref().is_some_and(is_file) {
-                    *value = None;
-                }
-                if dir.durable.get(name).is_some_and(is_file) {
-                    dir.durable.remove(name);
-                }
-                vacant += 1;
-            }
-            if change.unlinks == Some(file) && vacant == change.sets.len() {
-                change.unlinks = None;
             }
         }
     }
@@ -224,29 +215,30 @@ impl Namespace {
         for &id in &closure {
             self.commit(id);
         }
-        if std::mem::take(&mut self.has_garbage) {
-            self.sweep();
+        if self.has_garbage {
+            self.collect_garbage();
         }
         closure.len() as u64
     }
 
+    /// Applies one change to the durable tree.
     fn commit(&mut self, id: u64) {
         let Some(change) = self.changes.take(id) else { return };
         self.last_committed = self.last_committed.max(change.first);
-        for set in change.sets {
-            if let Some(Entry::Dir(below)) = &set.value
-                && let Some(below) = self.dirs.get_mut(below)
-                && below.linked == Some(id)
+        for update in change.updates {
+            if let Some(Entry::Dir(child)) = &update.value
+                && let Some(child) = self.dirs.get_mut(child)
+                && child.linked == Some(id)
             {
-                below.linked = None;
+                child.linked = None;
             }
-            let Some(dir) = self.dirs.get_mut(&set.dir) else { continue };
-            if dir.pending.get(&set.name) == Some(&id) {
-                dir.pending.remove(&set.name);
+            let Some(dir) = self.dirs.get_mut(&update.dir) else { continue };
+            if dir.pending.get(&update.name) == Some(&id) {
+                dir.pending.remove(&update.name);
             }
-            match set.value {
-                Some(entry) => dir.durable.insert(set.name, entry),
-                None => dir.durable.remove(&set.name),
+            match update.value {
+                Some(entry) => dir.durable.insert(update.name, entry),
+                None => dir.durable.remove(&update.name),
             };
         }
     }
@@ -256,66 +248,48 @@ impl Namespace {
         self.changes.iter().map(|(id, _)| id)
     }
 
+    fn unsynced_updates(&self) -> impl Iterator<Item = &EntryUpdate> {
+        self.changes.iter().flat_map(|(_, change)| &change.updates)
+    }
+
     /// Whether so many changes were unsynced that some were merged.
     pub(super) fn has_merged(&self) -> bool {
         self.changes.has_merged()
     }
 
-    /// The changes that a crash keeps, if `keeps` decides about each.
-    pub(crate) fn survivors(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
-        self.changes.kept(keeps)
+    /// Frees the removed directories that no crash can bring back.
+    fn collect_garbage(&mut self) {
+        let mut roots = vec![ROOT];
+        for update in self.unsynced_updates() {
+            roots.push(update.dir);
+            roots.extend(update.value.as_ref().and_then(directory));
+        }
+        let needed =
+            self.reachable(roots, |dir| subdirectories(&dir.cached).chain(subdirectories(&dir.durable)).collect());
+        self.dirs.retain(|dir, _| needed.contains(dir));
+        self.has_garbage = self.cached_directories().len() < self.dirs.len();
     }
 
-    /// Applies a crash that keeps only these changes.
-    pub(crate) fn apply_crash(&mut self, kept: &BTreeSet<u64>) {
-        for inode in self.inodes().values() {
-            inode.links.set(0);
-        }
-        for &id in kept {
-            self.commit(id);
-        }
-        self.changes.clear();
-        for dir in self.dirs.values_mut() {
-            dir.cached = dir.durable.clone();
-        }
-        self.index_changes();
-        self.sweep();
-        for (_, inode) in self.cached() {
-            inode.links.update(|links| links + 1);
-        }
-        let links: Vec<(DirNo, DirNo)> =
-            self.dirs.iter().flat_map(|(&above, dir)| below(&dir.cached).map(move |dir| (above, dir))).collect();
-        for (above, dir) in links {
-            if let Some(dir) = self.dirs.get_mut(&dir) {
-                dir.parent = above;
-            }
-        }
+    fn cached_directories(&self) -> BTreeSet<DirNo> {
+        self.reachable(vec![ROOT], |dir| subdirectories(&dir.cached).collect())
     }
 
-    /// Frees unreachable directories.
-    fn sweep(&mut self) {
-        let changed = self.changes.iter().flat_map(|(_, change)| &change.sets);
-        let changed = changed.flat_map(|set| [Some(set.dir), set.value.as_ref().and_then(directory)]).flatten();
-        let from: Vec<DirNo> = [ROOT].into_iter().chain(changed).collect();
-        let reached = self.reached(from, |dir| below(&dir.cached).chain(below(&dir.durable)).collect());
-        self.dirs.retain(|dir, _| reached.contains(dir));
-        let in_use = self.reached(vec![ROOT], |dir| below(&dir.cached).collect());
-        self.has_garbage = in_use.len() < self.dirs.len();
+    fn durable_directories(&self) -> BTreeSet<DirNo> {
+        self.reachable(vec![ROOT], |dir| subdirectories(&dir.durable).collect())
     }
 
-    fn reached(&self, mut open: Vec<DirNo>, below: impl Fn(&Directory) -> Vec<DirNo>) -> BTreeSet<DirNo> {
+    /// The directories in `stack`, and all of their descendants.
+    fn reachable(&self, mut stack: Vec<DirNo>, children: impl Fn(&Directory) -> Vec<DirNo>) -> BTreeSet<DirNo> {
         let mut reached = BTreeSet::new();
-        while let Some(dir) = open.pop() {
-            if let Some(directory) = self.dirs.get(&dir)
-                && reached.insert(dir)
-            {
-                open.extend(below(directory));
+        while let Some(number) = stack.pop() {
+            let Some(dir) = self.dirs.get(&number) else { continue };
+            let is_new = reached.insert(number);
+            if is_new {
+                stack.extend(children(dir));
             }
         }
         reached
     }
-
-    // ---- all files --------------------------------------------------------------------------------------------
 
     /// The files by path, in the cached tree.
     pub(crate) fn cached(&self) -> Vec<(String, Rc<Inode>)> {
@@ -326,90 +300,10 @@ impl Namespace {
         walk(|dir| self.dirs.get(&dir).map(|dir| &dir.cached))
     }
 
-    /// The tree as it would be if these changes were durable.
-    pub(super) fn after(&self, kept: &BTreeSet<u64>) -> Tree<Rc<Inode>> {
-        if kept.is_empty() {
-            return walk(|dir| self.dirs.get(&dir).map(|dir| &dir.durable));
-        }
-        let dirs = self.entries_after(kept);
-        walk(|dir| dirs.get(&dir))
-    }
-
-    /// The directory, the name and the inode number of each entry that is left if these changes are durable.
-    pub(super) fn reachable_after(&self, kept: &BTreeSet<u64>) -> Vec<(DirNo, Rc<str>, u64)> {
-        let mut dirs = self.entries_after(kept);
-        let mut open = vec![ROOT];
-        let mut entries = Vec::new();
-        while let Some(dir) = open.pop() {
-            for (name, entry) in dirs.remove(&dir).into_iter().flatten() {
-                open.extend(directory(&entry));
-                entries.push((dir, name, entry.number()));
-            }
-        }
-        entries
-    }
-
-    /// The namespace after a crash that keeps these changes. Each file is replaced by the inode of its number.
-    pub(crate) fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Namespace {
-        let mut fork = Namespace::new(self.model);
-        for (number, mut durable) in self.entries_after(kept) {
-            for entry in durable.values_mut() {
-                if let Entry::File(inode) = entry {
-                    *inode = inodes[&inode.number].clone();
-                }
-            }
-            fork.dirs.insert(number, Directory { durable, ..Directory::new(self.dirs[&number].attributes.get()) });
-        }
-        fork.apply_crash(&BTreeSet::new());
-        fork
-    }
-
-    fn entries_after(&self, kept: &BTreeSet<u64>) -> BTreeMap<DirNo, Entries> {
-        let mut dirs: BTreeMap<DirNo, Entries> =
-            self.dirs.iter().map(|(&number, dir)| (number, dir.durable.clone())).collect();
-        for set in kept.iter().filter_map(|&id| self.changes.get(id)).flat_map(|change| &change.sets) {
-            let Some(dir) = dirs.get_mut(&set.dir) else { continue };
-            match &set.value {
-                Some(entry) => dir.insert(set.name.clone(), entry.clone()),
-                None => dir.remove(&set.name),
-            };
-        }
-        dirs
-    }
-
-    /// The durable file of that path.
-    pub(crate) fn durable_file(&self, path: &str) -> Option<Rc<Inode>> {
-        let mut at = &Entry::Dir(ROOT);
-        for part in path::parts(path) {
-            at = self.dirs.get(&directory(at)?)?.durable.get(part)?;
-        }
-        file(at).cloned()
-    }
-
-    /// The file that has this path now and after every crash outcome.
-    pub(crate) fn surviving_file(&self, path: &str) -> Option<Rc<Inode>> {
-        let mut at = &Entry::Dir(ROOT);
-        for part in path::parts(path) {
-            let number = directory(at)?;
-            let dir = self.dirs.get(&number)?;
-            let entry = dir.cached.get(part)?;
-            let is_it = |other: Option<&Entry>| other.is_some_and(|other| other.is(entry));
-            // An unsynced change may be lost, and so may its predecessors.
-            let mut changed = self.changes.iter().flat_map(|(_, change)| &change.sets);
-            let is_touched = dir.pending.contains_key(part)
-                && changed.any(|set| (set.dir, &*set.name) == (number, part) && !is_it(set.value.as_ref()));
-            if is_touched || !is_it(dir.durable.get(part)) {
-                return None;
-            }
-            at = entry;
-        }
-        file(at).cloned()
-    }
-
     /// All files that may exist before or after a crash, by inode number.
     pub(crate) fn inodes(&self) -> BTreeMap<u64, Rc<Inode>> {
         let of_dirs = self.dirs.values().flat_map(|dir| dir.cached.values().chain(dir.durable.values()));
-        let of_changes = self.changes.iter().flat_map(|(_, change)| &change.sets).filter_map(|set| set.value.as_ref());
+        let of_changes = self.unsynced_updates().filter_map(|update| update.value.as_ref());
         of_dirs.chain(of_changes).filter_map(file).map(|inode| (inode.number, inode.clone())).collect()
     }
 }
@@ -428,25 +322,28 @@ fn directory(entry: &Entry) -> Option<DirNo> {
     }
 }
 
-fn below(entries: &Entries) -> impl Iterator<Item = DirNo> {
+fn subdirectories(entries: &Entries) -> impl Iterator<Item = DirNo> {
     entries.values().filter_map(directory)
 }
 
+/// Lists a tree, given the entries of each of its directories.
 fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Tree<Rc<Inode>> {
     let mut files = Vec::new();
     let mut directories = Vec::new();
-    let mut open = vec![(String::new(), ROOT)];
-    while let Some((above, dir)) = open.pop() {
+    let mut stack = vec![(String::new(), ROOT)];
+    while let Some((dir_path, dir)) = stack.pop() {
         for (name, entry) in entries(dir).into_iter().flatten() {
-            let path = if above.is_empty() { String::from(&**name) } else { [&above, "/", &**name].concat() };
+            let path = if dir_path.is_empty() { String::from(&**name) } else { [&dir_path, "/", &**name].concat() };
             match entry {
                 Entry::File(inode) => files.push((path, inode.clone())),
-                Entry::Dir(below) => open.push((path, *below)),
+                Entry::Dir(child) => stack.push((path, *child)),
             }
         }
-        directories.extend((dir != ROOT).then_some(above));
+        if dir != ROOT {
+            directories.push(dir_path);
+        }
     }
-    sort::by(&mut files, |a, b| a.0.cmp(&b.0));
+    sort::by(&mut files, |(a, _), (b, _)| a.cmp(b));
     sort::ascending(&mut directories);
     Tree { files, directories }
 }

@@ -53,7 +53,7 @@ impl Choices {
 
 /// One outcome of a power loss. It is valid until its disk changes.
 #[derive(Clone, Debug)]
-pub struct CrashState {
+pub struct ChosenState {
     /// A hash of all names and bytes that are left.
     pub hash: u64,
     pub(super) choices: Choices,
@@ -87,7 +87,7 @@ impl Disk {
 impl CrashStates<'_> {
     /// Each combination of the blocks' versions, the lengths and the directory operations that the model allows. Equal
     /// states may come more than once.
-    pub fn all(&self) -> impl Iterator<Item = CrashState> {
+    pub fn all(&self) -> impl Iterator<Item = ChosenState> {
         std::iter::successors(Some(self.state(Choices::default())), |state| {
             state.choices.clone().next().map(|choices| self.state(choices))
         })
@@ -100,12 +100,12 @@ impl CrashStates<'_> {
     }
 
     /// One of the states, for a disk that has too many.
-    pub fn drawn(&self, draw: Draw) -> CrashState {
+    pub fn drawn(&self, draw: Draw) -> ChosenState {
         self.state(Choices { draw: Some(draw), ..Choices::default() })
     }
 
     /// Asks for the same choices, in the same order, as a crash does.
-    fn state(&self, choices: Choices) -> CrashState {
+    fn state(&self, choices: Choices) -> ChosenState {
         let draws = CrashDraws::chosen(choices, self.disk.model);
         let changes = self.disk.surviving_changes(&draws);
         let mut latest = self.directories.borrow_mut();
@@ -123,7 +123,7 @@ impl CrashStates<'_> {
                 hash = add_entry(hash, name, bytes);
             }
         }
-        CrashState { hash, choices: Choices { asked: 0, ..draws.choices.take() } }
+        ChosenState { hash, choices: Choices { asked: 0, ..draws.choices.take() } }
     }
 
     fn directories(&self, changes: BTreeSet<u64>) -> Directories {

@@ -136,7 +136,7 @@ impl Content {
         let Some(sync) = self.syncing else { return (0, Vec::new()) };
         let mut misdirected = Vec::new();
         for (i, sector) in (0..).zip(self.in_flight(sync)) {
-            let Some(place) = misdirection.of(i) else { continue };
+            let Some(place) = misdirection.target_of(i) else { continue };
             let version = self.take_in_flight(sector);
             if self.drop_in_flight(sector, sync) {
                 self.evict_sector(sector);

@@ -10,7 +10,7 @@ use check::sort;
 
 use super::content::Content;
 use super::crash::Origin;
-use super::draws::{CrashDraws, Mode, Subject, split};
+use super::draws::{CrashDraws, Decision, Mode, split};
 use super::lengths::LengthAt;
 use super::model::Behaviour;
 use super::pages::PAGE;
@@ -128,7 +128,7 @@ impl FileAtCrash<'_> {
     /// Draws the sequence number at which a page was written back as a whole. `None` leaves each sector to its own
     /// draw.
     fn drawn(&self, page: &[SectorAtCrash]) -> Option<u64> {
-        let draw = self.draws.draw(Subject::Page, self.inode, page[0].sector / sector::PER_PAGE);
+        let draw = self.draws.draw(Decision::Page, self.inode, page[0].sector / sector::PER_PAGE);
         // The draws of eight sectors would hardly ever agree on one earlier version.
         if matches!(self.draws.mode, Mode::Each(_)) && split(draw, 1).chance(Probability::new(EARLIER)) {
             let moments = self.earlier_moments(page);
@@ -166,7 +166,7 @@ impl<'a> SectorAtCrash<'a> {
     /// The surviving bytes: those of the moment at which the page was written back, or else drawn ones.
     fn survivor(&self, written_back: Option<u64>) -> Survivor {
         let draws = self.file.draws;
-        let draw = draws.draw(Subject::Sector, self.file.inode, self.sector);
+        let draw = draws.draw(Decision::Sector, self.file.inode, self.sector);
         let which = written_back.map_or_else(|| self.drawn(draw), |last| self.until(last));
         let is_newest = matches!(which, Which::Newest(_));
         let (block, origin) = self.version(which);
@@ -260,7 +260,7 @@ impl<'a> SectorAtCrash<'a> {
         if !draws.has_garbage() || content.lengths.is_extension(sector::start(self.sector), moment) {
             return block;
         }
-        let draw = draws.draw(Subject::Unwritten, inode, self.sector);
+        let draw = draws.draw(Decision::Unwritten, inode, self.sector);
         match draw.below(4) {
             0 => {
                 for (i, word) in (1..).zip(block.chunks_exact_mut(8)) {

@@ -23,7 +23,7 @@ fn a_crash_keeps_synced_sectors_and_draws_the_fate_of_others() {
         let (mut disk, file) = disk(seed);
         write(&mut disk, &file, 2, 512).unwrap();
         disk.crash(None);
-        let bytes = &disk.image(Loss::Nothing).files[0].1.to_vec();
+        let bytes = &disk.files_after_loss(Loss::Nothing).files[0].1.to_vec();
         assert_eq!(bytes[..512], [1; 512]);
         bytes[512..] == [2; 512]
     };
@@ -55,7 +55,7 @@ fn only_a_write_repairs_a_rotten_bit() {
     let (mut disk, file) = disk(1);
     let rot = |disk: &mut Disk| {
         disk.corrupt("f", 0, crate::base::seed::Draw(0));
-        disk.image(Loss::Nothing).files[0].1.to_vec()[0]
+        disk.files_after_loss(Loss::Nothing).files[0].1.to_vec()[0]
     };
     assert_eq!([rot(&mut disk), rot(&mut disk)], [0, 0]);
     write(&mut disk, &file, 3, 0).unwrap();
@@ -101,6 +101,6 @@ fn rot_flips_one_durable_bit() {
     let [(n, bit)] = disk.pick(3, "*")[..] else { panic!("the disk has one sector") };
     assert_eq!(disk.corrupt("*", n, bit), Some(("f".to_owned(), 0)));
     let flipped: u32 =
-        disk.image(Loss::Everything).files[0].1.to_vec().iter().map(|byte| (byte ^ 1).count_ones()).sum();
+        disk.files_after_loss(Loss::Everything).files[0].1.to_vec().iter().map(|byte| (byte ^ 1).count_ones()).sum();
     assert_eq!((flipped, disk.is_damaged()), (1, true));
 }

@@ -21,6 +21,8 @@ enum Values {
     RangeOrDefault(i32, i32),
     /// Any number, which is raised or lowered into this range.
     Clamped(i32, i32),
+    /// As `Clamped`, and 0 restores the default.
+    ClampedOrDefault(i32, i32),
     /// Linux doubles a size, and keeps it between this minimum and [`MAX_BUFFER`].
     Size(i32),
 }
@@ -127,6 +129,8 @@ settings! {
     Priority = (SOL_SOCKET, 12), 0, Values::Range(0, 6);
     /// `TCP_CORK`: Linux sends a partial segment within 200 ms, and this stack sends it at once.
     Cork = (IPPROTO_TCP, 3), 0, Values::Flag;
+    /// `TCP_LINGER2` in seconds; -1 is off. The time that a closed socket waits for a FIN does not follow it.
+    FinTimeout = (IPPROTO_TCP, 8), 60, Values::ClampedOrDefault(-1, 120);
     /// `TCP_FASTOPEN`: `net.ipv4.tcp_fastopen` is 0.
     FastOpen = (IPPROTO_TCP, 23), 0, Values::Range(0, i32::MAX);
     /// `IP_MTU_DISCOVER`: a link takes the largest packet.
@@ -227,7 +231,8 @@ impl Options {
             Values::RangeOrDefault(..) if value == -1 => DEFAULTS[setting as usize],
             Values::Range(low, high) | Values::RangeOrDefault(low, high) if (low..=high).contains(&value) => value,
             Values::Range(..) | Values::RangeOrDefault(..) => return Err(Errno(libc::EINVAL)),
-            Values::Clamped(low, high) => value.clamp(low, high),
+            Values::ClampedOrDefault(..) if value == 0 => DEFAULTS[setting as usize],
+            Values::Clamped(low, high) | Values::ClampedOrDefault(low, high) => value.clamp(low, high),
             Values::Size(_) if value < 0 => MAX_BUFFER,
             Values::Size(least) => value.saturating_mul(2).clamp(least, MAX_BUFFER),
         };

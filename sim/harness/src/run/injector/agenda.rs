@@ -1,7 +1,6 @@
-//! The queue of scheduled faults, outside of the scheduler and of every task.
+//! The state of the injector, and its *agenda*: the queue of the work that is scheduled for a later virtual time.
 //!
-//! Order at one nanosecond: undoing before applying, faults in the order in which they were applied; then supervisors;
-//! then nemeses that are in progress; then rules, in file order.
+//! The agenda is separate from the kernel's timers, so that faults are applied outside of every task.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -14,9 +13,11 @@ use seedbed_core::world;
 
 use super::ending::Ending;
 use super::rule::{Alternative, Origin, Rule};
-use super::targets::Matched;
+use super::targets::FiringMatch;
 use crate::scenario::plan::FOREVER_NS;
 
+/// An entry of the agenda. Entries with the same time are performed in the order of the variants and their fields: for
+/// example, faults are undone before new ones are applied, and rules fire in the order of the file.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
     /// A fault ends.
@@ -24,31 +25,31 @@ pub(super) enum Due {
     /// A supervisor starts a node again.
     Restart { node: NodeId },
     /// A nemesis takes its next step.
-    Step { firing: u32 },
+    Step { nemesis: u32 },
     /// A nemesis ends.
-    Over { firing: u32 },
-    /// A rule is due. `about` is where its trigger has matched.
-    Fire { rule: usize, sequence: u64, about: Option<Matched> },
+    EndNemesis { nemesis: u32 },
+    /// A rule is due. `matched` is the match of its trigger, if it has one.
+    Fire { rule: usize, sequence: u64, matched: Option<FiringMatch> },
 }
 
-/// An active fault.
-pub(super) struct Active {
-    pub of: Alternative,
+/// A fault that has been applied and not yet undone.
+pub(super) struct ActiveFault {
+    pub alternative: Alternative,
     pub fault: Fault<Vec<NodeId>>,
-    /// The nemesis of which it is a step. Without one, the rule's firing ends with this fault.
-    pub firing: Option<u32>,
-    /// Its index among the injected faults.
+    /// The nemesis of which this fault is a step. Without one, the rule's firing ends with this fault.
+    pub nemesis: Option<u32>,
+    /// The fault's index in [`State::injected`].
     pub injected: usize,
-    /// The counter of the fault's effects at its beginning.
-    pub before: u64,
+    /// The value that the counter of this fault's effects had when the fault began.
+    pub effects_before: u64,
     /// The virtual time at which it must end, unless the main phase ends earlier; `None` if it lasts to the heal,
     /// and [`FOREVER_NS`] if it outlasts that too.
     pub ends: Option<u64>,
 }
 
 /// A running nemesis.
-pub(super) struct Firing {
-    pub of: Alternative,
+pub(super) struct RunningNemesis {
+    pub alternative: Alternative,
     pub progress: NemesisRun,
     /// The virtual time at which it ends.
     pub ends: u64,
@@ -56,48 +57,69 @@ pub(super) struct Firing {
     pub is_cut_short: bool,
 }
 
-/// An injected fault.
+/// The record of a fault, for the report and the frozen run.
 pub(super) struct InjectedFault {
     pub origin: Origin,
+    /// The name of the rule.
     pub name: String,
     pub fault: Fault<Vec<NodeId>>,
     /// The description of the fault.
     pub text: String,
     pub at_ns: u64,
-    /// The trigger that finds the match at which it fired.
+    /// If the fault fired at a match, a trigger that finds exactly that match again.
     pub when: Option<toml::Table>,
+    /// The duration in nanoseconds, or `None` if the fault is momentary or lasts until the heal.
     pub lasts: Option<u64>,
 }
 
+/// A firing whose trigger has matched in the current poll.
+pub(super) struct PendingFiring {
+    pub rule: usize,
+    pub matched: FiringMatch,
+    /// A trigger that finds exactly this match again.
+    pub narrowed: toml::Table,
+}
+
+/// The mutable part of the injector. All times are virtual nanoseconds since the run began.
 #[derive(Default)]
 pub(super) struct State {
     pub rules: Vec<Rule>,
+    /// The scheduled entries with their times, earliest first.
     pub agenda: BinaryHeap<Reverse<(u64, Due)>>,
+    /// The number of firings that have been scheduled. It orders the firings of one rule at the same time.
     pub sequence: u64,
-    pub active: Map<u32, Active>,
-    pub firings: Map<u32, Firing>,
-    pub begun: u32,
+
+    /// The active faults by their ids, which ascend in the order of injection.
+    pub active: Map<u32, ActiveFault>,
+    /// The running nemeses by their ids.
+    pub nemeses: Map<u32, RunningNemesis>,
+    pub last_nemesis_id: u32,
     /// The faults and nemeses that wait for their `until`.
     pub endings: Vec<Ending>,
+    /// All faults so far, in the order of injection.
     pub injected: Vec<InjectedFault>,
-    /// The rules that matched while a fault was being applied, each with the node and the narrowed trigger of its
-    /// match. They fire afterwards.
-    pub waiting: Vec<(usize, Matched, toml::Table)>,
-    /// The key `firings` of `[run]`, and the firings of that kind which the run has had.
+
+    /// The key `firings` of `[run]`. If it is set, the drawn rules of a cluster test have only these firings.
     pub listed_firings: Option<Vec<String>>,
+    /// The firings that the drawn rules of a cluster test have had so far.
     pub drawn_firings: Vec<String>,
-    pub applying: bool,
+
+    /// Whether a fault is being applied or undone. This can cause events, which may trigger other rules.
+    pub is_applying: bool,
+    /// The firings to perform as soon as no fault is being applied.
+    pub pending: Vec<PendingFiring>,
     /// The nemesis whose step is being applied.
-    pub stepping: Option<u32>,
+    pub stepping_nemesis: Option<u32>,
     /// Whether a rule is firing at an occurrence, which is in the middle of a poll or of a delivery.
     pub is_at_occurrence: bool,
+
+    /// Whether the run is in its main phase. Triggers match only then.
     pub in_main: bool,
-    /// When the main phase begins and ends.
     pub main_begins: u64,
     pub main_ends: u64,
 }
 
-impl Active {
+impl ActiveFault {
     pub(super) fn is_permanent(&self) -> bool {
         self.ends == Some(FOREVER_NS)
     }
@@ -109,8 +131,8 @@ impl State {
     /// In the middle of a poll other polls of this nanosecond may follow. The next moment that is surely between two
     /// steps, and the same in a frozen run, is then the next nanosecond.
     pub(super) fn between_polls(&self, at: u64) -> u64 {
-        let (is_in_poll, now) = world::with(|world| (world.kernel.current.node != NodeId::HOST, world.kernel.now));
-        if is_in_poll || self.is_at_occurrence { at.max(now + 1) } else { at }
+        let is_in_poll = world::with(|world| world.kernel.current.node != NodeId::HOST);
+        if is_in_poll || self.is_at_occurrence { at.max(world::now() + 1) } else { at }
     }
 
     /// Whether a fault is active. After the heal, the permanent ones are a part of the cluster's normal state.
@@ -119,20 +141,20 @@ impl State {
     }
 
     /// Schedules a rule whose trigger has matched on a node.
-    pub(super) fn schedule_triggered(&mut self, at: u64, index: usize, about: Matched) {
-        // Counted now, so that a storm of matches before the delay is over fires it no more often than `times`.
+    pub(super) fn schedule_triggered(&mut self, at: u64, index: usize, matched: FiringMatch) {
+        // Scheduled firings count too. Otherwise many matches during the delay would exceed the rule's `times`.
         let rule = &mut self.rules[index];
-        if rule.fired + rule.scheduled < rule.times() {
+        if rule.fired + rule.scheduled < rule.max_firings() {
             rule.scheduled += 1;
-            self.schedule(at, index, Some(about));
+            self.schedule(at, index, Some(matched));
         }
     }
 
     /// Schedules a rule for that time.
-    pub(super) fn schedule(&mut self, at: u64, rule: usize, about: Option<Matched>) {
+    pub(super) fn schedule(&mut self, at: u64, rule: usize, matched: Option<FiringMatch>) {
         self.sequence += 1;
         let sequence = self.sequence;
-        self.push(at, Due::Fire { rule, sequence, about });
+        self.push(at, Due::Fire { rule, sequence, matched });
     }
 
     /// Adds an entry to the agenda, unless it would start a fault after the main phase.
@@ -149,7 +171,11 @@ impl State {
     /// Takes the first entry of the agenda, if its time has come.
     pub(super) fn pop_due(&mut self, now: u64) -> Option<Due> {
         let Reverse((at, _)) = self.agenda.peek()?;
-        if *at <= now { self.agenda.pop().map(|Reverse((_, due))| due) } else { None }
+        if *at > now {
+            return None;
+        }
+        let Reverse((_, due)) = self.agenda.pop()?;
+        Some(due)
     }
 
     /// The index of the rule with this name. If a cluster test has used it twice, that is the later one.
@@ -157,9 +183,24 @@ impl State {
         self.rules.iter().rposition(|rule| rule.name == name)
     }
 
+    /// Changes the planned end of an active fault, and the duration in its record.
+    pub(super) fn set_end(&mut self, id: u32, at: u64) {
+        let active = self.active.get_mut(&id).expect("the fault is active");
+        active.ends = Some(at);
+
+        let injected = &mut self.injected[active.injected];
+        assert!(at >= injected.at_ns, "fault {id} would end before it began");
+        injected.lasts = Some(at - injected.at_ns);
+    }
+
+    /// Returns the ids of the active faults that satisfy a condition, in the order of injection.
+    pub(super) fn active_ids(&self, condition: impl Fn(&ActiveFault) -> bool) -> Vec<u32> {
+        self.active.iter().filter(|(_, active)| condition(active)).map(|(id, _)| *id).collect()
+    }
+
     /// Whether a fault or a nemesis of that rule is active.
     pub(super) fn is_active(&self, rule: usize) -> bool {
-        self.active.values().any(|active| active.of.rule == rule)
-            || self.firings.values().any(|firing| firing.of.rule == rule)
+        self.active.values().any(|active| active.alternative.rule == rule)
+            || self.nemeses.values().any(|nemesis| nemesis.alternative.rule == rule)
     }
 }

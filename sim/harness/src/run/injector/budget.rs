@@ -6,7 +6,7 @@ use seedbed_core::base::collections::Map;
 use seedbed_core::fault::{Fault, SystemHooks};
 use seedbed_core::world::{self, guarded};
 
-use super::{Injector, id};
+use super::{Injector, node_id};
 use crate::system::{OPERATOR, Protected, has_failed_permanently};
 
 impl Injector {
@@ -34,7 +34,7 @@ impl Injector {
         }
         for (group, (first, more)) in by_group {
             let of_group = (0..nodes.len()).filter(|&index| nodes[index].group == group);
-            let down = of_group.clone().filter(|&index| !is_up(id(index))).count();
+            let down = of_group.clone().filter(|&index| !is_up(node_id(index))).count();
             let all = of_group.count();
             let Some(allowed) = self.max_down.borrow().of(&nodes[first.index()]).allows(all) else { continue };
             if down + more > allowed {
@@ -54,7 +54,7 @@ impl Injector {
                 return Some(format!("only servers can fail forever, and {} is none", node.name));
             }
             let group: Vec<NodeId> =
-                (0..nodes.len()).filter(|&index| nodes[index].group == node.group).map(id).collect();
+                (0..nodes.len()).filter(|&index| nodes[index].group == node.group).map(node_id).collect();
             let failed = group.iter().filter(|it| disabled.contains(it) || has_failed_permanently(**it)).count();
             let all = group.len();
             let name = &node.group;

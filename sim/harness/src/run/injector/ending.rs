@@ -14,104 +14,124 @@ use crate::scenario::when::{Edge, Until};
 
 /// One firing of a rule that waits for its `until`.
 pub(super) struct Ending {
-    subject: Subject,
+    endable: Endable,
     pub involved: Involved,
-    /// The matches since it began.
+    /// The number of matches of `until` since the rule fired.
     matches: u64,
 }
 
-/// What `until` ends.
+/// A fault or a nemesis that `until` can end, with its id.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Subject {
+pub(super) enum Endable {
     Fault(u32),
     Nemesis(u32),
 }
 
 impl Injector {
-    /// Handles something that the `until` of a rule waits for. Each active fault of the rule counts its own matches.
-    pub(super) fn match_until(&self, index: usize, candidate: &Candidate) {
-        let mut position = 0;
-        loop {
-            let (unmet, nth) = {
-                let state = self.state.borrow();
-                let mut later = state.endings.iter().enumerate().skip(position);
-                // What a nemesis itself causes does not end it.
-                let waits =
-                    |it: &Ending| it.involved.rule == index && state.stepping.map(Subject::Nemesis) != Some(it.subject);
-                let Some((found, ending)) = later.find(|(_, it)| waits(it)) else { return };
-                position = found;
-                let when = state.rules[index].trigger(Edge::Until);
-                (self.unmet_filter(when, &ending.involved, candidate), when.nth.unwrap_or(1))
-            };
+    /// Handles a candidate for the `until` of a rule. Each active fault of the rule counts its own matches.
+    pub(super) fn match_until(&self, rule: usize, candidate: &Candidate) {
+        let mut from = 0;
+        while let Some(position) = self.next_ending(rule, from) {
+            let result = self.count_until_match(position, candidate);
             let mut state = self.state.borrow_mut();
-            let matches = &mut state.endings[position].matches;
-            *matches += u64::from(unmet.is_none());
-            match unmet.or((*matches < nth).then_some(Condition::Nth(*matches))) {
-                Some(unmet) => {
-                    state.rules[index].note_miss(Edge::Until, unmet, candidate);
-                    position += 1;
+            match result {
+                Ok(()) => {
+                    // This removes the ending, so the next one moves to its position.
+                    state.end_early(position);
+                    from = position;
                 }
-                None => state.end_early(position),
+                Err(unmet) => {
+                    state.rules[rule].note_miss(Edge::Until, unmet, candidate);
+                    from = position + 1;
+                }
             }
         }
+    }
+
+    /// Returns the first position in `endings`, from `from` on, that belongs to the rule.
+    fn next_ending(&self, rule: usize, from: usize) -> Option<usize> {
+        let state = self.state.borrow();
+        // An event that a nemesis itself causes does not end that nemesis.
+        let stepping = state.stepping_nemesis.map(Endable::Nemesis);
+        (from..state.endings.len()).find(|&position| {
+            let ending = &state.endings[position];
+            ending.involved.rule == rule && Some(ending.endable) != stepping
+        })
+    }
+
+    /// Counts a candidate if it matches the `until` of an ending. Fails with the first unmet condition, unless this is
+    /// the match that ends the fault.
+    fn count_until_match(&self, position: usize, candidate: &Candidate) -> Result<(), Condition> {
+        let state = self.state.borrow();
+        let involved = &state.endings[position].involved;
+        let until = state.rules[involved.rule].trigger(Edge::Until);
+        self.check_filters(until, involved, candidate)?;
+        let nth = until.nth.unwrap_or(1);
+        drop(state);
+
+        let mut state = self.state.borrow_mut();
+        let ending = &mut state.endings[position];
+        ending.matches += 1;
+        if ending.matches < nth { Err(Condition::Nth(ending.matches)) } else { Ok(()) }
     }
 }
 
 impl State {
     /// Lets a fault or a nemesis that has just begun wait for the `until` of its rule, if there is one.
-    pub(super) fn await_until(&mut self, rule: usize, subject: Subject) {
+    pub(super) fn await_until(&mut self, rule: usize, endable: Endable) {
         let rule = &self.rules[rule];
-        if rule.rule.until.is_some() {
-            self.endings.push(Ending { subject, involved: rule.involved.clone(), matches: 0 });
+        if rule.entry.until.is_some() {
+            self.endings.push(Ending { endable, involved: rule.involved.clone(), matches: 0 });
         }
     }
 
     /// Forgets the endings of faults and nemeses that are over.
     pub(super) fn prune_endings(&mut self) {
-        self.endings.retain(|ending| match ending.subject {
-            Subject::Fault(id) => self.active.contains_key(&id),
-            Subject::Nemesis(firing) => self.firings.contains_key(&firing),
+        self.endings.retain(|ending| match ending.endable {
+            Endable::Fault(id) => self.active.contains_key(&id),
+            Endable::Nemesis(nemesis) => self.nemeses.contains_key(&nemesis),
         });
     }
 
     /// Ends the faults that last until the end of the rule with this name.
     pub(super) fn end_with(&mut self, name: &str) {
-        let waits = |state: &State, ending: &Ending| {
-            let until = state.rules[ending.involved.rule].rule.until.as_ref();
-            matches!(until.map(|until| until.get_ref()), Some(Until::Fault(other)) if other == name)
-        };
-        while let Some(position) = self.endings.iter().position(|ending| waits(self, ending)) {
+        while let Some(position) = self.endings.iter().position(|ending| self.waits_for_rule(ending, name)) {
             self.end_early(position);
         }
     }
 
+    fn waits_for_rule(&self, ending: &Ending, name: &str) -> bool {
+        let until = self.rules[ending.involved.rule].entry.until.as_ref().expect("a rule with an ending has `until`");
+        matches!(until.get_ref(), Until::Fault(other) if other == name)
+    }
+
+    /// Removes an entry of `endings`, and schedules the end of its fault or nemesis for the next nanosecond.
     fn end_early(&mut self, position: usize) {
-        let Ending { subject, involved, .. } = self.endings.remove(position);
+        let Ending { endable, involved, .. } = self.endings.remove(position);
         let at = world::now() + 1;
         self.rules[involved.rule].ended_early += 1;
         if at >= self.main_ends {
+            // The heal ends the fault anyway.
             return;
         }
-        match subject {
-            Subject::Fault(id) => self.shorten(id, at),
-            Subject::Nemesis(firing) => {
-                let steps = self.active.iter().filter(|(_, active)| active.firing == Some(firing));
-                for id in Vec::from_iter(steps.map(|(id, _)| *id)) {
+
+        match endable {
+            Endable::Fault(id) => self.shorten(id, at),
+            Endable::Nemesis(nemesis) => {
+                for id in self.active_ids(|active| active.nemesis == Some(nemesis)) {
                     self.shorten(id, at);
                 }
-                self.firings.get_mut(&firing).expect("its ending has not been pruned").is_cut_short = true;
-                self.push(at, Due::Over { firing });
+                self.nemeses.get_mut(&nemesis).expect("its ending has not been pruned").is_cut_short = true;
+                self.push(at, Due::EndNemesis { nemesis });
             }
         }
     }
 
     /// Makes a fault end earlier. Its former entry on the agenda will find nothing to undo.
     fn shorten(&mut self, id: u32, at: u64) {
-        let active = self.active.get_mut(&id).expect("its ending has not been pruned");
+        let active = self.active.get(&id).expect("its ending has not been pruned");
         if active.ends.is_none_or(|ends| at < ends) {
-            active.ends = Some(at);
-            let injected = &mut self.injected[active.injected];
-            injected.lasts = Some(at - injected.at_ns);
+            self.set_end(id, at);
             self.push(at, Due::Undo { id });
         }
     }

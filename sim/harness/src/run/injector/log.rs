@@ -20,28 +20,27 @@ use crate::system::ObligationKind;
 use crate::system::obligations::Attempts;
 
 impl Injector {
+    /// Adds the number of injected faults to the counters, both by kind and by rule.
     pub(crate) fn add_to(&self, counters: &mut Counters) {
         let state = self.state.borrow();
         for injected in &state.injected {
             *counters.entry(injected.fault.name().to_owned()).or_default() += 1;
         }
         for rule in state.rules.iter().filter(|rule| rule.injected > 0) {
-            if let Some(name) = counted_as(self.original(&rule.name)) {
+            if let Some(name) = counted_as(self.original_name(&rule.name)) {
                 *counters.entry(name).or_default() += rule.injected;
             }
         }
     }
 
-    /// The rule that a fault came from. In a frozen file, a fault's name is that of its rule with a number.
-    fn original<'n>(&self, name: &'n str) -> &'n str {
-        let numbered = |(rule, number): &(&str, &str)| !rule.is_empty() && number.bytes().all(|b| b.is_ascii_digit());
-        match name.rsplit_once('-').filter(numbered) {
-            Some((rule, _)) if self.frozen.get() => rule,
-            _ => name,
-        }
+    /// Returns the name that a rule had in the original scenario. A frozen run numbers its faults: `cut-3` was `cut`.
+    fn original_name<'n>(&self, name: &'n str) -> &'n str {
+        let Some((rule, suffix)) = name.rsplit_once('-') else { return name };
+        let is_numbered = !rule.is_empty() && suffix.bytes().all(|byte| byte.is_ascii_digit());
+        if self.is_frozen.get() && is_numbered { rule } else { name }
     }
 
-    /// For an expectation that was not met: how often each rule's fault happened, and why it was skipped.
+    /// Describes how often the fault of each rule happened, and why it was skipped. This explains an unmet expectation.
     pub(crate) fn explain(&self) -> String {
         let state = self.state.borrow();
         state.rules.iter().map(summarize).collect::<Vec<_>>().join("; ")
@@ -51,34 +50,13 @@ impl Injector {
     /// fired, or whose `until` never matched.
     pub(crate) fn skipped(&self) -> Vec<String> {
         let state = self.state.borrow();
-        let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0 || has_missed_until(rule);
-        state.rules.iter().filter(is_short).map(summarize).collect()
+        let needs_explanation = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0 || has_missed_until(rule);
+        state.rules.iter().filter(needs_explanation).map(summarize).collect()
     }
 
-    /// The obligations of each rule: its trigger, and those of its alternatives that it has attempted.
+    /// Returns the obligations of each rule, in the order of the rules.
     pub(crate) fn obligations(&self) -> Vec<Vec<Obligation>> {
-        let of_rule = |rule: &Rule| {
-            let obligation = |kind, name: &str, attempts: Attempts| Obligation {
-                reason: (attempts.effective == 0).then(|| summarize(rule)),
-                ..Obligation::new(kind, name, attempts)
-            };
-            let faults = rule.attempts.iter().map(|(index, attempts)| match rule.rule.what.get_ref() {
-                Action::Always(_) | Action::Nothing => obligation(ObligationKind::Fault, &rule.name, *attempts),
-                Action::OneOf(_) => {
-                    obligation(ObligationKind::Alternative, &format!("{}.one_of[{index}]", rule.name), *attempts)
-                }
-            });
-            // A nemesis may have begun too late for its first step.
-            let is_late = rule.attempts.is_empty() && *rule.rule.what.get_ref() != Action::Nothing;
-            let fired = if is_late { 0 } else { rule.tried };
-            let trigger = obligation(ObligationKind::Trigger, &rule.name, Attempts { made: fired, effective: fired });
-            let until = (rule.rule.until.is_some() && rule.injected > 0).then(|| {
-                let attempts = Attempts { made: rule.fired, effective: rule.ended_early };
-                obligation(ObligationKind::Trigger, &format!("{}.until", rule.name), attempts)
-            });
-            [trigger].into_iter().chain(until).chain(faults).collect()
-        };
-        self.state.borrow().rules.iter().map(of_rule).collect()
+        self.state.borrow().rules.iter().map(obligations_of).collect()
     }
 
     /// The types of the messages that triggers have looked at.
@@ -99,95 +77,152 @@ impl Injector {
     /// The times at which the faults of a rule were active.
     pub(crate) fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
         let state = self.state.borrow();
-        let lasting = state
-            .injected
-            .iter()
-            .filter(|injected| self.original(&injected.name) == rule && !injected.fault.is_momentary());
-        let end = |injected: &InjectedFault| {
-            injected.at_ns.saturating_add(injected.lasts.unwrap_or(u64::MAX)).min(state.main_ends)
-        };
-        lasting.map(|injected| injected.at_ns..end(injected)).collect()
+        let mut spans = Vec::new();
+        for injected in &state.injected {
+            if self.original_name(&injected.name) == rule && !injected.fault.is_momentary() {
+                let planned_end = injected.at_ns.saturating_add(injected.lasts.unwrap_or(u64::MAX));
+                spans.push(injected.at_ns..planned_end.min(state.main_ends));
+            }
+        }
+        spans
     }
 
+    /// Returns the injected faults as the rules of a frozen run.
     pub(crate) fn frozen_faults(&self) -> Vec<FrozenFault> {
-        let name_of = |id: NodeId| self.roster.borrow().nodes[id.index()].name.clone();
         let state = self.state.borrow();
-        let with_defaults = |fault| match fault {
-            Fault::Action { name, args, on } => {
-                let args = self.instance.action_args(&name, args.clone()).unwrap_or(args);
-                Fault::Action { name, args, on }
+        let mut frozen = Vec::new();
+        // The faults of a cluster test are left out, because the test requests them again.
+        for injected in state.injected.iter().filter(|injected| injected.origin == Origin::Scenario) {
+            // In a run that is frozen already, the names are unique without a number.
+            let mut name = injected.name.clone();
+            if !self.is_frozen.get() {
+                name += &format!("-{}", frozen.len() + 1);
             }
-            other => other,
-        };
-        // A cluster test requests its faults again.
-        let of_scenario = state.injected.iter().filter(|injected| injected.origin == Origin::Scenario);
-        let each = of_scenario.enumerate().map(|(i, injected)| FrozenFault {
-            // In a frozen file the names are unique already.
-            name: if self.frozen.get() { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
-            fault: with_defaults(injected.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
-            at: Time::from_nanos(injected.at_ns - state.main_begins),
-            when: injected.when.clone(),
-            lasts: injected.lasts.map(Every::from_nanos),
-        });
-        each.collect()
+            frozen.push(FrozenFault {
+                name,
+                fault: self.freeze_fault(injected.fault.clone()),
+                at: Time::from_nanos(injected.at_ns - state.main_begins),
+                when: injected.when.clone(),
+                lasts: injected.lasts.map(Every::from_nanos),
+            });
+        }
+        frozen
+    }
+
+    /// Replaces the nodes of a fault by their names, and fills in the default arguments of an action.
+    fn freeze_fault(&self, fault: Fault<Vec<NodeId>>) -> Fault<Vec<String>> {
+        let name_of = |id: NodeId| self.roster.borrow().nodes[id.index()].name.clone();
+        let mut fault: Fault<Vec<String>> = fault.map(|nodes| nodes.into_iter().map(name_of).collect());
+        if let Fault::Action { name, args, .. } = &mut fault
+            && let Ok(with_defaults) = self.instance.action_args(name, args.clone())
+        {
+            *args = with_defaults;
+        }
+        fault
     }
 
     /// One line for each fault that happened.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let state = self.state.borrow();
-        let line = |InjectedFault { name, fault, text, at_ns, lasts, .. }: &InjectedFault| {
-            let lasts = match *lasts {
-                Some(FOREVER_NS) => " forever".to_owned(),
-                Some(lasts) => format!(" for {}", readable(lasts)),
-                None => String::new(),
-            };
-            // The description has the exact offset of a clock, because it enters the digest.
-            let text = match fault {
-                Fault::Clock { offset, .. } if !offset.is_zero() => {
-                    let size = offset.nanos().unsigned_abs();
-                    text.replace(&Time::from_nanos(size).to_string(), &readable(size))
-                }
-                _ => text.clone(),
-            };
-            format!("{} {name}: {text}{lasts}", Stamp(*at_ns))
-        };
-        state.injected.iter().map(line).collect()
+        self.state.borrow().injected.iter().map(format_line).collect()
     }
 }
 
+/// Returns the obligations of a rule: its triggers, and each alternative that it has attempted.
+fn obligations_of(rule: &Rule) -> Vec<Obligation> {
+    let name = &rule.name;
+    let action = rule.entry.what.get_ref();
+
+    // A nemesis may have begun too late for its first step. Its trigger does not count then.
+    let is_late = rule.attempts.is_empty() && *action != Action::Nothing;
+    let fired = if is_late { 0 } else { rule.tried };
+    let mut all = vec![Obligation::new(ObligationKind::Trigger, name, Attempts { made: fired, effective: fired })];
+
+    if rule.entry.until.is_some() && rule.injected > 0 {
+        let attempts = Attempts { made: rule.fired, effective: rule.ended_early };
+        all.push(Obligation::new(ObligationKind::Trigger, &format!("{name}.until"), attempts));
+    }
+
+    for (index, attempts) in &rule.attempts {
+        assert!(attempts.effective <= attempts.made, "`{name}` has more effects than attempts");
+        all.push(match action {
+            Action::Always(_) | Action::Nothing => Obligation::new(ObligationKind::Fault, name, *attempts),
+            Action::OneOf(_) => {
+                Obligation::new(ObligationKind::Alternative, &format!("{name}.one_of[{index}]"), *attempts)
+            }
+        });
+    }
+
+    for obligation in all.iter_mut().filter(|obligation| obligation.effects == 0) {
+        obligation.reason = Some(summarize(rule));
+    }
+    all
+}
+
+/// Formats a fault for the report, as in `1.000000000s cut: isolate server-0 for 2s`.
+fn format_line(injected: &InjectedFault) -> String {
+    let lasts = match injected.lasts {
+        Some(FOREVER_NS) => " forever".to_owned(),
+        Some(lasts) => format!(" for {}", format_duration(lasts)),
+        None => String::new(),
+    };
+
+    // The description has the exact offset of a clock, because it enters the digest. The report rounds it.
+    let text = match &injected.fault {
+        Fault::Clock { offset, .. } if !offset.is_zero() => {
+            let size = offset.nanos().unsigned_abs();
+            injected.text.replace(&Time::from_nanos(size).to_string(), &format_duration(size))
+        }
+        _ => injected.text.clone(),
+    };
+    format!("{} {}: {text}{lasts}", Stamp(injected.at_ns), injected.name)
+}
+
 /// A duration as the scenario has it, or rounded if it was drawn to the nanosecond.
-fn readable(ns: u64) -> String {
+fn format_duration(ns: u64) -> String {
     let time = Time::from_nanos(ns);
     if ns.is_multiple_of(1_000) { time.to_string() } else { time.rounded() }
 }
 
+/// Whether the rule has injected faults, but its `until` has ended none of them.
 fn has_missed_until(rule: &Rule) -> bool {
-    rule.rule.until.is_some() && rule.injected > 0 && rule.ended_early == 0
+    rule.entry.until.is_some() && rule.injected > 0 && rule.ended_early == 0
 }
 
+/// Describes what a rule has done, as in `cut happened twice, skipped once: server-0 was down`.
 pub(super) fn summarize(rule: &Rule) -> String {
     let name = &rule.name;
-    let entry = &rule.rule;
-    let mut text = match (rule.tried, &entry.when, &entry.after) {
-        (0, ..) if rule.scheduled > 0 => format!("{name} never fired: the main phase ended before its `delay` did"),
-        (0, Some(_), _) => return format!("{name} never fired: {}", rule.explain_miss(Edge::When)),
-        (0, None, Some(after)) if rule.times_due == 0 => {
-            format!("{name} never fired: `{after}` did not end in the main phase")
-        }
-        (0, ..) => format!("{name} never fired"),
-        _ if *entry.what.get_ref() == Action::Nothing => format!("{name} happened {}", times(rule.fired)),
-        _ => format!("{name} happened {}", times(rule.injected)),
+    let entry = &rule.entry;
+    if rule.tried == 0 && rule.scheduled == 0 && entry.when.is_some() {
+        return format!("{name} never fired: {}", rule.explain_miss(Edge::When));
+    }
+
+    let mut text = if rule.tried > 0 {
+        let count = if *entry.what.get_ref() == Action::Nothing { rule.fired } else { rule.injected };
+        format!("{name} happened {}", times(count))
+    } else if rule.scheduled > 0 {
+        format!("{name} never fired: the main phase ended before its `delay` did")
+    } else if rule.times_due == 0
+        && let Some(after) = &entry.after
+    {
+        format!("{name} never fired: `{after}` did not end in the main phase")
+    } else {
+        format!("{name} never fired")
     };
-    if let Some(during) = entry.during.as_ref().filter(|_| rule.outside > 0) {
-        text += &format!(", skipped {}: `{}` was not active", times(rule.outside), during.get_ref());
+
+    if rule.outside_while > 0
+        && let Some(during) = &entry.during
+    {
+        text += &format!(", skipped {}: `{}` was not active", times(rule.outside_while), during.get_ref());
     }
     for (why, count) in &rule.skipped {
         text += &format!(", skipped {}: {why}", times(*count));
     }
     if rule.idle > 0 {
-        text += &format!(", {} without effect: {}", times(rule.idle), rule.idle_means);
+        text += &format!(", {} without effect: {}", times(rule.idle), rule.idle_reason);
     }
-    if let Some(until) = entry.until.as_ref().filter(|_| has_missed_until(rule)) {
+    if has_missed_until(rule)
+        && let Some(until) = &entry.until
+    {
         let reason = match until.get_ref() {
             Until::Fault(other) => format!("`{other}` did not end while it was active"),
             Until::Match(_) => rule.explain_miss(Edge::Until),

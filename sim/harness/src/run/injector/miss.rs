@@ -1,10 +1,15 @@
-//! The nearest miss of a trigger, which explains why it never fired.
+//! Explains why a trigger never fired.
+//!
+//! A *candidate* is anything of the kind that a trigger waits for, such as an event with the right name. It must then
+//! meet each [`Condition`] in turn. The *nearest miss* is the first candidate that got furthest, and the report
+//! describes it: "the nearest miss was raft.elected on server-1 at 2.5s, but that was too early".
 
 use seedbed_core::base::Stamp;
 use seedbed_core::world;
 
 use super::Rule;
 use super::triggers::Candidate;
+use crate::scenario::fields::FieldReference;
 use crate::scenario::when::Edge;
 
 /// The conditions that narrow a trigger, in the order in which they are tested.
@@ -21,8 +26,9 @@ pub(super) enum Condition {
     Nth(u64),
 }
 
-/// The first candidate among those that have met the most conditions.
+/// The nearest miss of a trigger so far.
 pub(super) struct Miss {
+    /// The first condition that the candidate has failed.
     unmet: Condition,
     /// Where and when it happened: `on server-1 at 2.5s`. The names of nodes are known only while the world exists.
     place: String,
@@ -31,7 +37,8 @@ pub(super) struct Miss {
 }
 
 impl Rule {
-    /// Whether a candidate that fails at this condition would be the nearest miss so far, of a trigger that needs one.
+    /// Whether a candidate that fails at this condition would be the nearest miss so far. Once a trigger has fired, its
+    /// misses are of no interest.
     pub(super) fn is_nearest_miss(&self, edge: Edge, unmet: Condition) -> bool {
         let has_fired = match edge {
             Edge::When => self.tried + self.scheduled > 0,
@@ -40,20 +47,26 @@ impl Rule {
         !has_fired && self.misses[edge as usize].as_ref().is_none_or(|miss| miss.unmet < unmet)
     }
 
+    /// Records a candidate that has failed a condition, if it is the nearest miss so far.
     pub(super) fn note_miss(&mut self, edge: Edge, unmet: Condition, candidate: &Candidate) {
         if !self.is_nearest_miss(edge, unmet) {
             return;
         }
+
         let direction = if self.trigger(edge).sent.is_some() { "to" } else { "from" };
         let found = candidate.found;
         let peer = found.peer.map_or(String::new(), |peer| format!(" {direction} {}", peer.name()));
         let place = format!("on {}{peer} at {}", found.node.name(), Stamp(world::now()));
+
         let detail = match unmet {
             Condition::Group => found.group.map(|group| format!("it concerned {}", group.name())),
+            // If no plain value was wrong, a `same_as` has failed.
             Condition::Where if candidate.wrong_field.is_none() => {
-                let references = self.trigger(edge).field_references();
-                let each = references.map(|it| format!("`{}` was not the `{}` of `{}`", it.key, it.field, it.rule));
-                Some(Vec::from_iter(each).join(", or "))
+                let mut reasons = Vec::new();
+                for FieldReference { key, field, rule } in self.trigger(edge).field_references() {
+                    reasons.push(format!("`{key}` was not the `{field}` of `{rule}`"));
+                }
+                Some(reasons.join(", or "))
             }
             _ => candidate.wrong_field.clone(),
         };
@@ -64,45 +77,62 @@ impl Rule {
     pub(super) fn explain_miss(&self, edge: Edge) -> String {
         let when = self.trigger(edge);
         let awaited = when.awaited().next().expect("a trigger waits for something");
-        let Some(Miss { unmet, place, detail }) = &self.misses[edge as usize] else {
+        let Some(miss) = &self.misses[edge as usize] else {
             return match edge {
                 Edge::Until => format!("{awaited} did not occur while it was active"),
                 Edge::When if self.has_occurred_in_setup => format!("{awaited} occurred only before the main phase"),
                 Edge::When => format!("{awaited} did not occur in the main phase"),
             };
         };
-        let conditions = self.conditions(edge);
-        let mut held = conditions.iter().filter(|(condition, _)| condition < unmet).map(|(_, key)| *key);
-        let last_held = held.next_back().unwrap_or(awaited.key());
-        let reason = match (unmet, &when.node, &when.peer, &self.rule.during) {
-            (Condition::Node, Some(nodes), ..) => format!("that node was not among `{nodes}`"),
-            (Condition::Peer, _, Some(nodes), _) => format!("that peer was not among `{nodes}`"),
-            (Condition::Armed, ..) => match &self.rule.after {
-                Some(after) => format!("`{after}` had not ended yet"),
-                None => "that was too early".to_owned(),
-            },
-            (Condition::While, .., Some(during)) => format!("`{during}` was not active"),
-            (Condition::Nth(matches), ..) => format!("that was only match {matches} of {}", when.nth.unwrap_or(1)),
-            _ => detail.clone().unwrap_or_else(|| "that node is in another group".to_owned()),
-        };
+
+        let held = self.conditions(edge).into_iter().rfind(|(condition, _)| *condition < miss.unmet);
+        let last_held = held.map_or(awaited.key(), |(_, key)| key);
+        let place = &miss.place;
+        let reason = self.explain_unmet(edge, miss);
         format!("the last condition to hold was `{last_held}`; the nearest miss was {awaited} {place}, but {reason}")
     }
 
-    /// The conditions that a trigger has before its `nth`, with their keys.
-    fn conditions(&self, edge: Edge) -> Vec<(Condition, &'static str)> {
+    /// Says how the nearest miss has failed its condition.
+    fn explain_unmet(&self, edge: Edge, miss: &Miss) -> String {
+        const GIVEN: &str = "only a condition that the rule has can fail";
         let when = self.trigger(edge);
-        let rule = &self.rule;
-        let is_start = edge == Edge::When;
-        let all = [
-            (Condition::Where, "where", !when.fields.is_empty()),
-            (Condition::Node, "node", when.node.is_some()),
-            (Condition::Peer, "peer", when.peer.is_some()),
-            (Condition::Group, "group", when.group.is_some()),
-            (Condition::Armed, "at", is_start && rule.at.is_some()),
-            (Condition::Armed, "every", is_start && rule.every.is_some()),
-            (Condition::Armed, "after", is_start && rule.after.is_some()),
-            (Condition::While, "while", is_start && rule.during.is_some()),
-        ];
-        all.into_iter().filter(|(.., is_given)| *is_given).map(|(condition, key, _)| (condition, key)).collect()
+        match miss.unmet {
+            Condition::Where | Condition::Group => {
+                miss.detail.clone().unwrap_or_else(|| "that node is in another group".to_owned())
+            }
+            Condition::Node => format!("that node was not among `{}`", when.node.as_ref().expect(GIVEN)),
+            Condition::Peer => format!("that peer was not among `{}`", when.peer.as_ref().expect(GIVEN)),
+            Condition::Armed => match &self.entry.after {
+                Some(after) => format!("`{after}` had not ended yet"),
+                None => "that was too early".to_owned(),
+            },
+            Condition::While => format!("`{}` was not active", self.entry.during.as_ref().expect(GIVEN)),
+            Condition::Nth(matches) => format!("that was only match {matches} of {}", when.nth.unwrap_or(1)),
+        }
+    }
+
+    /// Lists the conditions that a trigger has before its `nth`, each with its key in the scenario.
+    fn conditions(&self, edge: Edge) -> Vec<(Condition, &'static str)> {
+        let mut conditions = Vec::new();
+        let mut add_if = |is_given: bool, condition: Condition, key: &'static str| {
+            if is_given {
+                conditions.push((condition, key));
+            }
+        };
+
+        let when = self.trigger(edge);
+        add_if(!when.fields.is_empty(), Condition::Where, "where");
+        add_if(when.node.is_some(), Condition::Node, "node");
+        add_if(when.peer.is_some(), Condition::Peer, "peer");
+        add_if(when.group.is_some(), Condition::Group, "group");
+
+        // The keys of the rule itself do not restrict its `until`.
+        if edge == Edge::When {
+            add_if(self.entry.at.is_some(), Condition::Armed, "at");
+            add_if(self.entry.every.is_some(), Condition::Armed, "every");
+            add_if(self.entry.after.is_some(), Condition::Armed, "after");
+            add_if(self.entry.during.is_some(), Condition::While, "while");
+        }
+        conditions
     }
 }

@@ -1,19 +1,32 @@
 //! The fault injector decides the times and the targets of faults, outside of the scheduler and of every task.
 //!
-//! Its agenda is checked before the kernel advances time, so a fault precedes everything else at its nanosecond. Order
-//! on the agenda: time; undoing before applying; then rules in file order (faults in the order in which they were
-//! applied). A fault that an event triggers fires at that `observe!`, inside the poll. So does one that an occurrence
-//! triggers, such as a message or a system call.
+//! A *rule* is one `[[fault]]` entry of the scenario. When it *fires*, it injects a fault or starts a nemesis. There
+//! are two ways for that to happen:
 //!
-//! Each resolved fault is recorded with its time and, if it fired inside a poll, with its trigger narrowed to that very
-//! match. These are ordinary rules again, and replay the run without the original ones.
+//! - A timed rule waits on the *agenda*. [`Injector::run_until`] performs the due entries before the kernel runs, so
+//!   such a fault precedes everything else at its nanosecond.
+//! - A rule with a *trigger* fires inside the poll in which its event, message or system call occurs.
+//!
+//! Each fault is recorded with its time and, if it fired inside a poll, with a trigger that finds exactly that match.
+//! These records become the rules of a frozen run.
+//!
+//! | files | contents |
+//! |---|---|
+//! | `agenda`, `rule` | the state of the injector and of each rule |
+//! | `triggers`, `occurrences`, `references`, `ending` | matching `when` and `until` |
+//! | `targets`, `feasibility`, `budget` | which nodes a fault hits, and whether it is skipped |
+//! | `fire`, `nemesis`, `parameters` | applying and undoing faults |
+//! | `requested` | rules that are added during the run |
+//! | `log`, `miss` | what the report says about the rules |
 
 mod agenda;
 mod budget;
 mod ending;
+mod feasibility;
 mod fire;
 mod log;
 mod miss;
+mod nemesis;
 mod occurrences;
 mod parameters;
 mod references;
@@ -23,10 +36,11 @@ mod targets;
 mod triggers;
 
 use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
 use std::rc::Rc;
 
 use agenda::{Due, State};
-use fire::Point;
+use fire::FiringPoint;
 pub(super) use occurrences::watch_of;
 pub(super) use rule::Origin;
 pub(crate) use rule::Rule;
@@ -35,6 +49,7 @@ use seedbed_core::base::{Failure, FailureKind, NodeId};
 use seedbed_core::fault::SystemHooks;
 use seedbed_core::kernel::Stop;
 use seedbed_core::world::{self, Crash};
+use targets::FiringMatch;
 
 use crate::run::reseed::{Reseed, Stream};
 use crate::run::snapshots;
@@ -50,14 +65,16 @@ pub(super) struct Injector {
     instance: Rc<dyn Instance>,
     roster: RefCell<Roster>,
     selectors: Vec<NamedSelector>,
+    /// The data whose last copy no fault may destroy.
     protected: Vec<Protections>,
     max_down: RefCell<MaxDown>,
     restart_budget: Cell<Option<u64>>,
-    frozen: Cell<bool>,
+    /// Whether the scenario is a frozen run, which lists its exact faults.
+    is_frozen: Cell<bool>,
     seed: Cell<Seed>,
-    /// The pending reseeding, and the one that has been performed.
-    reseed: Cell<Option<Reseed>>,
-    reseeded: Cell<Option<Reseed>>,
+    /// The switch to another seed that the options ask for, until its time has come.
+    pending_reseed: Cell<Option<Reseed>>,
+    performed_reseed: Cell<Option<Reseed>>,
     /// The time at which the run stops for a branch.
     stop_ns: Cell<Option<u64>>,
     /// The parameters that faults have replaced, oldest first.
@@ -75,15 +92,15 @@ impl Injector {
     ) -> Rc<Injector> {
         let injector = Rc::new(Injector {
             selectors: instance.install_selectors(),
-            protected: if plan.run.protect { instance.install_protected() } else { Vec::new() },
+            protected: if plan.run.protect_data { instance.install_protected() } else { Vec::new() },
             instance,
             roster: RefCell::new(Roster::new(nodes, plan.run.zones)),
             max_down: RefCell::default(),
             restart_budget: Cell::new(None),
-            frozen: Cell::new(false),
+            is_frozen: Cell::new(false),
             seed: Cell::new(seed),
-            reseed: Cell::new(reseed),
-            reseeded: Cell::new(None),
+            pending_reseed: Cell::new(reseed),
+            performed_reseed: Cell::new(None),
             stop_ns: Cell::new(None),
             reconfigurations: RefCell::default(),
             state: RefCell::default(),
@@ -96,18 +113,20 @@ impl Injector {
     pub(super) fn plan(&self, plan: &Plan, seed: Seed) {
         self.max_down.replace(plan.run.max_down.clone());
         self.restart_budget.set(plan.run.restart_budget);
-        self.frozen.set(plan.frozen().is_some());
+        self.is_frozen.set(plan.frozen().is_some());
         self.seed.set(seed);
-        self.state.borrow_mut().rules = Rule::all(&plan.faults, seed);
+        self.state.borrow_mut().rules = Rule::from_entries(&plan.faults, seed);
         self.state.borrow_mut().listed_firings.clone_from(&plan.run.firings);
     }
 
-    /// Gives the world draws of the run's own seed, in place of those that it has shared with other seeds.
+    /// Switches the world from the seed of the shared setup to the run's own seed.
     pub(super) fn leave_shared_setup(&self) {
         let own = Reseed { at_ns: world::now(), number: Reseed::AFTER_SHARED_SETUP, only: None };
-        // A reseeding in the setup phase must last.
-        for reseed in [own].into_iter().chain(self.reseeded.get()) {
-            self.reseed_world(reseed);
+        self.reseed_world(own);
+
+        // A reseeding that was performed during the setup must stay in effect.
+        if let Some(performed) = self.performed_reseed.get() {
+            self.reseed_world(performed);
         }
     }
 
@@ -117,12 +136,18 @@ impl Injector {
     }
 
     /// Performs the pending reseeding, if it is due.
-    fn reseed(&self, now: u64) {
-        let is_due = |reseed: &Reseed| reseed.at_ns <= now;
-        let Some(due) = self.reseed.get().filter(is_due) else { return };
-        self.reseed.set(Some(snapshots::at_reseeding(due)));
-        let Some(reseed) = self.reseed.get().filter(is_due) else { return };
-        self.reseeded.set(self.reseed.take());
+    fn reseed_if_due(&self, now: u64) {
+        let Some(due) = self.pending_reseed.get().filter(|reseed| reseed.at_ns <= now) else { return };
+
+        // If this process becomes a snapshot here, it continues as another run, whose reseeding may be later.
+        let reseed = snapshots::at_reseeding(due);
+        if reseed.at_ns > now {
+            self.pending_reseed.set(Some(reseed));
+            return;
+        }
+
+        self.pending_reseed.set(None);
+        self.performed_reseed.set(Some(reseed));
         self.reseed_world(reseed);
         if reseed.changes(Stream::Faults) {
             let seed = reseed.seed(self.seed.get());
@@ -146,15 +171,15 @@ impl Injector {
 
     /// Subscribes and schedules the rules from an index on. Their times count from now.
     fn begin_rules(self: &Rc<Self>, first: usize) {
-        self.listen(first);
-        self.watch();
+        self.subscribe_to_events(first);
+        self.subscribe_to_occurrences();
         let now = world::now();
         let mut state = self.state.borrow_mut();
         for index in first..state.rules.len() {
             let rule = &mut state.rules[index];
-            if rule.rule.when.is_some() {
+            if rule.entry.when.is_some() {
                 rule.begin_waiting(now);
-            } else if let Some(after) = rule.first() {
+            } else if let Some(after) = rule.first_due() {
                 state.schedule(now.saturating_add(after), index, None);
             }
         }
@@ -171,24 +196,27 @@ impl Injector {
     /// Ends the main phase: undoes all faults but the permanent ones, in the order in which they were applied.
     pub(super) fn heal(&self) {
         self.end_main();
-        let ids: Vec<u32> = {
-            let mut state = self.state.borrow_mut();
-            // A supervisor's pending restart survives the heal.
-            state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
-            state.firings.clear();
-            state.endings.clear();
-            state.active.iter().filter(|(_, active)| !active.is_permanent()).map(|(id, _)| *id).collect()
-        };
-        if ids.len() < self.state.borrow().active.len() {
-            faults::note_change(!ids.is_empty());
+
+        let mut state = self.state.borrow_mut();
+        // A supervisor's pending restart survives the heal.
+        state.agenda.retain(|Reverse((_, due))| matches!(due, Due::Restart { .. }));
+        state.nemeses.clear();
+        state.endings.clear();
+        let temporary = state.active_ids(|active| !active.is_permanent());
+        if temporary.len() < state.active.len() {
+            // The permanent faults no longer count as active.
+            faults::note_change(!temporary.is_empty());
         }
-        for id in ids {
+        drop(state);
+
+        for id in temporary {
             self.undo(id);
         }
+        assert!(!self.state.borrow().has_active_fault(), "a temporary fault has survived the heal");
     }
 
-    /// Runs the world until `deadline`, or until `done` is true when the kernel halts. False on a deadlock: it is not
-    /// done, and nothing more can happen.
+    /// Runs the world until `deadline`, until the run fails, or until `done` is true when the kernel halts. Returns
+    /// false in a deadlock, where `done` is false and nothing more can happen.
     pub(super) fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
         loop {
             self.supervise();
@@ -196,21 +224,23 @@ impl Injector {
             if world::has_failed() || done() {
                 return true;
             }
-            let now = world::with(|world| {
-                world.kernel.halted = false;
-                world.kernel.now
-            });
-            self.reseed(now);
+
+            // Faults come first in their nanosecond. If one halts the kernel, the conditions above are checked again.
+            world::with(|world| world.kernel.halted = false);
+            let now = world::now();
+            self.reseed_if_due(now);
             self.run_due(now);
             if world::with(|world| world.kernel.halted) {
                 continue;
             }
+
+            // The kernel runs until the injector has work again.
             let next = self.next_due();
             if next.is_none_or(|next| next > deadline) && now >= deadline {
                 return true;
             }
             let horizon = next.map_or(deadline, |next| next.min(deadline));
-            if world::run_to(self.before_stop(horizon)) == Stop::Idle {
+            if world::run_to(self.limit_to_stop(horizon)) == Stop::Idle {
                 // An event may have triggered a fault meanwhile, whose end is on the agenda now.
                 if self.next_due().is_none() && !done() {
                     return false;
@@ -222,7 +252,7 @@ impl Injector {
 
     /// Lets the time pass in a world in which nothing can happen.
     pub(super) fn idle_until(&self, deadline: u64) {
-        world::with(|world| world.kernel.advance_to(self.before_stop(deadline)));
+        world::with(|world| world.kernel.advance_to(self.limit_to_stop(deadline)));
         self.stop_if_due();
     }
 
@@ -241,7 +271,7 @@ impl Injector {
         self.stop_ns.get().is_some_and(|stop| stop <= world::now())
     }
 
-    fn before_stop(&self, time: u64) -> u64 {
+    fn limit_to_stop(&self, time: u64) -> u64 {
         self.stop_ns.get().map_or(time, |stop| stop.min(time))
     }
 
@@ -254,13 +284,15 @@ impl Injector {
 
     /// The next time at which the injector has something to do.
     fn next_due(&self) -> Option<u64> {
-        let due = self.state.borrow().agenda.peek().map(|due| due.0.0);
-        due.into_iter().chain(self.reseed.get().map(|reseed| reseed.at_ns)).min()
+        let on_agenda = self.state.borrow().agenda.peek().map(|Reverse((at, _))| *at);
+        let reseeding = self.pending_reseed.get().map(|reseed| reseed.at_ns);
+        [on_agenda, reseeding].into_iter().flatten().min()
     }
 
     /// Kills the supervised nodes that have panicked or exited, and schedules their restarts.
     fn supervise(&self) {
-        let (now, stopped) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.halts.to_restart)));
+        let now = world::now();
+        let stopped = world::with(|world| std::mem::take(&mut world.halts.to_restart));
         if stopped.is_empty() {
             return;
         }
@@ -281,36 +313,38 @@ impl Injector {
                 // A node that a fault holds down boots at the end of that fault.
                 Due::Restart { node } if self.is_held_down(node) => {}
                 Due::Restart { node } => world::boot(node),
-                Due::Step { firing } => self.step(firing, Point::BetweenSteps),
-                Due::Over { firing } => self.end(firing),
-                Due::Fire { rule, about, .. } => {
-                    if self.is_due(rule) {
-                        self.fire(rule, Point::BetweenSteps, about);
-                    }
-                    self.again(rule, now);
+                Due::Step { nemesis } => self.step_nemesis(nemesis, FiringPoint::BetweenSteps),
+                Due::EndNemesis { nemesis } => self.end_nemesis(nemesis),
+                Due::Fire { rule, matched, .. } => {
+                    self.fire_scheduled(rule, matched);
+                    self.schedule_repetition(rule, now);
                 }
             }
-            self.fire_waiting();
+            self.fire_pending();
         }
     }
 
-    /// Whether a scheduled rule may fire. A rule with a trigger was checked when its event happened.
-    fn is_due(&self, index: usize) -> bool {
-        let by_event = {
-            let mut state = self.state.borrow_mut();
-            let rule = &mut state.rules[index];
-            rule.times_due += 1;
-            rule.scheduled = rule.scheduled.saturating_sub(1);
-            rule.rule.when.is_some()
-        };
-        by_event || self.is_while_active(index)
+    /// Fires a rule whose time on the agenda has come, if its `while` allows that.
+    fn fire_scheduled(&self, index: usize, matched: Option<FiringMatch>) {
+        let mut state = self.state.borrow_mut();
+        let rule = &mut state.rules[index];
+        rule.times_due += 1;
+        rule.scheduled = rule.scheduled.saturating_sub(1);
+        let has_trigger = rule.entry.when.is_some();
+        drop(state);
+
+        // With a trigger, `while` was checked at the time of the match.
+        let is_allowed = has_trigger || self.check_while(index).is_ok();
+        if is_allowed {
+            self.fire(index, FiringPoint::BetweenSteps, matched);
+        }
     }
 
     /// Sets the next time of an `every`.
-    fn again(&self, index: usize, now: u64) {
+    fn schedule_repetition(&self, index: usize, now: u64) {
         let mut state = self.state.borrow_mut();
         let rule = &state.rules[index];
-        if let Some(later) = rule.again(rule.times_due)
+        if let Some(later) = rule.interval_after(rule.times_due)
             && rule.may_fire()
             && state.in_main
         {
@@ -320,6 +354,6 @@ impl Injector {
 }
 
 /// The node with that position in the roster.
-fn id(index: usize) -> NodeId {
+fn node_id(index: usize) -> NodeId {
     NodeId::new(index as u16)
 }

@@ -1,5 +1,8 @@
 //! The triggers that wait for [occurrences](seedbed_core::observation::occurrence): messages, replies, system calls and
 //! functions.
+//!
+//! The world announces only the occurrences that a [`Watch`] asks for. This file builds that watch from the rules, and
+//! turns each announced occurrence into a candidate, whose conditions `triggers` then tests.
 
 use std::rc::Rc;
 
@@ -12,28 +15,30 @@ use seedbed_core::observation::occurrence::{Occurrence, OccurrenceListener, Seen
 use seedbed_core::world;
 use toml::{Table, Value};
 
-use super::fire::Point;
-use super::triggers::{Candidate, Match, wrong_field};
+use super::fire::FiringPoint;
+use super::triggers::{Candidate, Field, Match, wrong_field};
 use super::{Injector, Rule};
 use crate::scenario::FaultRule;
 use crate::scenario::fields::is_reference;
-use crate::scenario::when::{Awaited, Edge, MessagePattern, PATH, When, prefix_in};
+use crate::scenario::when::{Awaited, Edge, MessagePattern, PATH, Trigger, When, prefix_in};
 
-/// What a trigger keeps in order to match occurrences.
+/// The state that one trigger needs to match occurrences.
 #[derive(Default)]
 pub(super) struct Matcher {
-    /// The system calls that its name stands for.
+    /// The family of system calls that the name in the trigger stands for.
     calls: Vec<String>,
-    /// Whether its pattern matches each type that it has met.
+    /// A cache of whether the trigger's pattern matches each type of message.
     types: Map<MessageType, bool>,
-    /// The time of the latest match, and all matches of that nanosecond.
-    recent: (u64, Vec<Match>),
+    /// The time of the latest match.
+    recent_ns: u64,
+    /// All matches at that time. A frozen run identifies a match by its position among them.
+    recent: Vec<Match>,
 }
 
 /// The occurrences that these rules wait for.
 pub(in crate::run) fn watch_of<'a>(rules: impl IntoIterator<Item = &'a FaultRule>) -> Watch {
     let mut all = Watch::default();
-    for (_, when, _) in rules.into_iter().flat_map(FaultRule::triggers) {
+    for Trigger { when, .. } in rules.into_iter().flat_map(FaultRule::triggers) {
         all.add(&watch_for(when));
     }
     all
@@ -41,8 +46,9 @@ pub(in crate::run) fn watch_of<'a>(rules: impl IntoIterator<Item = &'a FaultRule
 
 fn watch_for(when: &When) -> Watch {
     let mut watch = Watch { message_fields: when.message().is_some() && !when.fields.is_empty(), ..Watch::default() };
-    // The earlier match may be a message whose own trigger needs no fields.
+    // A `same_as` may refer to a message whose own trigger needs no fields.
     watch.message_fields |= when.field_references().next().is_some();
+
     match when.awaited().next().expect("a trigger waits for something") {
         Awaited::Event(_) | Awaited::Op(_) => {}
         Awaited::Reply(_) => watch.replies = true,
@@ -62,86 +68,89 @@ fn watch_for(when: &When) -> Watch {
 
 impl Injector {
     /// Subscribes to the occurrences that the rules wait for.
-    pub(super) fn watch(self: &Rc<Self>) {
+    pub(super) fn subscribe_to_occurrences(self: &Rc<Self>) {
         let mut all = Watch::default();
         let mut watching = Vec::new();
         for (index, rule) in self.state.borrow_mut().rules.iter_mut().enumerate() {
-            for (edge, when, _) in rule.rule.triggers() {
+            for Trigger { edge, when, .. } in rule.entry.triggers() {
                 let watch = watch_for(when);
-                watching.extend((watch != Watch::default()).then_some((index, edge)));
+                if watch != Watch::default() {
+                    watching.push((index, edge));
+                }
                 all.add(&watch);
                 rule.matchers[edge as usize].calls = watch.syscalls;
             }
         }
+        if watching.is_empty() {
+            world::listen_to_occurrences(all, None);
+            return;
+        }
+
         let injector = Rc::downgrade(self);
-        let is_watching = !watching.is_empty();
         let listener = move |node: NodeId, occurrence: Occurrence<'_>| {
             if let Some(injector) = injector.upgrade() {
-                injector.occurred(&watching, node, occurrence);
+                injector.handle_occurrence(&watching, node, occurrence);
             }
         };
-        world::listen_to_occurrences(all, is_watching.then(|| Rc::new(listener) as OccurrenceListener));
+        world::listen_to_occurrences(all, Some(Rc::new(listener) as OccurrenceListener));
     }
 
-    fn occurred(&self, watching: &[(usize, Edge)], node: NodeId, occurrence: Occurrence<'_>) {
+    /// Offers an occurrence to each of the `watching` triggers, which are given by the index of their rule and their
+    /// edge.
+    fn handle_occurrence(&self, watching: &[(usize, Edge)], node: NodeId, occurrence: Occurrence<'_>) {
         let now = world::now();
-        let message = match occurrence {
-            Occurrence::Sent(message) | Occurrence::Delivered(message) => Some(message),
-            _ => None,
-        };
-        let peer = message.map(|it| it.peer);
-        let message_type = message.and_then(|it| it.message_type);
-        let found = Match { node, group: None, peer, message_type };
+        let mut found = Match { node, group: None, peer: None, message_type: None };
+        if let Occurrence::Sent(message) | Occurrence::Delivered(message) = occurrence {
+            found.peer = Some(message.peer);
+            found.message_type = message.message_type;
+        }
+
         for &(index, edge) in watching {
-            let candidate = {
-                let mut state = self.state.borrow_mut();
-                if state.applying {
-                    return;
-                }
-                let is_listening = state.is_listening(index, edge);
-                is_listening.then(|| state.rules[index].candidate(edge, occurrence, found, now)).flatten()
-            };
-            let Some(candidate) = candidate else { continue };
-            if !self.is_triggered(index, edge, &candidate, now) {
+            let mut state = self.state.borrow_mut();
+            // An occurrence that a fault itself causes triggers nothing.
+            if state.is_applying {
+                return;
+            }
+            if !state.is_listening(index, edge) {
                 continue;
             }
-            let matched = self.state.borrow_mut().rules[index].remember(candidate);
-            self.state.borrow_mut().is_at_occurrence = true;
-            let delay = self.state.borrow().rules[index].rule.delay.nanos();
-            if delay > 0 {
-                self.state.borrow_mut().schedule_triggered(now + delay, index, matched);
-            } else {
-                let narrowed = self.state.borrow().rules[index].narrowed_to(Some(occurrence), found);
-                self.fire(index, Point::Match(&narrowed), Some(matched));
+            let Some(candidate) = state.rules[index].candidate(edge, occurrence, found, now) else { continue };
+            drop(state);
+
+            let must_fire = self.match_candidate(index, edge, &candidate, now);
+            if must_fire {
+                self.fire_at_occurrence(index, candidate, occurrence, now);
             }
-            self.state.borrow_mut().is_at_occurrence = false;
         }
+    }
+
+    /// Fires a rule whose `when` has matched an occurrence, or schedules it if it has a `delay`.
+    fn fire_at_occurrence(&self, index: usize, candidate: Candidate, occurrence: Occurrence<'_>, now: u64) {
+        let found = candidate.found;
+        let matched = self.state.borrow_mut().rules[index].remember(candidate);
+        let delay = self.state.borrow().rules[index].entry.delay.nanos();
+
+        self.state.borrow_mut().is_at_occurrence = true;
+        if delay > 0 {
+            self.state.borrow_mut().schedule_triggered(now + delay, index, matched);
+        } else {
+            let narrowed = self.state.borrow().rules[index].narrowed_to(Some(occurrence), found);
+            self.fire(index, FiringPoint::Match(&narrowed), Some(matched));
+        }
+        self.state.borrow_mut().is_at_occurrence = false;
     }
 }
 
 impl Rule {
     /// Returns the occurrence as a candidate if the trigger waits for its kind, wherever it happens.
     fn candidate(&mut self, edge: Edge, occurrence: Occurrence<'_>, found: Match, now: u64) -> Option<Candidate> {
-        let when = self.rule.trigger(edge)?.0;
+        let when = self.entry.trigger(edge)?.when;
         let matcher = &mut self.matchers[edge as usize];
-        let is_named = |wanted: &Option<String>, name: &str| wanted.as_deref() == Some(name);
-        let is_awaited = match occurrence {
-            Occurrence::Sent(message) => when.sent.as_ref().is_some_and(|it| matcher.has_message(it, message)),
-            Occurrence::Delivered(message) => {
-                when.delivered.as_ref().is_some_and(|it| matcher.has_message(it, message))
-            }
-            Occurrence::Reply(kind) => is_named(&when.reply, kind),
-            Occurrence::SyscallEntry(call) => when.syscall_entry.is_some() && matcher.has_call(call),
-            Occurrence::SyscallExit(call) => when.syscall_exit.is_some() && matcher.has_call(call),
-            Occurrence::Function(name) => is_named(&when.function, name),
-            Occurrence::FirstCall { prefixes, .. } => {
-                let prefix = when.function.as_deref().and_then(prefix_in);
-                prefix.is_some_and(|prefix| prefixes.iter().any(|selecting| selecting == prefix))
-            }
-        };
+        let is_awaited = matcher.is_awaited(when, occurrence);
         if !is_awaited {
             return None;
         }
+
         let wrong_field = if when.fields.is_empty() { None } else { wrong_field_of(occurrence, &when.fields) };
         if wrong_field.is_none() {
             matcher.note(found, now);
@@ -154,8 +163,10 @@ impl Rule {
         Some(Candidate { found, wrong_field, fields })
     }
 
-    /// The trigger that finds the latest match again, if it is armed at the beginning of this nanosecond: for
-    /// example, the n-th message of this type from this node to that one. An event or an invocation is no `occurrence`.
+    /// Returns a trigger for a frozen run that finds the latest match again if it is armed at the beginning of this
+    /// nanosecond, such as `{ sent = "Vote", node = "server-0", peer = "server-1", nth = 2 }`.
+    ///
+    /// `occurrence` is `None` if the match is an event or the invocation of an operation.
     pub(super) fn narrowed_to(&self, occurrence: Option<Occurrence<'_>>, found: Match) -> Table {
         let when = self.trigger(Edge::When);
         let mut plain = When { nth: None, node: None, peer: None, group: None, ..when.clone() };
@@ -166,26 +177,25 @@ impl Rule {
             // Events are counted whatever their fields, so that the shrinker can count them in a trace.
             narrowed.remove("where");
         }
-        let name = found.message_type.map(MessageType::name);
-        if let (Some(name), Some(awaited)) = (&name, when.awaited().next()) {
-            narrowed.insert(awaited.key().to_owned(), regex_lite::escape(name).into());
+
+        if let Some(message_type) = found.message_type
+            && let Some(awaited) = when.awaited().next()
+        {
+            narrowed.insert(awaited.key().to_owned(), regex_lite::escape(&message_type.name()).into());
         }
         narrowed.insert("node".to_owned(), found.node.name().into());
-        narrowed.extend(found.peer.map(|peer| ("peer".to_owned(), peer.name().into())));
+        if let Some(peer) = found.peer {
+            narrowed.insert("peer".to_owned(), peer.name().into());
+        }
         if let Some(Occurrence::FirstCall { name: function, .. }) = occurrence {
             // The other matches of this nanosecond were calls of other functions.
             narrowed.insert("function".to_owned(), function.into());
             return narrowed;
         }
 
-        // A type of one name also matches the longer types that have this name in them.
-        let has_type = |other: &Match| match (&name, other.message_type.map(MessageType::name)) {
-            (Some(name), Some(other)) => other == *name || other.split(SEPARATOR).any(|part| part == &**name),
-            (name, _) => name.is_none(),
-        };
-        let (_, recent) = &self.matchers[Edge::When as usize].recent;
-        let alike = recent.iter().filter(|it| (it.node, it.peer) == (found.node, found.peer));
-        if let nth @ 2.. = alike.filter(|other| has_type(other)).count() {
+        let recent = &self.matchers[Edge::When as usize].recent;
+        let nth = recent.iter().filter(|other| is_indistinguishable(&found, other)).count();
+        if nth > 1 {
             narrowed.insert("nth".to_owned(), Value::Integer(nth as i64));
         }
         narrowed
@@ -193,13 +203,32 @@ impl Rule {
 }
 
 impl Matcher {
+    /// Whether an occurrence is of the kind that the trigger waits for, regardless of the trigger's filters.
+    fn is_awaited(&mut self, when: &When, occurrence: Occurrence<'_>) -> bool {
+        let is_named = |wanted: &Option<String>, name: &str| wanted.as_deref() == Some(name);
+        match occurrence {
+            Occurrence::Sent(message) => when.sent.as_ref().is_some_and(|pattern| self.has_message(pattern, message)),
+            Occurrence::Delivered(message) => {
+                when.delivered.as_ref().is_some_and(|pattern| self.has_message(pattern, message))
+            }
+            Occurrence::Reply(kind) => is_named(&when.reply, kind),
+            Occurrence::SyscallEntry(call) => when.syscall_entry.is_some() && self.has_call(call),
+            Occurrence::SyscallExit(call) => when.syscall_exit.is_some() && self.has_call(call),
+            Occurrence::Function(name) => is_named(&when.function, name),
+            Occurrence::FirstCall { prefixes, .. } => {
+                let prefix = when.function.as_deref().and_then(prefix_in);
+                prefix.is_some_and(|prefix| prefixes.iter().any(|selecting| selecting == prefix))
+            }
+        }
+    }
+
     /// Adds a match to those of the current nanosecond.
     pub(super) fn note(&mut self, found: Match, now: u64) {
-        let (at, matches) = &mut self.recent;
-        if std::mem::replace(at, now) != now {
-            matches.clear();
+        if self.recent_ns != now {
+            self.recent_ns = now;
+            self.recent.clear();
         }
-        matches.push(found);
+        self.recent.push(found);
     }
 
     pub(super) fn types_met(&self) -> impl Iterator<Item = MessageType> {
@@ -218,6 +247,17 @@ impl Matcher {
     }
 }
 
+/// Whether the trigger that is narrowed to `found` also matches `other`.
+fn is_indistinguishable(found: &Match, other: &Match) -> bool {
+    if other.node != found.node || other.peer != found.peer {
+        return false;
+    }
+    let Some(name) = found.message_type.map(MessageType::name) else { return true };
+    let Some(other_name) = other.message_type.map(MessageType::name) else { return false };
+    // The pattern `Put` also matches a longer type, such as `Client/Put`.
+    other_name == name || other_name.split(SEPARATOR).any(|part| part == &*name)
+}
+
 /// Describes how a message or a system call fails `where`, if it does.
 fn wrong_field_of(occurrence: Occurrence<'_>, wanted: &Table) -> Option<String> {
     match occurrence {
@@ -225,15 +265,14 @@ fn wrong_field_of(occurrence: Occurrence<'_>, wanted: &Table) -> Option<String> 
             let data = message.data();
             wrong_field(wanted, |name| {
                 let found = first_field(data.as_deref()?, name)?;
-                Some((Value::try_from(found).ok()?, matches!(found, Data::Node(_))))
+                let value = Value::try_from(found).ok()?;
+                Some(Field { value, is_node: matches!(found, Data::Node(_)) })
             })
         }
         Occurrence::SyscallEntry(call) | Occurrence::SyscallExit(call) => {
             let pattern = wanted.get(PATH)?.as_str()?;
-            call.patterns
-                .iter()
-                .all(|matched| matched != pattern)
-                .then(|| format!("its path did not match `{pattern}`"))
+            let is_matched = call.patterns.iter().any(|matched| matched == pattern);
+            if is_matched { None } else { Some(format!("its path did not match `{pattern}`")) }
         }
         Occurrence::Reply(_) | Occurrence::Function(_) | Occurrence::FirstCall { .. } => None,
     }
@@ -241,13 +280,13 @@ fn wrong_field_of(occurrence: Occurrence<'_>, wanted: &Table) -> Option<String> 
 
 /// The outermost field with a name. As for the type of a message, lists and maps are not searched.
 fn first_field<'a>(data: &'a Data, name: &str) -> Option<&'a Data> {
-    let mut ahead = std::collections::VecDeque::from([data]);
-    while let Some(data) = ahead.pop_front() {
+    let mut queue = std::collections::VecDeque::from([data]);
+    while let Some(data) = queue.pop_front() {
         if let Some(found) = data.field(name) {
             return Some(found);
         }
         if !matches!(data, Data::List(_) | Data::Map(_)) {
-            ahead.extend(data.parts().into_iter().map(|(_, part)| part));
+            queue.extend(data.parts().into_iter().map(|(_, part)| part));
         }
     }
     None

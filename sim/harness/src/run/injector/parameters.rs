@@ -1,4 +1,7 @@
 //! The parameters that `reconfigure` has replaced on each node.
+//!
+//! The fault `reconfigure` restarts a node with other values for some parameters of the system. Several such faults can
+//! be in effect on one node, and a later value then overrides an earlier one.
 
 use seedbed_core::base::NodeId;
 use seedbed_core::fault::Fault;
@@ -9,8 +12,9 @@ use crate::system::overlay;
 /// The replaced parameters of a node, after a `reconfigure` of it has begun or ended.
 pub(super) struct Reconfiguration {
     node: NodeId,
-    /// The name of the latest rule that contributes to them, if any still does.
+    /// The name of the latest rule whose fault is in effect, if there is one.
     rule: Option<String>,
+    /// The combined values of all faults that are in effect.
     with: toml::Table,
 }
 
@@ -28,6 +32,7 @@ impl Injector {
                 rule = Some(injected.name.clone());
             }
         }
+
         self.reconfigurations.borrow_mut().push(Reconfiguration { node, rule, with: all.clone() });
         all
     }

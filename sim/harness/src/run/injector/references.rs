@@ -1,4 +1,7 @@
 //! `same_as` in `where`: triggers that compare a field with that of an earlier match.
+//!
+//! For example, `where = { term = { same_as = "vote" } }` matches only if `term` has the value that it had in the match
+//! at which the rule `vote` fired. That rule therefore remembers the fields that others refer to.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +9,10 @@ use toml::Value;
 
 use super::Rule;
 use super::agenda::State;
-use super::targets::{Involved, Matched};
+use super::targets::{FiringMatch, Involved};
 use super::triggers::Candidate;
 use crate::scenario::fields::FieldReference;
-use crate::scenario::when::Edge;
+use crate::scenario::when::{Edge, When};
 
 /// Some fields of an event or a message, by name.
 pub(super) type FieldValues = BTreeMap<String, Value>;
@@ -19,12 +22,20 @@ impl Rule {
     pub(super) fn compared_fields(&self, edge: Edge, find: impl Fn(&str) -> Option<Value>) -> FieldValues {
         let own = self.trigger(edge).field_references().map(|reference| reference.key);
         let names = own.chain(self.referred_fields.iter().map(String::as_str));
-        names.filter_map(|name| Some((name.to_owned(), find(name)?))).collect()
+
+        let mut values = FieldValues::new();
+        for name in names {
+            if let Some(value) = find(name) {
+                values.insert(name.to_owned(), value);
+            }
+        }
+        values
     }
 
-    /// Keeps what later triggers need of the candidate at which the rule is to fire.
-    pub(super) fn remember(&mut self, candidate: Candidate) -> Matched {
-        let mut matched = Matched { node: candidate.found.node, peer: candidate.found.peer, fields: None };
+    /// Turns the candidate at which the rule is to fire into a match, and stores the fields that other triggers refer
+    /// to.
+    pub(super) fn remember(&mut self, candidate: Candidate) -> FiringMatch {
+        let mut matched = FiringMatch { node: candidate.found.node, peer: candidate.found.peer, fields: None };
         if !self.referred_fields.is_empty() {
             matched.fields = Some(self.remembered.len());
             self.remembered.push(candidate.fields);
@@ -34,12 +45,21 @@ impl Rule {
 }
 
 impl State {
+    /// Whether the candidate has the right value for each `same_as` of a trigger.
+    pub(super) fn references_hold(&self, when: &When, involved: &Involved, candidate: &Candidate) -> bool {
+        when.field_references().all(|reference| {
+            let found = candidate.fields.get(reference.key);
+            found.is_some() && found == self.referred_value(reference, involved)
+        })
+    }
+
     /// The value that a reference stands for. There is none until its rule has fired.
-    pub(super) fn referred_value(&self, reference: FieldReference<'_>, about: &Involved) -> Option<&Value> {
+    fn referred_value(&self, reference: FieldReference<'_>, involved: &Involved) -> Option<&Value> {
         let index = self.rule_named(reference.rule)?;
         let rule = &self.rules[index];
         // A rule that names itself means the firing in question, which need not be its latest.
-        let firing = if index == about.rule { about } else { &rule.involved };
-        rule.remembered[firing.matched?.fields?].get(reference.field)
+        let firing = if index == involved.rule { involved } else { &rule.involved };
+        let position = firing.matched?.fields?;
+        rule.remembered[position].get(reference.field)
     }
 }

@@ -1,4 +1,8 @@
-//! The nodes and the rules that a cluster test or an attempt adds while it runs.
+//! The nodes and the rules that are added while a run is in progress.
+//!
+//! Most runs have all of their rules from the start. A cluster test adds rules through
+//! [`control`](crate::run::control), and heals them when it chooses. An [`attempt`](crate::run::attempt) drops the
+//! rules of its scenario, and injects a single fault.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -9,7 +13,7 @@ use seedbed_core::fault::SystemHooks;
 use seedbed_core::world::{self, Crash};
 
 use super::agenda::State;
-use super::fire::Point;
+use super::fire::FiringPoint;
 use super::log::summarize;
 use super::targets::Involved;
 use super::{Injector, Origin, Rule, watch_of};
@@ -18,11 +22,12 @@ use crate::scenario::target::Targets;
 use crate::scenario::{FaultRule, Plan};
 use crate::system::{NodeSpec, ObligationKind, note_attempts, note_effects};
 
-/// The name under which the faults of swarms and files are counted.
+/// The name under which faults are counted that a cluster test has drawn from a swarm or a scenario file.
 const DRAWN: &str = "swarm";
 
 impl Origin {
-    /// Counts a fault of a cluster test by its kind, which, unlike its line, stays the same when the test is edited.
+    /// Counts a fault of a cluster test as an obligation. It is named after its kind rather than its line in the test,
+    /// so that the name survives edits.
     pub(super) fn note_injected(self, kind: &str) {
         let name = match self {
             Origin::Scenario => return,
@@ -49,7 +54,7 @@ impl Injector {
         if origin != Origin::Call {
             self.max_down.replace(plan.run.max_down.clone());
             self.set_nodes(self.nodes(), plan.run.zones);
-            // It may never fire, or may even have drawn no rule.
+            // The request itself counts as an attempt, since it may have drawn no rule, or its rules may never fire.
             note_attempts(ObligationKind::Fault, DRAWN, 1);
         }
 
@@ -57,13 +62,13 @@ impl Injector {
         state.in_main = true;
         state.main_ends = u64::MAX;
         let first = state.rules.len();
-        for mut rule in Rule::all(&plan.faults, seed) {
+        for mut rule in Rule::from_entries(&plan.faults, seed) {
             rule.origin = origin;
             rule.involved.rule += first;
             state.rules.push(rule);
         }
         let added = first..state.rules.len();
-        world::watch(watch_of(state.rules.iter().map(|rule| &rule.rule)));
+        world::watch(watch_of(state.rules.iter().map(|rule| &rule.entry)));
         drop(state);
 
         self.begin_rules(first);
@@ -71,20 +76,21 @@ impl Injector {
         added
     }
 
-    /// Replaces the rules of the scenario by none, in a main phase that begins now and never ends.
+    /// Drops the scenario's rules, and begins a main phase that never ends.
     pub(crate) fn begin_attempt(self: &Rc<Self>) {
         self.clear_rules();
         self.begin_main(u64::MAX);
     }
 
-    /// Drops the rules that the plan of a later attempt has brought.
+    /// Drops all rules. An attempt must repeat this whenever it continues with the plan of another run.
     pub(crate) fn clear_rules(&self) {
         self.state.borrow_mut().rules.clear();
     }
 
-    /// Fires a rule at the message that the tap is looking at, whatever its own trigger is.
+    /// Adds a rule and fires it at once, ignoring its trigger. It is called from an attempt's tap, which is shown each
+    /// write to a TCP connection, and the fault acts on that write.
     pub(crate) fn fire_at_write(&self, rule: FaultRule) {
-        let mut rule = Rule::all(&[rule], self.seed.get()).remove(0);
+        let mut rule = Rule::from_entries(&[rule], self.seed.get()).remove(0);
         let mut state = self.state.borrow_mut();
         let index = state.rules.len();
         rule.origin = Origin::Call;
@@ -92,7 +98,8 @@ impl Injector {
         state.rules.push(rule);
         state.is_at_occurrence = true;
         drop(state);
-        self.fire(index, Point::Match(&toml::Table::new()), None);
+
+        self.fire(index, FiringPoint::Match(&toml::Table::new()), None);
         self.state.borrow_mut().is_at_occurrence = false;
     }
 
@@ -105,20 +112,23 @@ impl Injector {
     pub(crate) fn why_not_fired(&self, rules: Range<usize>) -> Option<String> {
         let state = self.state.borrow();
         let rules = &state.rules[rules];
-        rules.first().filter(|_| rules.iter().all(|rule| rule.fired == 0)).map(summarize)
+        if rules.iter().any(|rule| rule.fired > 0) {
+            return None;
+        }
+        rules.first().map(summarize)
     }
 
     /// Keeps these rules from firing again, and undoes their faults.
     pub(crate) fn heal_rules(&self, rules: Range<usize>) {
         let mut state = self.state.borrow_mut();
         for rule in &mut state.rules[rules.clone()] {
-            rule.rule.times = Some(0);
+            rule.entry.times = Some(0);
         }
-        state.firings.retain(|_, firing| !rules.contains(&firing.of.rule));
+        state.nemeses.retain(|_, nemesis| !rules.contains(&nemesis.alternative.rule));
         state.prune_endings();
-        let active = state.active.iter().filter(|(_, active)| rules.contains(&active.of.rule));
-        let ids = Vec::from_iter(active.map(|(id, _)| *id));
+        let ids = state.active_ids(|active| rules.contains(&active.alternative.rule));
         drop(state);
+
         for id in ids {
             self.undo_now(id);
         }
@@ -132,35 +142,31 @@ impl Injector {
         // After `terminate`, its processes may still be shutting down.
         world::crash(&[node], Crash::Process);
 
+        // A fault that holds down only this node ends. One that holds down others too continues without it.
         let mut ended = Vec::new();
         for (id, active) in self.state.borrow_mut().active.iter_mut() {
             if active.fault.takes_down() == [node] {
                 ended.push(*id);
             } else if active.fault.takes_down().contains(&node) {
-                active.fault = active.fault.clone().map(|nodes| nodes.into_iter().filter(|it| *it != node).collect());
+                active.fault =
+                    active.fault.clone().map(|nodes| nodes.into_iter().filter(|other| *other != node).collect());
             }
         }
         for id in ended {
             self.undo_now(id);
         }
+
         world::boot(node);
         true
     }
 
     /// Ends an active fault ahead of its plan.
     fn undo_now(&self, id: u32) {
-        let now = world::now();
-        {
-            let state = &mut *self.state.borrow_mut();
-            let active = state.active.get_mut(&id).expect("the fault is active");
-            active.ends = Some(now);
-            let injected = &mut state.injected[active.injected];
-            injected.lasts = Some(now - injected.at_ns);
-        }
+        self.state.borrow_mut().set_end(id, world::now());
         self.undo(id);
     }
 
-    /// The value of `firings` with which the run is repeated, if it has had a swarm or a file.
+    /// Returns the value of `firings` in `[run]` that repeats this run, if a cluster test has drawn rules.
     pub(crate) fn drawn_firings(&self) -> Option<Vec<String>> {
         let state = self.state.borrow();
         let has_draws = state.rules.iter().any(|rule| matches!(rule.origin, Origin::Draws(_)));
@@ -169,11 +175,12 @@ impl Injector {
 }
 
 impl State {
-    /// Returns whether `firings` admits the i-th firing of a rule, and notes it if so.
-    pub(super) fn admit_firing(&mut self, index: usize, i: u64) -> bool {
+    /// Returns whether `firings` in `[run]` allows this round of a rule, and records the firing if so. The shrinker
+    /// removes drawn faults from a cluster test by removing their names, such as `0/swarm-crash/2`, from that list.
+    pub(super) fn admit_firing(&mut self, index: usize, round: u64) -> bool {
         let rule = &self.rules[index];
         let Origin::Draws(number) = rule.origin else { return true };
-        let name = format!("{number}/{}/{i}", rule.name);
+        let name = format!("{number}/{}/{round}", rule.name);
         let is_admitted = self.listed_firings.as_ref().is_none_or(|listed| listed.contains(&name));
         if is_admitted {
             self.drawn_firings.push(name);

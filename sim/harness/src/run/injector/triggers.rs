@@ -1,4 +1,8 @@
-//! The triggers of rules: events, operations and other faults.
+//! Matches the triggers of rules, and subscribes them to events and operations.
+//!
+//! A [`Candidate`] is anything of the kind that a trigger waits for, such as an event with the right name. The rule
+//! fires at a candidate that meets all conditions: the *filters* `where`, `node`, `peer` and `group`, the rule's own
+//! timing keys, and `nth`. Messages and system calls become candidates in `occurrences`.
 
 use std::rc::Rc;
 
@@ -11,14 +15,14 @@ use seedbed_core::world;
 use toml::{Table, Value};
 
 use super::Injector;
-use super::agenda::State;
-use super::fire::Point;
+use super::agenda::{PendingFiring, State};
+use super::fire::FiringPoint;
 use super::miss::Condition;
 use super::references::FieldValues;
 use super::targets::Involved;
 use crate::scenario::Targets;
 use crate::scenario::fields::is_reference;
-use crate::scenario::when::{Edge, When};
+use crate::scenario::when::{Edge, Trigger, When};
 
 /// Where something has happened that a trigger waits for.
 #[derive(Clone, Copy)]
@@ -34,156 +38,219 @@ pub(super) struct Match {
 /// Something that a trigger waits for, before its other keys have narrowed it.
 pub(super) struct Candidate {
     pub found: Match,
-    /// How it fails the plain values of `where`, if it does.
+    /// The description of the first field that differs from its plain value in `where`, if any does.
     pub wrong_field: Option<String>,
-    /// The fields that have a part in references.
+    /// The fields that a `same_as` compares or refers to.
     pub fields: FieldValues,
+}
+
+/// An event that a node has reported.
+#[derive(Clone, Copy)]
+struct ReportedEvent<'a> {
+    /// The declaration of the event, if it has one in native code.
+    kind: Option<&'a EventKind>,
+    event: &'a dyn AnyEvent,
+}
+
+/// A field of an event or a message.
+pub(super) struct Field {
+    pub value: Value,
+    /// Whether the value is the index of a node, which `where` may give by name.
+    pub is_node: bool,
+}
+
+/// A trigger that waits for the invocation of an operation.
+struct OperationTrigger {
+    rule: usize,
+    edge: Edge,
+    kind: String,
 }
 
 impl Injector {
     /// Subscribes the triggers that wait for events and operations, in the rules from an index on.
-    pub(super) fn listen(self: &Rc<Self>, first: usize) {
+    pub(super) fn subscribe_to_events(self: &Rc<Self>, first: usize) {
         let mut state = self.state.borrow_mut();
-        let mut ops: Vec<(usize, Edge, String)> = Vec::new();
+        let mut operations = Vec::new();
         for (index, rule) in state.rules.iter_mut().enumerate().skip(first) {
-            for (edge, when, _) in rule.rule.triggers() {
-                ops.extend(when.op.clone().map(|op| (index, edge, op)));
-                let Some(name) = &when.event else { continue };
-                let injector = Rc::downgrade(self);
-                let kind = EVENTS.iter().find(|kind| kind.name == name.as_str());
-                let listener = Rc::new(move |moment: &Moment, event: &dyn AnyEvent| {
-                    if let Some(injector) = injector.upgrade() {
-                        injector.observed(index, edge, moment, Some((kind, event)));
-                    }
-                    Ok(())
-                });
-                world::subscribe_by_name(name, "scenario", Scope::System, listener);
-                rule.has_occurred_in_setup |= edge == Edge::When && has_occurred(name);
+            for Trigger { edge, when, .. } in rule.entry.triggers() {
+                if let Some(kind) = &when.op {
+                    operations.push(OperationTrigger { rule: index, edge, kind: kind.clone() });
+                }
+                if let Some(name) = &when.event {
+                    self.subscribe_to_event(name, index, edge);
+                    rule.has_occurred_in_setup |= edge == Edge::When && has_occurred(name);
+                }
             }
         }
-        if !ops.is_empty() {
-            let injector = Rc::downgrade(self);
-            let listener = Rc::new(move |moment: &Moment, kind: &'static str| {
-                let Some(injector) = injector.upgrade() else { return };
-                for (index, edge, _) in ops.iter().filter(|(.., op)| op == kind) {
-                    injector.observed(*index, *edge, moment, None);
-                }
-            });
-            world::with(|world| Rc::make_mut(&mut world.listeners.ops).push(listener));
+        if !operations.is_empty() {
+            self.subscribe_to_operations(operations);
         }
     }
 
-    /// Handles an event or an operation that a trigger waits for.
-    fn observed(&self, index: usize, edge: Edge, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
-        let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
-        let candidate = {
-            let mut state = self.state.borrow_mut();
-            if !state.is_listening(index, edge) {
-                return;
+    fn subscribe_to_event(self: &Rc<Self>, name: &str, rule: usize, edge: Edge) {
+        let injector = Rc::downgrade(self);
+        let kind = EVENTS.iter().find(|kind| kind.name == name);
+        let listener = Rc::new(move |moment: &Moment, event: &dyn AnyEvent| {
+            if let Some(injector) = injector.upgrade() {
+                injector.handle_event(rule, edge, moment, Some(ReportedEvent { kind, event }));
             }
-            let rule = &mut state.rules[index];
-            let wanted = &rule.trigger(edge).fields;
-            let wrong_field = event.filter(|_| !wanted.is_empty()).and_then(|(kind, event)| {
-                let fields = event.fields();
-                wrong_field(wanted, |name| Some((fields.get(name)?.clone(), kind.is_some_and(|it| it.has_node(name)))))
-            });
-            rule.matchers[edge as usize].note(found, moment.at_ns);
-            let fields = rule.compared_fields(edge, |name| event.and_then(|(_, event)| event.fields().remove(name)));
-            Candidate { found, wrong_field, fields }
-        };
-        if !self.is_triggered(index, edge, &candidate, moment.at_ns) {
+            Ok(())
+        });
+        world::subscribe_by_name(name, "scenario", Scope::System, listener);
+    }
+
+    fn subscribe_to_operations(self: &Rc<Self>, triggers: Vec<OperationTrigger>) {
+        let injector = Rc::downgrade(self);
+        let listener = Rc::new(move |moment: &Moment, kind: &'static str| {
+            let Some(injector) = injector.upgrade() else { return };
+            for trigger in triggers.iter().filter(|trigger| trigger.kind == kind) {
+                injector.handle_event(trigger.rule, trigger.edge, moment, None);
+            }
+        });
+        world::with(|world| Rc::make_mut(&mut world.listeners.ops).push(listener));
+    }
+
+    /// Handles an event that a trigger waits for or, if `reported` is `None`, the invocation of an operation.
+    fn handle_event(&self, index: usize, edge: Edge, moment: &Moment, reported: Option<ReportedEvent<'_>>) {
+        let mut state = self.state.borrow_mut();
+        if !state.is_listening(index, edge) {
             return;
         }
-        {
-            let mut state = self.state.borrow_mut();
-            let matched = state.rules[index].remember(candidate);
-            let delay = state.rules[index].rule.delay.nanos();
-            // Outside of a poll the fault goes through the agenda, which gives all faults of this nanosecond the same
-            // order as in a frozen run. The crash that a fault at an occurrence causes has no place in its poll either.
-            if delay > 0 || !moment.is_in_poll || state.is_at_occurrence {
-                return state.schedule_triggered(moment.at_ns + delay, index, matched);
-            }
-            // An event that a fault causes, such as `sim.crashed`, has the moment of that fault. With the same trigger,
-            // each of the two faults can be removed from a frozen run without the other.
-            let of_cause = state.injected.last().filter(|_| state.applying).and_then(|cause| cause.when.clone());
-            let narrowed = of_cause.unwrap_or_else(|| state.rules[index].narrowed_to(None, found));
-            state.waiting.push((index, matched, narrowed));
-            if state.applying {
-                return;
-            }
+
+        let rule = &mut state.rules[index];
+        let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
+        let wrong_field = reported.and_then(|reported| reported.wrong_field(&rule.trigger(edge).fields));
+        rule.matchers[edge as usize].note(found, moment.at_ns);
+        let fields = rule.compared_fields(edge, |name| reported?.event.fields().remove(name));
+        let candidate = Candidate { found, wrong_field, fields };
+        drop(state);
+
+        let must_fire = self.match_candidate(index, edge, &candidate, moment.at_ns);
+        if must_fire {
+            self.fire_at_event(index, candidate, moment);
         }
-        self.fire_waiting();
     }
 
-    /// Narrows a candidate by the other keys of the rule, counts it, and returns whether the rule fires at it. A match
-    /// of `until` ends faults instead.
-    pub(super) fn is_triggered(&self, index: usize, edge: Edge, candidate: &Candidate, now: u64) -> bool {
+    /// Fires a rule whose `when` has matched an event or an operation: in the current poll if possible, or else later.
+    fn fire_at_event(&self, index: usize, candidate: Candidate, moment: &Moment) {
+        let mut state = self.state.borrow_mut();
+        let found = candidate.found;
+        let matched = state.rules[index].remember(candidate);
+
+        // Outside of a poll, the fault goes through the agenda, which gives all faults of this nanosecond the same
+        // order as in a frozen run. So it does if the event was caused by a fault at an occurrence.
+        let delay = state.rules[index].entry.delay.nanos();
+        if delay > 0 || !moment.is_in_poll || state.is_at_occurrence {
+            state.schedule_triggered(moment.at_ns + delay, index, matched);
+            return;
+        }
+
+        // If another fault has caused the event, as with `sim.crashed`, this fault is recorded with the same trigger.
+        // Either fault can then be removed from a frozen run without the other.
+        let trigger_of_cause = match state.injected.last() {
+            Some(cause) if state.is_applying => cause.when.clone(),
+            _ => None,
+        };
+        let narrowed = trigger_of_cause.unwrap_or_else(|| state.rules[index].narrowed_to(None, found));
+        state.pending.push(PendingFiring { rule: index, matched, narrowed });
+        drop(state);
+
+        self.fire_pending();
+    }
+
+    /// Tests and counts a candidate, and returns whether the rule must fire at it. A match of `until` ends faults
+    /// instead.
+    pub(super) fn match_candidate(&self, index: usize, edge: Edge, candidate: &Candidate, now: u64) -> bool {
         if edge == Edge::Until {
             self.match_until(index, candidate);
             return false;
         }
-        let message_type = candidate.found.message_type;
-        let is_armed = self.state.borrow_mut().rules[index].is_armed(message_type, now);
-        let unmet = {
-            let state = self.state.borrow();
-            let rule = &state.rules[index];
-            // Resolving targets is expensive, and most triggers of a swarm are unarmed most of the time.
-            if !is_armed && !rule.is_nearest_miss(edge, Condition::Armed) {
-                return false;
-            }
-            self.unmet_filter(rule.trigger(edge), &rule.involved, candidate)
-        };
-        // `nth` counts only matches while the other fault is active.
-        let unmet = unmet
-            .or((!is_armed).then_some(Condition::Armed))
-            .or_else(|| (!self.is_while_active(index)).then_some(Condition::While))
-            .or_else(|| self.state.borrow_mut().rules[index].count_match(message_type, now).map(Condition::Nth));
-        unmet.inspect(|unmet| self.state.borrow_mut().rules[index].note_miss(edge, *unmet, candidate)).is_none()
-    }
 
-    /// The first key of the trigger itself that a candidate fails.
-    pub(super) fn unmet_filter(&self, when: &When, about: &Involved, candidate: &Candidate) -> Option<Condition> {
-        let Match { node, group, peer, .. } = candidate.found;
-        let is_among = |nodes: &Option<Targets>, node: Option<NodeId>| match (nodes, node) {
-            (Some(nodes), Some(node)) => self.resolve(nodes, &[], about, &mut || Draw(0)).contains(&node),
-            _ => true,
-        };
-        let group = || group.map_or_else(|| self.roster.borrow().nodes[node.index()].group.clone(), GroupId::name);
-        let is_as_before = when.field_references().all(|reference| {
-            let state = self.state.borrow();
-            let found = candidate.fields.get(reference.key);
-            found.is_some() && found == state.referred_value(reference, about)
-        });
-        if candidate.wrong_field.is_some() || !is_as_before {
-            Some(Condition::Where)
-        } else if !is_among(&when.node, Some(node)) {
-            Some(Condition::Node)
-        } else if !is_among(&when.peer, peer) {
-            Some(Condition::Peer)
-        } else {
-            when.group.as_ref().filter(|wanted| !glob_matches(wanted, &group())).map(|_| Condition::Group)
+        // Resolving targets is expensive, and most triggers of a swarm are unarmed most of the time.
+        let is_armed = self.state.borrow_mut().rules[index].is_armed(candidate.found.message_type, now);
+        if !is_armed && !self.state.borrow().rules[index].is_nearest_miss(edge, Condition::Armed) {
+            return false;
         }
+
+        let result = self.match_when(index, candidate, is_armed, now);
+        if let Err(unmet) = result {
+            self.state.borrow_mut().rules[index].note_miss(edge, unmet, candidate);
+        }
+        result.is_ok()
     }
 
-    /// Whether the rule's `while` fault is active.
-    pub(super) fn is_while_active(&self, index: usize) -> bool {
+    /// Tests all conditions of a rule's `when`, and fails with the first that the candidate does not meet.
+    fn match_when(&self, index: usize, candidate: &Candidate, is_armed: bool, now: u64) -> Result<(), Condition> {
+        let state = self.state.borrow();
+        let rule = &state.rules[index];
+        self.check_filters(rule.trigger(Edge::When), &rule.involved, candidate)?;
+        drop(state);
+
+        if !is_armed {
+            return Err(Condition::Armed);
+        }
+        self.check_while(index)?;
+
+        // `nth` comes last, so that it counts only the candidates that meet all other conditions.
+        self.state.borrow_mut().rules[index].count_match(candidate.found.message_type, now)
+    }
+
+    /// Tests the filters of a trigger, and fails with the first that the candidate does not pass.
+    pub(super) fn check_filters(
+        &self,
+        when: &When,
+        involved: &Involved,
+        candidate: &Candidate,
+    ) -> Result<(), Condition> {
+        if candidate.wrong_field.is_some() || !self.state.borrow().references_hold(when, involved, candidate) {
+            return Err(Condition::Where);
+        }
+
+        // The targets of a trigger have no random parts, so no draw is used.
+        let resolve = |targets: &Targets| self.resolve(targets, &[], involved, &mut || Draw(0));
+        let found = candidate.found;
+        if let Some(wanted) = &when.node
+            && !resolve(wanted).contains(&found.node)
+        {
+            return Err(Condition::Node);
+        }
+        if let Some(wanted) = &when.peer
+            && let Some(peer) = found.peer
+            && !resolve(wanted).contains(&peer)
+        {
+            return Err(Condition::Peer);
+        }
+
+        let Some(wanted) = &when.group else { return Ok(()) };
+        let group = match found.group {
+            Some(group) => group.name(),
+            None => self.roster.borrow().nodes[found.node.index()].group.clone(),
+        };
+        if glob_matches(wanted, &group) { Ok(()) } else { Err(Condition::Group) }
+    }
+
+    /// Fails if the rule has `while` and that fault is not active. Such failures are counted for the report.
+    pub(super) fn check_while(&self, index: usize) -> Result<(), Condition> {
         let mut state = self.state.borrow_mut();
-        let Some(during) = &state.rules[index].rule.during else { return true };
-        let is_time = state.rule_named(during.get_ref()).is_some_and(|other| state.is_active(other));
-        if !is_time {
-            state.rules[index].outside += 1;
+        let Some(during) = &state.rules[index].entry.during else { return Ok(()) };
+        if state.rule_named(during.get_ref()).is_some_and(|other| state.is_active(other)) {
+            return Ok(());
         }
-        is_time
+        state.rules[index].outside_while += 1;
+        Err(Condition::While)
     }
 
-    pub(super) fn fire_waiting(&self) {
+    /// Performs the pending firings in their order, unless a fault is being applied.
+    pub(super) fn fire_pending(&self) {
         loop {
-            let next = {
-                let mut state = self.state.borrow_mut();
-                if state.applying || state.waiting.is_empty() { None } else { Some(state.waiting.remove(0)) }
-            };
-            let Some((rule, matched, narrowed)) = next else { return };
-            self.fire(rule, Point::Match(&narrowed), Some(matched));
+            let mut state = self.state.borrow_mut();
+            if state.is_applying || state.pending.is_empty() {
+                return;
+            }
+            let PendingFiring { rule, matched, narrowed } = state.pending.remove(0);
+            drop(state);
+
+            self.fire(rule, FiringPoint::Match(&narrowed), Some(matched));
         }
     }
 }
@@ -198,24 +265,25 @@ impl State {
     }
 
     /// Notes the end of a rule's firing, for the rules that name it in `after` or `until`.
-    pub(super) fn over(&mut self, index: usize) {
+    pub(super) fn note_end_of_firing(&mut self, index: usize) {
         if !self.in_main {
             return;
         }
         let now = world::now();
         let name = self.rules[index].name.clone();
         self.end_with(&name);
-        for i in 0..self.rules.len() {
-            let rule = &mut self.rules[i];
-            if rule.rule.after.as_ref().is_none_or(|after| *after.get_ref() != name) {
+
+        for follower in 0..self.rules.len() {
+            let rule = &mut self.rules[follower];
+            if rule.entry.after.as_ref().is_none_or(|after| *after.get_ref() != name) {
                 continue;
             }
-            let at = now + rule.rule.delay.nanos();
-            if rule.rule.when.is_some() {
+            let at = now + rule.entry.delay.nanos();
+            if rule.entry.when.is_some() {
                 rule.arm(now);
             } else {
                 rule.scheduled += 1;
-                self.schedule(at, i, None);
+                self.schedule(at, follower, None);
             }
         }
     }
@@ -228,17 +296,37 @@ fn has_occurred(event: &str) -> bool {
     })
 }
 
-/// Describes the first field that lacks its `wanted` value. `find` returns a field, and whether it holds a node, which
-/// may be wanted by name. References are left out, since their values differ between the faults of a rule.
-pub(super) fn wrong_field(wanted: &Table, find: impl Fn(&str) -> Option<(Value, bool)>) -> Option<String> {
-    wanted.iter().filter(|(_, wanted)| !is_reference(wanted)).find_map(|(name, wanted)| {
-        let found = match find(name) {
-            None => return Some(format!("it had no field `{name}`")),
-            Some((Value::Integer(index), true)) if wanted.is_str() => {
-                u16::try_from(index).map_or(index.into(), |index| NodeId::new(index).name().into())
-            }
-            Some((found, _)) => found,
+/// Describes the first field that lacks its `wanted` value. `find` looks up a field by name. References are left out,
+/// since their values differ between the firings of a rule.
+pub(super) fn wrong_field(wanted: &Table, find: impl Fn(&str) -> Option<Field>) -> Option<String> {
+    for (name, wanted) in wanted.iter().filter(|(_, wanted)| !is_reference(wanted)) {
+        let Some(Field { mut value, is_node }) = find(name) else {
+            return Some(format!("it had no field `{name}`"));
         };
-        (found != *wanted).then(|| format!("`{name}` was {found}"))
-    })
+        if is_node
+            && wanted.is_str()
+            && let Value::Integer(index) = value
+            && let Ok(index) = u16::try_from(index)
+        {
+            value = NodeId::new(index).name().into();
+        }
+        if value != *wanted {
+            return Some(format!("`{name}` was {value}"));
+        }
+    }
+    None
+}
+
+impl ReportedEvent<'_> {
+    /// Describes how the event fails `where`, if it does.
+    fn wrong_field(self, wanted: &Table) -> Option<String> {
+        if wanted.is_empty() {
+            return None;
+        }
+        let fields = self.event.fields();
+        wrong_field(wanted, |name| {
+            let value = fields.get(name)?.clone();
+            Some(Field { value, is_node: self.kind.is_some_and(|kind| kind.has_node(name)) })
+        })
+    }
 }

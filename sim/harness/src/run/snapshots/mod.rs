@@ -1,7 +1,8 @@
 //! Snapshots, with which a cluster of programs is booted once for many runs.
 //!
 //! A snapshot is a [fork](seedbed_core::world::snapshot) of the worker's process, which waits in the middle of a run.
-//! For each later run that begins in the same way, it forks once more, and that child goes on as the later run.
+//! For each later run that begins in the same way, it forks once more, and that child, the *continuation*, becomes the
+//! later run.
 //!
 //! | the runs have in common | the snapshot waits | they differ in |
 //! |---|---|---|
@@ -13,8 +14,8 @@
 //! from a failed fork to a child that hangs, the run is simply made from its start, which also diagnoses it.
 //!
 //! This file has the worker's side. `origin` says which runs begin in the same way, and `process` has the code that
-//! runs on the thread of a run. Crash states [fork](super::images::restart) too, but keep no process between runs.
-//! Neither does a `lookahead`.
+//! runs on the thread of a run. Crash states [fork](super::crash_states::restart) too, but keep no process between
+//! runs. Neither does a `lookahead`.
 
 mod lookahead;
 mod origin;
@@ -43,7 +44,10 @@ use super::{Executed, RunError};
 use crate::scenario::Source;
 
 /// The number of setups that a worker remembers having made. The shrinker tries that many candidates at a time.
-const REMEMBERED: usize = 16;
+const REMEMBERED_SETUPS: usize = 16;
+
+/// How long the worker waits for a snapshot to exit by itself, before it kills the process.
+const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The snapshot of a process that makes one run at a time. It is meant for the workers of `dst`, and must not be used
 /// in a process whose other threads make runs, or hold locks that a run needs.
@@ -64,7 +68,7 @@ struct Snapshot {
     process: Arc<Child>,
 }
 
-/// The run as which a snapshot is to go on.
+/// The run that the worker asks a snapshot to make.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Request {
     pub source: Source,
@@ -77,7 +81,7 @@ pub(super) struct Request {
 /// What a snapshot or a continuation tells its parent.
 #[derive(Serialize, Deserialize)]
 enum Reply {
-    /// The process with this id makes the run.
+    /// The process with this id now executes the run, so the limits apply to it.
     Forked(u32),
     /// The run has ended.
     Ended(Box<Executed>),
@@ -87,9 +91,9 @@ enum Reply {
 
 /// How a run begins.
 pub(super) enum Beginning {
-    /// It has been made from a snapshot.
+    /// A continuation of a snapshot has made the run, with this result.
     Continued(Box<Executed>),
-    /// It must be made from its start, and may leave a snapshot with this origin on its way.
+    /// The run must be made from its start. If there is an origin, it leaves a snapshot there.
     Booted(Option<Origin>),
 }
 
@@ -97,8 +101,13 @@ impl Snapshots {
     /// Begins without a snapshot. While a child makes a run, `may_continue` is asked twenty times a second. If it
     /// returns false, the child is killed, and the run is made from its start.
     pub fn new(may_continue: impl Fn(Usage) -> bool + Send + Sync + 'static) -> Snapshots {
-        let (is_cancelled, kept, seen) = Default::default();
-        Snapshots { may_continue: Box::new(may_continue), is_cancelled, is_enabled: true, kept, seen }
+        Snapshots {
+            may_continue: Box::new(may_continue),
+            is_cancelled: AtomicBool::new(false),
+            is_enabled: true,
+            kept: Mutex::default(),
+            seen: Mutex::default(),
+        }
     }
 
     /// Makes each run from its start. The limits still apply to the children that a run cannot do without.
@@ -125,19 +134,20 @@ impl Snapshots {
         self.end_if(|_| true);
     }
 
-    fn end_if(&self, is_wanted: impl Fn(&Origin) -> bool) {
-        let ended = Vec::from_iter(lock(&self.kept).extract_if(.., |snapshot| is_wanted(&snapshot.origin)));
+    /// Ends the processes of the snapshots whose origins satisfy a condition.
+    fn end_if(&self, must_end: impl Fn(&Origin) -> bool) {
+        let ended = Vec::from_iter(lock(&self.kept).extract_if(.., |snapshot| must_end(&snapshot.origin)));
         for Snapshot { origin, process } in ended {
             if origin.is_attempt {
                 // Only the snapshot can reap the child that it keeps, which has the CPU time of the attempts.
                 process.send(process::EXIT);
-                process.await_exit(Duration::from_millis(500));
+                process.await_exit(EXIT_TIMEOUT);
             }
             process.end();
         }
     }
 
-    /// Makes a run from the snapshot, if that fits.
+    /// Makes a run from a snapshot if one fits. Otherwise decides whether the run should leave one.
     fn begin(&self, run: &Run<'_>) -> Result<Beginning, RunError> {
         let Some(origin) = Origin::of(run) else { return Ok(Beginning::Booted(None)) };
         let fitting = lock(&self.kept).iter().find(|snapshot| snapshot.origin.leads_to(&origin)).cloned();
@@ -145,12 +155,14 @@ impl Snapshots {
             let source = run.scenario.draft().source().clone();
             let point = run.plan.run.point.as_ref().map(|point| point.number);
             process.send(&encode(&Request { source, seed: run.seed, reseed: run.variant.reseed, point }));
+
             if let Moment::Reseeding(_) = origin.moment
-                && let Some(snapshot) = lock(&self.kept).iter_mut().find(|it| it.origin.key == origin.key)
+                && let Some(snapshot) = lock(&self.kept).iter_mut().find(|kept| kept.origin.key == origin.key)
             {
                 // The snapshot itself runs on to a later moment.
                 snapshot.origin = origin.clone();
             }
+
             match self.await_report(&process) {
                 Some(executed) => return Ok(Beginning::Continued(executed)),
                 None if self.is_cancelled() => return Err(RunError::Cancelled),
@@ -159,14 +171,22 @@ impl Snapshots {
         }
 
         // Most runs of a sweep have a setup of their own, and a snapshot of it would replace one that may be of use.
-        let mut seen = lock(&self.seen);
-        let is_repeated = seen.contains(&origin.key);
-        seen.push_front(origin.key);
-        seen.truncate(REMEMBERED);
+        let is_repeated = self.remember_setup(origin.key);
         let is_worthwhile = is_repeated || run.variant.reseed.is_some() || run.shares_setup();
-        Ok(Beginning::Booted(is_worthwhile.then(|| origin.for_all_seeds_of(run))))
+        let snapshot_to_leave = is_worthwhile.then(|| origin.for_all_seeds_of(run));
+        Ok(Beginning::Booted(snapshot_to_leave))
     }
 
+    /// Records the key of a run that begins without a snapshot. Returns whether a recent run had the same key.
+    fn remember_setup(&self, key: u128) -> bool {
+        let mut seen = lock(&self.seen);
+        let is_repeated = seen.contains(&key);
+        seen.push_front(key);
+        seen.truncate(REMEMBERED_SETUPS);
+        is_repeated
+    }
+
+    /// Whether a child that has used these resources may continue.
     fn permits(&self, usage: Usage) -> bool {
         !self.is_cancelled() && (self.may_continue)(usage)
     }
@@ -186,14 +206,14 @@ impl Snapshots {
 }
 
 impl Run<'_> {
-    /// Whether a snapshot could save it its setup.
+    /// Whether a snapshot could replace the setup of this run.
     pub(super) fn has_snapshots(&self) -> bool {
         self.description.allows_snapshots && self.worker.snapshots.is_some() && self.plan.crash_states.is_none()
     }
 
     /// Makes the run from a snapshot, if there is one that fits.
     pub(super) fn try_snapshot(&self, capture: &Capture) -> Result<Beginning, RunError> {
-        // What a caller wants to see of the run would stay in the child, and so would the code that it reaches.
+        // A trace, a history or the code coverage would be collected in the child, and lost with it.
         let can_fork = self.description.allows_snapshots && capture.is_empty() && self.worker.code_meter.is_none();
         match &self.worker.snapshots {
             Some(snapshots) if can_fork => snapshots.begin(self),

@@ -1,4 +1,14 @@
-//! What the thread of a run does at the moment of a snapshot, in each of the processes that are involved.
+//! The code that forks snapshots and their continuations. It runs on the thread of a run, in each of these processes:
+//!
+//! ```text
+//! worker ── snapshot ── continuation                      an ordinary run
+//! worker ── snapshot ── moving snapshot ── continuation   an attempt
+//! ```
+//!
+//! The run calls a function of this file at each moment at which a snapshot can wait. Like `fork`, such a call returns
+//! in several processes. In the worker, it returns at once. The snapshot stays inside the call, and forks a child for
+//! each [`Request`] of the worker. In that child, the call returns the request, and the caller continues as the
+//! requested run. The thread's [`Role`] records which process it is in.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -17,16 +27,16 @@ pub(super) const EXIT: &[u8] = &[];
 /// The part that a process has in a run.
 #[derive(Default)]
 pub(super) enum Role {
-    /// It makes the run like any other.
+    /// The process makes the run without any snapshot.
     #[default]
     Plain,
-    /// It is the worker, and leaves a snapshot on its way.
+    /// The process is the worker, and is to leave a snapshot with this origin.
     Worker(Arc<Snapshots>, Origin),
-    /// It is the snapshot, and runs on to the moment that this request needs.
+    /// The process is a snapshot that is running on to the later moment which this request needs.
     Snapshot(Parent, Request),
-    /// It makes the rest of one run for its parent.
+    /// The process makes the rest of one run for its parent.
     Continuation(Parent),
-    /// It is a [lookahead](super::lookahead).
+    /// The process is a [lookahead](super::lookahead).
     Lookahead(Parent),
 }
 
@@ -41,7 +51,7 @@ pub(in crate::run) fn take_at(snapshots: Arc<Snapshots>, origin: Origin) {
     ROLE.set(Role::Worker(snapshots, origin));
 }
 
-/// Called at the beginning of the main phase. In a continuation, it returns the run as which to go on.
+/// Called at the beginning of the main phase. In a continuation, it returns the requested run.
 pub(in crate::run) fn at_main_phase() -> Option<Request> {
     let is_due = |role: &Role| matches!(role, Role::Worker(_, Origin { moment: Moment::MainPhase(_), .. }));
     if ROLE.with_borrow(is_due) { reach_moment() } else { None }
@@ -52,11 +62,15 @@ pub(in crate::run) fn at_reseeding(due: Reseed) -> Reseed {
     reach_moment().and_then(|request| request.reseed).unwrap_or(due)
 }
 
+/// Leaves a snapshot here, or resumes serving if this process is one. Returns a request only in a forked process.
 fn reach_moment() -> Option<Request> {
     let _passthrough = Passthrough::begin();
     let is_later = |request: &Request| request.reseed.is_some_and(|reseed| reseed.at_ns > world::now());
     match ROLE.take() {
-        Role::Worker(snapshots, origin) => Some(serve(leave_snapshot(&snapshots, origin)?, None, &is_later)),
+        Role::Worker(snapshots, origin) => {
+            let worker = leave_snapshot(&snapshots, origin)?;
+            Some(serve(worker, None, &is_later))
+        }
         Role::Snapshot(worker, request) => Some(serve(worker, Some(request), &is_later)),
         other => {
             ROLE.set(other);
@@ -72,43 +86,62 @@ fn leave_snapshot(snapshots: &Snapshots, origin: Origin) -> Option<Parent> {
     match fork().ok()? {
         Forked::InChild(worker) => Some(worker),
         Forked::InParent(child) => {
-            lock(&snapshots.kept).push(Snapshot { origin, process: Arc::new(child) });
+            let mut kept = lock(&snapshots.kept);
+            assert!(kept.iter().all(|old| old.origin.is_attempt != origin.is_attempt), "two snapshots of one kind");
+            kept.push(Snapshot { origin, process: Arc::new(child) });
             None
         }
     }
 }
 
-/// Called when an attempt has its baseline. `place_of` gives the index of the suite's request at which a run parts from
-/// the others. In a child of the snapshot, the function returns the run as which to go on.
-///
-/// That child is a snapshot too, which moves through the suite. It is replaced when a run needs an earlier request.
+/// A snapshot that advances through a test suite as the attempts ask for later points. It cannot go back.
+struct MovingSnapshot {
+    process: Child,
+    /// The position in the suite at which it waits.
+    place: usize,
+}
+
+/// Called when an attempt has its baseline. Leaves a snapshot that passes each request on to a [`MovingSnapshot`], and
+/// returns the first request in that process. `place_of` gives the position of a run's point in the suite.
 pub(in crate::run) fn after_baseline(place_of: &dyn Fn(&Request) -> usize) -> Option<Request> {
     let _passthrough = Passthrough::begin();
     let Role::Worker(snapshots, origin) = ROLE.take() else { return None };
     let worker = leave_snapshot(&snapshots, origin)?;
-    let mut moving: Option<(Child, usize)> = None;
+
+    // Only the snapshot gets here.
+    let mut moving: Option<MovingSnapshot> = None;
     while let Some(request) = receive(&worker) {
+        // A moving snapshot that has passed the place is dropped, and a new one starts from the baseline.
         let place = place_of(&request);
-        let child = match moving.take().filter(|(_, reached)| *reached <= place) {
-            Some((child, _)) => {
-                child.send(&encode(&request));
-                child
-            }
-            None => match fork() {
-                Ok(Forked::InParent(child)) => child,
-                Ok(Forked::InChild(snapshot)) => {
-                    // Dropping it would end this process.
+        let reusable = moving.take().filter(|snapshot| snapshot.place <= place);
+        let process;
+        if let Some(snapshot) = reusable {
+            process = snapshot.process;
+            process.send(&encode(&request));
+        } else {
+            match fork() {
+                Ok(Forked::InParent(child)) => process = child,
+                Ok(Forked::InChild(parent)) => {
+                    // Dropping the inherited connection would end this process.
                     std::mem::forget(worker);
-                    snapshot.die_with();
-                    ROLE.set(Role::Snapshot(snapshot, request.clone()));
+                    parent.die_with();
+                    ROLE.set(Role::Snapshot(parent, request.clone()));
                     return Some(request);
                 }
                 Err(_) => break,
-            },
-        };
-        let reply = await_reply(&child, &worker);
-        moving = reply.is_some().then_some((child, place));
-        worker.send(&reply.unwrap_or_else(|| encode(&Reply::Failed)));
+            }
+        }
+
+        match await_reply(&process, &worker) {
+            Some(reply) => {
+                moving = Some(MovingSnapshot { process, place });
+                worker.send(&reply);
+            }
+            None => {
+                drop(process);
+                worker.send(&encode(&Reply::Failed));
+            }
+        }
     }
     drop(moving);
     worker.exit()
@@ -116,14 +149,16 @@ pub(in crate::run) fn after_baseline(place_of: &dyn Fn(&Request) -> usize) -> Op
 
 /// What an attempt does when its suite has reached the request of its point.
 pub(in crate::run) enum AtRequest {
-    /// It goes on as it is.
+    /// The process is not a snapshot, and continues with its own run.
     Same,
-    /// It goes on as another attempt at this request.
+    /// The process is a continuation, and tries the point of this run here.
     Continue(Request),
-    /// It runs on to the later request that this attempt needs.
+    /// The process is the moving snapshot, and must run on to the point of this run.
     Advance(Request),
 }
 
+/// Called when the suite of an attempt has reached the request of its point. `is_later` says whether another run has
+/// its point further on in the suite.
 pub(in crate::run) fn at_request(is_later: &dyn Fn(&Request) -> bool) -> AtRequest {
     let _passthrough = Passthrough::begin();
     let Role::Snapshot(parent, pending) = ROLE.take() else { return AtRequest::Same };
@@ -136,7 +171,10 @@ fn receive(worker: &Parent) -> Option<Request> {
     let message = worker.receive();
     // The run that has left the snapshot has ended by now, and its thread with it.
     worker.die_with();
-    (message != EXIT).then(|| bincode::deserialize(&message).expect("the worker is the same executable"))
+    if message == EXIT {
+        return None;
+    }
+    Some(bincode::deserialize(&message).expect("the worker is the same executable"))
 }
 
 /// Forks a continuation for each request, beginning with a pending one. The function returns in that child, or else in
@@ -149,7 +187,7 @@ fn serve(worker: Parent, mut pending: Option<Request>, is_later: &dyn Fn(&Reques
         }
         let reply = match fork() {
             Ok(Forked::InChild(snapshot)) => {
-                // Dropping it would end this process.
+                // Dropping the inherited connection would end this process.
                 std::mem::forget(worker);
                 become_continuation(snapshot);
                 return request;
@@ -184,9 +222,10 @@ pub(in crate::run) fn become_continuation(parent: Parent) {
 pub(in crate::run) fn end_if_child(executed: Executed) -> Executed {
     if let Role::Snapshot(parent, _) | Role::Continuation(parent) = ROLE.take() {
         let _passthrough = Passthrough::begin();
-        // Only a run from the start can turn these into errors.
+        // A reply cannot carry an error, so the worker must repeat such a run from its start.
         let has_error = executed.start_error.is_some() || world::with(|world| world.host.error.is_some());
-        parent.send(&encode(&if has_error { Reply::Failed } else { Reply::Ended(Box::new(executed)) }));
+        let reply = if has_error { Reply::Failed } else { Reply::Ended(Box::new(executed)) };
+        parent.send(&encode(&reply));
         parent.exit();
     }
     executed

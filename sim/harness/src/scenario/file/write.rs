@@ -18,6 +18,9 @@ use crate::scenario::plan::{Every, Expect, Replay};
 /// The longest value that shares one line with its key. With the key, such a line stays within 120 columns.
 const MAX_INLINE: usize = 80;
 
+/// The number of tables above the deepest table that gets a header, as in `[system.roles.server]`.
+const MAX_HEADER_PARENTS: usize = 2;
+
 /// The arguments that say what a fault strikes. They precede its other arguments, which are in alphabetical order.
 const LEADING_ARGUMENTS: [&str; 6] = ["name", "nodes", "groups", "from", "to", "on"];
 
@@ -51,12 +54,15 @@ impl ScenarioFile {
         for example in self.examples.iter().flat_map(|examples| examples.blocks(part)) {
             // Unlike an entry of an array, a table cannot be repeated, so its examples follow its own keys.
             let (header, keys) = example.split_once('\n').expect("a block ends with a line break");
-            match blocks.iter_mut().find(|block| !header.starts_with("[[") && block.lines().next() == Some(header)) {
+            let is_table = !header.starts_with("[[");
+            let existing = blocks.iter_mut().find(|block| is_table && block.lines().next() == Some(header));
+            match existing {
                 Some(table) => *table += &commented_out(keys),
                 None => blocks.push(commented_out(&example)),
             }
         }
-        self.comments.get(&part).map(|text| comment(text)).unwrap_or_default() + &blocks.join("\n")
+        let heading = self.comments.get(&part).map(|text| comment(text)).unwrap_or_default();
+        heading + &blocks.join("\n")
     }
 
     /// The tables and entries of a part, which empty lines separate.
@@ -100,17 +106,15 @@ fn commented_out(text: &str) -> String {
 impl Display for Replay {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(f, "[replay]\nseed = {}", self.seed)?;
-        if !self.planted.is_empty() {
-            f.write_str(&line("planted", &self.planted))?;
-        }
+        write_list(f, "planted", &self.planted)?;
         write_optional(f, "frozen", self.frozen.as_ref())?;
         write_optional(f, "digest", self.digest.as_ref())?;
         write_optional(f, "from", self.from.as_ref())?;
-        write_optional(f, "faults", Some(&self.faults).filter(|names| !names.is_empty()))?;
+        write_list(f, "faults", &self.faults)?;
         write_optional(f, "failure", self.failure.as_ref())?;
         write_optional(f, "rate", self.rate.as_ref())?;
         write_optional(f, "request", self.request.as_ref())?;
-        write_optional(f, "other_failures", Some(&self.other_failures).filter(|names| !names.is_empty()))
+        write_list(f, "other_failures", &self.other_failures)
     }
 }
 
@@ -163,7 +167,8 @@ impl Serialize for TargetFirst<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Value::Table(table) = self.0 else { return self.0.serialize(serializer) };
         let mut entries: Vec<_> = table.iter().map(|(key, value)| (key, TargetFirst(value))).collect();
-        sort::by_key(&mut entries, |(key, _)| LEADING_ARGUMENTS.iter().position(|it| it == key).unwrap_or(usize::MAX));
+        let rank = |key: &str| LEADING_ARGUMENTS.iter().position(|leading| *leading == key).unwrap_or(usize::MAX);
+        sort::by_key(&mut entries, |(key, _)| rank(key));
         serializer.collect_map(entries)
     }
 }
@@ -182,8 +187,11 @@ fn add_expectations(blocks: &mut Vec<String>, expect: &Expect) {
 /// do the tables in these that would not fit on a line, such as the roles of programs. Deeper ones get dotted keys.
 fn add_system_table(blocks: &mut Vec<String>, header: &str, path: &[&str], table: &Table) {
     let mut entries = Vec::new();
-    add_entries(&mut entries, "", table, path.len() > 2);
+    let is_dotted = path.len() > MAX_HEADER_PARENTS;
+    add_entries(&mut entries, "", table, is_dotted);
+    // `name` comes first.
     sort::by_key(&mut entries, |(key, _)| key != "name");
+
     let has_header = |value: &Value| match value {
         Value::Table(inner) => !inner.is_empty() && !is_draw(inner) && (path.len() == 1 || is_long(value)),
         Value::Array(elements) => elements.iter().all(Value::is_table) && is_long(value),
@@ -192,10 +200,11 @@ fn add_system_table(blocks: &mut Vec<String>, header: &str, path: &[&str], table
     let (nested, plain): (Vec<_>, Vec<_>) = entries.into_iter().partition(|(_, value)| has_header(value));
 
     // The headers of its nested tables imply a table, but they do not begin a new element of an array.
-    let body: String = plain.into_iter().map(|(key, value)| format!("{key} = {}\n", parameter(value))).collect();
+    let body: String = plain.into_iter().map(|(key, value)| format!("{key} = {}\n", format_parameter(value))).collect();
     if !body.is_empty() || header.starts_with("[[") {
         blocks.push(format!("{header}\n{body}"));
     }
+
     for (key, value) in nested {
         let path = [path, &[&key]].concat();
         if let Value::Table(inner) = value {
@@ -226,7 +235,7 @@ fn is_long(value: &Value) -> bool {
 }
 
 /// Formats a parameter of the system. A text with carriage returns is a request, and stays on one line.
-fn parameter(value: &Value) -> String {
+fn format_parameter(value: &Value) -> String {
     match value {
         // A string of JSON is one of TOML too, unless it contains DEL.
         Value::String(text) if text.contains('\r') && !text.contains('\x7f') => serde_json::json!(text).to_string(),
@@ -255,6 +264,11 @@ fn line(key: &str, value: &impl Serialize) -> String {
 
 fn write_optional(f: &mut Formatter<'_>, key: &str, value: Option<impl Serialize>) -> fmt::Result {
     value.map_or(Ok(()), |value| f.write_str(&line(key, &value)))
+}
+
+/// Writes a list, unless it is empty.
+fn write_list(f: &mut Formatter<'_>, key: &str, names: &[String]) -> fmt::Result {
+    if names.is_empty() { Ok(()) } else { f.write_str(&line(key, &names)) }
 }
 
 /// Formats a list with each element on a line of its own. The key is written as it is.
@@ -372,7 +386,7 @@ known = ["panic"]
     }
 
     #[test]
-    fn what_the_type_cannot_hold_is_an_error_and_not_dropped() {
+    fn reading_an_unsupported_key_or_value_is_an_error() {
         for text in [
             "[[fault]]\nat.draw = [1, 2]\ndo = {}",
             "[fault]\nat = '1s'",

@@ -2,6 +2,9 @@
 //!
 //! Different bugs often share a signature. An entry can therefore state the preconditions of its bug. A failure in a
 //! run that does not meet them is reported like any other.
+//!
+//! In a scenario, an entry is either a signature or a table. `Written` is that syntax, and [`Known`] the validated
+//! entry.
 
 mod fields;
 
@@ -165,6 +168,7 @@ impl TryFrom<Written> for Known {
                 Written::Signature(signature) => Entry { signature: Some(signature), ..Entry::default() },
                 Written::Table(entry) => *entry,
             };
+
         if let Some(rate) = rate.filter(|rate| !(0.0..=1.0).contains(rate)) {
             return Err(format!("expected a `rate` from 0 to 1, found {rate}"));
         }
@@ -182,6 +186,7 @@ impl TryFrom<Written> for Known {
         if let Some((name, _)) = releases.iter().find(|(_, ranges)| ranges.is_empty()) {
             return Err(format!("expected a range of releases for `{name}`, such as \"*\", found none"));
         }
+
         let bug = KnownBug { description, source };
         Ok(Known { signature, ends_run, needs, with, rate, fields, releases, bug, avoid })
     }
@@ -192,6 +197,7 @@ impl From<Known> for Written {
         if known.ends_run && !known.has_conditions() && known.rate.is_none() && known.described_bug().is_none() {
             return Written::Signature(known.signature);
         }
+
         let Known { signature, ends_run, needs, with, rate, fields, releases, bug, avoid } = known;
         let KnownBug { description, source } = bug;
         let (signature, continue_after) = if ends_run { (Some(signature), None) } else { (None, Some(signature)) };
@@ -230,20 +236,26 @@ impl Known {
 
     /// The first condition that a failure or its run does not meet, in words.
     pub(crate) fn unmet_condition(&self, failure: &Failure, run: &Circumstances<'_>) -> Option<String> {
-        let Circumstances { counters, settings, releases } = run;
-        let count = |(name, bounds): (&String, &Bounds)| {
-            let found = counters.get(name).copied().unwrap_or(0);
-            (!bounds.hold(found)).then(|| format!("`{name}` {bounds}, but this run has {found}"))
-        };
-        let value = |(path, expected): (&String, &Value)| match setting(settings, path) {
-            Some(found) if found == expected => None,
-            Some(found) => Some(format!("`{path}` = {expected}, but this run has {found}")),
-            None => Some(format!("`{path}` = {expected}, but this run has no such setting")),
-        };
-        self.unmet_release(releases)
-            .or_else(|| self.needs.iter().find_map(count))
-            .or_else(|| self.with.iter().find_map(value))
-            .or_else(|| self.fields.iter().find_map(|(field, pattern)| pattern.mismatch(*field, failure)))
+        if let Some(unmet) = self.unmet_release(&run.releases) {
+            return Some(unmet);
+        }
+
+        for (name, bounds) in &self.needs {
+            let found = run.counters.get(name).copied().unwrap_or(0);
+            if !bounds.hold(found) {
+                return Some(format!("`{name}` {bounds}, but this run has {found}"));
+            }
+        }
+
+        for (path, expected) in &self.with {
+            match setting(&run.settings, path) {
+                Some(found) if found == expected => {}
+                Some(found) => return Some(format!("`{path}` = {expected}, but this run has {found}")),
+                None => return Some(format!("`{path}` = {expected}, but this run has no such setting")),
+            }
+        }
+
+        self.fields.iter().find_map(|(field, pattern)| pattern.mismatch(*field, failure))
     }
 
     fn affects(&self, release: &Release) -> bool {
@@ -255,6 +267,7 @@ impl Known {
         if self.releases.is_empty() || found.iter().any(|release| self.affects(release)) {
             return None;
         }
+
         let mut expected = Vec::new();
         for (name, ranges) in &self.releases {
             expected.extend(ranges.iter().map(|range| format!("{name} {range}")));

@@ -3,31 +3,24 @@
 use std::ops::Range;
 
 use seedbed_core::api::net::LinkConfig;
-use seedbed_core::base::Time;
+use seedbed_core::base::{Offset, Time};
 use seedbed_core::devices::disk::{DiskConfig, DiskPatch};
 use seedbed_core::fault::MessageFault;
 use seedbed_core::fault::{Fault, MAX_DRIFT_PPM, MIN_DRIFT_PPM, Nemesis};
 use seedbed_core::observation::errnos::errnos_of;
 
-use super::Rules;
+use super::Validator;
 use crate::scenario::locate::Item;
-use crate::scenario::plan::{Action, Every, FaultRule, What};
+use crate::scenario::plan::{Action, Every, FaultRule, Weighted, What};
 use crate::scenario::target::{Target, Targets};
 
-impl Rules<'_> {
-    pub(super) fn action(&mut self, rule: &FaultRule) {
+impl Validator<'_> {
+    pub(super) fn check_action(&mut self, rule: &FaultRule) {
         let span = rule.what.span();
         if let Action::OneOf(choices) = rule.what.get_ref() {
-            let total = choices.iter().try_fold(0u64, |total, choice| total.checked_add(choice.weight));
-            match total {
-                Some(0) if choices.is_empty() => {
-                    self.report("`one_of` has nothing to choose from", span.clone(), "expected at least one fault", "");
-                }
-                Some(0) => self.report("all weights are zero", span.clone(), "no alternative can be drawn", ""),
-                Some(_) => {}
-                None => self.report("the weights are too large", span.clone(), "their sum overflows", ""),
-            }
+            self.check_weights(choices, span.clone());
         }
+
         for what in rule.what.get_ref().all() {
             for targets in what.targets() {
                 if rule.when.is_none()
@@ -38,19 +31,31 @@ impl Rules<'_> {
                     self.report("`self` without `when`", place, "there is no triggering node", help);
                 }
                 if self.plan.frozen().is_none() {
-                    self.not_empty(targets, self.places.of_item(Item::Key(what.name()), &span));
+                    self.check_not_empty(targets, self.places.of_item(Item::Key(what.name()), &span));
                 }
             }
             match what {
-                What::Fault(Fault::Message(fault)) => self.message(*fault, rule, &span),
-                What::Fault(Fault::Errno(errno)) => self.errno(errno, rule, &span),
-                What::Fault(fault) => self.fault(fault, &span),
-                What::Nemesis(nemesis) => self.nemesis(nemesis, rule, &span),
+                What::Fault(Fault::Message(fault)) => self.check_message(*fault, rule, &span),
+                What::Fault(Fault::Errno(errno)) => self.check_errno(errno, rule, &span),
+                What::Fault(fault) => self.check_fault(fault, &span),
+                What::Nemesis(nemesis) => self.check_nemesis(nemesis, rule, &span),
             }
         }
     }
 
-    fn message(&mut self, fault: MessageFault, rule: &FaultRule, within: &Range<usize>) {
+    fn check_weights(&mut self, choices: &[Weighted], span: Range<usize>) {
+        let total = choices.iter().try_fold(0u64, |total, choice| total.checked_add(choice.weight));
+        match total {
+            Some(0) if choices.is_empty() => {
+                self.report("`one_of` has nothing to choose from", span, "expected at least one fault", "");
+            }
+            Some(0) => self.report("all weights are zero", span, "no alternative can be drawn", ""),
+            Some(_) => {}
+            None => self.report("the weights are too large", span, "their sum overflows", ""),
+        }
+    }
+
+    fn check_message(&mut self, fault: MessageFault, rule: &FaultRule, within: &Range<usize>) {
         let key = self.places.of_item(Item::Key("message"), within);
         if rule.when.as_ref().is_none_or(|when| when.get_ref().message().is_none()) {
             let help = "it acts on the message that triggers the rule, for example: when = { sent = \"Vote\" }";
@@ -64,12 +69,14 @@ impl Rules<'_> {
         }
     }
 
-    fn errno(&mut self, errno: &str, rule: &FaultRule, within: &Range<usize>) {
+    fn check_errno(&mut self, errno: &str, rule: &FaultRule, within: &Range<usize>) {
         let key = self.places.of_item(Item::Key("errno"), within);
         let Some(call) = rule.when.as_ref().and_then(|when| when.get_ref().syscall_entry.as_ref()) else {
             let help = "it fails the call that triggers the rule, for example: when = { syscall_entry = \"rename\" }";
-            return self.report("`errno` without a system call", key, "expected `syscall_entry` in `when`", help);
+            self.report("`errno` without a system call", key, "expected `syscall_entry` in `when`", help);
+            return;
         };
+
         let possible = errnos_of(call, &|_| true);
         if rule.delay > Time::ZERO {
             self.report("`errno` with `delay`", key, "the call has returned by then", "remove `delay`");
@@ -83,9 +90,9 @@ impl Rules<'_> {
         }
     }
 
-    fn nemesis(&mut self, nemesis: &Nemesis<Targets>, rule: &FaultRule, within: &Range<usize>) {
+    fn check_nemesis(&mut self, nemesis: &Nemesis<Targets>, rule: &FaultRule, within: &Range<usize>) {
         let key = |key| self.places.of_item(Item::Key(key), within);
-        self.without_rest(nemesis.name(), vec![nemesis.nodes()], within);
+        self.forbid_rest(nemesis.name(), vec![nemesis.nodes()], within);
         if rule.lasts == Some(Every::Forever) {
             let help = "only a single fault can last forever, such as `crash`, `isolate` or `partition`";
             self.report(format!("`{}` forever", nemesis.name()), key(nemesis.name()), "expected a single fault", help);
@@ -93,25 +100,30 @@ impl Rules<'_> {
             let title = format!("`for` with a rolling `{}`", nemesis.name());
             self.report(title, key(nemesis.name()), "it ends after its last node", "remove `for`");
         }
+
         match nemesis {
             Nemesis::CrashLoop { up, down, rolling: false, .. } => {
                 for (name, time) in [("up", *up), ("down", *down)] {
                     if time.nanos() == 0 {
                         self.report(format!("`{name}` is zero"), key(name), "expected a duration above zero", "");
                     }
-                    self.within_a_year(name, time, key(name));
+                    self.check_within_a_year(name, time, key(name));
                 }
-                let lasts =
-                    rule.lasts.as_ref().map_or(self.plan.run.main, |lasts| lasts.ends().1).min(self.plan.run.main);
-                let both = up.nanos().saturating_add(down.nanos());
+
+                let mut lasts = self.plan.run.main;
+                if let Some(given) = &rule.lasts {
+                    let (_, longest) = given.ends();
+                    lasts = lasts.min(longest);
+                }
+                let period_ns = up.nanos().saturating_add(down.nanos());
                 let help = "increase `up` or `down`";
-                if both > 0 {
-                    self.check_frequency(Time::from_nanos(both), lasts, key("up"), help);
+                if period_ns > 0 {
+                    self.check_frequency(Time::from_nanos(period_ns), lasts, key("up"), help);
                 }
             }
             Nemesis::CrashLoop { up, down, rolling: true, .. } => {
-                self.within_a_year("down", *down, key("down"));
-                self.within_a_year("up", *up, key("up"));
+                self.check_within_a_year("down", *down, key("down"));
+                self.check_within_a_year("up", *up, key("up"));
             }
             Nemesis::Swizzle(_) if rule.lasts.is_none() => {
                 let help = "specify the time from the first clog to the last release, for example: for = \"4s\"";
@@ -121,32 +133,21 @@ impl Rules<'_> {
         }
     }
 
-    fn fault(&mut self, fault: &Fault<Targets>, within: &Range<usize>) {
+    fn check_fault(&mut self, fault: &Fault<Targets>, within: &Range<usize>) {
         let key = |key| self.places.of_item(Item::Key(key), within);
         if let Fault::Partition { groups, .. } = fault {
-            self.partition(groups, key("groups"), within);
+            self.check_partition(groups, key("groups"), within);
         } else {
-            self.without_rest(fault.name(), fault.targets(), within);
+            self.forbid_rest(fault.name(), fault.targets(), within);
         }
+
         match fault {
             Fault::Link { set, .. } => {
                 if let Some(problem) = LinkConfig::default().patched(set).problem() {
                     self.report(problem.title, key(problem.key), problem.expected, "");
                 }
             }
-            Fault::Disk { set, files, .. } => {
-                let DiskPatch { iops, bandwidth, capacity, atomic, .. } = **set;
-                let is_of_device = iops.is_some() || bandwidth.is_some() || capacity.is_some() || atomic.is_some();
-                if **set == DiskPatch::default() {
-                    let help = "specify the settings to change, for example: set = { sync_error = 0.1 }";
-                    self.report("`disk` changes nothing", key("set"), "expected a property of a disk", help);
-                } else if files.is_some() && is_of_device {
-                    let help = "set `iops`, `bandwidth`, `capacity` and `atomic` in a fault without `files`";
-                    self.report("`files` with a setting of the whole disk", key("files"), "not allowed here", help);
-                } else if let Some(problem) = DiskConfig::default().patched(set).problem() {
-                    self.report(problem.title, key(problem.key), problem.expected, "");
-                }
-            }
+            Fault::Disk { set, files, .. } => self.check_disk(set, files.is_some(), within),
             Fault::BitRot { sectors, files, .. } | Fault::BadSectors { sectors, files, .. } => {
                 if *sectors == 0 {
                     let help = "omit it to affect one sector";
@@ -160,15 +161,7 @@ impl Rules<'_> {
             Fault::Reconfigure { with, .. } if with.contains_key("name") => {
                 self.report("a node cannot change to another system", key("with"), "`name` is not allowed here", "");
             }
-            Fault::Clock { offset, drift_ppm, .. } => {
-                if offset.is_zero() && *drift_ppm == 0 {
-                    self.report("`clock` changes nothing", key("clock"), "expected `offset` or `drift_ppm`", "");
-                } else if !(MIN_DRIFT_PPM..=MAX_DRIFT_PPM).contains(drift_ppm) {
-                    let label = format!("expected {MIN_DRIFT_PPM} to {MAX_DRIFT_PPM} ppm");
-                    let help = "real clocks drift by less than 500 ppm; the limits correspond to half and double speed";
-                    self.report(format!("`drift_ppm` is {drift_ppm}"), key("drift_ppm"), label, help);
-                }
-            }
+            Fault::Clock { offset, drift_ppm, .. } => self.check_clock(*offset, *drift_ppm, within),
             Fault::Action { name, .. } if name.is_empty() => {
                 self.report("the action has no name", key("name"), "expected one of the system's actions", "");
             }
@@ -176,19 +169,45 @@ impl Rules<'_> {
                 let help = "name a failpoint, or use * to match any characters: \"kv.*\"";
                 self.report("no failpoint is specified", key("failpoints"), "expected a name", help);
             }
-            Fault::SlowCpu { poll, .. } => self.within_a_year("poll", *poll, key("poll")),
+            Fault::SlowCpu { poll, .. } => self.check_within_a_year("poll", *poll, key("poll")),
             _ => {}
         }
     }
 
-    fn without_rest(&mut self, fault: &str, targets: Vec<&Targets>, within: &Range<usize>) {
+    fn check_disk(&mut self, set: &DiskPatch, has_files: bool, within: &Range<usize>) {
+        let key = |key| self.places.of_item(Item::Key(key), within);
+        let DiskPatch { iops, bandwidth, capacity, atomic, .. } = *set;
+        let is_of_device = iops.is_some() || bandwidth.is_some() || capacity.is_some() || atomic.is_some();
+        if *set == DiskPatch::default() {
+            let help = "specify the settings to change, for example: set = { sync_error = 0.1 }";
+            self.report("`disk` changes nothing", key("set"), "expected a property of a disk", help);
+        } else if has_files && is_of_device {
+            let help = "set `iops`, `bandwidth`, `capacity` and `atomic` in a fault without `files`";
+            self.report("`files` with a setting of the whole disk", key("files"), "not allowed here", help);
+        } else if let Some(problem) = DiskConfig::default().patched(set).problem() {
+            self.report(problem.title, key(problem.key), problem.expected, "");
+        }
+    }
+
+    fn check_clock(&mut self, offset: Offset, drift_ppm: i64, within: &Range<usize>) {
+        let key = |key| self.places.of_item(Item::Key(key), within);
+        if offset.is_zero() && drift_ppm == 0 {
+            self.report("`clock` changes nothing", key("clock"), "expected `offset` or `drift_ppm`", "");
+        } else if !(MIN_DRIFT_PPM..=MAX_DRIFT_PPM).contains(&drift_ppm) {
+            let label = format!("expected {MIN_DRIFT_PPM} to {MAX_DRIFT_PPM} ppm");
+            let help = "real clocks drift by less than 500 ppm; the limits correspond to half and double speed";
+            self.report(format!("`drift_ppm` is {drift_ppm}"), key("drift_ppm"), label, help);
+        }
+    }
+
+    fn forbid_rest(&mut self, fault: &str, targets: Vec<&Targets>, within: &Range<usize>) {
         if let Some(rest) = targets.into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
             let help = "`rest` is allowed only in a partition, where it means the nodes that are in no other group";
             self.report(format!("`rest` in the fault `{fault}`"), self.span_of(rest, within), "expected nodes", help);
         }
     }
 
-    fn partition(&mut self, groups: &[Targets], key: Range<usize>, within: &Range<usize>) {
+    fn check_partition(&mut self, groups: &[Targets], key: Range<usize>, within: &Range<usize>) {
         let (earlier, last) = groups.split_at(groups.len().saturating_sub(1));
         if groups.len() < 2 && self.plan.frozen().is_none() {
             let help = "the second group can be \"rest\": groups = [[\"primary\"], [\"rest\"]]";

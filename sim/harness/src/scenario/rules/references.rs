@@ -1,55 +1,64 @@
 //! Validation of the names of rules, and of the keys and targets that refer to them.
+//!
+//! A rule can refer to another one in `after`, `while` and `until`, in a target such as `victims(cut)`, and in a
+//! `same_as`. The other rule must exist and have what is asked of it, and rules must not wait for each other in a
+//! cycle.
 
 use std::ops::Range;
 
 use seedbed_core::base::collections::{Map, Set};
 use toml::Spanned;
 
-use super::Rules;
+use super::Validator;
 use crate::scenario::error::suggest;
 use crate::scenario::fields::{FieldReference, is_reference};
 use crate::scenario::locate::Item;
 use crate::scenario::plan::{FaultRule, What};
 use crate::scenario::target::{Party, Targets};
-use crate::scenario::when::{Edge, Until, When};
+use crate::scenario::when::{Edge, Trigger, Until, When};
 
-impl Rules<'_> {
+impl Validator<'_> {
     /// Checks that names are unique, and that each reference is to a fault that can serve it.
-    pub(super) fn references(&mut self) {
+    pub(super) fn check_references(&mut self) {
         let mut rules: Map<&str, &FaultRule> = Map::new();
         for rule in &self.plan.faults {
             let Some(name) = &rule.name else { continue };
-            if rules.insert(name.get_ref(), rule).is_some() {
+            let earlier = rules.insert(name.get_ref(), rule);
+            if earlier.is_some() {
                 let help =
                     "give each fault a unique name; an unnamed fault is named after its position, such as `fault-1`";
                 self.report(format!("a second fault named `{name}`"), name.span(), "this name is taken", help);
             }
         }
-        for (name, rule) in self.plan.faults.iter().filter_map(|rule| Some((rule.name.as_ref()?, rule))) {
+
+        for rule in &self.plan.faults {
+            let Some(name) = &rule.name else { continue };
             if let Some(after) = &rule.after {
-                self.after(name, after, &rules);
+                self.check_after(name, after, &rules);
             }
             if let Some(during) = &rule.during {
-                self.during(name, during, &rules);
+                self.check_while(name, during, &rules);
             }
             if let Some(until) = &rule.until
                 && let Until::Fault(other) = until.get_ref()
             {
-                self.referred_rule(name, &Spanned::new(until.span(), other.clone()), &rules);
+                self.check_reference(name, &Spanned::new(until.span(), other.clone()), &rules);
             }
             for targets in rule.what.get_ref().all().into_iter().flat_map(What::targets) {
-                self.parties(targets, &rule.what.span(), &rules);
+                self.check_parties(targets, &rule.what.span(), &rules);
             }
-            self.cycles_of_triggers(name.get_ref(), rule, &rules);
-            for (_, when, span) in rule.triggers() {
-                self.field_references(when, &span, &rules);
-                when.node.iter().chain(&when.peer).for_each(|targets| self.parties(targets, &span, &rules));
+            self.check_cycles_of_triggers(name.get_ref(), rule, &rules);
+            for Trigger { when, span, .. } in rule.triggers() {
+                self.check_field_references(when, &span, &rules);
+                for targets in [&when.node, &when.peer].into_iter().flatten() {
+                    self.check_parties(targets, &span, &rules);
+                }
             }
         }
     }
 
     /// Checks values such as `{ same_as = "snapshot" }`.
-    fn field_references(&mut self, when: &When, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
+    fn check_field_references(&mut self, when: &When, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
         for (key, value) in when.fields.iter().filter(|(_, value)| is_reference(value)) {
             let span = self.places.of_item(Item::Key(key), within);
             let Some(reference) = FieldReference::read(key, value) else {
@@ -58,7 +67,7 @@ impl Rules<'_> {
                 continue;
             };
             let Some(rule) = rules.get(reference.rule) else {
-                self.unknown_fault(reference.rule, span, rules.keys().copied());
+                self.report_unknown_fault(reference.rule, span, rules.keys().copied());
                 continue;
             };
             let earlier = rule.when.as_ref().map(Spanned::get_ref);
@@ -71,17 +80,18 @@ impl Rules<'_> {
     }
 
     /// Checks that the `when` and the `until` of the fault `name` do not wait for their own consequences.
-    fn cycles_of_triggers(&mut self, name: &str, rule: &FaultRule, rules: &Map<&str, &FaultRule>) {
+    fn check_cycles_of_triggers(&mut self, name: &str, rule: &FaultRule, rules: &Map<&str, &FaultRule>) {
         if let Some(when) = &rule.when
-            && awaited_by_fields(rule, Edge::When).into_iter().any(|first| needs(first, Stage::Begin(name), rules))
+            && awaited_by_fields(rule, Edge::When).into_iter().any(|first| depends_on(first, Stage::Begin(name), rules))
         {
             let help = "`same_as` in `when` must name another fault, which can fire before this one";
             self.report("faults wait for each other", when.span(), "this forms a cycle", help);
         }
+
         // An `until` that names its own fault has an error already.
         let end = Stage::End(name);
         if let Some(until) = &rule.until
-            && awaited_by_until(rule).into_iter().any(|first| first != end && needs(first, end, rules))
+            && awaited_by_until(rule).into_iter().any(|first| first != end && depends_on(first, end, rules))
         {
             let help = "limit this fault with `for`, or end it at something else";
             self.report("faults wait for each other", until.span(), "this forms a cycle", help);
@@ -89,58 +99,65 @@ impl Rules<'_> {
     }
 
     /// Checks targets such as `node(snapshot)`.
-    fn parties(&mut self, targets: &Targets, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
+    fn check_parties(&mut self, targets: &Targets, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
         for target in &targets.0 {
             for (party, name) in target.references() {
                 let span = self.span_of(target, within);
                 let Some(rule) = rules.get(name) else {
-                    self.unknown_fault(name, span, rules.keys().copied());
+                    self.report_unknown_fault(name, span, rules.keys().copied());
                     continue;
                 };
-                let when = rule.when.as_ref().map(Spanned::get_ref);
-                let has_victims = || rule.what.get_ref().all().iter().any(|what| !what.targets().is_empty());
-                let (title, help) = match party {
-                    Party::Node | Party::Peer if self.suppressed.has_lost_triggers() => continue,
-                    Party::Node if when.is_none() => {
-                        ("has no `when`", "`victims(..)` names the nodes that a fault has hit")
-                    }
-                    Party::Peer if when.is_none_or(|when| when.message().is_none()) => {
-                        ("waits for no message", "only a rule with `sent` or `delivered` has a peer")
-                    }
-                    Party::Victims if !has_victims() => {
-                        ("hits no nodes", "`node(..)` names the node on which a trigger has matched")
-                    }
-                    _ => continue,
-                };
-                self.report(format!("`{name}` {title}"), span, "this never matches a node", help);
+                self.check_party(party, name, rule, span);
             }
         }
     }
 
+    /// Checks that the firings of `rule`, which has this name, involve such a party.
+    fn check_party(&mut self, party: Party, name: &str, rule: &FaultRule, span: Range<usize>) {
+        let when = rule.when.as_ref().map(Spanned::get_ref);
+        let label = "this never matches a node";
+        match party {
+            // The rule's `when` may have been removed because of another error.
+            Party::Node | Party::Peer if self.suppressed.has_lost_triggers() => {}
+            Party::Node if when.is_none() => {
+                let help = "`victims(..)` names the nodes that a fault has hit";
+                self.report(format!("`{name}` has no `when`"), span, label, help);
+            }
+            Party::Peer if when.and_then(When::message).is_none() => {
+                let help = "only a rule with `sent` or `delivered` has a peer";
+                self.report(format!("`{name}` waits for no message"), span, label, help);
+            }
+            Party::Victims if rule.what.get_ref().all().iter().all(|what| what.targets().is_empty()) => {
+                let help = "`node(..)` names the node on which a trigger has matched";
+                self.report(format!("`{name}` hits no nodes"), span, label, help);
+            }
+            _ => {}
+        }
+    }
+
     /// Checks the `after` of the fault `name`.
-    fn after(&mut self, name: &Spanned<String>, after: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
-        if self.referred_rule(name, after, rules).is_some()
-            && needs(Stage::End(after.get_ref()), Stage::Begin(name.get_ref()), rules)
-        {
+    fn check_after(&mut self, name: &Spanned<String>, after: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
+        let other = self.check_reference(name, after, rules);
+        if other.is_some() && depends_on(Stage::End(after.get_ref()), Stage::Begin(name.get_ref()), rules) {
             let help = "trigger one of them with `at`, `every` or `when`";
             self.report("faults wait for each other", after.span(), "this forms a cycle", help);
         }
     }
 
     /// Checks the `while` of the fault `name`.
-    fn during(&mut self, name: &Spanned<String>, during: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
-        let Some(other) = self.referred_rule(name, during, rules) else { return };
+    fn check_while(&mut self, name: &Spanned<String>, during: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
+        let Some(other) = self.check_reference(name, during, rules) else { return };
         if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
             let title = format!("`{during}` is never active: it has no duration");
             self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
-        } else if needs(Stage::Begin(during.get_ref()), Stage::Begin(name.get_ref()), rules) {
+        } else if depends_on(Stage::Begin(during.get_ref()), Stage::Begin(name.get_ref()), rules) {
             let help = "make one of them independent of the others";
             self.report("faults wait for each other", during.span(), "this forms a cycle", help);
         }
     }
 
     /// The fault that the fault `name` refers to. A reference to itself or to no fault is reported.
-    fn referred_rule<'r>(
+    fn check_reference<'r>(
         &mut self,
         name: &Spanned<String>,
         other: &Spanned<String>,
@@ -152,12 +169,13 @@ impl Rules<'_> {
         }
         let rule = rules.get(other.get_ref().as_str()).copied();
         if rule.is_none() {
-            self.unknown_fault(other.get_ref(), other.span(), rules.keys().copied().filter(|it| it != name.get_ref()));
+            let others = rules.keys().copied().filter(|known| known != name.get_ref());
+            self.report_unknown_fault(other.get_ref(), other.span(), others);
         }
         rule
     }
 
-    fn unknown_fault<'k>(&mut self, name: &str, span: Range<usize>, known: impl Iterator<Item = &'k str>) {
+    fn report_unknown_fault<'k>(&mut self, name: &str, span: Range<usize>, known: impl Iterator<Item = &'k str>) {
         if !self.suppressed.names {
             let help = suggest(name, "other faults", known);
             self.report(format!("no fault is named `{name}`"), span, "not a fault in this file", &help);
@@ -173,28 +191,30 @@ enum Stage<'a> {
     End(&'a str),
 }
 
-/// Whether `first` cannot be reached without `needed`.
-fn needs<'a>(first: Stage<'a>, needed: Stage<'a>, rules: &Map<&'a str, &'a FaultRule>) -> bool {
+/// Whether `first` cannot be reached without `needed`. This is a depth-first search through all that `first` waits for.
+fn depends_on<'a>(first: Stage<'a>, needed: Stage<'a>, rules: &Map<&'a str, &'a FaultRule>) -> bool {
     let mut seen = Set::new();
-    let mut ahead = vec![first];
-    while let Some(stage) = ahead.pop() {
+    let mut to_visit = vec![first];
+    while let Some(stage) = to_visit.pop() {
         if stage == needed {
             return true;
         }
-        if !seen.insert(stage) {
+        let is_new = seen.insert(stage);
+        if !is_new {
             continue;
         }
+
         let (Stage::Begin(name) | Stage::End(name)) = stage;
         let Some(&rule) = rules.get(name) else { continue };
         match stage {
             Stage::Begin(_) => {
-                ahead.extend(rule.after.iter().map(|other| Stage::End(other.get_ref())));
-                ahead.extend(rule.during.iter().map(|other| Stage::Begin(other.get_ref())));
-                ahead.extend(awaited_by_fields(rule, Edge::When));
+                to_visit.extend(rule.after.iter().map(|other| Stage::End(other.get_ref())));
+                to_visit.extend(rule.during.iter().map(|other| Stage::Begin(other.get_ref())));
+                to_visit.extend(awaited_by_fields(rule, Edge::When));
             }
             Stage::End(_) => {
-                ahead.push(Stage::Begin(name));
-                ahead.extend(awaited_by_until(rule));
+                to_visit.push(Stage::Begin(name));
+                to_visit.extend(awaited_by_until(rule));
             }
         }
     }
@@ -203,7 +223,7 @@ fn needs<'a>(first: Stage<'a>, needed: Stage<'a>, rules: &Map<&'a str, &'a Fault
 
 /// What must have happened before the `where` of a trigger can match.
 fn awaited_by_fields(rule: &FaultRule, edge: Edge) -> Vec<Stage<'_>> {
-    let Some((when, _)) = rule.trigger(edge) else { return Vec::new() };
+    let Some(Trigger { when, .. }) = rule.trigger(edge) else { return Vec::new() };
     when.field_references().map(|reference| Stage::Begin(reference.rule)).collect()
 }
 

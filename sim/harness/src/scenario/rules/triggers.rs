@@ -2,14 +2,14 @@
 
 use std::ops::Range;
 
-use super::Rules;
+use super::Validator;
 use crate::scenario::locate::{Item, key_at};
 use crate::scenario::plan::FaultRule;
 use crate::scenario::target::Target;
-use crate::scenario::when::{Awaited, Edge, PATH, When};
+use crate::scenario::when::{Awaited, Edge, PATH, Trigger, When};
 
-impl Rules<'_> {
-    pub(super) fn trigger(&mut self, index: usize, rule: &FaultRule) {
+impl Validator<'_> {
+    pub(super) fn check_trigger(&mut self, index: usize, rule: &FaultRule) {
         // `when` can stand alone, or follow any one of these.
         let keys = [("at", rule.at.is_some()), ("every", rule.every.is_some()), ("after", rule.after.is_some())];
         let given: Vec<&str> = keys.iter().filter(|(_, given)| *given).map(|(key, _)| *key).collect();
@@ -30,12 +30,12 @@ impl Rules<'_> {
                 self.report(title, span, "expected only one", "write a [[fault]] for each");
             }
         }
-        for (edge, when, span) in rule.triggers() {
-            self.when(rule, edge, when, span);
+        for Trigger { edge, when, span } in rule.triggers() {
+            self.check_when(rule, edge, when, span);
         }
     }
 
-    fn when(&mut self, rule: &FaultRule, edge: Edge, when: &When, span: Range<usize>) {
+    fn check_when(&mut self, rule: &FaultRule, edge: Edge, when: &When, span: Range<usize>) {
         let name = edge.key();
         let key = |name| self.places.of_item(Item::Key(name), &span);
         let expected = || format!("expected one of `{}`", Awaited::KEYS.join("`, `"));
@@ -78,8 +78,8 @@ impl Rules<'_> {
         };
         for (name, nodes) in [("node", &when.node), ("peer", &when.peer)] {
             if let Some(nodes) = nodes {
-                self.restricted(nodes, span.clone(), is_allowed);
-                self.not_empty(nodes, key(name));
+                self.check_restricted_targets(nodes, span.clone(), is_allowed);
+                self.check_not_empty(nodes, key(name));
             }
         }
     }

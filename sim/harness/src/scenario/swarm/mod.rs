@@ -7,19 +7,25 @@
 //! | file | contents |
 //! |---|---|
 //! | `settings` | draws parameters and arguments from the ranges that their schemas declare |
+//! | `system` | answers questions about the system with the drawn parameters |
+//! | `validation` | checks the keys of `[swarm]` |
 //! | `workloads` | chooses the workloads and their arguments |
 //! | `faults` | chooses the faults and the actions, from the rules in `template.toml` or `application.toml` |
+//! | `placeholders` | fills in the roles, events and times that these rules leave open |
 //! | `episodes` | lets some runs have one long sequence of faults |
 //! | `timers` | finds the leases and timeouts among the parameters |
 //! | `template` | reads the template |
-//! | `images` | lets some runs enumerate crash states |
+//! | `crash_states` | lets some runs enumerate crash states |
 
+mod crash_states;
 mod episodes;
 mod faults;
-mod images;
+mod placeholders;
 mod settings;
+mod system;
 mod template;
 mod timers;
+mod validation;
 mod workloads;
 
 use std::ops::Range;
@@ -31,14 +37,13 @@ use serde::de::DeserializeOwned;
 use toml::{Spanned, Value};
 
 pub use self::settings::declared_draw;
-use self::template::{Actions, Template};
+use self::system::ConfiguredSystem;
+use self::template::{Actions, Episode};
 use super::draw::{Choices, Draws};
-use super::error::{Diagnostic, suggest};
-use super::locate::value_at;
-use super::target::Target;
+use super::error::Diagnostic;
 use crate::document::from_toml;
 use crate::document::{self, Table};
-use crate::system::{Affected, Description, DynSystem, Instance, NodeSpec, Swarm};
+use crate::system::{Affected, Description, DynSystem, Instance, Swarm};
 
 /// The names of generated faults begin with this.
 pub(super) const PREFIX: &str = "swarm-";
@@ -57,20 +62,9 @@ pub(super) struct Generator<'a> {
     pub problems: Vec<Diagnostic>,
 }
 
-/// A system with the parameters of one run.
-struct Subject<'a> {
-    description: &'a Description,
-    instance: &'a dyn Instance,
-    nodes: Vec<NodeSpec>,
-    /// The system's declaration, with the keys of `[swarm]`.
-    swarm: Swarm,
-    /// The durations after which something in the system may expire.
-    timers: Vec<Time>,
-}
-
 impl<'a> Generator<'a> {
     /// The generator for a tree that has `[swarm]`.
-    pub(super) fn of(tree: &'a mut Table, choices: Choices) -> Option<Generator<'a>> {
+    pub(super) fn new(tree: &'a mut Table, choices: Choices) -> Option<Generator<'a>> {
         let span = tree.get("swarm")?.span();
         Some(Generator { tree, span, choices, made: Vec::new(), faults_off: Vec::new(), problems: Vec::new() })
     }
@@ -85,125 +79,103 @@ impl<'a> Generator<'a> {
         phases: &mut Set<Phase>,
     ) -> Option<()> {
         let schemas = description.inlined_schemas.get_or_init(|| {
-            system.schemas(&mut SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator())
+            let mut settings = SchemaSettings::draft07();
+            settings.inline_subschemas = true;
+            system.schemas(&mut settings.into_generator())
         });
+
         let mut params: toml::Table = self.read("system")?;
         params.remove("name");
         let params = self.draw_settings("system", &schemas.params, params, &|params| system.refuses(params.clone()));
         self.add("system", params.clone());
 
         let instance = system.instantiate(params).ok()?;
-        let mut declared = toml::Table::try_from(instance.swarm()).expect("a declaration can be written as TOML");
-        let given: toml::Table = self.read("swarm")?;
-        if given.contains_key("application") {
-            // These leave connections half open, which hardly any driver notices with its default settings.
-            declared.extend(toml::toml! { crashes = false partitions = false crash_states = false });
+        let swarm = self.read_swarm(instance.as_ref())?;
+        let timers = timers::find(swarm.timeout, &instance.params());
+        let mut configured =
+            ConfiguredSystem { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm, timers };
+        let problems = self.validate(&configured);
+        if !problems.is_empty() {
+            self.problems.extend(problems);
+            return None;
         }
-        declared.extend(given);
-        let Swarm { failpoints, workloads, .. } = instance.swarm().clone();
-        let swarm = Swarm { failpoints, workloads, ..from_toml(declared).ok()? };
-        let timers = timers::of(swarm.timeout, &instance.params());
-        let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm, timers };
-        self.validate(&subject)?;
-        self.faults_off = faults::left_out(&subject.swarm);
+        self.faults_off = faults::left_out(&configured.swarm);
 
-        let episode = self.choose_episode(&subject);
-        let mut args = subject.template().args.clone();
+        let episode = self.choose_episode(&configured);
+        let mut args = configured.template().args.clone();
         if let Some(episode) = episode {
-            for (name, value) in &episode.args {
-                args.insert(name.clone(), self.resolve(&format!("swarm.args.{name}"), subject.scaled(value.clone())));
-            }
-            if let Some(workload) = &episode.workload {
-                self.replace_main_workloads(workload);
-                phases.insert(Phase::Main);
-            }
+            self.adapt_workloads(&configured, episode, &mut args, phases);
         }
-        self.add_workloads(&subject, &schemas.workloads, &args, phases)?;
-        let has_images = episode.is_none() && self.add_images(&subject)?;
-        self.add_run(&subject)?;
-        self.add_point(&subject);
-        if let Some(episode) = episode {
-            self.add_episode(&subject, episode);
-            return Some(());
-        }
-        if !has_images && self.add_permanent_failure(&subject) {
-            // The nodes that remain are a bare majority, so they must keep their data and their places.
-            subject.swarm.corruption = Affected::None;
-            subject.swarm.wipes = Affected::None;
-        } else {
-            self.add_actions(&subject, Actions::Usual);
-        }
-        // Crash states are best checked in a run without other faults.
-        if !has_images {
-            self.add_faults(&subject);
+        self.add_workloads(&configured, &schemas.workloads, &args, phases)?;
+        let has_crash_states = match episode {
+            Some(_) => false,
+            None => self.add_crash_states(&configured)?,
+        };
+        self.add_run(&configured)?;
+        self.add_point(&configured);
+
+        match episode {
+            Some(episode) => self.add_episode(&configured, episode),
+            // Crash states are best checked in a run without other faults.
+            None if has_crash_states => self.add_actions(&configured, Actions::Usual),
+            None => self.add_usual_faults(&mut configured),
         }
         Some(())
     }
 
-    /// Reports the values of `[swarm]` that their types admit, and that are wrong nevertheless.
-    fn validate(&mut self, subject: &Subject<'_>) -> Option<()> {
-        let Subject { description, instance, swarm, .. } = subject;
-        let mut problems = Vec::new();
-        let mut report = |key, problem: Diagnostic| {
-            problems.push(problem.at(value_at(self.tree, &["swarm", key]).map_or(self.span.clone(), Spanned::span)));
-        };
-        if !(Time::from_millis(10)..=Time::from_secs(60)).contains(&swarm.timeout) {
-            report("timeout", Diagnostic::error(format!("expected 10ms to 1m, found {}", swarm.timeout)));
+    /// Returns the system's own declaration of its swarm, overridden by the keys of `[swarm]`.
+    fn read_swarm(&self, instance: &dyn Instance) -> Option<Swarm> {
+        let mut declared = toml::Table::try_from(instance.swarm()).expect("a declaration can be written as TOML");
+        let given: toml::Table = self.read("swarm")?;
+        if given.contains_key("application") {
+            // These faults leave connections half open, which hardly any driver notices with its default settings.
+            declared.extend(toml::toml! { crashes = false partitions = false crash_states = false });
         }
-        if swarm.drift_ppm > 250_000 {
-            report("drift_ppm", Diagnostic::error(format!("expected 0 to 250000, found {}", swarm.drift_ppm)));
+        declared.extend(given);
+        let merged: Swarm = from_toml(declared).ok()?;
+
+        // These two fields are not keys of `[swarm]`.
+        let Swarm { failpoints, workloads, .. } = instance.swarm().clone();
+        Some(Swarm { failpoints, workloads, ..merged })
+    }
+
+    /// Applies the workload of an episode, and adds the episode's arguments to `args`.
+    fn adapt_workloads(
+        &mut self,
+        configured: &ConfiguredSystem<'_>,
+        episode: &Episode,
+        args: &mut toml::Table,
+        phases: &mut Set<Phase>,
+    ) {
+        for (name, value) in &episode.args {
+            args.insert(name.clone(), self.resolve(&format!("swarm.args.{name}"), configured.scaled(value.clone())));
         }
-        for (key, target) in faults::targets(swarm) {
-            // A target with a draw is valid alone, but not inside another draw.
-            if format!("random({target})").parse::<Target>().is_err() {
-                let problem = Diagnostic::error(format!("expected a target without draws, found `{target}`"));
-                report(key, problem.help("name a role, as in \"server\" or \"server & !server-0\""));
-            }
+        if let Some(workload) = &episode.workload {
+            self.replace_main_workloads(workload);
+            phases.insert(Phase::Main);
         }
-        if swarm.application.is_some() && description.executables.is_empty() {
-            let problem = Diagnostic::error(format!("expected a system of programs, found `{}`", description.name));
-            report("application", problem.help("remove `application`"));
+    }
+
+    /// Appends the faults and the actions of a run that has neither an episode nor crash states.
+    fn add_usual_faults(&mut self, configured: &mut ConfiguredSystem<'_>) {
+        let has_permanent_failure = self.add_permanent_failure(configured);
+        if has_permanent_failure {
+            // The remaining nodes are a bare majority. They must keep their data, and no action may remove one.
+            configured.swarm.corruption = Affected::None;
+            configured.swarm.wipes = Affected::None;
+        } else {
+            self.add_actions(configured, Actions::Usual);
         }
-        let has_points = swarm.application.is_some() && instance.swarm().points.is_some();
-        if !has_points && value_at(self.tree, &["swarm", "points"]).is_some() {
-            let help = "it needs `application`, and a client that is a test suite";
-            report("points", Diagnostic::error("`points` has no effect").help(help));
-        }
-        for name in swarm.without.iter().filter(|name| subject.template().names().all(|known| known != *name)) {
-            let help = suggest(name, "rules and episodes", subject.template().names());
-            report("without", Diagnostic::error(format!("unknown rule `{name}`")).help(help));
-        }
-        let mut upgrades = subject.template().episodes.iter().filter(|episode| episode.name == "upgrade");
-        if swarm.upgrade.is_some() && !upgrades.any(|episode| self.has_room_for(subject, episode)) {
-            let help = "it needs a `main` of ten times `timeout`, and neither `application` nor [crash_states]";
-            report("upgrade", Diagnostic::error("`upgrade` has no effect").help(help));
-        }
-        let actions = swarm.actions.as_deref().unwrap_or_default();
-        let lists = [
-            ("workloads", "workload", &swarm.workloads[..], &description.workloads),
-            ("actions", "action", actions, &description.actions),
-            ("load", "action", swarm.load.as_slice(), &description.actions),
-            ("application", "role", swarm.application.as_deref().unwrap_or_default(), &description.roles),
-        ];
-        for (key, noun, names, known) in lists {
-            for name in names.iter().filter(|name| !known.contains(name)) {
-                let help =
-                    suggest(name, &format!("{noun}s of `{}`", description.name), known.iter().map(String::as_str));
-                report(key, Diagnostic::error(format!("unknown {noun} `{name}`")).help(help));
-            }
-        }
-        let is_valid = problems.is_empty();
-        self.problems.extend(problems);
-        is_valid.then_some(())
+        self.add_faults(configured);
     }
 
     /// Adds the keys of `[run]` that the scenario does not have.
-    fn add_run(&mut self, subject: &Subject<'_>) -> Option<()> {
+    fn add_run(&mut self, configured: &ConfiguredSystem<'_>) -> Option<()> {
         let given: toml::Table = self.read("run")?;
-        let has_failpoints = subject.swarm.failpoints && !subject.description.failpoints.is_empty();
-        for (key, value) in &subject.template().run {
+        let has_failpoints = configured.swarm.failpoints && !configured.description.failpoints.is_empty();
+        for (key, value) in &configured.template().run {
             if !given.contains_key(key) && (key != "failpoints" || has_failpoints) {
-                let value = self.resolve(&format!("run.{key}"), subject.scaled(value.clone()));
+                let value = self.resolve(&format!("run.{key}"), configured.scaled(value.clone()));
                 self.set("run", key, value);
             }
         }
@@ -212,21 +184,28 @@ impl<'a> Generator<'a> {
 
     /// Gives most seeds of an application a point, in ascending order. They keep their faults, which serve if the suite
     /// turns out to have no points.
-    fn add_point(&mut self, subject: &Subject<'_>) {
-        let Swarm { application: Some(application), points: Some(points), bad_links, kills, .. } = &subject.swarm
+    fn add_point(&mut self, configured: &ConfiguredSystem<'_>) {
+        let Swarm { application: Some(application), points: Some(points), bad_links, kills, .. } = &configured.swarm
         else {
             return;
         };
         let (Choices::Seed(seed) | Choices::Shared { seed, .. }) = self.choices else { return };
+
+        // In each period, `points` seeds get consecutive points, and the last seed makes an ordinary run.
         let period = u64::from(*points) + 1;
         if seed % period == period - 1 {
             return;
         }
+
         // The integers of TOML are signed.
         let number = (seed - seed / period) & (u64::MAX >> 1);
         let mut point = toml::toml! { number = (number as i64) application = (application.clone()) };
-        point.extend(subject.nodes_of(bad_links, true).map(|target| ("bad_links".to_owned(), target.into())));
-        point.extend(subject.nodes_of(kills, false).map(|target| ("kills".to_owned(), target.into())));
+        if let Some(target) = configured.nodes_of(bad_links, true) {
+            point.insert("bad_links".to_owned(), target.into());
+        }
+        if let Some(target) = configured.nodes_of(kills, false) {
+            point.insert("kills".to_owned(), target.into());
+        }
         self.add("run", toml::toml! { point = point });
     }
 
@@ -249,7 +228,7 @@ impl<'a> Generator<'a> {
         (!items.is_empty()).then(|| &items[self.choices.index(path, items.len())])
     }
 
-    /// Sets a key that a top-level table does not have yet.
+    /// Sets a key that a top-level table does not have yet, and lists it among the draws of the run.
     fn set(&mut self, table: &str, key: &str, value: Value) {
         self.made.push((format!("{table}.{key}"), value.to_string()));
         self.add(table, toml::Table::from_iter([(key.to_owned(), value)]));
@@ -270,37 +249,12 @@ impl<'a> Generator<'a> {
     }
 }
 
-impl Subject<'_> {
-    fn runs_programs(&self) -> bool {
-        !self.description.executables.is_empty()
-    }
-
-    fn template(&self) -> &'static Template {
-        if self.swarm.application.is_some() { Template::of_applications() } else { Template::of(self.runs_programs()) }
-    }
-
-    /// The nodes on which workloads run.
-    fn clients(&self) -> impl Iterator<Item = &NodeSpec> {
-        let role = self.instance.client_role();
-        self.nodes.iter().filter(move |node| Some(&node.role) == role.as_ref())
-    }
-
-    /// A value of the template, with its durations scaled to the system's timeout.
-    fn scaled(&self, mut value: Value) -> Value {
-        scale(&mut value, self.time_scale());
-        value
-    }
-
-    /// The factor for the durations of the template, which is written for a timeout of one second.
-    fn time_scale(&self) -> f64 {
-        self.swarm.timeout.duration().as_secs_f64()
-    }
-}
-
 /// Multiplies all durations in a value.
 fn scale(value: &mut Value, factor: f64) {
+    if factor == 1.0 {
+        return;
+    }
     match value {
-        _ if factor == 1.0 => {}
         Value::String(text) => {
             if let Ok(time) = text.parse::<Time>() {
                 *text = Time::new(time.duration().mul_f64(factor)).to_string();

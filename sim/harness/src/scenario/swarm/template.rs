@@ -20,8 +20,8 @@ pub(super) struct Template {
     pub mix: Mix,
     pub run: Table,
     pub args: Table,
-    pub checked_images: Images,
-    pub restarts_on_images: Images,
+    pub checked_crash_states: CrashStateRuns,
+    pub restarts_on_crash_states: CrashStateRuns,
     pub action: Rule,
     pub during_action: Vec<Rule>,
     pub permanent_failure: Rule,
@@ -38,7 +38,7 @@ pub(super) struct Mix {
 }
 
 /// The settings of the runs that take crash states.
-pub(super) struct Images {
+pub(super) struct CrashStateRuns {
     /// The draw that decides whether a run is one of them.
     pub enabled: Value,
     pub main: Value,
@@ -48,7 +48,7 @@ pub(super) struct Images {
 /// A sequence of faults that takes most of a run.
 pub(super) struct Episode {
     pub name: String,
-    /// The probability that a run has it, if it applies to this kind of system.
+    /// The probability that a run has the episode, or `None` if it does not apply to this kind of system.
     pub chance: Option<f64>,
     /// The placeholders that must have values.
     pub needs: Value,
@@ -73,14 +73,14 @@ pub(super) enum Actions {
     Undisturbed,
 }
 
-/// The pattern for entries of `[[fault]]`.
+/// A rule of the template, from which entries of `[[fault]]` are generated.
 #[derive(Clone)]
 pub(super) struct Rule {
-    /// It is empty if the generator names the entry.
+    /// The name of the rule. It is empty if the generator names the entry.
     pub name: String,
-    /// The probability that a run has it, if it is drawn and applies to this kind of system.
+    /// The probability that a run has the rule, or `None` if that is not drawn for this kind of system.
     pub chance: Option<f64>,
-    /// The name of a rule without which a run does not have it, and whose end triggers it.
+    /// The name of the rule whose end triggers this one. A run has either both or only the other.
     pub after: Option<String>,
     /// The number of independent entries, if there are several.
     pub copies: Option<i64>,
@@ -99,11 +99,11 @@ pub(super) struct Rule {
 }
 
 impl Template {
-    pub(super) fn of(runs_programs: bool) -> &'static Template {
+    pub(super) fn for_system(runs_programs: bool) -> &'static Template {
         if runs_programs { &PROGRAMS } else { &NATIVE }
     }
 
-    pub(super) fn of_applications() -> &'static Template {
+    pub(super) fn for_applications() -> &'static Template {
         &APPLICATIONS
     }
 
@@ -138,8 +138,8 @@ impl Template {
             },
             run: file.table("run").table,
             args: file.table("args").table,
-            checked_images: file.table("checked_images").into_images(),
-            restarts_on_images: file.table("restarts_on_images").into_images(),
+            checked_crash_states: file.table("checked_crash_states").into_crash_state_runs(),
+            restarts_on_crash_states: file.table("restarts_on_crash_states").into_crash_state_runs(),
             action: file.table("action").into_rule(),
             during_action: file.tables("during_action").map(Keys::into_rule).collect(),
             permanent_failure: file.table("permanent_failure").into_rule(),
@@ -201,14 +201,14 @@ impl Keys {
         assert!(self.table.is_empty(), "the template has unknown keys: {}", self.table);
     }
 
-    fn into_images(mut self) -> Images {
-        let images = Images {
+    fn into_crash_state_runs(mut self) -> CrashStateRuns {
+        let runs = CrashStateRuns {
             enabled: self.required("enabled"),
             main: self.required("main"),
             enumerate: self.required("enumerate"),
         };
         self.finish();
-        images
+        runs
     }
 
     fn into_episode(mut self) -> Episode {

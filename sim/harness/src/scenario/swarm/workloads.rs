@@ -5,7 +5,7 @@ use seedbed_core::base::Phase;
 use seedbed_core::base::collections::Set;
 use toml::{Table, Value};
 
-use super::{Generator, Subject, underlay};
+use super::{ConfiguredSystem, Generator, underlay};
 use crate::document;
 use crate::scenario::plan::WorkloadTable;
 use crate::system::{Description, Suggested};
@@ -16,7 +16,7 @@ impl Generator<'_> {
     /// arguments that it has, instead of drawing them.
     pub(super) fn add_workloads(
         &mut self,
-        subject: &Subject<'_>,
+        system: &ConfiguredSystem<'_>,
         schemas: &[(String, Schema)],
         preferred: &Table,
         phases: &mut Set<Phase>,
@@ -26,7 +26,7 @@ impl Generator<'_> {
             if is_specified {
                 continue;
             }
-            for Suggested { workload, on, .. } in self.choose_workloads(subject, phase) {
+            for Suggested { workload, on, .. } in self.choose_workloads(system, phase) {
                 let phase = Value::try_from(phase).expect("a phase has a name");
                 let mut entry = toml::toml! { name = workload phase = phase };
                 entry.extend(on.map(|on| ("on".to_owned(), on.into())));
@@ -40,14 +40,14 @@ impl Generator<'_> {
                 let (_, schema) = schemas.iter().find(|(name, _)| name == workload.name.get_ref())?;
                 let mut keys = Table::new();
                 let args = if phase == Phase::Main {
-                    keys.extend(subject.swarm.client_restarts.then(|| ("restart".to_owned(), true.into())));
-                    let args = self.draw_args(subject, index, workload, schema, preferred);
+                    keys.extend(system.swarm.client_restarts.then(|| ("restart".to_owned(), true.into())));
+                    let args = self.draw_args(system, index, workload, schema, preferred);
                     sizes.extend(args.clone().into_iter().filter(|(_, value)| value.is_integer()));
                     args
                 } else {
                     // A final workload reads what the main ones have written, so it needs sizes such as their number of
                     // keys.
-                    args_with(subject, workload, schema, &sizes)
+                    args_with(system, workload, schema, &sizes)
                 };
                 keys.extend((!args.is_empty()).then(|| ("args".to_owned(), args.into())));
                 let document::Value::Array(entries) = self.tree.get_mut("workload")?.get_mut() else { return None };
@@ -58,34 +58,34 @@ impl Generator<'_> {
     }
 
     /// One of the swarm's workloads that can run with these parameters, or else those that the system suggests.
-    fn choose_workloads(&mut self, subject: &Subject<'_>, phase: Phase) -> Vec<Suggested> {
-        let can_run = |name: &&String| subject.instance.admits(name, subject.clients().count(), &Table::new()).is_ok();
-        let candidates: Vec<&String> = subject.main_workloads().into_iter().filter(can_run).collect();
+    fn choose_workloads(&mut self, system: &ConfiguredSystem<'_>, phase: Phase) -> Vec<Suggested> {
+        let can_run = |name: &&String| system.instance.admits(name, system.clients().count(), &Table::new()).is_ok();
+        let candidates: Vec<&String> = system.main_workloads().into_iter().filter(can_run).collect();
         match self.choose("swarm.workload", &candidates).filter(|_| phase == Phase::Main) {
             Some(&name) => {
                 self.made.push(("swarm.workload".to_owned(), Value::from(name.as_str()).to_string()));
                 vec![Suggested { phase, workload: name.clone(), on: None }]
             }
-            None => subject.description.suggested.iter().filter(|it| it.phase == phase).cloned().collect(),
+            None => system.description.suggested.iter().filter(|it| it.phase == phase).cloned().collect(),
         }
     }
 
     fn draw_args(
         &mut self,
-        subject: &Subject<'_>,
+        system: &ConfiguredSystem<'_>,
         index: usize,
         workload: &WorkloadTable,
         schema: &Schema,
         preferred: &Table,
     ) -> Table {
         let path = format!("workload[{}].args", index + 1);
-        self.draw_settings(&path, schema, args_with(subject, workload, schema, preferred), &|args| {
-            !subject.admits(workload, args)
+        self.draw_settings(&path, schema, args_with(system, workload, schema, preferred), &|args| {
+            !system.admits(workload, args)
         })
     }
 }
 
-impl Subject<'_> {
+impl ConfiguredSystem<'_> {
     /// The candidates for the main phase. None stands for the system's suggestion alone.
     fn main_workloads(&self) -> Vec<&String> {
         if !self.swarm.workloads.is_empty() {
@@ -106,17 +106,17 @@ impl Subject<'_> {
 }
 
 /// The given arguments of a workload, and those of the `offered` ones that it has under the same name and admits.
-fn args_with(subject: &Subject<'_>, workload: &WorkloadTable, schema: &Schema, offered: &Table) -> Table {
+fn args_with(system: &ConfiguredSystem<'_>, workload: &WorkloadTable, schema: &Schema, offered: &Table) -> Table {
     let mut args = workload.given_args();
     for (key, value) in offered.iter().filter(|(key, _)| schema.as_value()["properties"].get(key).is_some()) {
         let mut changed = args.clone();
         changed.entry(key).or_insert_with(|| value.clone());
         // The workload may mean something of another type by that name.
-        let read = subject.instance.workload_args(workload.name.get_ref(), changed.clone());
+        let read = system.instance.workload_args(workload.name.get_ref(), changed.clone());
         if read.is_err_and(|error| error.missing_key().is_none()) {
             continue;
         }
-        if subject.admits(workload, &changed) {
+        if system.admits(workload, &changed) {
             args = changed;
         }
     }

@@ -1,9 +1,13 @@
-//! The gallery of errors: every kind of error with its message.
+//! The text of every kind of scenario error.
+//!
+//! Most tests list pairs of a heading and an invalid scenario, and compare the rendered errors with a file in
+//! `snapshots`.
 
 use super::{HEADER, description, nodes, scenario};
 use crate::document::{from_value, with_span};
 use crate::scenario::{Diagnostic, Scenario, ScenarioError, Source, check};
 
+/// Returns the error of the first stage that rejects a scenario: parsing, planning or checking names.
 fn error(source: &str) -> ScenarioError {
     let scenario = match Scenario::parse("scenarios/test.toml", source) {
         Err(error) => return error,
@@ -16,25 +20,25 @@ fn error(source: &str) -> ScenarioError {
     check(&scenario, &plan, &description(), &nodes()).expect_err(source)
 }
 
-fn gallery(errors: &[(&str, &str)]) -> String {
-    let each = errors.iter().map(|(what, source)| format!("## {what}\n\n{}\n", error(source)));
+/// Renders the error of each scenario under its heading.
+fn render_files(errors: &[(&str, &str)]) -> String {
+    let each = errors.iter().map(|(heading, source)| format!("## {heading}\n\n{}\n", error(source)));
     each.collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn units_of_bounds() {
+fn a_bound_must_have_the_unit_of_its_counter() {
     let expect = |bounds| format!("{HEADER}[expect.run]\n{bounds}");
-    let said = gallery(&[
+    let rendered = render_files(&[
         ("a duration without its unit", &expect("unavailable = { max = 800 }")),
         ("a count with a unit", &expect("crash = \"800ms\"")),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
-/// Errors in a whole file.
 #[test]
-fn files() {
-    let said = gallery(&[
+fn malformed_files_are_reported() {
+    let rendered = render_files(&[
         ("an empty file", ""),
         ("no system", "description = \"x\"\n"),
         ("no name of a system", "[system]\nservers = 3\n"),
@@ -49,18 +53,19 @@ fn files() {
         ),
         ("a value of wide letters", "[system]\nname = \"x\"\n[run]\nmain = \"1s\" # ok\nschedule = \"日本\"\n"),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
-fn with_header(errors: &[(&str, &str)]) -> String {
-    let whole: Vec<(&str, String)> = errors.iter().map(|(what, text)| (*what, format!("{HEADER}{text}\n"))).collect();
-    gallery(&whole.iter().map(|(what, text)| (*what, text.as_str())).collect::<Vec<_>>())
+/// Like [`render_files`], for texts that follow a valid `[system]`.
+fn render_tables(errors: &[(&str, &str)]) -> String {
+    let whole: Vec<(&str, String)> =
+        errors.iter().map(|(heading, text)| (*heading, format!("{HEADER}{text}\n"))).collect();
+    render_files(&whole.iter().map(|(heading, text)| (*heading, text.as_str())).collect::<Vec<_>>())
 }
 
-/// Keys and values of tables.
 #[test]
-fn tables() {
-    let said = with_header(&[
+fn invalid_keys_and_values_are_reported() {
+    let rendered = render_tables(&[
         ("an unknown table", "[netwrok]\nloss = 0.1"),
         ("an unknown key", "[run]\nmian = \"5s\""),
         ("a string for a number", "[network]\nloss = \"none\""),
@@ -100,13 +105,12 @@ fn tables() {
         ("bounds of a count the wrong way round", "[expect.run]\ncrash = { min = 3, max = 2 }"),
         ("an entry that is perhaps enabled", "[[workload]]\nname = \"mixed\"\nenabled = \"yes\""),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
-/// Draws.
 #[test]
-fn draws() {
-    let said = with_header(&[
+fn malformed_draws_are_reported() {
+    let rendered = render_tables(&[
         ("one end", "x = { draw = [1] }"),
         ("no range", "x = { draw = 5 }"),
         ("ends the wrong way round", "x = { draw = [7, 3] }"),
@@ -121,18 +125,20 @@ fn draws() {
         ("an upper end that is too high", "[network]\nloss = { draw = [0.5, 1.5] }"),
         ("several at once", "x = { draw = [1] }\ny = { chance = 2 }"),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
-fn faults(errors: &[(&str, &str)]) -> String {
-    let whole: Vec<(&str, String)> = errors.iter().map(|(what, text)| (*what, format!("[[fault]]\n{text}"))).collect();
-    with_header(&whole.iter().map(|(what, text)| (*what, text.as_str())).collect::<Vec<_>>())
+/// Like [`render_files`], for the keys of a `[[fault]]` entry.
+fn render_faults(errors: &[(&str, &str)]) -> String {
+    let whole: Vec<(&str, String)> =
+        errors.iter().map(|(heading, text)| (*heading, format!("[[fault]]\n{text}"))).collect();
+    render_tables(&whole.iter().map(|(heading, text)| (*heading, text.as_str())).collect::<Vec<_>>())
 }
 
 #[test]
-fn endings_and_references() {
+fn invalid_endings_and_references_are_reported() {
     let timed = |keys: &str| format!("name = \"cut\"\nat = \"1s\"\n{keys}");
-    let said = faults(&[
+    let rendered = render_faults(&[
         ("an end that waits for nothing", &timed("until = { nth = 2 }\ndo.crash = \"primary\"")),
         ("an end that is a number", &timed("until = 3\ndo.crash = \"primary\"")),
         ("an unknown event as the end", &timed("until.event = \"pb.became_primry\"\ndo.crash = \"primary\"")),
@@ -149,7 +155,7 @@ fn endings_and_references() {
         ("the peer of an event", "name = \"a\"\nwhen.op = \"get\"\ndo.crash = \"peer(a)\""),
         ("the victims of nothing", "name = \"a\"\nwhen = { op = \"get\", node = \"victims(a)\" }\ndo = \"nothing\""),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
 /// A scenario with the faults `a` and `b`, which have these further keys.
@@ -169,8 +175,8 @@ fn a_reference_needs_a_field_of_an_earlier_match() {
         ("at = '1s'", "same_as = 'a'", "`a` matches no fields"),
     ] {
         let later = format!("when = {{ event = 'pb.became_primary', where.view = {{ {reference} }} }}");
-        let said = error(&two_faults(earlier, &later)).to_string();
-        assert!(said.contains(expected), "{reference}: {said}");
+        let rendered = error(&two_faults(earlier, &later)).to_string();
+        assert!(rendered.contains(expected), "{reference}: {rendered}");
     }
 }
 
@@ -178,18 +184,17 @@ fn a_reference_needs_a_field_of_an_earlier_match() {
 fn faults_must_not_wait_for_each_other_through_until() {
     let until_b = "at = '1s'\nuntil = 'b'";
     for b in ["at = '1s'\nuntil = 'a'", "after = 'a'\nfor = '1s'"] {
-        let said = error(&two_faults(until_b, b)).to_string();
-        assert!(said.contains("faults wait for each other"), "{b}: {said}");
+        let rendered = error(&two_faults(until_b, b)).to_string();
+        assert!(rendered.contains("faults wait for each other"), "{b}: {rendered}");
     }
     for b in ["at = '1s'\nuntil = 'a'\nfor = '1s'", "at = '2s'\nwhile = 'a'\nfor = '1s'"] {
         scenario(&two_faults(until_b, b)).plan(0).unwrap();
     }
 }
 
-/// Triggers and times.
 #[test]
-fn triggers() {
-    let said = faults(&[
+fn invalid_triggers_and_times_are_reported() {
+    let rendered = render_faults(&[
         ("no trigger", "do = { crash = \"primary\" }"),
         ("two triggers", "at = \"1s\"\nevery = \"2s\"\ndo = { crash = \"primary\" }"),
         ("too late", "at = \"9s\"\ndelay = \"1s\"\ndo = { crash = \"primary\" }"),
@@ -220,38 +225,43 @@ fn triggers() {
         ("a drawn node to watch", "when = { op = \"get\", node = \"random(client)\" }\ndo = { crash = \"primary\" }"),
         (
             "after an unknown fault",
-            "after = \"cot\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"cut\"\nat = \"1s\"\ndo = { crash = \"primary\" }",
+            "after = \"cot\"\ndo = { crash = \"primary\" }\n\
+             [[fault]]\nname = \"cut\"\nat = \"1s\"\ndo = { crash = \"primary\" }",
         ),
         (
             "while a fault that is not there",
-            "at = \"1s\"\nwhile = \"cot\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"cut\"\nat = \"1s\"\ndo = { crash = \"primary\" }",
+            "at = \"1s\"\nwhile = \"cot\"\ndo = { crash = \"primary\" }\n\
+             [[fault]]\nname = \"cut\"\nat = \"1s\"\ndo = { crash = \"primary\" }",
         ),
         ("while itself", "name = \"a\"\nat = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }"),
         (
             "while what does not last",
-            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { crash_restart = \"primary\" }",
+            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n\
+             [[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { crash_restart = \"primary\" }",
         ),
         (
             "each while the other",
-            "name = \"a\"\nat = \"1s\"\nwhile = \"b\"\ndo = { pause = \"primary\" }\n[[fault]]\nname = \"b\"\nafter = \"a\"\ndo = { pause = \"primary\" }",
+            "name = \"a\"\nat = \"1s\"\nwhile = \"b\"\ndo = { pause = \"primary\" }\n\
+             [[fault]]\nname = \"b\"\nafter = \"a\"\ndo = { pause = \"primary\" }",
         ),
         ("after itself", "name = \"a\"\nafter = \"a\"\ndo = { crash = \"primary\" }"),
         (
             "a circle",
-            "name = \"a\"\nafter = \"b\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"b\"\nafter = \"a\"\ndo = { crash = \"primary\" }",
+            "name = \"a\"\nafter = \"b\"\ndo = { crash = \"primary\" }\n\
+             [[fault]]\nname = \"b\"\nafter = \"a\"\ndo = { crash = \"primary\" }",
         ),
         (
             "a name twice",
-            "name = \"a\"\nat = \"1s\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { crash = \"primary\" }",
+            "name = \"a\"\nat = \"1s\"\ndo = { crash = \"primary\" }\n\
+             [[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { crash = \"primary\" }",
         ),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
-/// Faults and their targets.
 #[test]
-fn actions() {
-    let said = faults(&[
+fn invalid_faults_and_targets_are_reported() {
+    let rendered = render_faults(&[
         ("no action", "at = \"1s\""),
         ("a bare name", "at = \"1s\"\ndo = \"crash\""),
         ("an empty action", "at = \"1s\"\ndo = {}"),
@@ -297,13 +307,12 @@ fn actions() {
         ("a draw of too many names", "at = \"1s\"\ndo = { crash = \"minority(server, client)\" }"),
         ("a draw of the rest", "at = \"1s\"\ndo = { crash = \"random(rest)\" }"),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
-/// Disks and disk faults.
 #[test]
-fn disks() {
-    let mut said = with_header(&[
+fn invalid_disks_and_disk_faults_are_reported() {
+    let mut rendered = render_tables(&[
         ("no operations", "[disk]\niops = 0"),
         ("operations below zero", "[disk]\niops = -5"),
         ("half an operation", "[disk]\niops = 0.5"),
@@ -320,8 +329,8 @@ fn disks() {
         ("an unknown key", "[disk]\nfsync = { constant = \"1ms\" }"),
         ("nowhere to put it", "[disk]\nsync = \"1ms\""),
     ]);
-    said += "\n";
-    said += &faults(&[
+    rendered += "\n";
+    rendered += &render_faults(&[
         ("nothing changes", "at = \"1s\"\ndo = { disk = { nodes = \"server\", set = {} } }"),
         ("no set", "at = \"1s\"\ndo = { disk = { nodes = \"server\", sync_error = 0.1 } }"),
         ("a probability above one", "at = \"1s\"\ndo = { disk = { nodes = \"server\", set = { read_error = 2 } } }"),
@@ -339,16 +348,16 @@ fn disks() {
         ("rot of no file", "at = \"1s\"\ndo = { bad_sectors = { nodes = \"server\", files = \"\" } }"),
         (
             "while rot is active",
-            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { bit_rot = { nodes = \"server\" } }",
+            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n\
+             [[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { bit_rot = { nodes = \"server\" } }",
         ),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
-/// Names that only the system knows.
 #[test]
-fn names() {
-    let said = with_header(&[
+fn names_that_the_system_lacks_are_reported() {
+    let rendered = render_tables(&[
         ("an unknown workload", "[[workload]]\nname = \"mixd\""),
         ("clients that are not there", "[[workload]]\nname = \"mixed\"\non = [\"client-0\", \"client-9\"]"),
         ("a selector for clients", "[[workload]]\nname = \"mixed\"\non = \"primary\""),
@@ -378,14 +387,15 @@ fn names() {
         ("an action for which there is no group", "[[fault]]\nat = \"1s\"\ndo = { action = { name = \"rebalance\" } }"),
         (
             "several at once",
-            "[[fault]]\nat = \"1s\"\ndo = { one_of = [{ crash = [\"primry\", \"server-0\"] }, { pause = \"random(2, backups)\" }] }",
+            "[[fault]]\nat = \"1s\"\n\
+             do = { one_of = [{ crash = [\"primry\", \"server-0\"] }, { pause = \"random(2, backups)\" }] }",
         ),
     ]);
-    insta::assert_snapshot!(said);
+    insta::assert_snapshot!(rendered);
 }
 
 #[test]
-fn what_the_system_finds_wrong_has_a_caret_too() {
+fn errors_in_parameters_and_arguments_point_into_the_file() {
     #[derive(serde::Deserialize, Debug)]
     #[serde(deny_unknown_fields)]
     #[allow(dead_code, reason = "read by serde alone")]
@@ -399,7 +409,7 @@ fn what_the_system_finds_wrong_has_a_caret_too() {
     struct Tuning {
         batch: u64,
     }
-    let said = |lines: &str| {
+    let render = |lines: &str| {
         let inline = lines.replace('\n', ", ");
         let scenario = scenario(&format!("{HEADER}{lines}\n[[workload]]\nname = \"mixed\"\nargs = {{ {inline} }}\n"));
         let plan = scenario.plan(0).unwrap();
@@ -410,18 +420,18 @@ fn what_the_system_finds_wrong_has_a_caret_too() {
         format!("{}\n\n{}\n", scenario.system_error(&plan, &system), scenario.workload_error(table, &args))
     };
     let all = ["srvers = 3", "servers = \"three\"", "servers = 3\ntuning = { bach = 1 }", "tuning = { batch = 1 }"];
-    let said = all.map(said).join("\n");
-    insta::assert_snapshot!(said);
+    let rendered = all.map(render).join("\n");
+    insta::assert_snapshot!(rendered);
 }
 
 #[test]
-fn a_file_that_cannot_be_read() {
+fn an_unreadable_file_is_reported() {
     let error = Scenario::load(std::path::Path::new("no/such/scenario.toml")).unwrap_err();
     insta::assert_snapshot!(error);
 }
 
 #[test]
-fn warnings_look_like_warnings() {
+fn warnings_and_errors_are_rendered_in_file_order() {
     let source = "a = 1\nb = 2\n";
     let problems = vec![Diagnostic::error("second").at(6..7), Diagnostic::warning("first").at(0..1).label("here")];
     let error = ScenarioError::new(Source::new("x.toml", source), problems);

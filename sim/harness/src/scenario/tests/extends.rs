@@ -22,11 +22,13 @@ fn load(files: &[(&str, &str)]) -> Result<Scenario, ScenarioError> {
     }
     let preset = "[system]\nname = 'programs'\nfiles.'/c'.include = 'clients/c.py'\n";
     let presets = Presets([(Path::new("etcd.toml"), preset), (Path::new("clients/c.py"), CLIENT)].into());
-    Scenario::of(&Draft::compose(Source::new(files[0].0, files[0].1), home.path(), &presets))
+    let (path, text) = files[0];
+    Scenario::of(&Draft::compose(Source::new(path, text), home.path(), &presets))
 }
 
+/// Loads the first of some files, and returns its composed text as a table.
 #[track_caller]
-fn whole(files: &[(&str, &str)]) -> Table {
+fn composed(files: &[(&str, &str)]) -> Table {
     load(files).unwrap_or_else(|error| panic!("{error}")).source().parse().unwrap()
 }
 
@@ -34,7 +36,7 @@ fn whole(files: &[(&str, &str)]) -> Table {
 #[track_caller]
 fn merged(base: &str, omitted: &str, own: &str) -> Table {
     let own = format!("extends = ['base.toml', {omitted}]\n{own}");
-    let mut table = whole(&[("own.toml", &own), ("base.toml", &format!("system.name = 'kv'\n{base}"))]);
+    let mut table = composed(&[("own.toml", &own), ("base.toml", &format!("system.name = 'kv'\n{base}"))]);
     table["system"].as_table_mut().unwrap().remove("name");
     table.retain(|_, value| value.as_table().is_none_or(|table| !table.is_empty()));
     table
@@ -47,8 +49,11 @@ fn an_extension_without_changes_has_the_plans_of_its_base() {
     for seed in 0..10 {
         let base = scenario(FULL).plan(seed).unwrap();
         for plan in [own.plan(seed).unwrap(), again.plan(seed).unwrap()] {
-            assert_eq!((&plan.draws, &plan.system, &plan.run), (&base.draws, &base.system, &base.run));
-            assert_eq!((plan.faults.len(), plan.workloads.len()), (base.faults.len(), base.workloads.len()));
+            assert_eq!(plan.draws, base.draws);
+            assert_eq!(plan.system, base.system);
+            assert_eq!(plan.run, base.run);
+            assert_eq!(plan.faults.len(), base.faults.len());
+            assert_eq!(plan.workloads.len(), base.workloads.len());
         }
     }
 }
@@ -117,7 +122,7 @@ fn keys_are_omitted_before_the_own_ones_are_added() {
 fn each_path_is_relative_to_the_file_that_has_it() {
     let own = "extends = '../b/base.toml'\nsystem.files.'/a'.one_of = [{ include = 'c.py' }]\nsystem.x.include = 'x'";
     let base = "extends = 'etcd'\nsystem.files.'/b'.include = 'c.py'";
-    let system = &whole(&[("a/own.toml", own), ("a/c.py", "a"), ("b/base.toml", base), ("b/c.py", "b")])["system"];
+    let system = &composed(&[("a/own.toml", own), ("a/c.py", "a"), ("b/base.toml", base), ("b/c.py", "b")])["system"];
     assert_eq!(system["files"]["/a"]["one_of"][0]["include"][1].as_str(), Some("a"));
     assert_eq!(system["files"]["/b"]["include"][1].as_str(), Some("b"));
     assert_eq!(system["files"]["/c"]["include"][1].as_str(), Some(CLIENT));
@@ -130,35 +135,63 @@ fn a_seed_may_have_64_bits() {
     assert_eq!(own.plan(0).unwrap().replay.unwrap().seed, u64::MAX);
 }
 
+/// Asserts that `own.toml` and `base.toml` with these texts have a single error, which is at `place` and contains
+/// `part`.
+#[track_caller]
+fn assert_one_error(own: &str, base: &str, place: &str, part: &str) {
+    let error = load(&[("own.toml", own), ("base.toml", base)]).unwrap_err();
+    let text = error.to_string();
+    let [diagnostic] = error.diagnostics() else { panic!("{text}") };
+
+    let found = error.place(diagnostic);
+    assert_eq!(format!("{}:{}:{}", found.path, found.line.unwrap(), found.column.unwrap()), place, "{text}");
+    assert!(text.contains(place) && text.contains(part), "{text}");
+    assert_eq!(error.path(), "own.toml");
+}
+
+#[test]
+fn an_invalid_extends_is_reported_at_its_value() {
+    let extends = |value: &str| format!("\nextends = {value}");
+    assert_one_error(&extends("'etdc'"), "", "own.toml:2:11", "did you mean `etcd`?");
+    assert_one_error(&extends("'none.toml'"), "", "own.toml:2:11", "cannot read `none.toml`");
+    assert_one_error(&extends("'/dev/zero'"), "", "own.toml:2:11", "not a regular file");
+    assert_one_error(&extends("[]"), "", "own.toml:2:11", "expected a preset or a path, found []");
+    assert_one_error(&extends("['etcd', 'base.toml']"), "", "own.toml:2:20", "one base");
+    assert_one_error(&extends("['etcd', '-system.fiels']"), "", "own.toml:2:20", "did you mean `files`?");
+    assert_one_error(&extends("['etcd', '-system.name.x']"), "", "own.toml:2:20", "has no key `system.name.x`");
+    assert_one_error(&extends("'./own.toml'"), "", "own.toml:2:11", "extends itself");
+    assert_one_error(&format!("extend = 'etcd'\n{HEADER}"), "", "own.toml:1:1", "did you mean `extends`?");
+}
+
 #[test]
 fn each_error_is_one_diagnostic_in_the_file_that_has_it() {
-    const BASE: &str = "extends = 'base.toml'\n";
-    let own = |rest: &str| format!("{BASE}{rest}");
-    let extends = |value: &str| format!("\nextends = {value}");
+    let own = |rest: &str| format!("extends = 'base.toml'\n{rest}");
     let fault = "[[fault]]\nname = 'cut'\nat = '1s'\n";
-    for (own, base, place, part) in [
-        (extends("'etdc'"), "", "own.toml:2:11", "did you mean `etcd`?"),
-        (extends("'none.toml'"), "", "own.toml:2:11", "cannot read `none.toml`"),
-        (extends("'/dev/zero'"), "", "own.toml:2:11", "not a regular file"),
-        (extends("[]"), "", "own.toml:2:11", "expected a preset or a path, found []"),
-        (extends("['etcd', 'base.toml']"), "", "own.toml:2:20", "one base"),
-        (extends("['etcd', '-system.fiels']"), "", "own.toml:2:20", "did you mean `files`?"),
-        (extends("['etcd', '-system.name.x']"), "", "own.toml:2:20", "has no key `system.name.x`"),
-        (extends("'./own.toml'"), "", "own.toml:2:11", "extends itself"),
-        (format!("extend = 'etcd'\n{HEADER}"), "", "own.toml:1:1", "did you mean `extends`?"),
-        (own(""), "\nextends = 'own.toml'", "base.toml:2:11", "`own.toml` extends itself"),
-        (own(""), "\n\nrun.main =", "base.toml:3:11", "not valid TOML"),
-        (own(""), "system.files.'/a'.include = 'none'", "base.toml:1:29", "cannot read `none`"),
-        (own("run.main = '1s'"), "extends = 'etcd'\nrun.quiet = 5", "base.toml:2:13", "quiet = 5"),
-        (own("run.main = '1s'"), "extends = 'etcd'\nrun.quite = '1s'", "base.toml:2:5", "did you mean `quiet`?"),
-        (own("run.main = 5"), "extends = 'etcd'\nrun.main = '1s'", "own.toml:2:12", "main = 5"),
-        (own(&format!("{fault}do.crahs = 'a'")), "extends = 'etcd'", "own.toml:5:4", "did you mean `crash`?"),
-        (own("run.main = '1ms'"), &format!("{HEADER}{fault}do.crash = 'a'"), "base.toml:5:6", "never happen"),
-    ] {
-        let error = load(&[("own.toml", &own), ("base.toml", base)]).unwrap_err();
-        let ([diagnostic], text) = (error.diagnostics(), error.to_string()) else { panic!("{error}") };
-        let found = error.place(diagnostic);
-        assert_eq!(format!("{}:{}:{}", found.path, found.line.unwrap(), found.column.unwrap()), place, "{text}");
-        assert!(text.contains(place) && text.contains(part) && error.path() == "own.toml", "{text}");
-    }
+
+    // Errors that are found while the base is read.
+    assert_one_error(&own(""), "\nextends = 'own.toml'", "base.toml:2:11", "`own.toml` extends itself");
+    assert_one_error(&own(""), "\n\nrun.main =", "base.toml:3:11", "not valid TOML");
+    assert_one_error(&own(""), "system.files.'/a'.include = 'none'", "base.toml:1:29", "cannot read `none`");
+
+    // Errors that are found in the merged scenario.
+    assert_one_error(&own("run.main = '1s'"), "extends = 'etcd'\nrun.quiet = 5", "base.toml:2:13", "quiet = 5");
+    assert_one_error(
+        &own("run.main = '1s'"),
+        "extends = 'etcd'\nrun.quite = '1s'",
+        "base.toml:2:5",
+        "did you mean `quiet`?",
+    );
+    assert_one_error(&own("run.main = 5"), "extends = 'etcd'\nrun.main = '1s'", "own.toml:2:12", "main = 5");
+    assert_one_error(
+        &own(&format!("{fault}do.crahs = 'a'")),
+        "extends = 'etcd'",
+        "own.toml:5:4",
+        "did you mean `crash`?",
+    );
+    assert_one_error(
+        &own("run.main = '1ms'"),
+        &format!("{HEADER}{fault}do.crash = 'a'"),
+        "base.toml:5:6",
+        "never happen",
+    );
 }

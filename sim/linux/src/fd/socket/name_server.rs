@@ -43,14 +43,47 @@ const AUTHORITATIVE: u16 = 0x0400;
 const TRUNCATED: u16 = 0x0200;
 const RECURSION_DESIRED: u16 = 0x0100;
 const RECURSION_AVAILABLE: u16 = 0x0080;
+const NO_ERROR: u16 = 0;
 const SERVER_FAILURE: u16 = 2;
 const NAME_ERROR: u16 = 3;
 
 /// The bits that mark a name as a pointer to an offset in the message: see section 4.1.4 of RFC 1035.
 const POINTER: u16 = 0xC000;
 
-/// The type and the data of a resource record.
-type Record = (u16, Vec<u8>);
+/// A resource record of the name in a question.
+#[derive(PartialEq)]
+struct Record {
+    kind: u16,
+    data: Vec<u8>,
+}
+
+impl Record {
+    /// The record in the wire format. Its name is a pointer to the name in the question.
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = encode_words(&[POINTER | HEADER as u16, self.kind, INTERNET]);
+        bytes.extend(TIME_TO_LIVE.to_be_bytes());
+        bytes.extend(with_length(&self.data));
+        bytes
+    }
+}
+
+/// A query with its first question.
+struct Query<'a> {
+    id: u16,
+    flags: u16,
+    /// The name that is asked for, in lower case.
+    name: String,
+    /// The type of the records that are asked for.
+    kind: u16,
+    /// The question in the wire format, which the response repeats.
+    question: &'a [u8],
+}
+
+/// The result of a lookup.
+struct Answer {
+    response_code: u16,
+    records: Vec<Record>,
+}
 
 seedbed_core::node_local! {
     static IS_STARTED: Cell<bool> = Cell::new(false);
@@ -106,9 +139,9 @@ async fn until_ready<T>(socket: &Socket, events: Events, mut attempt: impl FnMut
 async fn serve_datagrams(socket: Socket) {
     loop {
         let mut query = Vec::new();
-        if let Ok(received) = until_ready(&socket, IN, || socket.recv(MAX_MESSAGE, false, &mut query)).await
-            && let Some(response) = respond(&query, MAX_DATAGRAM)
-        {
+        let received = until_ready(&socket, IN, || socket.recv(MAX_MESSAGE, false, &mut query)).await;
+        let Ok(received) = received else { continue };
+        if let Some(response) = respond(&query, MAX_DATAGRAM) {
             // The resolver repeats a query whose response is lost.
             _ = socket.send(&response, received.from());
         }
@@ -116,74 +149,125 @@ async fn serve_datagrams(socket: Socket) {
 }
 
 /// Answers the queries of a TCP connection, until it ends. Two bytes of length precede each message.
-async fn serve_connection(socket: Socket) -> Option<()> {
+async fn serve_connection(socket: Socket) -> Result<()> {
     let mut input = Vec::new();
-    while until_ready(&socket, IN, || socket.recv(MAX_MESSAGE, false, &mut input)).await.ok()?.len > 0 {
-        while let Some((len, rest)) = input.split_first_chunk()
-            && let Some(query) = rest.get(..u16::from_be_bytes(*len).into())
-        {
-            let response = respond(query, MAX_MESSAGE);
-            input.drain(..len.len() + query.len());
-            let Some(response) = response else { continue };
-            let mut output = [&(response.len() as u16).to_be_bytes(), &response[..]].concat();
+    loop {
+        let received = until_ready(&socket, IN, || socket.recv(MAX_MESSAGE, false, &mut input)).await?;
+        if received.len == 0 {
+            return Ok(());
+        }
+
+        while let Some(query) = take_message(&mut input) {
+            let Some(response) = respond(&query, MAX_MESSAGE) else { continue };
+            let mut output = with_length(&response);
             while !output.is_empty() {
-                let sent = until_ready(&socket, OUT, || socket.send(&output, None)).await.ok()?;
+                let sent = until_ready(&socket, OUT, || socket.send(&output, None)).await?;
                 output.drain(..sent);
             }
         }
     }
-    Some(())
+}
+
+/// Removes the first message from the input of a connection, if all of that message has arrived.
+fn take_message(input: &mut Vec<u8>) -> Option<Vec<u8>> {
+    let start = size_of::<u16>();
+    let end = start + usize::from(word_at(input, 0)?);
+    let message = input.get(start..end)?.to_vec();
+    input.drain(..end);
+    Some(message)
+}
+
+fn parse_query(message: &[u8]) -> Option<Query<'_>> {
+    let id = word_at(message, 0)?;
+    let flags = word_at(message, 2)?;
+
+    // The name is a sequence of labels, each preceded by its length. An empty label ends it.
+    let mut labels = Vec::new();
+    let mut offset = HEADER;
+    loop {
+        let len = usize::from(*message.get(offset)?);
+        offset += 1;
+        if len == 0 {
+            break;
+        }
+        let label = message.get(offset..offset + len)?;
+        labels.push(String::from_utf8_lossy(label).to_ascii_lowercase());
+        offset += len;
+    }
+
+    // The type and the class, of two bytes each, end the question.
+    let kind = word_at(message, offset)?;
+    let question = message.get(HEADER..offset + 4)?;
+    Some(Query { id, flags, name: labels.join("."), kind, question })
 }
 
 /// The response to a query, of at most `limit` bytes. A malformed query gets none, and neither does a stalled one.
-fn respond(query: &[u8], limit: usize) -> Option<Vec<u8>> {
-    let word = |at: usize| Some(u16::from_be_bytes(*query.get(at..)?.first_chunk()?));
-    // The name in the question is a sequence of labels, each preceded by its length.
-    let mut labels = Vec::new();
-    let mut at = HEADER;
-    while let len @ 1.. = usize::from(*query.get(at)?) {
-        labels.push(String::from_utf8_lossy(query.get(at + 1..at + 1 + len)?).to_ascii_lowercase());
-        at += 1 + len;
-    }
-    // The type and the class follow the empty label that ends the name.
-    let wanted = word(at + 1)?;
-    let question = query.get(HEADER..at + 5)?;
-
-    let (code, known) = look_up(&labels.join("."))?;
-    let mut flags = RESPONSE | AUTHORITATIVE | RECURSION_AVAILABLE | (word(2)? & RECURSION_DESIRED) | code;
-
-    let mut answers = Vec::new();
-    for (kind, data) in known.into_iter().filter(|(kind, _)| [*kind, ANY].contains(&wanted)) {
-        // The name is a pointer to that of the question.
-        let start = [POINTER | HEADER as u16, kind, INTERNET].map(u16::to_be_bytes).concat();
-        answers.push([&start[..], &TIME_TO_LIVE.to_be_bytes(), &(data.len() as u16).to_be_bytes(), &data].concat());
-    }
+fn respond(message: &[u8], limit: usize) -> Option<Vec<u8>> {
+    let query = parse_query(message)?;
+    let Answer { response_code, records } = look_up(&query.name)?;
+    let wanted = records.iter().filter(|record| query.kind == record.kind || query.kind == ANY);
+    let mut answers: Vec<Vec<u8>> = wanted.map(Record::encode).collect();
+    let mut flags = RESPONSE | AUTHORITATIVE | RECURSION_AVAILABLE | (query.flags & RECURSION_DESIRED) | response_code;
 
     // A resolver repeats the query over TCP if the response is marked as truncated.
-    if HEADER + question.len() + answers.iter().map(Vec::len).sum::<usize>() > limit {
+    let answers_len: usize = answers.iter().map(Vec::len).sum();
+    if HEADER + query.question.len() + answers_len > limit {
         flags |= TRUNCATED;
         answers.clear();
     }
-    // The id of the query, the flags, and the numbers of questions, answers, authority records and additional records.
-    let header = [word(0)?, flags, 1, answers.len() as u16, 0, 0].map(u16::to_be_bytes).concat();
-    Some([&header[..], question, &answers.concat()].concat())
+
+    // The header ends with the numbers of questions, answers, authority records and additional records.
+    let mut response = encode_words(&[query.id, flags, 1, answers.len() as u16, 0, 0]);
+    response.extend(query.question);
+    response.extend(answers.concat());
+    Some(response)
 }
 
-/// The response code and the records of a name, as the fault `dns` leaves them. A stalled lookup has neither.
-fn look_up(name: &str) -> Option<(u16, Vec<Record>)> {
+/// Looks a name up, subject to the fault `dns`. Returns `None` if that fault stalls the lookup.
+fn look_up(name: &str) -> Option<Answer> {
     let fault = world::with(|world| world.dns_fault());
-    let known = records(name, fault == Some(DnsAnswer::Stale));
-    let (outcome, effect) = match fault {
-        Some(DnsAnswer::Fail) => (Some((SERVER_FAILURE, Vec::new())), "fails"),
-        Some(DnsAnswer::Stall) => (None, "gets no answer"),
-        Some(DnsAnswer::Stale) if known != records(name, false) => (Some((0, known)), "returns an old address"),
-        _ => return Some((if known.is_empty() { NAME_ERROR } else { 0 }, known)),
-    };
+    let records = find_records(name, fault == Some(DnsAnswer::Stale));
+    match fault {
+        Some(DnsAnswer::Fail) => {
+            note_fault(name, "fails");
+            Some(Answer { response_code: SERVER_FAILURE, records: Vec::new() })
+        }
+        Some(DnsAnswer::Stall) => {
+            note_fault(name, "gets no answer");
+            None
+        }
+        // A stale answer counts as a fault only if it differs from the current one.
+        Some(DnsAnswer::Stale) if records != find_records(name, false) => {
+            note_fault(name, "returns an old address");
+            Some(Answer { response_code: NO_ERROR, records })
+        }
+        _ if records.is_empty() => Some(Answer { response_code: NAME_ERROR, records }),
+        _ => Some(Answer { response_code: NO_ERROR, records }),
+    }
+}
+
+/// Counts and traces a lookup that the fault `dns` has affected.
+fn note_fault(name: &str, effect: &str) {
     world::with(|world| {
         world.effects.dns_faulted += 1;
         world.record(world.kernel.here(), Kind::Fault, |_| format!("the lookup of {} {effect}", name.escape_debug()));
     });
-    outcome
+}
+
+fn word_at(message: &[u8], offset: usize) -> Option<u16> {
+    let bytes = message.get(offset..)?.first_chunk()?;
+    Some(u16::from_be_bytes(*bytes))
+}
+
+fn encode_words(words: &[u16]) -> Vec<u8> {
+    words.iter().flat_map(|word| word.to_be_bytes()).collect()
+}
+
+/// The data, preceded by two bytes with its length.
+fn with_length(data: &[u8]) -> Vec<u8> {
+    let mut bytes = encode_words(&[data.len() as u16]);
+    bytes.extend(data);
+    bytes
 }
 
 /// A name in the wire format: each label is preceded by its length, and an empty label ends the name.
@@ -196,9 +280,9 @@ fn encode_name(name: &str) -> Vec<u8> {
     bytes
 }
 
-/// The type and the data of each record of a name. As in `/etc/hosts`, a node has only its IPv4 address. The name of a
-/// role stands for all of its nodes, whether they are up or not.
-fn records(name: &str, is_stale: bool) -> Vec<Record> {
+/// The records of a name. As in `/etc/hosts`, a node has only its IPv4 address. The name of a role stands for all of
+/// its nodes, whether they are up or not. With `is_stale`, a node that has moved is listed with its former address.
+fn find_records(name: &str, is_stale: bool) -> Vec<Record> {
     // A reverse lookup asks for a name such as `4.3.2.1.in-addr.arpa`, which stands for the address 1.2.3.4.
     let reversed = name.strip_suffix(".in-addr.arpa").and_then(|octets| octets.parse::<Ipv4Addr>().ok());
     let address = reversed.map(|reversed| Ipv4Addr::from_bits(reversed.to_bits().swap_bytes()));
@@ -207,15 +291,20 @@ fn records(name: &str, is_stale: bool) -> Vec<Record> {
 
     let mut records = Vec::new();
     if is_name("localhost") {
-        records.push((A, Ipv4Addr::LOCALHOST.octets().to_vec()));
+        records.push(Record { kind: A, data: Ipv4Addr::LOCALHOST.octets().to_vec() });
     }
     world::with(|world| {
         for node in &world.nodes {
-            if is_name(&node.name) || aliased.as_ref().map_or(is_name(&node.role), |nodes| nodes.contains(&node.id)) {
-                let host = node.former_host.filter(|_| is_stale).unwrap_or(node.host);
-                records.push((A, host.ip().octets().to_vec()));
+            // An alias hides a role of the same name.
+            let is_member = match &aliased {
+                Some(nodes) => nodes.contains(&node.id),
+                None => is_name(&node.role),
+            };
+            if is_name(&node.name) || is_member {
+                let host = if is_stale { node.former_host.unwrap_or(node.host) } else { node.host };
+                records.push(Record { kind: A, data: host.ip().octets().to_vec() });
             } else if address == Some(node.host.ip()) {
-                records.push((PTR, encode_name(&node.name)));
+                records.push(Record { kind: PTR, data: encode_name(&node.name) });
             }
         }
     });

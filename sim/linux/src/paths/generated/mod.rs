@@ -8,10 +8,14 @@
 //! | `system` | what `/proc` and `/sys` say about the node |
 //! | `net` | the tables of sockets, interfaces and routes in `/proc/net` |
 //! | `process` | `/proc/PID` |
+//! | `status` | the files `stat` and `status` in that directory |
+//! | `maps` | the files that describe the memory of a process |
 
 mod etc;
+mod maps;
 mod net;
 mod process;
+mod status;
 mod system;
 
 use super::{Resolved, below, next_name};

@@ -1,5 +1,9 @@
 //! The table of system calls, with one row for each call. A call without a row is declined with `ENOSYS`.
 //!
+//! A row has the form `LEVEL name(parameters) => handler;`. The level is a variant of [`Support`]. The
+//! [type](super::arguments) of a parameter says how it is read from its register, and how the trace shows it. The
+//! handler is an expression, in which `thread` is the calling thread.
+//!
 //! The doc comment of a row becomes its note in `system-calls.md`. The note also applies to any following rows of the
 //! same level that have no comment, unless they are `Full`.
 
@@ -439,10 +443,10 @@ table! {
         Full setpgid(process: i32, group: i32) => pid::setpgid(thread, process, group);
         Full setsid() => pid::setsid(thread);
         /// A program runs as user 1000 and group 1000, unless it is given another user.
-        Full getuid() => Ok(User.of(thread).real);
-        Full getgid() => Ok(Group.of(thread).real);
-        Full geteuid() => Ok(User.of(thread).effective);
-        Full getegid() => Ok(Group.of(thread).effective);
+        Full getuid() => Ok(User.ids(thread).real);
+        Full getgid() => Ok(Group.ids(thread).real);
+        Full geteuid() => Ok(User.ids(thread).effective);
+        Full getegid() => Ok(Group.ids(thread).effective);
         Full getresuid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>)
             => credentials::getresid(thread, User, [real, effective, saved]);
         Full getresgid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>)

@@ -173,7 +173,7 @@ fn two_of_three_may_rot_and_the_third_only_when_one_was_written_again() {
 }
 
 #[test]
-fn so_it_is_with_every_fault_that_damages() {
+fn the_budget_applies_to_every_fault_that_damages_data() {
     for (third, refused) in [
         ("bad_sectors = { nodes = \"copy-2\" }", true),
         ("wipe = \"copy-2\"", true),
@@ -220,13 +220,13 @@ fn a_system_hears_of_a_disk_that_is_lost_while_its_node_is_down() {
 }
 
 #[test]
-fn a_quorum_is_a_group_of_each_two() {
+fn only_one_of_three_disks_may_rot_if_two_must_stay_whole() {
     let rules = [(500, ROT[0]), (600, ROT[1]), (700, ROT[0])];
     assert_eq!(happened("whole = 2", "", &rules), "1 3");
 }
 
 #[test]
 fn a_scenario_may_do_without_protection() {
-    let report = run("", "protect = false", &[(500, ROT[0]), (600, ROT[1]), (700, ROT[2])]);
+    let report = run("", "protect_data = false", &[(500, ROT[0]), (600, ROT[1]), (700, ROT[2])]);
     assert_eq!((report.counters["bit_rot"], report.counters["disk.rotten"], report.skipped_faults.len()), (3, 3, 0));
 }

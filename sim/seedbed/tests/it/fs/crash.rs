@@ -1,4 +1,7 @@
-//! Crash consistency: what a crash may leave of unsynced data. Each allowed outcome occurs, and no other.
+//! Crash consistency: each allowed outcome of a power loss occurs for unsynced data, and no other outcome does.
+//!
+//! A test builds a [`Crash`] from two functions: one writes before the crash, and the other describes the disk after
+//! it. That description is the *outcome*. It is usually the text of a file, or one letter for each of its [`sectors`].
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,11 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use seedbed::fault::Fault;
-use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss, OpenOptions, crash_image, durable_bytes};
+use seedbed::fs::{self, CrashState, DiskConfig, DiskPatch, File, Loss, OpenOptions, crash_state, durable_bytes};
 use seedbed::{Latency, Sim, Simulation, Time, node, simulate, task, time};
 
-/// The seeds of a whole search, and those of a sample.
+/// The number of seeds within which each allowed outcome must occur.
 const SEEDS: u64 = 1_000;
+/// The number of seeds that `cargo test` checks for forbidden outcomes.
 const FEW: u64 = 25;
 const SECTOR: usize = 512;
 
@@ -21,28 +25,28 @@ pub(super) fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// The code of a node, which returns what it has found if it has looked.
+/// The main function of the node. It returns `None` before the crash, and the outcome after it.
 type Code = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<String>>>> + Send + Sync>;
 
 /// An experiment in which a node writes, crashes after 100 ms, and looks at its disk in the next incarnation.
 pub(super) struct Crash {
     disk: DiskConfig,
     code: Code,
-    /// Other properties of the disk between 50 and 80 ms. The crash then comes at 180 ms.
+    /// A fault that changes the properties of the disk between 50 and 80 ms. The crash then comes at 180 ms.
     patch: Option<DiskPatch>,
 }
 
-/// Runs `first` before the crash, and `look` after it.
+/// An experiment that runs `write` before the crash, and gets its outcome from `inspect` after the reboot.
 pub(super) fn after_crash(
-    first: impl AsyncFn() + Copy + Send + Sync + 'static,
-    look: impl AsyncFn() -> String + Copy + Send + Sync + 'static,
+    write: impl AsyncFn() + Copy + Send + Sync + 'static,
+    inspect: impl AsyncFn() -> String + Copy + Send + Sync + 'static,
 ) -> Crash {
     let code: Code = Arc::new(move || {
         Box::pin(async move {
             if node::incarnation() > 1 {
-                return Some(look().await);
+                return Some(inspect().await);
             }
-            first().await;
+            write().await;
             None
         })
     });
@@ -50,6 +54,7 @@ pub(super) fn after_crash(
 }
 
 impl Crash {
+    /// Sets the number of bytes that the disk writes atomically.
     pub(super) fn with_unit(self, atomic: u16) -> Crash {
         Crash { disk: DiskConfig { atomic, ..self.disk }, ..self }
     }
@@ -62,7 +67,7 @@ impl Crash {
         Crash { patch: Some(DiskPatch { lying_sync: Some(true), ..DiskPatch::default() }), ..self }
     }
 
-    /// What the node finds after the crash.
+    /// Runs the experiment with one seed, and returns the outcome.
     pub(super) fn outcome(&self, seed: u64) -> String {
         let disk = DiskConfig { sync: Latency::Constant(Time::new(ms(10))), ..self.disk };
         let run = Simulation::builder().seed(seed).disks(disk).build().unwrap().run(|sim| {
@@ -74,6 +79,7 @@ impl Crash {
                 let code = code();
                 async move { drop(log.replace(code.await)) }
             });
+
             if let Some(patch) = self.patch {
                 sim.run_for(ms(50));
                 let _injected = sim.inject(Fault::Disk { nodes: vec![node], files: None, set: Box::new(patch) });
@@ -87,7 +93,7 @@ impl Crash {
         });
         let run = run.unwrap();
         assert_eq!(run.failures, [], "seed {seed}");
-        run.value.expect("it looked")
+        run.value.expect("the node has inspected its disk")
     }
 
     /// The outcomes of a sample of seeds, and how often each occurred.
@@ -108,25 +114,26 @@ impl Crash {
         found
     }
 
-    /// All of these happen.
+    /// Asserts that each of these outcomes occurs with some seed.
     #[track_caller]
     pub(super) fn may_leave(&self, outcomes: &[&str]) {
         seeds::reach(outcomes, SEEDS, |seed| [self.outcome(seed)]);
     }
 
-    /// Some outcome of this kind happens.
+    /// Asserts that some seed has an outcome that satisfies the predicate. The seed is recorded under the name `kind`.
     #[track_caller]
     pub(super) fn may_leave_some(&self, kind: &str, is_of_kind: impl Fn(&str) -> bool) {
         seeds::find(kind, SEEDS, |seed| is_of_kind(&self.outcome(seed)).then_some(()));
     }
 }
 
-/// All of these happen, and nothing else.
+/// Asserts that each of these outcomes occurs with some seed, and that a sample of seeds has no other outcome.
 #[track_caller]
-pub(super) fn exactly(crash: &Crash, outcomes: &[&str]) {
+pub(super) fn assert_outcomes(crash: &Crash, outcomes: &[&str]) {
     seeds::exactly(outcomes, FEW, SEEDS, |seed| [crash.outcome(seed)]);
 }
 
+/// Creates a file with these contents, without a sync.
 pub(super) async fn put(path: &str, data: &[u8]) -> File {
     let file = File::create(path).await.unwrap();
     file.write_all_at(data, 0).await.unwrap();
@@ -137,107 +144,111 @@ async fn open(path: &str) -> File {
     OpenOptions::new().read(true).write(true).open(path).await.unwrap()
 }
 
-/// A durable file with a durable directory entry.
+/// Creates a file in the root directory, and syncs both.
 pub(super) async fn durable(path: &str, data: &[u8]) -> File {
     put(path, data).await.sync_all().await.unwrap();
     fs::sync_dir("").await.unwrap();
     open(path).await
 }
 
-fn shown(read: io::Result<Vec<u8>>) -> String {
+/// The bytes as text with `.` for each zero, or the kind of the error.
+fn text_or_error(read: io::Result<Vec<u8>>) -> String {
     match read {
         Ok(bytes) => String::from_utf8_lossy(&bytes).replace('\0', "."),
         Err(error) => format!("{:?}", error.kind()),
     }
 }
 
-pub(super) async fn text(path: &str) -> String {
-    shown(fs::read(path).await)
+pub(super) async fn read_text(path: &str) -> String {
+    text_or_error(fs::read(path).await)
 }
 
-/// What each sector is made of: `AAB.` is two of As, one of Bs, one of zeros; `?` is garbage.
+/// Describes each sector by one character: the letter that fills it, `.` for zeros, or `?` for anything else.
 pub(super) fn sectors(bytes: &[u8]) -> String {
-    let one = |sector: &[u8]| match sector[0] {
-        first if sector.iter().any(|&byte| byte != first) => '?',
+    let describe = |sector: &[u8]| match sector[0] {
+        byte if sector.iter().any(|&other| other != byte) => '?',
         0 => '.',
         letter if letter.is_ascii_alphabetic() => char::from(letter),
         _ => '?',
     };
-    bytes.chunks(SECTOR).map(one).collect()
+    bytes.chunks(SECTOR).map(describe).collect()
 }
 
-pub(super) async fn look(path: &str) -> String {
+/// Reads a file, and returns its [`sectors`] or the kind of the error.
+pub(super) async fn read_sectors(path: &str) -> String {
     fs::read(path).await.map_or_else(|error| format!("{:?}", error.kind()), |bytes| sectors(&bytes))
 }
 
 #[test]
 fn a_file_that_was_synced_may_be_gone_if_its_directory_was_not() {
-    let found = after_crash(async || drop(put("f", b"synced").await.sync_all().await), async || text("f").await);
-    exactly(&found, &["NotFound", "synced"]);
+    let crash = after_crash(async || drop(put("f", b"synced").await.sync_all().await), async || read_text("f").await);
+    assert_outcomes(&crash, &["NotFound", "synced"]);
 }
 
 #[test]
 fn a_directory_that_was_synced_may_be_gone_if_the_one_above_was_not() {
-    let first = async || {
+    let write = async || {
         fs::create_dir("d").await.unwrap();
         put("d/f", b"synced").await.sync_all().await.unwrap();
         fs::sync_dir("d").await.unwrap();
     };
-    exactly(&after_crash(first, async || text("d/f").await), &["NotFound", "synced"]);
+    assert_outcomes(&after_crash(write, async || read_text("d/f").await), &["NotFound", "synced"]);
 }
 
 #[test]
 fn a_rename_without_a_sync_may_leave_an_empty_file() {
-    let first = async || {
+    let write = async || {
         durable("f", b"old").await;
         put("new", b"NEW").await;
         fs::rename("new", "f").await.unwrap();
     };
-    let found = after_crash(first, async || text("f").await);
+    let crash = after_crash(write, async || read_text("f").await);
     let usual = ["old", "", "NEW", "..."];
-    found.may_leave(&usual);
-    found.may_leave_some("garbage", |outcome| !usual.contains(&outcome));
+    crash.may_leave(&usual);
+    crash.may_leave_some("garbage", |outcome| !usual.contains(&outcome));
+
     // Directory entries and data are independent: the new file may still be at its old path.
-    let both = after_crash(first, async || format!("{:?}", super::names::sorted("").await.unwrap()));
-    exactly(&both, &[r#"["f", "new"]"#, r#"["f"]"#]);
+    let both = after_crash(write, async || format!("{:?}", super::names::sorted("").await.unwrap()));
+    assert_outcomes(&both, &[r#"["f", "new"]"#, r#"["f"]"#]);
 }
 
 #[test]
 fn a_rename_never_loses_its_file_and_a_move_may_keep_both_names() {
-    let first = async || {
+    let write = async || {
         durable("f", b"old").await;
         durable("g", b"new").await;
         fs::create_dir("d").await.unwrap();
         fs::rename("g", "f").await.unwrap();
         fs::rename("f", "d/f").await.unwrap();
     };
-    let look = async || {
+    let inspect = async || {
         let mut all = String::new();
         for path in ["f", "g", "d/f"] {
-            all += &format!("{path}={} ", text(path).await);
+            all += &format!("{path}={} ", read_text(path).await);
         }
         all.replace("NotFound", "-")
     };
-    exactly(
-        &after_crash(first, look),
+    assert_outcomes(
+        &after_crash(write, inspect),
         &["f=old g=new d/f=- ", "f=new g=- d/f=new ", "f=old g=new d/f=new ", "f=new g=- d/f=- ", "f=- g=- d/f=new "],
     );
 }
 
 #[test]
 fn directories_move_and_their_trees_are_never_lost() {
-    let first = async || {
+    let write = async || {
         fs::create_dir_all("a/b").await.unwrap();
         put("a/b/f", b"x").await.sync_all().await.unwrap();
         for dir in ["a/b", "a", ""] {
             fs::sync_dir(dir).await.unwrap();
         }
-        // Inside out.
+
+        // The child becomes the parent.
         fs::rename("a/b", "b").await.unwrap();
         fs::rename("a", "b/a").await.unwrap();
         fs::rename("b/f", "b/a/f").await.unwrap();
     };
-    let look = async || {
+    let inspect = async || {
         let mut all = Vec::new();
         for path in ["a/b/f", "b/f", "b/a/f"] {
             if fs::try_exists(path).await.unwrap() {
@@ -250,12 +261,12 @@ fn directories_move_and_their_trees_are_never_lost() {
         }
         all.join(" ")
     };
-    exactly(&after_crash(first, look), &["a/b/f", "a/f", "b/f", "b/a/f", "b/f b/a/f"]);
+    assert_outcomes(&after_crash(write, inspect), &["a/b/f", "a/f", "b/f", "b/a/f", "b/f b/a/f"]);
 }
 
 #[test]
-fn what_was_moved_out_of_a_directory_is_not_lost_with_it() {
-    let first = async || {
+fn a_file_moved_out_of_a_directory_is_not_lost_with_it() {
+    let write = async || {
         fs::create_dir("d").await.unwrap();
         put("d/f", b"x").await.sync_all().await.unwrap();
         fs::sync_dir("d").await.unwrap();
@@ -263,57 +274,57 @@ fn what_was_moved_out_of_a_directory_is_not_lost_with_it() {
         fs::rename("d/f", "f").await.unwrap();
         fs::remove_dir("d").await.unwrap();
     };
-    let look = async || format!("{} {}", text("f").await, text("d/f").await);
-    exactly(&after_crash(first, look), &["NotFound x", "x NotFound", "x x"]);
+    let inspect = async || format!("{} {}", read_text("f").await, read_text("d/f").await);
+    assert_outcomes(&after_crash(write, inspect), &["NotFound x", "x NotFound", "x x"]);
 }
 
 #[test]
 fn a_tail_that_was_not_synced_may_be_missing_zero_or_garbage() {
-    let first = async || {
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         durable("other", &[b'O'; 4 * SECTOR]).await;
         file.append(&[b'B'; 2 * SECTOR]).await.unwrap();
     };
-    let found = after_crash(first, async || look("f").await);
-    found.may_leave(&["A", "ABB", "AB", "A..", "AB.", "A.B", "A?B", "AOB"]);
-    let found = found.sample();
+    let crash = after_crash(write, async || read_sectors("f").await);
+    crash.may_leave(&["A", "ABB", "AB", "A..", "AB.", "A.B", "A?B", "AOB"]);
+    let found = crash.sample();
     assert!(found.keys().all(|outcome| outcome.starts_with('A') && outcome.len() <= 3), "{found:?}");
 }
 
 #[test]
 fn a_write_may_be_torn_between_sectors_and_never_within_one() {
-    let first = async || {
+    let write = async || {
         let file = durable("f", &[b'A'; 3 * SECTOR]).await;
         file.write_all_at(&[b'B'; 3 * SECTOR], 0).await.unwrap();
     };
-    let found = after_crash(first, async || look("f").await);
-    exactly(&found, &["AAA", "AAB", "ABA", "ABB", "BAA", "BAB", "BBA", "BBB"]);
+    let crash = after_crash(write, async || read_sectors("f").await);
+    assert_outcomes(&crash, &["AAA", "AAB", "ABA", "ABB", "BAA", "BAB", "BBA", "BBB"]);
 }
 
 #[test]
-fn a_sector_may_be_as_it_was_in_the_middle() {
-    let first = async || {
+fn a_sector_may_keep_an_intermediate_version() {
+    let write = async || {
         let log = durable("log", b"").await;
         for record in [b"one ", b"two ", b"tri "] {
             log.append(record).await.unwrap();
         }
     };
-    let found = after_crash(first, async || text("log").await);
-    found.may_leave(&["", "one two tri ", "one two ....", "one ........", "............"]);
+    let crash = after_crash(write, async || read_text("log").await);
+    crash.may_leave(&["", "one two tri ", "one two ....", "one ........", "............"]);
 }
 
 #[test]
-fn writes_come_through_in_any_order_and_in_order_too() {
-    let first = async || {
+fn unsynced_writes_survive_in_any_order_but_mostly_in_order() {
+    let write = async || {
         let file = durable("f", &[b'A'; 3 * SECTOR]).await;
         for (i, letter) in (0..).zip(b"BCD") {
             file.write_all_at(&[*letter; SECTOR], i * SECTOR as u64).await.unwrap();
         }
     };
-    let found = after_crash(first, async || look("f").await);
-    exactly(&found, &["AAA", "AAD", "ACA", "ACD", "BAA", "BAD", "BCA", "BCD"]);
+    let crash = after_crash(write, async || read_sectors("f").await);
+    assert_outcomes(&crash, &["AAA", "AAD", "ACA", "ACD", "BAA", "BAD", "BCA", "BCD"]);
     if seeds::is_search() {
-        let found = found.sample();
+        let found = crash.sample();
         let in_order = ["AAA", "BAA", "BCA", "BCD"].iter().map(|outcome| found[*outcome]).sum::<u64>();
         assert!(in_order > SEEDS / 2, "{found:?}");
     }
@@ -321,18 +332,18 @@ fn writes_come_through_in_any_order_and_in_order_too() {
 
 #[test]
 fn growth_is_durable_with_the_data() {
-    let first = async || {
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         file.append(&[b'B'; SECTOR]).await.unwrap();
         file.set_len(3 * SECTOR as u64).await.unwrap();
         file.sync_data().await.unwrap();
     };
-    exactly(&after_crash(first, async || look("f").await), &["AB."]);
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await), &["AB."]);
 }
 
 #[test]
 fn a_sync_covers_what_was_written_before_it_and_no_more() {
-    let first = async || {
+    let write = async || {
         let file = durable("f", &[b'A'; 2 * SECTOR]).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         let other = file.clone();
@@ -342,12 +353,12 @@ fn a_sync_covers_what_was_written_before_it_and_no_more() {
         });
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash(first, async || look("f").await), &["BA", "BC", "CA", "CC"]);
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await), &["BA", "BC", "CA", "CC"]);
 }
 
 #[test]
 fn syncs_of_one_file_follow_each_other() {
-    let first = async || {
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         let begun = time::now();
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
@@ -361,43 +372,47 @@ fn syncs_of_one_file_follow_each_other() {
         second.await.unwrap();
         assert!((ms(20)..ms(21)).contains(&begun.elapsed()), "{:?}", begun.elapsed());
     };
-    exactly(&after_crash(first, async || look("f").await), &["C"]);
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await), &["C"]);
 }
 
 #[test]
-fn a_crash_during_a_sync_makes_nothing_certain() {
-    let first = async || {
+fn a_sync_interrupted_by_a_crash_guarantees_nothing() {
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         time::sleep(ms(95).saturating_sub(Duration::from_nanos(time::now().as_nanos()))).await;
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash(first, async || look("f").await), &["A", "B"]);
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await), &["A", "B"]);
 }
 
 #[test]
-fn a_sync_that_nobody_waits_for_makes_nothing_certain() {
-    let first = async || {
+fn a_cancelled_sync_guarantees_nothing() {
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         let cancelled = time::timeout(ms(5), file.sync_all()).await;
         assert!(cancelled.is_err());
-        // Nor does it stand in the way of the next one.
+
+        // The cancelled sync does not block later ones.
         durable("g", b"x").await;
         time::sleep(ms(20)).await;
     };
-    exactly(&after_crash(first, async || look("f").await), &["A", "B"]);
-    let first = async || {
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await), &["A", "B"]);
+
+    // A later sync of the same file does make the data durable.
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         let _ = time::timeout(ms(5), file.sync_all()).await;
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash(first, async || look("f").await), &["B"]);
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await), &["B"]);
 }
 
-/// A sync fails, the next one succeeds, and a file says what the cache showed in between.
-async fn first_fails() {
+/// Overwrites `f` with a sync that fails, and then syncs again with success. The file `cached` records what a read
+/// returned between the two syncs.
+async fn fail_one_sync() {
     let file = durable("f", &[b'A'; 2 * SECTOR]).await;
     time::sleep(ms(30)).await;
     file.write_all_at(&[b'B'; 2 * SECTOR], 0).await.unwrap();
@@ -413,14 +428,14 @@ async fn first_fails() {
 
 #[test]
 fn after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds() {
-    let look = async || format!("{} then {}", text("cached").await, look("f").await);
-    let found = after_crash(first_fails, look).with_failing_syncs();
-    exactly(&found, &["BB then AA", "BB then AB", "BB then BA", "AA then AA", "AB then AB", "BA then BA"]);
+    let inspect = async || format!("{} then {}", read_text("cached").await, read_sectors("f").await);
+    let crash = after_crash(fail_one_sync, inspect).with_failing_syncs();
+    assert_outcomes(&crash, &["BB then AA", "BB then AB", "BB then BA", "AA then AA", "AB then AB", "BA then BA"]);
 }
 
 #[test]
-fn what_a_failed_sync_dropped_is_durable_when_it_was_written_again() {
-    let first = async || {
+fn data_dropped_by_a_failed_sync_is_durable_after_a_rewrite() {
+    let write = async || {
         let file = durable("f", &[b'A'; 2 * SECTOR]).await;
         time::sleep(ms(30)).await;
         file.write_all_at(&[b'B'; 2 * SECTOR], 0).await.unwrap();
@@ -429,23 +444,26 @@ fn what_a_failed_sync_dropped_is_durable_when_it_was_written_again() {
         time::sleep(ms(20)).await;
         file.write_all_at(&[b'B'; 2 * SECTOR], 0).await.unwrap();
         file.write_all_at(&[b'C'; SECTOR], 2 * SECTOR as u64).await.unwrap();
-        // If the new length is still shown and was dropped, only another change of it is written.
+
+        // The failed sync may have dropped the new length too, which is written again only if it changes once more.
         file.set_len(4 * SECTOR as u64).await.unwrap();
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash(first, async || look("f").await).with_failing_syncs(), &["BBC."]);
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await).with_failing_syncs(), &["BBC."]);
 }
 
 #[test]
 fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
-    let first = async || {
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         time::sleep(ms(30)).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash(first, async || look("f").await).with_lying_syncs(), &["A", "B"]);
-    let first = async || {
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await).with_lying_syncs(), &["A", "B"]);
+
+    // Here a second sync follows after the fault has ended.
+    let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         time::sleep(ms(30)).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
@@ -453,12 +471,12 @@ fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
         time::sleep(ms(20)).await;
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash(first, async || look("f").await).with_lying_syncs(), &["B"]);
+    assert_outcomes(&after_crash(write, async || read_sectors("f").await).with_lying_syncs(), &["B"]);
 }
 
 /// Crash states of one moment: the durable data, the cached data, and drawn outcomes.
 #[test]
-fn a_crash_image_is_what_a_crash_may_leave() {
+fn crash_states_show_the_possible_outcomes_without_changing_the_disk() {
     let run = simulate(7, |sim| {
         let node = sim.node("a", async || {
             let file = durable("f", &[b'A'; 2 * SECTOR]).await;
@@ -466,32 +484,42 @@ fn a_crash_image_is_what_a_crash_may_leave() {
             put("new", b"x").await;
         });
         sim.run_for(ms(50));
-        let files = |image: &CrashImage| -> String {
-            image.files().map(|(path, bytes)| format!("{path}={} ", sectors(bytes))).collect()
+        let files = |state: &CrashState| -> String {
+            state.files().map(|(path, bytes)| format!("{path}={} ", sectors(bytes))).collect()
         };
-        let events = |sim: &Sim| (sim.effect("disk.ops"), sim.now_ns());
-        let before = events(sim);
-        assert_eq!(files(&crash_image(node, Loss::Everything)), "f=AA ");
-        assert_eq!(files(&crash_image(node, Loss::Nothing)), "f=BBB new=x ");
-        let drawn: Vec<String> = (0..500).map(|i| files(&crash_image(node, Loss::Drawn(i)))).collect();
-        assert_eq!(files(&crash_image(node, Loss::Drawn(3))), drawn[3], "the same number, the same outcome");
+
+        let activity = |sim: &Sim| (sim.effect("disk.ops"), sim.now_ns());
+        let before = activity(sim);
+
+        // The two extremes lose all unsynced changes, or none.
+        assert_eq!(files(&crash_state(node, Loss::Everything)), "f=AA ");
+        assert_eq!(files(&crash_state(node, Loss::Nothing)), "f=BBB new=x ");
+
+        // Drawn states include the extremes, and mixtures of them.
+        let drawn: Vec<String> = (0..500).map(|i| files(&crash_state(node, Loss::Drawn(i)))).collect();
+        assert_eq!(files(&crash_state(node, Loss::Drawn(3))), drawn[3], "the same number, the same outcome");
         for outcome in ["f=AA ", "f=BBB new=x ", "f=BA ", "f=AB. ", "f=AAB "] {
             assert!(drawn.iter().any(|found| found == outcome), "{outcome}");
         }
+
         assert_eq!(durable_bytes(node, "f", 500, 520), Some(vec![b'A'; 20]));
         assert_eq!(durable_bytes(node, "f", 1020, 1025), None, "beyond the durable end");
         assert_eq!(durable_bytes(node, "new", 0, 1), None);
-        assert_eq!((files(&crash_image(node, Loss::Nothing)).as_str(), events(sim)), ("f=BBB new=x ", before));
+
+        // None of these queries has changed the disk or taken any time.
+        assert_eq!(files(&crash_state(node, Loss::Nothing)).as_str(), "f=BBB new=x ");
+        assert_eq!(activity(sim), before);
+
         sim.crash(node);
-        let after = files(&crash_image(node, Loss::Everything));
-        assert_eq!(after, files(&crash_image(node, Loss::Nothing)), "there is nothing left to lose");
+        let after = files(&crash_state(node, Loss::Everything));
+        assert_eq!(after, files(&crash_state(node, Loss::Nothing)), "there is nothing left to lose");
     });
     assert_eq!(run.unwrap().failures, []);
 }
 
 #[test]
-fn the_same_seed_has_the_same_crash_and_another_one_another() {
-    let digest = |seed| {
+fn the_seed_determines_the_outcome_of_a_crash() {
+    let digest_and_file = |seed| {
         let run = simulate(seed, |sim| {
             let node = sim.node("a", async || {
                 let file = durable("f", &[b'A'; SECTOR]).await;
@@ -499,12 +527,14 @@ fn the_same_seed_has_the_same_crash_and_another_one_another() {
             });
             sim.run_for(ms(50));
             sim.crash(node);
-            shown(crash_image(node, Loss::Nothing).read("f").map(<[u8]>::to_vec).ok_or(io::ErrorKind::NotFound.into()))
+            text_or_error(
+                crash_state(node, Loss::Nothing).read("f").map(<[u8]>::to_vec).ok_or(io::ErrorKind::NotFound.into()),
+            )
         });
         let run = run.unwrap();
         (run.digest, run.value)
     };
-    assert_eq!(digest(1), digest(1));
-    let different: std::collections::BTreeSet<_> = (0..20).map(|seed| digest(seed).1).collect();
+    assert_eq!(digest_and_file(1), digest_and_file(1));
+    let different: std::collections::BTreeSet<_> = (0..20).map(|seed| digest_and_file(seed).1).collect();
     assert!(different.len() > 6, "{}", different.len());
 }

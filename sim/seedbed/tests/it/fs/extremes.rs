@@ -26,7 +26,7 @@ fn a_large_hole_adds_no_crash_states() {
     on_ext4(async || {
         durable("f", b"").await.write_all_at(b"x", 1 << 26).await.unwrap();
         // Empty; up to the page of the byte; with the byte as zero, and as written.
-        assert_eq!(fs::crash_images(node::this(), 4).map(|images| images.len()), Some(4));
+        assert_eq!(fs::crash_states(node::this(), 4).map(|states| states.len()), Some(4));
     });
 }
 
@@ -40,7 +40,7 @@ fn changes_in_a_directory_that_is_lost_are_not_all_tried() {
             }
         });
         sim.run_for(ms(1000));
-        assert_eq!(fs::crash_images(node, 3), None);
+        assert_eq!(fs::crash_states(node, 3), None);
     });
     assert_eq!(run.unwrap().failures, []);
 }
@@ -49,7 +49,7 @@ fn changes_in_a_directory_that_is_lost_are_not_all_tried() {
 fn crash_states_are_not_called_all_once_the_disk_has_forgotten_some() {
     on_ext4(async || {
         let file = durable("f", b"").await;
-        let states = || fs::crash_images(node::this(), 1000).map(|images| images.len());
+        let states = || fs::crash_states(node::this(), 1000).map(|states| states.len());
         for len in 1..=21 {
             assert_eq!(states(), Some(len));
             file.set_len(len as u64).await.unwrap();

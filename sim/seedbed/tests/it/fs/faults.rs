@@ -330,22 +330,22 @@ fn a_bad_sector_cannot_be_read_until_it_is_written_again() {
 
 /// The sectors of `kept` that are wrong on a disk, by the crash state.
 fn wrong_sectors(node: NodeId) -> Vec<usize> {
-    let image = fs::crash_image(node, fs::Loss::Everything);
-    let found = image.read("kept").unwrap();
+    let state = fs::crash_state(node, fs::Loss::Everything);
+    let found = state.read("kept").unwrap();
     assert_eq!(found.len(), kept().len());
     found.chunks(SECTOR).zip(kept().chunks(SECTOR)).enumerate().filter(|(_, (a, b))| a != b).map(|(i, _)| i).collect()
 }
 
 #[test]
-fn rot_hits_so_many_different_sectors_by_one_bit_each_and_others_with_another_seed() {
+fn rot_flips_one_bit_in_each_of_the_requested_number_of_random_sectors() {
     let mut all = BTreeSet::new();
     for seed in 0..60 {
         let run = simulate(seed, |sim| {
             let world = World::new(sim);
             sim.run_for(ms(100));
             drop(sim.inject(Fault::BitRot { nodes: a(), sectors: 2, files: "kept".to_owned() }));
-            let image = fs::crash_image(NodeId::new(0), fs::Loss::Everything);
-            let bits: u32 = image.read("kept").unwrap().iter().zip(kept()).map(|(a, b)| (a ^ b).count_ones()).sum();
+            let state = fs::crash_state(NodeId::new(0), fs::Loss::Everything);
+            let bits: u32 = state.read("kept").unwrap().iter().zip(kept()).map(|(a, b)| (a ^ b).count_ones()).sum();
             assert_eq!(bits, 2);
             assert_eq!(wrong_sectors(NodeId::new(1)), Vec::<usize>::new());
             drop(world);
@@ -411,7 +411,7 @@ fn a_misdirected_sector_lands_in_any_place_but_its_own() {
 }
 
 #[test]
-fn what_lands_on_the_same_bytes_has_damaged_nothing() {
+fn a_misdirected_write_of_equal_bytes_is_no_damage() {
     for seed in 0..20 {
         assert_eq!(after_going_astray(seed, 4, 1), (vec![1; 4], vec![false; 4]));
     }

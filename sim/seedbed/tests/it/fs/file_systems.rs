@@ -8,10 +8,10 @@ use std::rc::Rc;
 
 use seedbed::fault::Fault;
 use seedbed::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
-use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss};
+use seedbed::fs::{self, CrashState, DiskConfig, DiskPatch, File, Loss};
 use seedbed::{NodeId, Simulation, Size, node, time};
 
-use super::crash::{durable, look, ms, put, sectors};
+use super::crash::{durable, ms, put, read_sectors, sectors};
 use super::program;
 
 const NODE: NodeId = NodeId::new(0);
@@ -66,24 +66,24 @@ fn models(
         .collect()
 }
 
-fn shown(image: &CrashImage) -> String {
-    image.files().map(|(path, bytes)| format!("{path}={}", sectors(bytes))).collect::<Vec<_>>().join(" ")
+fn shown(state: &CrashState) -> String {
+    state.files().map(|(path, bytes)| format!("{path}={}", sectors(bytes))).collect::<Vec<_>>().join(" ")
 }
 
 /// Each state that a power loss now may leave.
 fn states() -> Seen {
-    fs::crash_images(NODE, 1000).unwrap().iter().map(shown).collect()
+    fs::crash_states(NODE, 1000).unwrap().iter().map(shown).collect()
 }
 
-fn drawn(images: u64) -> impl Iterator<Item = String> {
-    (0..images).map(|i| shown(&fs::crash_image(NODE, Loss::Drawn(i))))
+fn drawn(count: u64) -> impl Iterator<Item = String> {
+    (0..count).map(|i| shown(&fs::crash_state(NODE, Loss::Drawn(i))))
 }
 
-/// The models under which a power loss after some calls may leave a state. The drawn images agree with the list.
+/// The models under which a power loss after some calls may leave a state. The drawn crash states agree with the list.
 fn leave(state: &'static str, calls: impl AsyncFn() + Copy + Send + Sync + 'static) -> Vec<FileSystem> {
     models(state, (1, None), async move || {
         calls().await;
-        assert_eq!(drawn(400).any(|image| image == state), states().contains(state), "{state} in {:?}", states());
+        assert_eq!(drawn(400).any(|found| found == state), states().contains(state), "{state} in {:?}", states());
         states()
     })
 }
@@ -334,7 +334,7 @@ fn a_file_that_is_replaced_without_a_sync_often_has_only_zeros() {
         put("draft", &[b'B'; PAGE]).await;
         fs::rename("draft", "f").await.unwrap();
         fs::sync_dir("").await.unwrap();
-        [(drawn(400).filter(|image| image == "f=........").count() > 40).to_string()].into()
+        [(drawn(400).filter(|found| found == "f=........").count() > 40).to_string()].into()
     };
     assert_eq!(models("true", (1, None), replaced), [Posix, Ext4, Xfs, Btrfs]);
 }
@@ -343,7 +343,7 @@ fn a_file_that_is_replaced_without_a_sync_often_has_only_zeros() {
 fn the_states_are_all_subsets_of_pages_and_a_limit_is_noticed() {
     let overwritten = async || {
         durable("f", &[b'A'; 5 * PAGE]).await.write_all_at(&[b'B'; 5 * PAGE], 0).await.unwrap();
-        assert_eq!((states().len(), fs::crash_images(NODE, 31)), (32, None));
+        assert_eq!((states().len(), fs::crash_states(NODE, 31)), (32, None));
         states()
     };
     assert!(seen(Ext4, 1, None, overwritten).iter().all(|state| state.matches("B").count() % 8 == 0));
@@ -363,10 +363,10 @@ fn after_a_failed_sync_reads_show_the_new_bytes_until_they_are_evicted() {
         await_fault().await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         assert_eq!(errno(file.sync_all().await), "EIO");
-        let mut said = look("f").await;
+        let mut said = read_sectors("f").await;
         for pause in [100, 200_000] {
             time::sleep(ms(pause)).await;
-            said += &look("f").await;
+            said += &read_sectors("f").await;
         }
         [said].into()
     };

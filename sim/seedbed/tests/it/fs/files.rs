@@ -81,7 +81,7 @@ fn number<T>(result: io::Result<T>) -> Option<i32> {
 }
 
 #[test]
-fn what_was_written_is_read_synced_or_not() {
+fn written_data_is_readable_with_or_without_a_sync() {
     incarnations(
         crash,
         async || {
@@ -105,7 +105,7 @@ fn what_was_written_is_read_synced_or_not() {
 }
 
 #[test]
-fn what_was_synced_survives_a_crash() {
+fn synced_data_survives_a_crash() {
     incarnations(
         crash,
         async || {
@@ -241,7 +241,7 @@ fn a_wipe_leaves_an_empty_disk() {
 }
 
 #[test]
-fn errors_say_what_is_in_the_way() {
+fn errors_have_the_kind_of_their_cause() {
     incarnations(
         crash,
         async || {
@@ -308,10 +308,10 @@ fn disks_of_different_nodes_are_different() {
 }
 
 #[test]
-fn paths_are_whatever_std_takes_as_long_as_they_are_text() {
+fn paths_can_have_any_type_of_std_but_must_be_text() {
     use std::ffi::OsStr;
     use std::os::unix::ffi::OsStrExt;
-    use std::path::{Path, PathBuf};
+    use std::path::PathBuf;
 
     let run = simulate(1, |sim| {
         sim.node("a", || async {

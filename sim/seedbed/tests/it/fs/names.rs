@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use seedbed::fs::{self, CrashImage, DiskConfig, FileSystem};
+use seedbed::fs::{self, CrashState, DiskConfig, FileSystem};
 use seedbed::{Simulation, node, simulate};
 
 use super::program;
@@ -13,8 +13,8 @@ pub(crate) async fn sorted(dir: &str) -> io::Result<Vec<String>> {
     fs::read_dir(dir).await.map(|names| BTreeSet::from_iter(names).into_iter().collect())
 }
 
-fn show(image: &CrashImage) -> String {
-    let files = image.files().map(|(path, bytes)| format!("{path}={}", String::from_utf8_lossy(bytes)));
+fn show(state: &CrashState) -> String {
+    let files = state.files().map(|(path, bytes)| format!("{path}={}", String::from_utf8_lossy(bytes)));
     files.collect::<Vec<_>>().join(" ").replace('\0', ".")
 }
 
@@ -26,7 +26,7 @@ fn outcomes(model: FileSystem, calls: &'static str) -> Vec<String> {
         let job = sim.client("a", async move {
             program::calls("mkdir d; write a 0 1 A; write d/b 0 1 B; syncfs .").await;
             program::calls(calls).await;
-            BTreeSet::from_iter(fs::crash_images(node::this(), 100).unwrap().iter().map(show))
+            BTreeSet::from_iter(fs::crash_states(node::this(), 100).unwrap().iter().map(show))
         });
         sim.wait(job, Duration::from_secs(1))
     });
@@ -91,7 +91,7 @@ fn links_survive_a_crash() {
         sim.crash(node);
         sim.boot(node);
         sim.run_until_idle();
-        fs::crash_image(node, fs::Loss::Nothing).read("seen").is_some()
+        fs::crash_state(node, fs::Loss::Nothing).read("seen").is_some()
     });
     assert_eq!(run.map(|run| (run.failures, run.value)).unwrap(), (vec![], true));
 }

@@ -84,7 +84,7 @@ fn a_large_buffer_reads_no_more_than_there_is() {
 }
 
 #[test]
-fn what_waits_goes_at_the_new_pace_when_a_limit_changes() {
+fn queued_operations_follow_a_changed_limit() {
     let slow = DiskConfig { iops: Iops::per_second(1), ..DiskConfig::default() };
     let faster = |sim: &Sim| {
         sim.run_for(ms(1_500));
@@ -102,7 +102,7 @@ fn what_waits_goes_at_the_new_pace_when_a_limit_changes() {
 }
 
 #[test]
-fn bytes_that_are_passing_go_at_the_new_pace_when_the_bandwidth_changes() {
+fn a_transfer_in_progress_follows_a_changed_bandwidth() {
     // A thousand bytes a second: one read each.
     let slow = DiskConfig { bandwidth: Rate::from_bytes_per_second(1_000), ..DiskConfig::default() };
     let becomes = |bandwidth: Rate| {
@@ -120,7 +120,7 @@ fn bytes_that_are_passing_go_at_the_new_pace_when_the_bandwidth_changes() {
 }
 
 #[test]
-fn a_heal_ends_what_a_slow_disk_would_have_gone_on_with_for_hours() {
+fn the_heal_clears_the_backlog_of_a_slow_disk() {
     let healed = |sim: &Sim| {
         let patch = DiskPatch { bandwidth: Some(Rate::from_bytes_per_second(1)), ..DiskPatch::default() };
         let slow = sim.inject(disk(patch));
@@ -146,7 +146,7 @@ fn stalls_hold_what_is_under_way_and_end_one_by_one() {
 }
 
 #[test]
-fn switching_one_thing_on_leaves_the_latencies_as_they_were() {
+fn enabling_another_property_does_not_change_the_latencies() {
     let latencies = |config: DiskConfig| {
         let run = Simulation::builder().seed(5).disks(config).build().unwrap().run(|sim| {
             let took: Rc<RefCell<Vec<Duration>>> = Rc::default();

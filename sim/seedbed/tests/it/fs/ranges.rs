@@ -93,9 +93,9 @@ async fn live(steps: Vec<Step>) {
         }
         allowed.iter_mut().zip(uncut).for_each(|(allowed, uncut)| *allowed |= uncut);
     }
-    let drawn = (0..8).map(|i| fs::crash_image(node::this(), Loss::Drawn(i)));
-    for image in drawn.chain(fs::crash_images(node::this(), 20).into_iter().flatten()) {
-        let bytes = image.read("f").unwrap();
+    let drawn = (0..8).map(|i| fs::crash_state(node::this(), Loss::Drawn(i)));
+    for state in drawn.chain(fs::crash_states(node::this(), 20).into_iter().flatten()) {
+        let bytes = state.read("f").unwrap();
         assert!(bytes.len() >= least * UNIT, "{} bytes", bytes.len());
         for (at, byte) in bytes.iter().enumerate().step_by(UNIT / 3) {
             assert!(allowed[at / UNIT] & 1 << byte.saturating_sub(letter(0)) != 0, "{byte} at {at}");

@@ -74,7 +74,7 @@ fn a_full_disk_refuses_what_takes_another_sector_and_frees_at_once() {
 }
 
 #[test]
-fn what_is_written_while_a_sync_fails_is_made_durable_by_the_next() {
+fn data_written_during_a_failed_sync_is_made_durable_by_the_next() {
     let main = async || {
         let file = fs::OpenOptions::new().read(true).write(true).create(true).open("f").await.unwrap();
         file.write_all_at(&[1; 100], 0).await.unwrap();

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
-use seedbed::fs::{self, CrashImage, DiskConfig, File, Loss, OpenOptions, crash_image, survives};
+use seedbed::fs::{self, CrashState, DiskConfig, File, Loss, OpenOptions, crash_state, survives};
 use seedbed::{Latency, NodeId, Sim, Simulation, Time, simulate, task, time};
 
 const SECTOR: usize = 512;
@@ -83,9 +83,9 @@ type Counts = [u64; 3];
 
 /// Looks at all files: which of their parts are certain, and what crashes leave of them.
 fn examine(seed: u64) -> Counts {
-    let now = crash_image(NODE, Loss::Nothing);
-    let image = |i: u64| crash_image(NODE, if i == 0 { Loss::Everything } else { Loss::Drawn(seed ^ i) });
-    let few: Vec<CrashImage> = (0..FEW).map(image).collect();
+    let now = crash_state(NODE, Loss::Nothing);
+    let draw = |i: u64| crash_state(NODE, if i == 0 { Loss::Everything } else { Loss::Drawn(seed ^ i) });
+    let few: Vec<CrashState> = (0..FEW).map(draw).collect();
     let mut counts = [0; 3];
     for (path, bytes) in now.files() {
         let len = bytes.len();
@@ -93,12 +93,12 @@ fn examine(seed: u64) -> Counts {
         let middle = seed as usize % (len + 1);
         for (from, to) in [(0, len), (0, len.min(10)), (middle, len), (0, middle), (middle, len.min(middle + 3))] {
             let stays =
-                |image: &CrashImage| image.read(path).and_then(|found| found.get(from..to)) == Some(&bytes[from..to]);
+                |state: &CrashState| state.read(path).and_then(|found| found.get(from..to)) == Some(&bytes[from..to]);
             if survives(NODE, path, from as u64, to as u64) {
                 assert!(few.iter().all(stays), "{path}: {from} to {to} of {len} are not certain");
                 counts[0] += 1;
             } else {
-                let is_lost = !few.iter().all(stays) || (FEW..MANY).map(image).any(|image| !stays(&image));
+                let is_lost = !few.iter().all(stays) || (FEW..MANY).map(draw).any(|state| !stays(&state));
                 counts[if is_lost { 1 } else { 2 }] += 1;
             }
         }
@@ -143,7 +143,7 @@ fn run(steps: Vec<Step>, seed: u64, looks: bool) -> (u128, Counts) {
                 }
             }
             sim.crash(NODE);
-            for (path, bytes) in crash_image(NODE, Loss::Nothing).files() {
+            for (path, bytes) in crash_state(NODE, Loss::Nothing).files() {
                 assert!(survives(NODE, path, 0, bytes.len() as u64), "{path}: there is nothing left to lose");
             }
             counts
@@ -154,7 +154,7 @@ fn run(steps: Vec<Step>, seed: u64, looks: bool) -> (u128, Counts) {
 }
 
 #[test]
-fn what_is_certain_is_in_every_crash_image_and_what_is_not_is_missing_in_some() {
+fn exactly_the_durable_data_is_in_every_crash_state() {
     let mut runner = TestRunner::new(seeds::cases(20, 1_000));
     let counts: RefCell<Counts> = RefCell::default();
     let steps = (prop::collection::vec(step(), 1..50), any::<u64>());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
-use seedbed::fs::{self, DiskConfig, Loss, OpenOptions, crash_image, survives};
+use seedbed::fs::{self, DiskConfig, Loss, OpenOptions, crash_state, survives};
 use seedbed::{Latency, NodeId, Simulation, Time, task, time};
 
 const SECTOR: usize = 512;
@@ -101,7 +101,7 @@ impl Model {
 
     /// Which runs of bytes are sure.
     fn judge(&mut self) {
-        let shown = crash_image(NODE, Loss::Nothing);
+        let shown = crash_state(NODE, Loss::Nothing);
         let shown = shown.read("f").unwrap_or_default();
         let mut at = 0;
         for run in self.bytes.chunk_by(|a, b| a.is_sure == b.is_sure) {

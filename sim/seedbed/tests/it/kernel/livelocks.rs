@@ -39,7 +39,7 @@ fn a_livelock_ends_and_names_the_await() {
 type Spin = fn() -> std::pin::Pin<Box<dyn Future<Output = ()>>>;
 
 #[test]
-fn waiting_for_what_is_past_is_a_livelock_too() {
+fn a_loop_that_waits_for_a_past_deadline_is_a_livelock() {
     let ways: [(&str, Spin); 5] = [
         ("sleep", || Box::pin(async { time::sleep(Duration::ZERO).await })),
         ("sleep_until", || Box::pin(async { time::sleep_until(time::now()).await })),

@@ -106,7 +106,7 @@ fn a_paused_node_does_not_run_and_catches_up_when_resumed() {
 }
 
 #[test]
-fn the_digest_is_the_same_with_and_without_a_recorder_and_in_any_company() {
+fn the_digest_does_not_depend_on_a_recorder_or_on_other_runs() {
     let world = |seed: u64, record: bool| {
         let mut simulation = Simulation::builder().seed(seed);
         if record {

@@ -10,7 +10,7 @@ use seedbed::{simulate, task, time};
 use super::{OnDrop, ms, only_failure};
 
 #[test]
-fn a_join_handle_is_as_tokios() {
+fn a_join_handle_behaves_like_that_of_tokio() {
     let run = simulate(1, |sim| {
         sim.node("a", || async {
             let mut handle = task::spawn(async { 7 });

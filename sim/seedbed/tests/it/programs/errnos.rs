@@ -1,4 +1,6 @@
-//! Compares the errors that the fault `errno` accepts with the sections ERRORS of the Linux manual.
+//! Compares the errors that the fault `errno` can inject with the ERRORS sections of the Linux manual.
+//!
+//! A *family* is a group of related system calls, such as `open` and `openat`. It is named after its first member.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -52,11 +54,13 @@ fn the_manual_lists_each_error_that_a_fault_can_inject() {
         if errnos.is_empty() || family_of(call)[0] != call {
             continue;
         }
+
         let mut documented = errors_in(&format!("man2/{call}.2"));
         documented.extend(pages_for_sockets(call).iter().flat_map(|page| errors_in(page)));
         let missing = errnos.into_iter().filter(|errno| !documented.iter().any(|word| word == errno));
         undocumented.extend(missing.map(|errno| (errno, call)));
     }
+
     let expected = UNDOCUMENTED.iter().flat_map(|(errno, calls)| calls.iter().map(|call| (*errno, *call)));
     assert_eq!(undocumented, BTreeSet::from_iter(expected));
 }

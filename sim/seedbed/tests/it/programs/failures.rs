@@ -76,7 +76,7 @@ fn two_executables_of_one_name_are_an_error() {
 }
 
 #[test]
-fn what_cannot_be_loaded_is_one_clear_error() {
+fn an_executable_that_cannot_be_loaded_is_one_clear_error() {
     let directory = tempfile::tempdir().unwrap();
     let whole = std::fs::read(built("subject")).unwrap();
     let patched = |at: usize, byte: u8| [&whole[..at], &[byte], &whole[at + 1..]].concat();

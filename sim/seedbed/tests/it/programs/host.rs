@@ -1,11 +1,14 @@
-//! What a program sees of the host's files and of its processor, and the names that it can resolve.
+//! Tests of a program's view of the host: mounts, root directories, users, the processor and the name server.
+//!
+//! Most tests run a shell line and compare its standard output. A command that must fail, such as `cat` on a hidden
+//! file, writes only to standard error, and so adds no line.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
-use seedbed_linux::program::{DiskImage, OWNERS};
+use seedbed_linux::program::{InitialDisk, OWNERS};
 
 use super::*;
 
@@ -13,12 +16,25 @@ fn shell(line: &str) -> Program {
     Program::new("/bin/sh").args(["-c", line])
 }
 
+/// A shell that runs in a root directory of its own, as in a container.
+fn shell_in(root: impl AsRef<Path>, line: &str) -> Program {
+    Program::new("sh").args(["-c", line]).root(root.as_ref())
+}
+
+/// Runs a program on the node `a`, and returns the lines of its standard output.
 fn lines(program: &Program) -> Vec<String> {
-    run(program, 1, Policy::Random).value.0
+    let (lines, _) = run(program, 1, Policy::Random).value;
+    lines
+}
+
+/// Runs a program on the node `a`, and returns its exit code.
+fn exit_code(program: &Program) -> i32 {
+    let (_, code) = run(program, 1, Policy::Random).value;
+    code
 }
 
 /// Creates files below a directory. A text that begins with `->` is the target of a symbolic link.
-fn create(directory: &Path, files: &[(&str, &str)]) {
+fn create_files(directory: &Path, files: &[(&str, &str)]) {
     for (path, text) in files {
         let path = directory.join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -39,13 +55,16 @@ fn compile(path: &Path, source: &str, flags: &[&str]) -> PathBuf {
     path.to_owned()
 }
 
-/// A root directory with the host's `sh` and a few commands, and the libraries that they need.
-fn root_with_commands(root: &Path) {
+/// Fills a root directory with a few of the host's commands, the libraries that they need, and three small files.
+fn install_commands(root: &Path) {
     let copy = r#"cd "$0" && for command in sh cat ls mv rm sync; do
         path=$(command -v $command) && install -D "$path" usr/bin/$command &&
         for library in $(ldd "$path" | grep -o '/[^ ]*'); do install -D "$library" ".$library"; done; done"#;
     assert!(Command::new("sh").args(["-c", copy]).arg(root).status().unwrap().success());
-    create(root, &[("bin", "->/usr/bin"), ("etc/app/one", "1\n"), ("etc/app/two", "2\n"), ("var/lib/app/kept", "3\n")]);
+    create_files(
+        root,
+        &[("bin", "->/usr/bin"), ("etc/app/one", "1\n"), ("etc/app/two", "2\n"), ("var/lib/app/kept", "3\n")],
+    );
 }
 
 #[test]
@@ -61,13 +80,16 @@ fn a_link_in_a_mount_is_resolved_on_the_node() {
         ("app/absolute", &format!("->{}/outside", host.path().display())),
         ("app/up", "->.."),
     ];
-    create(host.path(), &files);
+    create_files(host.path(), &files);
+
+    // Only `app` is mounted, so no link or `..` may reach `outside`. A link to a directory of the node does work.
     let line = "/app/bin/start; readlink /app/settings; \
                 cat /app/settings /app/absolute/settings /app/up/outside/settings /app/no/../absolute/settings; \
                 ls /app/absolute/; mkdir /tmp/no-such-logs; echo logged >/app/logs/a; cat /tmp/no-such-logs/a";
     let program = shell(line).mount(host.path().join("app"), "/app");
     assert_eq!(lines(&program), ["beside", "../outside/settings", "logged"]);
-    // A file that is given below a link lies at the link's target.
+
+    // A file that the test adds below a link is created at the link's target.
     let program = program.file("/app/absolute/given", "");
     assert_eq!(lines(&program), ["beside", "../outside/settings", "given", "logged"]);
 }
@@ -76,12 +98,14 @@ fn a_link_in_a_mount_is_resolved_on_the_node() {
 fn the_dynamic_linker_resolves_the_links_of_a_mount_on_the_node() {
     let host = tempfile::tempdir().unwrap();
     let absolute = format!("->{}/outside.so", host.path().display());
-    create(host.path(), &[("app/of-host.so", &absolute), ("app/of-node.so", "->/app/inside.so")]);
+    create_files(host.path(), &[("app/of-host.so", &absolute), ("app/of-node.so", "->/app/inside.so")]);
     let source = r#"__attribute__((constructor)) void say() { write(1, "loaded\n", 7); }"#;
     let library = compile(&host.path().join("outside.so"), source, &["-shared", "-fPIC"]);
     fs::copy(library, host.path().join("app/inside.so")).unwrap();
+
     let preloading = |path: &str| lines(&shell(":").env("LD_PRELOAD", path).mount(host.path().join("app"), "/app"));
-    assert_eq!([preloading("/app/of-host.so"), preloading("/app/of-node.so")], [vec![], vec!["loaded"]]);
+    assert!(preloading("/app/of-host.so").is_empty());
+    assert_eq!(preloading("/app/of-node.so"), ["loaded"]);
 }
 
 #[test]
@@ -89,20 +113,27 @@ fn no_link_of_a_root_directory_leads_to_the_host() {
     let host = tempfile::tempdir().unwrap();
     let root = host.path().join("root");
     let outside = host.path().join("outside");
+
+    // The same absolute path exists on the host and in the root directory, with different contents.
     let within = format!("root{}/of-image", outside.display());
     let absolute = format!("->{}", outside.display());
     let files = [("outside/of-host", ""), (&within, ""), ("root/app", &absolute), ("root/up", "->../outside")];
-    create(host.path(), &files);
-    root_with_commands(&root);
-    let in_root = |line: &str| Program::new("sh").args(["-c", line]).root(&root);
-    let look = "ls /app/ /up/; cat /app/of-host || cat /up/of-host || cat /no/../app/of-host || echo hidden";
-    assert_eq!(lines(&in_root(look)), ["/app/:", "of-image", "hidden"]);
-    let given = in_root(look).file("/app/a", "").mount(root.join("etc"), "/up/b");
+    create_files(host.path(), &files);
+    install_commands(&root);
+
+    let inspect = "ls /app/ /up/; cat /app/of-host || cat /up/of-host || cat /no/../app/of-host || echo hidden";
+    assert_eq!(lines(&shell_in(&root, inspect)), ["/app/:", "of-image", "hidden"]);
+
+    // The paths of added files and of mounts are resolved within the root directory too.
+    let given = shell_in(&root, inspect).file("/app/a", "").mount(root.join("etc"), "/up/b");
     assert_eq!(lines(&given), ["/app/:", "a", "of-image", "", "/up/:", "b", "hidden"]);
 
     // A directory of the disk takes the place of the link, with or without its removal.
-    assert_eq!(lines(&in_root(&format!("rm /app; mv /var/lib/app /app; {look}"))), ["/app/:", "kept", "hidden"]);
-    let program = in_root(look);
+    assert_eq!(
+        lines(&shell_in(&root, &format!("rm /app; mv /var/lib/app /app; {inspect}"))),
+        ["/app/:", "kept", "hidden"]
+    );
+    let program = shell_in(&root, inspect);
     let below_directory = || async move {
         seedbed::fs::create_dir_all("/app").await.unwrap();
         output(program).await.0
@@ -115,10 +146,13 @@ fn no_link_of_a_root_directory_leads_to_the_host() {
 fn all_of_a_prefix_is_visible_only_if_it_is_marked_as_an_installation() {
     let host = tempfile::tempdir().unwrap();
     let script = "#!/bin/sh\nls ${0%/*}/..\n";
-    create(host.path(), &[("bin/list", script), ("share/table", ""), ("notes", ""), ("release", "")]);
+    create_files(host.path(), &[("bin/list", script), ("share/table", ""), ("notes", ""), ("release", "")]);
+
     let program = Program::new(host.path().join("bin/list"));
     assert_eq!(lines(&program), ["bin", "share"]);
-    create(host.path(), &[("conda-meta/history", "")]);
+
+    // This file marks the prefix as an environment of conda.
+    create_files(host.path(), &[("conda-meta/history", "")]);
     assert_eq!(lines(&program), ["bin", "conda-meta", "notes", "release", "share"]);
 }
 
@@ -134,10 +168,13 @@ fn a_command_of_a_virtual_environment_keeps_its_path_and_sees_its_python() {
         ("base/lib/os.py", ""),
         ("base/bin/pip", ""),
     ];
-    create(&top, &files);
+    create_files(&top, &files);
+
+    // This stand-in for Python prints its own path, and 0 if it sees both the environment and the base installation.
     let source = r#"int main(int count, char **words) {
         printf("%s %d\n", words[0], access(TOP "/venv/pyvenv.cfg", 0) + access(TOP "/base/lib/os.py", 0)); }"#;
     compile(&top.join("base/bin/python3"), source, &["-include", "stdio.h", &format!("-DTOP={top:?}")]);
+
     for command in ["venv/bin/python", "venv/bin/tool"] {
         let executable = Executable::installed(top.join(command)).named(command);
         executable.prepare().unwrap();
@@ -149,19 +186,19 @@ fn a_command_of_a_virtual_environment_keeps_its_path_and_sees_its_python() {
 fn an_installed_executable_keeps_its_path_and_sees_its_installation_alone() {
     let host = tempfile::tempdir().unwrap();
     let script = "#!/bin/sh\necho $0; cat ${0%/*}/../share/word; test -e ${0%/*}/../../other || echo hidden\n";
-    create(host.path(), &[("prefix/bin/serve", script), ("prefix/share/word", "shared\n"), ("other", "")]);
+    create_files(host.path(), &[("prefix/bin/serve", script), ("prefix/share/word", "shared\n"), ("other", "")]);
     let path = host.path().join("prefix/bin/serve");
     assert_eq!(lines(&Program::new(&path)), [path.to_str().unwrap(), "shared", "hidden"]);
     // Another program gets it only on request.
     assert_eq!(lines(&shell("serve").install(path.to_str().unwrap()))[1], "shared");
-    assert_eq!(run(&shell(path.to_str().unwrap()), 1, Policy::Random).value.1, 127);
+    assert_eq!(exit_code(&shell(path.to_str().unwrap())), 127);
 }
 
 #[test]
 fn any_other_executable_is_at_the_same_path_wherever_it_was_built() {
     let digests = [(); 2].map(|()| {
         let host = tempfile::tempdir().unwrap();
-        create(host.path(), &[("tool", "#!/bin/sh\necho $0; cat ${0%/*}/word\n"), ("word", "beside\n")]);
+        create_files(host.path(), &[("tool", "#!/bin/sh\necho $0; cat ${0%/*}/word\n"), ("word", "beside\n")]);
         let run = run(&Program::new(host.path().join("tool")), 1, Policy::Random);
         assert_eq!(run.value.0, ["/opt/tool/tool", "beside"]);
         run.digest
@@ -172,25 +209,32 @@ fn any_other_executable_is_at_the_same_path_wherever_it_was_built() {
 #[test]
 fn a_root_directory_is_all_that_a_program_reads() {
     let root = tempfile::tempdir().unwrap();
-    root_with_commands(root.path());
+    install_commands(root.path());
     let line = "ls /etc/app; cat /etc/app/one /etc/hostname; /bin/ls /usr/bin; test -e /usr/share || echo hidden";
     let expected = ["one", "two", "1", "a", "cat", "ls", "mv", "rm", "sh", "sync", "hidden"];
-    assert_eq!(lines(&Program::new("sh").args(["-c", line]).root(root.path())), expected);
+    assert_eq!(lines(&shell_in(&root, line)), expected);
 }
 
 /// A root directory with the user `app`, who owns `/var/lib/app`.
 fn root_with_users() -> tempfile::TempDir {
     let root = tempfile::tempdir().unwrap();
-    root_with_commands(root.path());
+    install_commands(root.path());
+
+    // Each entry has the mode, the user, the group and the path.
     let owners = ["700 7 8 var/lib/app", "644 7 8 var/lib/app/kept", "640 0 9 etc/app/two"].join("\0");
     let passwd = "root:x:0:0::/root:/bin/sh\napp:x:7:8::/var/lib/app:/bin/sh\n";
-    create(root.path(), &[(OWNERS, &owners), ("etc/passwd", passwd), ("etc/group", "app:x:8:\nstaff:x:9:other,app\n")]);
+    create_files(
+        root.path(),
+        &[(OWNERS, &owners), ("etc/passwd", passwd), ("etc/group", "app:x:8:\nstaff:x:9:other,app\n")],
+    );
     root
 }
 
 #[test]
 fn a_user_is_looked_up_in_the_root_directory() {
     let root = root_with_users();
+
+    // Prints the user id, the group id, the supplementary groups and the home directory.
     let line = "while read key first rest; do case $key in Uid:|Gid:) echo $first;; Groups:) echo $first $rest;; esac; \
                 done </proc/self/status; echo $HOME";
     let program = |user| shell(line).root(root.path()).user(user);
@@ -203,6 +247,7 @@ fn a_user_is_looked_up_in_the_root_directory() {
     for (user, expected) in expected {
         assert_eq!(lines(&program(user)).join(","), expected);
     }
+
     for (user, expected) in [("nobody", "has no user `nobody`"), ("app:wheel", "has no group `wheel`")] {
         let unknown = program(user);
         let run = seedbed::simulate(0, |sim| drop(sim.wait(sim.client("a", output(unknown)), SECOND)));
@@ -228,7 +273,7 @@ fn the_owners_and_accounts_of_a_root_directory_apply_to_a_program_with_a_user() 
 #[test]
 fn root_changes_the_owner_of_a_deep_tree_of_the_host_but_cannot_write_to_a_mount() {
     let host = tempfile::tempdir().unwrap();
-    create(host.path(), &[("a/b/c/d/e/f/g/h/file", "")]);
+    create_files(host.path(), &[("a/b/c/d/e/f/g/h/file", "")]);
     let line = "chown -R 7 $0/a && stat -c %u $0/a $0/a/b/c/d/e/f/g/h/file; test -w /mounted || echo read-only";
     let program = shell(line).arg(host.path().display()).overlay(host.path()).mount(host.path(), "/mounted");
     assert_eq!(lines(&program.user("root")), ["7", "7", "read-only"]);
@@ -237,58 +282,62 @@ fn root_changes_the_owner_of_a_deep_tree_of_the_host_but_cannot_write_to_a_mount
 #[test]
 fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
     let root = tempfile::tempdir().unwrap();
-    root_with_commands(root.path());
-    let in_root = |line: &str| Program::new("sh").args(["-c", line]).root(root.path());
+    install_commands(root.path());
     let change = "echo more >>/etc/app/one; rm /etc/app/two; mv /var/lib/app /var/lib/moved; echo new >/var/lib/new";
-    let look = "cat /etc/app/* /var/lib/*/kept; ls /var/lib";
+    let inspect = "cat /etc/app/* /var/lib/*/kept; ls /var/lib";
     let after_power_loss = |line: String, seed| {
-        let change = in_root(&line);
-        let look = in_root(look);
+        let change = shell_in(&root, &line);
+        let inspect = shell_in(&root, inspect);
         let run = seedbed::simulate(seed, |sim| {
             let node = sim.node("a", std::future::pending);
             sim.wait(sim.spawn(node, output(change)), SECOND).unwrap();
             sim.crash(node);
             sim.boot(node);
-            sim.wait(sim.spawn(node, output(look)), SECOND).unwrap().0.join(" ")
+            sim.wait(sim.spawn(node, output(inspect)), SECOND).unwrap().0.join(" ")
         });
         run.unwrap().value
     };
+
     assert_eq!(after_power_loss(format!("{change}; sync"), 0), "1 more 3 moved new");
+
     // Without a sync, some power loss undoes all changes, and none loses a file of the image that was only moved.
     seeds::reach(&["1 2 3 app"], 30, |seed| [after_power_loss(change.to_owned(), seed)]);
     for seed in seeds::sample(3, 30) {
         let state = after_power_loss(change.to_owned(), seed);
         assert!(state.contains("3 "), "seed {seed}: {state}");
     }
+
+    // The host's copy is never changed.
     assert_eq!(fs::read_to_string(root.path().join("etc/app/one")).unwrap(), "1\n");
 }
 
 #[test]
 fn an_open_directory_of_the_lower_layer_follows_a_rename() {
     let root = tempfile::tempdir().unwrap();
-    root_with_commands(root.path());
+    install_commands(root.path());
     // The working directory is moved itself, and the directory of descriptor 3 moves with its parent.
     let line = "cd /etc/app; exec 3</var/lib/app; mv /etc/app /etc/moved; mv /var/lib /var/moved; \
                 cat one /proc/self/fd/3/kept; echo new >new; cat /etc/moved/new";
-    assert_eq!(lines(&Program::new("sh").args(["-c", line]).root(root.path())), ["1", "3", "new"]);
+    assert_eq!(lines(&shell_in(&root, line)), ["1", "3", "new"]);
 }
 
 #[test]
-fn an_image_of_a_disk_keeps_links_owners_and_removals() {
+fn an_initial_disk_keeps_links_owners_and_removals() {
     let prepare = shell("echo a >f; ln f hard; ln -s f soft; mkfifo fifo; chown 1000:8 f; rm /usr/bin/env");
     let prepare = prepare.user("root");
     let capture = async || {
         output(prepare).await;
-        DiskImage::capture().await.unwrap()
+        InitialDisk::capture().await.unwrap()
     };
-    let image = seedbed::simulate(0, |sim| sim.wait(sim.client("a", capture()), SECOND)).unwrap().value.unwrap();
-    let look = async |image: DiskImage| {
-        image.restore().await.unwrap();
+    let disk = seedbed::simulate(0, |sim| sim.wait(sim.client("a", capture()), SECOND)).unwrap().value.unwrap();
+
+    let inspect = async |disk: InitialDisk| {
+        disk.restore().await.unwrap();
         let line =
             "echo b >>hard; cat soft; stat -c %g f; test -p fifo && echo fifo; test -e /usr/bin/env || echo gone";
         output(shell(line)).await.0
     };
-    let run = seedbed::simulate(0, |sim| sim.wait(sim.client("b", look(image)), SECOND)).unwrap();
+    let run = seedbed::simulate(0, |sim| sim.wait(sim.client("b", inspect(disk)), SECOND)).unwrap();
     assert_eq!(run.value.unwrap(), ["a", "b", "8", "fifo", "gone"]);
 }
 
@@ -338,7 +387,7 @@ fn programs_see_one_fixed_processor() {
 }
 
 #[test]
-fn the_processor_has_one_number_and_its_random_numbers_come_from_the_seed() {
+fn the_cpu_id_is_fixed_and_rdrand_comes_from_the_seed() {
     let source = r#"
         #include <cpuid.h>
         #include <stdio.h>
@@ -354,7 +403,9 @@ fn the_processor_has_one_number_and_its_random_numbers_come_from_the_seed() {
     let host = tempfile::tempdir().unwrap();
     let program = Program::new(compile(&host.path().join("ask"), source, &[]));
     let [first, again, other] = [1, 1, 2].map(|seed| run(&program, seed, Policy::Random).value.0);
-    assert!(first[0] == "0 0 1" && first == again && first != other, "{first:?} {again:?} {other:?}");
+    assert_eq!(first[0], "0 0 1");
+    assert_eq!(first, again);
+    assert_ne!(first, other);
 }
 
 #[test]
@@ -375,13 +426,16 @@ fn sanitizers_run_or_are_refused_by_name() {
             return ((volatile char *)__builtin_calloc(8, 1))[count == 2 ? 8 : 0] << 11 * count;
         }";
     let build = |name: &str| compile(&host.path().join(name), source, &["-O0", &format!("-fsanitize={name}")]);
+
     let program = Program::new(build("address"));
-    assert_eq!(run(&program, 1, Policy::Random).value.1, 0);
+    assert_eq!(exit_code(&program), 0);
     let signature = |program| super::failures::failure_of(program).signature;
     assert_eq!(signature(program.arg("overflow")), "program:address:sanitizer:heap-buffer-overflow");
+
     let program = Program::new(build("undefined"));
-    assert_eq!(run(&program, 1, Policy::Random).value.1, 0);
+    assert_eq!(exit_code(&program), 0);
     assert_eq!(signature(program.args(["shift"; 2])), "program:undefined:sanitizer:undefined-behavior");
+
     for (flag, name) in [("thread", "ThreadSanitizer"), ("leak", "LeakSanitizer")] {
         let error = Executable::installed(build(flag)).prepare().unwrap_err().to_string();
         assert!(error.contains(name), "{error}");
@@ -407,6 +461,8 @@ fn musl_is_simulated_like_any_other_c_library() {
     fs::write(host.path().join("main.c"), source).unwrap();
     let build = "musl-gcc -w main.c -o main && install -D /lib/ld-musl-x86_64.so.1 lib/ld-musl-x86_64.so.1";
     assert!(Command::new("sh").args(["-c", build]).current_dir(&host).status().unwrap().success());
+
+    // The new file exists, the host's file does not, and the unknown name is not resolved.
     for program in [Program::new(host.path().join("main")), Program::new("/main").root(host.path())] {
         assert_eq!(lines(&program), ["0 -1 1"]);
     }
@@ -414,18 +470,20 @@ fn musl_is_simulated_like_any_other_c_library() {
 
 #[test]
 fn the_monotonic_clock_and_the_boot_id_change_at_a_reboot_but_not_at_a_kill() {
-    let look = shell("sleep 2; cat /proc/uptime /proc/sys/kernel/random/boot_id");
+    let inspect = shell("sleep 2; cat /proc/uptime /proc/sys/kernel/random/boot_id");
     let run = seedbed::simulate(0, |sim| {
         let node = sim.node("a", std::future::pending);
-        let look = || sim.wait(sim.spawn(node, output(look.clone())), 3 * SECOND).unwrap().0;
-        let first = look();
+        let inspect = || sim.wait(sim.spawn(node, output(inspect.clone())), 3 * SECOND).unwrap().0;
+        let first = inspect();
         drop(sim.inject(seedbed::fault::Fault::Kill(vec![node])));
         sim.boot(node);
-        let killed = look();
+        let killed = inspect();
         sim.crash(node);
         sim.boot(node);
-        [first, killed, look()]
+        [first, killed, inspect()]
     });
+
+    // Each output has the uptime in its first line, and the boot id in its second.
     let [first, killed, rebooted] = run.unwrap().value;
     assert_eq!([&first[0], &killed[0], &rebooted[0]], ["86402.00 86402.00", "86404.00 86404.00", "32.00 32.00"]);
     assert!(first[1] == killed[1] && killed[1] != rebooted[1], "{first:?} {killed:?} {rebooted:?}");

@@ -97,7 +97,7 @@ fn calls_of(program: Program, seed: u64) -> Simulated<Vec<String>> {
 }
 
 #[test]
-fn what_is_not_simulated_gets_an_errno_and_the_trace_reads_like_strace() {
+fn an_unsimulated_call_gets_an_errno_and_the_trace_reads_like_strace() {
     assert_eq!(run(&subject("declined"), 1, Policy::Random).value.0[0], "[-38, -38, -95, -97, -38]");
     let calls = calls_of(subject("declined"), 1).value;
     for expected in [

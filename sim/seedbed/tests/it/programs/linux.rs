@@ -70,7 +70,7 @@ fn arguments_and_variables_come_from_the_caller_alone() {
 }
 
 #[test]
-fn the_machine_is_the_node() {
+fn a_program_sees_its_node_as_the_machine() {
     let expected =
         ["a", "5 100", r#""/opt/subject/subject" "/""#, "Some([10.0.0.1:1])", "Some([[::1]:1, 127.0.0.1:1])", "None"];
     assert_eq!(run(&subject("machine").cpus(5), 1, Policy::Random).value.0, expected);
@@ -91,7 +91,7 @@ fn a_mounted_directory_is_read_only_and_no_other_is_seen() {
 }
 
 #[test]
-fn chance_comes_from_the_seed() {
+fn randomness_comes_from_the_seed() {
     let [first, other, again] = [1, 2, 1].map(|seed| run(&subject("chance"), seed, Policy::Random));
     assert_eq!((&first.value, first.digest), (&again.value, again.digest));
     assert!(first.value.0[..2].iter().zip(&other.value.0).all(|(first, other)| first != other));

@@ -16,9 +16,9 @@ fn outcomes(then: &str) -> Vec<Vec<u8>> {
     let run = seedbed::simulate(1, |sim| {
         let node = serve(sim, program);
         sim.run_for(SECOND);
-        let images = fs::crash_images(node, 100).unwrap();
-        let firsts = |image: &fs::CrashImage| image.read("stores").unwrap().iter().step_by(4096).copied().collect();
-        images.iter().map(firsts).collect::<BTreeSet<Vec<u8>>>()
+        let states = fs::crash_states(node, 100).unwrap();
+        let firsts = |state: &fs::CrashState| state.read("stores").unwrap().iter().step_by(4096).copied().collect();
+        states.iter().map(firsts).collect::<BTreeSet<Vec<u8>>>()
     });
     let run = run.unwrap();
     assert_eq!(run.failures, []);
@@ -74,7 +74,7 @@ fn the_end_of_a_program_keeps_its_last_store_and_says_why_it_came() {
         let run = Simulation::builder().disks(disks).build().unwrap().run(|sim| {
             let node = serve(sim, program);
             sim.run_for(SECOND);
-            fs::crash_image(node, Loss::Nothing).read("stores").unwrap()[4096]
+            fs::crash_state(node, Loss::Nothing).read("stores").unwrap()[4096]
         });
         let Simulated { failures, value, .. } = run.unwrap();
         assert_eq!((&failures[0].signature, value), (&format!("program:subject:{how}"), stored), "{then}");

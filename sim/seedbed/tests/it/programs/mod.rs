@@ -3,11 +3,11 @@
 mod assertions;
 mod breakpoints;
 mod conformance;
+mod crash_states;
 mod differential;
 mod errnos;
 mod failures;
 mod host;
-mod images;
 mod kernel;
 mod linux;
 mod mappings;

@@ -40,7 +40,7 @@ fn a_panic_that_the_program_would_survive_fails_its_node() {
 }
 
 #[test]
-fn a_place_in_std_gives_way_to_its_caller() {
+fn a_panic_in_std_is_attributed_to_its_caller() {
     let failure = failures_of(subject("panics in-std"), 1).remove(0);
     assert!(failure.explanation.contains("panicked at /rustc/"), "{}", failure.explanation);
     assert_eq!(failure.signature, "program:subject:panic:programs/src/bin/subject/panics.rs");
@@ -58,7 +58,7 @@ fn symbols_are_not_needed_and_other_threads_may_print_in_between() {
 }
 
 #[test]
-fn what_is_not_printed_by_a_panic_is_no_failure() {
+fn output_that_only_resembles_a_panic_is_no_failure() {
     for how in ["caller", "resumed", "silent"] {
         assert_eq!(failures_of(subject("panics").arg(how), 1), [], "{how}");
     }

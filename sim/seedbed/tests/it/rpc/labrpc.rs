@@ -9,7 +9,7 @@ use seedbed::rpc::{self, RpcError};
 use seedbed::{NodeId, task, time};
 
 #[test]
-fn counts_seventeen_calls_are_seventeen_requests() {
+fn each_call_counts_as_one_request() {
     let (received, executed) = with_client(
         1,
         lan(),
@@ -27,7 +27,7 @@ fn counts_seventeen_calls_are_seventeen_requests() {
 }
 
 #[test]
-fn unreliable_some_of_three_hundred_calls_fail_and_some_do_not() {
+fn some_calls_fail_on_an_unreliable_network_and_some_succeed() {
     let (good, executed) = with_client(
         1,
         unreliable(),

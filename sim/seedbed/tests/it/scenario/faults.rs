@@ -431,7 +431,7 @@ fn a_clog_holds_everything_and_lets_it_go_in_one_burst_in_order() {
 }
 
 #[test]
-fn what_is_under_way_when_a_partition_begins_is_dropped_or_delivered_as_it_says() {
+fn a_partition_drops_or_delivers_messages_in_flight_as_configured() {
     type Cut = fn(NodeId, NodeId, InFlight) -> Resolved;
     let cuts: [Cut; 2] = [
         |from, to, in_flight| Fault::Partition { groups: vec![vec![from], vec![to]], in_flight },

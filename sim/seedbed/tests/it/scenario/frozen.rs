@@ -1,10 +1,10 @@
-//! A frozen run is the same run: it has the faults that happened, at their exact moments.
+//! Tests of frozen runs. A frozen file lists the faults of one run at their exact moments, and must repeat that run.
 
 use super::toy::{run, scenario};
 use seedbed::scenario::ScenarioFile;
 use seedbed::{Report, RunOptions, Scenario};
 
-/// Every kind of fault and of trigger, drawn and not, inside of polls and between them.
+/// Rules with every kind of fault and of trigger. They have fixed and drawn values, and fire in and between polls.
 const RULES: &str = r#"
 [[workload]]
 name = "probe"
@@ -13,7 +13,7 @@ phase = "setup"
 name = "first"
 at = "0s"
 for = "500ms"
-do = { link = { from = "all", to = "server-2", set = { loss = { draw = [0.0, 0.2] }, duplicate = 0.1, reorder = 0.2 } } }
+do.link = { from = "all", to = "server-2", set = { loss = { draw = [0.0, 0.2] }, duplicate = 0.1, reorder = 0.2 } }
 [[fault]]
 name = "often"
 every = { draw = ["100ms", "400ms"] }
@@ -60,7 +60,12 @@ name = "inside"
 when = { event = "toy.handling", nth = 5 }
 times = 3
 for = { draw = ["0s", "200ms"] }
-do = { one_of = [{ crash = "random(server)" }, { crash_restart = "server-0" }, { isolate = "server-1" }, { disk_stall = "self" }] }
+do = { one_of = [
+    { crash = "random(server)" },
+    { crash_restart = "server-0" },
+    { isolate = "server-1" },
+    { disk_stall = "self" },
+] }
 [[fault]]
 name = "at-op"
 when = { op = "put", node = "client-1", nth = 9 }
@@ -156,34 +161,61 @@ for = "forever"
 do = { isolate = "server-2" }
 "#;
 
-fn frozen_again(report: &Report) -> Report {
-    let text = report.frozen.as_ref().expect("it was asked for");
+/// Runs the frozen file of a report, and freezes that run too.
+fn run_frozen(report: &Report) -> Report {
+    let text = report.frozen.as_ref().expect("the run had the option `freeze`");
     let frozen = Scenario::parse("frozen.toml", text).unwrap_or_else(|error| panic!("{error}\n{text}"));
     // The seed and the planted bugs come from the file.
-    run(&frozen, 4711, RunOptions::default().freeze(true))
+    run(&frozen, IGNORED_SEED, RunOptions::default().freeze(true))
 }
 
-/// A frozen file has a `bridge` as its partition, which does not name the node between the sides.
+/// The seed for running a frozen file, which has its own seed.
+const IGNORED_SEED: u64 = 4711;
+
+/// A line of [`Report::faults`], such as `1.250000000s fault-1: pause server-1 for 1s`.
+struct FaultLine<'a> {
+    at_ns: u64,
+    rule: &'a str,
+    description: &'a str,
+}
+
+impl<'a> FaultLine<'a> {
+    fn parse(line: &'a str) -> FaultLine<'a> {
+        let (seconds, rest) = line.split_once("s ").unwrap();
+        let (rule, description) = rest.split_once(": ").unwrap();
+        let at_ns = (seconds.parse::<f64>().unwrap() * 1e9).round() as u64;
+        FaultLine { at_ns, rule, description }
+    }
+}
+
+/// Removes ` via NODE` from the description of a `bridge`, because a frozen file has that fault as a plain partition.
 fn without_bridge(fault: &str) -> String {
     let Some((partition, rest)) = fault.split_once(" via ") else { return fault.to_owned() };
-    [partition, &rest[rest.find(' ').unwrap_or(rest.len())..]].concat()
+    match rest.split_once(' ') {
+        Some((_node, duration)) => format!("{partition} {duration}"),
+        None => partition.to_owned(),
+    }
 }
 
-fn same_run(original: &Report, replay: &Report) {
-    let differs = format!("seed {}\n{}", original.seed, original.frozen.as_deref().unwrap_or_default());
-    let strip = |report: &Report| -> Vec<String> {
-        report.faults.iter().map(|line| without_bridge(line.split_once(": ").unwrap().1)).collect()
+/// Asserts that two runs have the same faults, world digest, verdict and length.
+fn assert_same_run(original: &Report, replay: &Report) {
+    let context = format!("seed {}\n{}", original.seed, original.frozen.as_deref().unwrap_or_default());
+    let fault_descriptions = |report: &Report| -> Vec<String> {
+        report.faults.iter().map(|line| without_bridge(FaultLine::parse(line).description)).collect()
     };
-    assert_eq!(strip(original), strip(replay), "{differs}");
-    assert_eq!(original.world, replay.world, "{differs}");
-    assert_eq!((original.outcome, &original.failure), (replay.outcome, &replay.failure), "{differs}");
-    assert_eq!((original.seed, original.events, original.virtual_ns), (replay.seed, replay.events, replay.virtual_ns));
+    assert_eq!(fault_descriptions(original), fault_descriptions(replay), "{context}");
+    assert_eq!(original.world, replay.world, "{context}");
+    assert_eq!(original.outcome, replay.outcome, "{context}");
+    assert_eq!(original.failure, replay.failure, "{context}");
+    assert_eq!(original.seed, replay.seed);
+    assert_eq!(original.events, replay.events);
+    assert_eq!(original.virtual_ns, replay.virtual_ns);
 }
 
 /// Makes a run, and checks that its frozen file gives the same one.
-fn replayed(scenario: &Scenario, planted: &[&str], seed: u64) -> Report {
+fn run_and_compare(scenario: &Scenario, planted: &[&str], seed: u64) -> Report {
     let report = run(scenario, seed, RunOptions::default().planted(planted.iter().copied()).freeze(true));
-    same_run(&report, &frozen_again(&report));
+    assert_same_run(&report, &run_frozen(&report));
     report
 }
 
@@ -193,20 +225,22 @@ fn with_all_rules(run_table: &str) -> Scenario {
 
 /// The names of the rules that have injected a fault.
 fn fired_rules(report: &Report) -> impl Iterator<Item = String> {
-    report.faults.iter().filter_map(|line| Some(line.split_once("s ")?.1.split_once(": ")?.0.to_owned()))
+    report.faults.iter().map(|line| FaultLine::parse(line).rule.to_owned())
 }
 
 #[test]
 fn a_frozen_run_has_the_same_world_and_verdict() {
     let scenario = with_all_rules("");
-    let passed = |seed| {
-        let report = replayed(&scenario, &[], seed);
+    let check_seed = |seed| {
+        let report = run_and_compare(&scenario, &[], seed);
         assert_eq!(report.failure, None, "seed {seed}");
         report
     };
     for seed in seeds::sample(3, 200) {
-        passed(seed);
+        check_seed(seed);
     }
+
+    // Each rule, each kind of fault and each effect on a disk must occur in some run that is compared.
     let rules = [
         "first",
         "often",
@@ -239,18 +273,20 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
     ];
     let required = Vec::from_iter(super::native_faults().into_iter().chain(rules).chain(effects));
     seeds::reach(&required, 200, |seed| {
-        let report = passed(seed);
+        let report = check_seed(seed);
         Vec::from_iter(fired_rules(&report).chain(report.counters.keys().cloned()))
     });
 }
 
 #[test]
-fn so_has_one_with_planted_bugs_and_failpoints() {
+fn a_frozen_run_repeats_planted_bugs_and_failpoints() {
     let scenario = with_all_rules("failpoints = true\nmax_down = \"all\"");
-    let planted = |seed| replayed(&scenario, &["toy.wrong-echo"], seed);
+    let planted = |seed| run_and_compare(&scenario, &["toy.wrong-echo"], seed);
     let is_broken = |report: &Report| report.failure.as_ref().is_some_and(|failure| failure.signature == "echo");
+
     seeds::find("a failpoint fires", 60, |seed| planted(seed).counters.contains_key("failpoints.fired").then_some(()));
     seeds::find("the bug is found", 60, |seed| is_broken(&planted(seed)).then_some(()));
+
     let reports = Vec::from_iter(seeds::sample(2, 300).map(planted));
     assert!(reports.iter().all(|report| report.counters.contains_key("planted")));
     if seeds::is_search() {
@@ -262,65 +298,80 @@ fn so_has_one_with_planted_bugs_and_failpoints() {
 #[test]
 fn in_an_edited_file_each_fault_fires_at_its_time_or_at_its_next_match() {
     let scenario = scenario("", "", RULES);
-    let mut exactly = 0;
-    let mut late = 0;
+    let mut delays = Vec::new();
     for seed in seeds::sample(1, 8) {
         let report = run(&scenario, seed, RunOptions::default().freeze(true));
         assert_eq!(report.failure, None);
-        let text = report.frozen.as_deref().unwrap();
-        let tables: Vec<&str> = text.split("\n[[fault]]\n").collect();
-        for without in 1..tables.len() {
-            let mut left = tables.clone();
-            left.remove(without);
-            let edited = Scenario::parse("edited.toml", &left.join("\n[[fault]]\n")).unwrap();
-            let replay = run(&edited, 4711, RunOptions::default());
-            // What was crashed twice may be down already, so a crash that is left may find nobody to hit.
-            assert_eq!(replay.failure, None, "{seed} without {without}");
-            let plan = edited.plan(0).unwrap();
-            for rule in &plan.faults {
-                let name = rule.name.as_ref().unwrap().get_ref();
-                let is_skipped = replay.skipped_faults.iter().any(|line| line.starts_with(&format!("{name} ")));
-                let has_fired = fired_rules(&replay).any(|fired| fired == *name);
-                // A fault that is skipped at one match waits for the next.
-                assert!(
-                    has_fired != is_skipped || has_fired && rule.when.is_some(),
-                    "{seed} without {without}: {name}"
-                );
-            }
-            for line in &replay.faults {
-                let (at, rest) = line.split_once("s ").unwrap();
-                let at = (at.parse::<f64>().unwrap() * 1e9).round() as u64 - replay.main_begins_ns;
-                let name = rest.split_once(": ").unwrap().0;
-                let rule = plan.faults.iter().find(|rule| rule.name.as_ref().unwrap().get_ref() == name).unwrap();
-                let planned = rule.at.as_ref().unwrap().get_ref().nanos();
-                exactly += u64::from(at == planned);
-                late += u64::from(at > planned);
-                assert!(at == planned || at > planned && rule.when.is_some(), "{seed} without {without}: {line}");
-            }
+
+        // Remove each fault in turn. The first part is the head of the file.
+        let parts: Vec<&str> = report.frozen.as_deref().unwrap().split("\n[[fault]]\n").collect();
+        for removed in 1..parts.len() {
+            let mut remaining = parts.clone();
+            remaining.remove(removed);
+            let edited = Scenario::parse("edited.toml", &remaining.join("\n[[fault]]\n")).unwrap();
+            delays.extend(check_edited_file(&edited, &format!("seed {seed} without fault {removed}")));
         }
     }
-    assert!(exactly > 0 && late > 0, "{exactly} {late}");
+    assert!(delays.contains(&0), "no fault was on time");
+    assert!(delays.iter().any(|delay| *delay > 0), "no fault was late");
+}
+
+/// Runs an edited frozen file, and checks when its faults fire. Returns the delay of each fault in nanoseconds.
+fn check_edited_file(edited: &Scenario, context: &str) -> Vec<u64> {
+    let replay = run(edited, IGNORED_SEED, RunOptions::default());
+    assert_eq!(replay.failure, None, "{context}");
+    let plan = edited.plan(0).unwrap();
+
+    // A fault can be skipped, for example if its node is already down. Only one with `when` may then fire later.
+    for rule in &plan.faults {
+        let name = rule.name.as_ref().unwrap().get_ref();
+        let is_skipped = replay.skipped_faults.iter().any(|line| line.starts_with(&format!("{name} ")));
+        let has_fired = fired_rules(&replay).any(|fired| fired == *name);
+        assert!(has_fired || is_skipped, "{context}: {name}");
+        if has_fired && is_skipped {
+            assert!(rule.when.is_some(), "{context}: {name}");
+        }
+    }
+
+    let mut delays = Vec::new();
+    for line in &replay.faults {
+        let fault = FaultLine::parse(line);
+        let rule = plan.faults.iter().find(|rule| rule.name.as_ref().unwrap().get_ref() == fault.rule).unwrap();
+        let planned_ns = replay.main_begins_ns + rule.at.as_ref().unwrap().get_ref().nanos();
+        assert!(fault.at_ns >= planned_ns, "{context}: {line}");
+        assert!(fault.at_ns == planned_ns || rule.when.is_some(), "{context}: {line}");
+        delays.push(fault.at_ns - planned_ns);
+    }
+    delays
 }
 
 #[test]
 fn a_fault_that_another_has_triggered_outlives_its_removal() {
-    let rules = "[[fault]]\nwhen = { op = 'put', nth = 3 }\ndo.crash_restart = 'server-0'\n\
-                 [[fault]]\nwhen.event = 'sim.crashed'\ndo.crash_restart = 'server-1'";
-    let report = replayed(&scenario("", "", rules), &[], 1);
+    let rules = "
+        [[fault]]
+        when = { op = 'put', nth = 3 }
+        do.crash_restart = 'server-0'
+
+        [[fault]]
+        when.event = 'sim.crashed'
+        do.crash_restart = 'server-1'
+    ";
+    let report = run_and_compare(&scenario("", "", rules), &[], 1);
     let mut file = ScenarioFile::read("frozen.toml", report.frozen.as_ref().unwrap()).unwrap();
     file.faults.remove(0);
     let replay = run(&file.to_scenario("edited.toml").unwrap(), 1, RunOptions::default());
-    assert_eq!((report.faults.len(), replay.faults.len()), (2, 1));
+    assert_eq!(report.faults.len(), 2);
+    assert_eq!(replay.faults.len(), 1);
 }
 
 #[test]
 fn freezing_a_frozen_run_changes_nothing_but_the_names_of_its_faults() {
     let scenario = with_all_rules("schedule = \"fifo\"");
     for seed in seeds::sample(2, 20) {
-        let report = replayed(&scenario, &[], seed);
-        let again = frozen_again(&report);
-        let thrice = frozen_again(&again);
-        same_run(&again, &thrice);
+        let report = run_and_compare(&scenario, &[], seed);
+        let again = run_frozen(&report);
+        let thrice = run_frozen(&again);
+        assert_same_run(&again, &thrice);
         assert_eq!(report.frozen.unwrap().lines().count(), thrice.frozen.unwrap().lines().count());
     }
 }
@@ -388,7 +439,11 @@ every = "15ms"
 while = "inside"
 times = 12
 for = "15ms"
-do = { one_of = [{ kill = "random(server)" }, { pause = "random(2, server)" }, { clog = { from = "client", to = "all" } }] }
+do = { one_of = [
+    { kill = "random(server)" },
+    { pause = "random(2, server)" },
+    { clog = { from = "client", to = "all" } },
+] }
 [[fault]]
 name = "after-while"
 after = "while-every"
@@ -410,22 +465,39 @@ name = "chain"
 when = { event = "sim.crashed" }
 times = 30
 for = "1ms"
-do = { one_of = [{ crash = "random(server)" }, { isolate = "self" }, { disk = { nodes = "self", set = { lying_sync = true } } }, { link = { from = "self", to = "all", set = { bandwidth = "9kB/s" } } }] }
+do = { one_of = [
+    { crash = "random(server)" },
+    { isolate = "self" },
+    { disk = { nodes = "self", set = { lying_sync = true } } },
+    { link = { from = "self", to = "all", set = { bandwidth = "9kB/s" } } },
+] }
 "#;
 
 #[test]
-fn so_has_one_with_edges() {
+fn a_frozen_run_repeats_the_edge_cases() {
     let scenario = scenario("", "failpoints = true\nmax_down = \"all\"", EDGES);
     let rules = EDGES.lines().filter_map(|line| Some(line.strip_prefix("name = \"")?.trim_end_matches('"')));
-    seeds::exactly(&Vec::from_iter(rules), 3, 60, |seed| Vec::from_iter(fired_rules(&replayed(&scenario, &[], seed))));
+    seeds::exactly(&Vec::from_iter(rules), 3, 60, |seed| {
+        Vec::from_iter(fired_rules(&run_and_compare(&scenario, &[], seed)))
+    });
 }
 
-/// What its expectations count by rules is counted in the frozen run too, where each fault is a rule of its own; what
-/// only rules can do, to be refused or to find nobody, is no longer expected there.
+/// In a frozen file each fault is a rule of its own, but still counts for its original rule. Faults that were refused
+/// or missed are not in the file, so the frozen run must not fail for lack of them.
 #[test]
-fn so_has_one_whose_expectations_are_about_rules() {
-    let rules = "[[fault]]\nname = \"down-2\"\nevery = \"300ms\"\nfor = \"500ms\"\ndo = { crash = \"server-1\" }\n\
-                 [[fault]]\nname = \"both\"\nat = \"1s\"\ndo = { crash = [\"server-0\", \"server-2\"] }\n";
+fn a_frozen_run_has_the_same_verdict_on_expectations_about_rules() {
+    let rules = "
+        [[fault]]
+        name = 'down-2'
+        every = '300ms'
+        for = '500ms'
+        do = { crash = 'server-1' }
+
+        [[fault]]
+        name = 'both'
+        at = '1s'
+        do = { crash = ['server-0', 'server-2'] }
+    ";
     for (expected, met) in [
         ("\"rule.down-2\" = 4\n\"fault.refused\" = 1\n\"fault.missed\" = 4", true),
         ("\"rule.down-2\" = 99", false),
@@ -434,7 +506,8 @@ fn so_has_one_whose_expectations_are_about_rules() {
         let scenario = scenario("", "", &format!("{rules}[expect.run]\n{expected}"));
         let report = run(&scenario, 1, RunOptions::default().freeze(true));
         assert_eq!(report.failure.is_none(), met, "{:?}", report.failure);
-        let replay = frozen_again(&report);
+
+        let replay = run_frozen(&report);
         let signature = |report: &Report| report.failure.as_ref().map(|failure| failure.signature.clone());
         assert_eq!(signature(&report), signature(&replay), "{expected}");
         assert_eq!(report.counters["rule.down-2"], replay.counters["rule.down-2"]);
@@ -442,15 +515,16 @@ fn so_has_one_whose_expectations_are_about_rules() {
 }
 
 #[test]
-fn what_was_not_written_down_is_written_out() {
+fn a_frozen_file_spells_out_the_defaults() {
     let text = "[system]\nname = \"toy\"\n[[fault]]\nat = \"1s\"\nfor = \"1s\"\ndo = { crash = \"server-0\" }\n";
     let original = Scenario::parse("short.toml", text).unwrap_or_else(|error| panic!("{error}"));
     let report = run(&original, 1, RunOptions::default().freeze(true));
-    let frozen = report.frozen.as_deref().expect("it was asked for");
+    let frozen = report.frozen.as_deref().expect("the run had the option `freeze`");
+
     let workload = "[[workload]]\nname = \"load\"\n";
     for written in [workload, "main = \"6s\"\n", "quiet = \"15s\"\n", "servers = 3\n", "batch = 1\n"] {
         assert!(frozen.contains(written), "{written}\n{frozen}");
     }
     assert_eq!(frozen.matches("[[workload]]").count(), 1, "{frozen}");
-    same_run(&report, &frozen_again(&report));
+    assert_same_run(&report, &run_frozen(&report));
 }

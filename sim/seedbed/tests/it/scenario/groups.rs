@@ -212,7 +212,7 @@ fn an_action_on_a_server_is_an_error() {
 }
 
 #[test]
-fn a_limit_for_a_group_that_there_is_not_is_an_error() {
+fn a_limit_for_an_unknown_group_is_an_error() {
     let text = "[system]\nname = \"cells\"\n[run]\nmax_down = { aa = 1 }\n[[workload]]\nname = \"tick\"\n";
     let error = seedbed::validate(&Cells, &Scenario::parse("cells.toml", text).unwrap()).unwrap_err().to_string();
     assert!(

@@ -55,7 +55,7 @@ fn a_violation_ends_a_long_main_phase_and_a_quiet_phase_that_drags_on() {
 }
 
 #[test]
-fn a_known_violation_does_not() {
+fn a_known_violation_does_not_end_the_run_early() {
     let report = run("1s", "final", "expect.known = [{ continue_after = 'linearizable' }]");
     assert_eq!((&*report.failure.unwrap().signature, report.known.len()), ("liveness:final", 1));
 }

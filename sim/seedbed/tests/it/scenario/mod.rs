@@ -1,18 +1,18 @@
 //! Scenarios, run on small systems that are made for it.
 
 mod availability;
+mod crash_states;
+mod episodes;
 mod faults;
 mod frozen;
 mod groups;
 mod history_out;
-mod images;
 mod interim;
 mod messages;
 mod power;
 mod restarts;
 mod rules;
 mod store;
-mod stories;
 mod swarms;
 mod timeline;
 mod toy;

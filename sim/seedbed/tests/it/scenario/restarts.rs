@@ -1,4 +1,4 @@
-//! `[crash_states]` with a role: the node is restarted on each image, and the final workload runs against it.
+//! `[crash_states]` with a role: the node is restarted on each crash state, and the final workload runs against it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use seedbed::trace::{Kind, Record, Recorder};
 use seedbed::{Report, RunOptions, Scenario};
 
-use super::images::enumerated;
+use super::crash_states::enumerated;
 use super::store::Store;
 
 const STATES: &str = "count = 0\nenumerate = 100\n";
@@ -27,9 +27,9 @@ fn run(forgets: &str, more: &str) -> Report {
 #[test]
 fn a_correct_server_passes_on_all_states_and_the_report_is_of_the_first_execution() {
     static CALLS: AtomicU64 = AtomicU64::new(0);
-    let on_image = || _ = CALLS.fetch_add(1, Ordering::Relaxed);
+    let on_crash_state = || _ = CALLS.fetch_add(1, Ordering::Relaxed);
     let more = "enumerate = 100\n[expect.run]\nops_ok = 4\n'crash_states.complete' = 1";
-    let report = run_with("nothing", more, RunOptions::default().on_progress(on_image));
+    let report = run_with("nothing", more, RunOptions::default().on_progress(on_crash_state));
     let [states, ..] = enumerated(&report);
     let opened = report.counters["crash_states.opened"];
     assert_eq!((&report.failure, &report.faults, enumerated(&report)), (&None, &vec![], [states, 0, 1]));
@@ -69,7 +69,7 @@ fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
 
 #[test]
 fn known_failures_do_not_end_the_search() {
-    // The restart on an image is the crash that the bug needs.
+    // The restart on a crash state is the crash that the bug needs.
     let known = "known = [{ continue_after = 'linearizable', needs = { crash = 1 } }]";
     let report = run("file", &format!("count = 0\nenumerate = 300\n[expect]\n{known}"));
     assert_eq!((&report.failure, report.known.len(), enumerated(&report)[2]), (&None, 1, 1));

@@ -1,4 +1,6 @@
-//! `[swarm]`: the generated settings, workloads, faults and crash points.
+//! Tests of `[swarm]`: the settings, workloads, faults and crash points that it generates.
+//!
+//! Most tests make no run. They inspect the plans of 200 seeds, whose generated rules have names such as `swarm-hold`.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -18,6 +20,7 @@ use super::store::Store;
 /// Nodes that do nearly nothing, and so survive everything.
 struct Idle;
 
+// The extensions `limits`, `chance` and `one_of` of the schema tell the swarm how to draw the parameters.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(extend("one_of" = [{}, {}, { "is_mirrored": true, "quorum": 2 }]))]
@@ -69,12 +72,17 @@ seedbed::event! {
     "idle.beat" => struct Beat { is_only_copy: bool }
 }
 
+/// Protects the nodes that have reported that they hold the only copy of some data in memory.
 #[derive(Default)]
 struct OnlyCopy(Vec<NodeId>);
 
 impl Protect for OnlyCopy {
     fn subscribe(on: &mut On<Self>) {
-        on.fold::<Beat>(|this, moment, beat| this.0.extend(beat.is_only_copy.then_some(moment.node)));
+        on.fold::<Beat>(|this, moment, beat| {
+            if beat.is_only_copy {
+                this.0.push(moment.node);
+            }
+        });
     }
 
     fn memories(&self) -> Vec<Vec<NodeId>> {
@@ -105,6 +113,7 @@ impl System for Idle {
     fn describe(m: &mut Manifest<Self>) {
         m.name("idle", "Nodes that beat.").role("server", beat).role("cache", beat).client_role("client");
         m.ops::<RegisterOp>().event::<Beat>().protected::<OnlyCopy>();
+
         m.workload("read", read).workload("other", read).suggest(Phase::Main, "read");
         m.workload("last", async |cx: Client<Params>, _: Args| {
             cx.invoke(RegisterOp::Read).ok(RegisterRet::Value(None))
@@ -114,6 +123,7 @@ impl System for Idle {
             true => Err(Diagnostic::error("one server has at most ten keys")),
             false => Ok(()),
         });
+
         m.action("grow", async |_: Client<Params>, _: NoArgs| true)
             .action("shrink", async |_: Client<Params>, _: NoArgs| true);
         m.precondition("shrink", |cx, _: NoArgs| match cx.params.servers {
@@ -138,25 +148,35 @@ impl System for Idle {
 const DEFAULTS: [&str; 8] =
     ["crashes", "kills", "pauses", "partitions", "bad_links", "slow_disks", "disk_errors", "crash_states"];
 
-fn text(system: &str, swarm: &str) -> String {
+/// A scenario with further keys in `[system]` and in `[swarm]`. Further tables may follow the latter.
+fn scenario_text(system: &str, swarm: &str) -> String {
     format!("[system]\nname = 'idle'\n{system}\n[swarm]\n{swarm}")
 }
 
-/// The keys of a swarm that has nothing but this one.
+/// The keys of a swarm in which all kinds of fault but one are turned off.
 fn only(key: &str, value: &str) -> String {
     let others = DEFAULTS.into_iter().chain(["wipes"]).filter(|other| *other != key);
     let actions = if key == "actions" { "" } else { "actions = []\n" };
     others.map(|other| format!("{other} = false\n")).collect::<String>() + &format!("{actions}{key} = {value}\n")
 }
 
+/// The plans of the first 200 seeds.
 fn plans(system: &str, swarm: &str) -> Vec<Plan> {
-    let scenario = Scenario::parse("idle.toml", &text(system, swarm)).unwrap();
+    let scenario = Scenario::parse("idle.toml", &scenario_text(system, swarm)).unwrap();
     let description = Idle.description();
     (0..200).map(|seed| scenario.plan_for(&Idle, &description, seed).unwrap()).collect()
 }
 
 fn params(plan: &Plan) -> Params {
     plan.system_params().try_into().unwrap()
+}
+
+fn rule_name(rule: &FaultRule) -> &str {
+    rule.name.as_ref().unwrap().get_ref()
+}
+
+fn has_rule(plan: &Plan, name: &str) -> bool {
+    plan.faults.iter().any(|rule| rule_name(rule) == name)
 }
 
 /// Makes a run, which must pass. Returns its faults without their times and rules: `crash server-0 for 0.010000000s`.
@@ -171,12 +191,13 @@ fn parameters_have_their_limits_their_defaults_and_all_magnitudes_between() {
     let segments: Vec<u64> = plans("", "").iter().map(|plan| params(plan).log.segment).collect();
     let count = |wanted: u64| segments.iter().filter(|segment| **segment == wanted).count();
     assert!(count(0) > 70 && count(16) > 20 && count(1 << 20) > 20, "{segments:?}");
+
     let digits: BTreeSet<u32> = segments.iter().filter_map(|segment| segment.checked_ilog10()).collect();
     assert_eq!(digits, (1..=6).collect());
 }
 
 #[test]
-fn the_file_decides_what_it_states() {
+fn values_in_the_file_are_not_drawn() {
     let plans = plans(
         "servers = 2\nlog.is_compressed = true",
         "[run]\nmain = '70ms'\n[[workload]]\nname = 'other'\nargs.keys = 5",
@@ -184,11 +205,10 @@ fn the_file_decides_what_it_states() {
     assert!(plans.iter().map(params).all(|params| params.servers == 2 && params.log.is_compressed));
     assert!(plans.iter().map(params).any(|params| params.log.segment == 16), "the rest of a table is drawn");
     for plan in &plans {
-        let workloads: Vec<_> = plan.workloads.iter().map(|it| (it.name.get_ref().as_str(), it.phase)).collect();
-        assert_eq!(
-            (plan.run.main, &workloads[..]),
-            (Time::from_millis(70), &[("other", Phase::Main), ("last", Phase::Final)][..])
-        );
+        let workloads: Vec<_> =
+            plan.workloads.iter().map(|workload| (workload.name.get_ref().as_str(), workload.phase)).collect();
+        assert_eq!(workloads, [("other", Phase::Main), ("last", Phase::Final)]);
+        assert_eq!(plan.run.main, Time::from_millis(70));
         assert_eq!(plan.workloads[0].args.as_ref().unwrap().get_ref()["keys"].as_integer(), Some(5));
     }
 }
@@ -202,31 +222,39 @@ fn all_workloads_run_by_default_except_those_of_other_phases() {
 
 #[test]
 fn only_a_system_that_declares_it_loses_nodes_forever_and_then_has_no_actions() {
-    let has = |plan: &Plan, name: &str| plan.faults.iter().any(|rule| rule.name.as_ref().unwrap().get_ref() == name);
-    let permanent = |swarm| plans("", swarm).into_iter().filter(|plan| has(plan, "swarm-permanent-failure")).collect();
-    let [by_default, declared]: [Vec<Plan>; 2] = ["", "permanent_failures = true"].map(permanent);
-    assert!(by_default.is_empty() && declared.len() > 5);
-    assert!(declared.iter().all(|plan| !has(plan, "swarm-grow") && !has(plan, "swarm-shrink")));
-}
+    assert!(!plans("", "").iter().any(|plan| has_rule(plan, "swarm-permanent-failure")));
 
-#[test]
-fn the_load_runs_only_while_a_server_lags_and_mostly_without_other_faults() {
-    let names = |plan: &Plan| Vec::from_iter(plan.faults.iter().map(|it| it.name.as_ref().unwrap().get_ref().clone()));
-    let all = |system, swarm| Vec::from_iter(plans(system, swarm).iter().map(names));
-    let has = |names: &[String], name: &str| names.iter().any(|known| known == name);
-    let runs = all("servers = 3", "load = 'grow'");
-    assert!(runs.iter().all(|names| !has(names, "swarm-grow") && has(names, "swarm-lag") == has(names, "swarm-load")));
-    assert!(runs.iter().filter(|names| **names == ["swarm-lag", "swarm-load"]).count() > 3);
-    for (system, swarm) in [("servers = 3", ""), ("servers = 3", "load = 'grow'\npartitions = false")] {
-        assert!(all(system, swarm).iter().all(|names| !has(names, "swarm-load")));
+    let mut declared = plans("", "permanent_failures = true");
+    declared.retain(|plan| has_rule(plan, "swarm-permanent-failure"));
+    assert!(declared.len() > 5);
+    for plan in &declared {
+        assert!(!has_rule(plan, "swarm-grow") && !has_rule(plan, "swarm-shrink"));
     }
 }
 
 #[test]
-fn stories_are_timed_by_the_durations_among_the_parameters() {
+fn the_load_runs_only_while_a_server_lags_and_mostly_without_other_faults() {
+    let mut without_other_faults = 0;
+    for plan in plans("servers = 3", "load = 'grow'") {
+        assert!(!has_rule(&plan, "swarm-grow"), "the load is not also an ordinary action");
+        assert_eq!(has_rule(&plan, "swarm-lag"), has_rule(&plan, "swarm-load"));
+        if plan.faults.iter().map(rule_name).eq(["swarm-lag", "swarm-load"]) {
+            without_other_faults += 1;
+        }
+    }
+    assert!(without_other_faults > 3);
+
+    // The episode needs both a load and partitions.
+    for swarm in ["", "load = 'grow'\npartitions = false"] {
+        assert!(!plans("servers = 3", swarm).iter().any(|plan| has_rule(plan, "swarm-load")));
+    }
+}
+
+#[test]
+fn episodes_are_timed_by_the_durations_among_the_parameters() {
     let durations = |system: &str, name: &str| -> BTreeSet<String> {
         let rules = plans(system, "").into_iter().flat_map(|plan| plan.faults);
-        let named = rules.filter(|rule| rule.name.as_ref().unwrap().get_ref() == name);
+        let named = rules.filter(|rule| rule_name(rule) == name);
         named.map(|rule| rule.lasts.unwrap().to_string()).collect()
     };
     for name in ["swarm-hold", "swarm-new-epoch"] {
@@ -237,13 +265,13 @@ fn stories_are_timed_by_the_durations_among_the_parameters() {
 
 #[test]
 fn a_held_node_is_followed_by_faults_that_refer_to_it() {
-    let scenario = Scenario::parse("idle.toml", &text("servers = 5", "")).unwrap();
-    let has_story = |seed| {
+    let scenario = Scenario::parse("idle.toml", &scenario_text("servers = 5", "")).unwrap();
+    let has_episode = |seed| {
         let faults = seedbed::run(&Idle, &scenario, seed, RunOptions::default()).unwrap().faults;
         let position = |rule: &str| faults.iter().position(|line| line.contains(rule));
         position("swarm-return:").is_some_and(|returned| position("swarm-hold:").unwrap() < returned)
     };
-    assert!((0..200).any(has_story));
+    assert!((0..200).any(has_episode));
 }
 
 #[test]
@@ -258,24 +286,38 @@ fn single_messages_are_left_alone_on_fifo_links_and_without_bad_links() {
 #[test]
 fn a_value_that_the_system_refuses_is_not_used() {
     let plans = plans("", "[[workload]]\nname = 'read'");
-    let sizes: BTreeSet<(usize, usize)> = plans.iter().map(params).map(|it| (it.servers, it.quorum)).collect();
+
+    // `build` refuses a quorum above the number of servers.
+    let sizes: BTreeSet<(usize, usize)> = plans.iter().map(params).map(|drawn| (drawn.servers, drawn.quorum)).collect();
     assert!(sizes.iter().all(|(servers, quorum)| quorum <= servers), "{sizes:?}");
     assert!(sizes.contains(&(7, 7)), "a refused value is tried again after the others: {sizes:?}");
+
+    // The precondition of `read` refuses more than ten keys on one server.
     let keys = |plan: &Plan, nth: usize| plan.workloads[nth].args.as_ref()?.get_ref().get("keys")?.as_integer();
     assert!(plans.iter().all(|plan| params(plan).servers > 1 || keys(plan, 0).is_none_or(|keys| keys <= 10)));
     assert!(plans.iter().any(|plan| keys(plan, 0) == Some(20)));
+
+    // The final workload inherits `keys` from the main one, but not `think`.
     assert!(plans.iter().all(|plan| keys(plan, 1) == keys(plan, 0)), "the final workload reads the same keys");
     assert!(plans.iter().all(|plan| plan.workloads[1].args.iter().all(|args| !args.get_ref().contains_key("think"))));
-    let shrinks = |plan: &Plan| plan.faults.iter().any(|rule| rule.name.as_ref().unwrap().get_ref() == "swarm-shrink");
-    assert!(plans.iter().any(shrinks) && !plans.iter().any(|plan| shrinks(plan) && params(plan).servers == 1));
+
+    // The precondition of `shrink` refuses to remove the last server.
+    let shrinks = |plan: &Plan| has_rule(plan, "swarm-shrink");
+    assert!(plans.iter().any(shrinks));
+    assert!(!plans.iter().any(|plan| shrinks(plan) && params(plan).servers == 1));
 }
 
 #[test]
 fn keys_that_go_together_are_drawn_together_and_decide_the_faults() {
     let plans = plans("", "");
-    let wipes = |plan: &&Plan| plan.faults.iter().any(|rule| rule.name.as_ref().unwrap().get_ref() == "swarm-wipes");
-    assert!(plans.iter().map(params).all(|params| !params.is_mirrored || params.quorum == 2));
-    assert!(plans.iter().filter(wipes).count() > 0 && plans.iter().filter(wipes).all(|plan| params(plan).is_mirrored));
+    assert!(plans.iter().any(|plan| has_rule(plan, "swarm-wipes")));
+    for plan in &plans {
+        if params(plan).is_mirrored {
+            assert_eq!(params(plan).quorum, 2);
+        } else {
+            assert!(!has_rule(plan, "swarm-wipes"));
+        }
+    }
 }
 
 #[test]
@@ -298,7 +340,7 @@ fn each_key_has_its_own_kinds_of_fault() {
         ("actions", "['grow']", &["action"]),
         ("corruption", "false", &[]),
     ] {
-        let scenario = Scenario::parse("idle.toml", &text("servers = 5", &only(key, value))).unwrap();
+        let scenario = Scenario::parse("idle.toml", &scenario_text("servers = 5", &only(key, value))).unwrap();
         let kind = |fault: String| fault.split(' ').next().unwrap().to_owned();
         seeds::exactly(expected, 3, 60, |seed| faults(&scenario, seed).into_iter().map(kind));
     }
@@ -312,7 +354,7 @@ fn a_target_limits_a_kind_of_fault_to_its_nodes() {
         ("pauses", "true", &["server", "cache", "client"]),
         ("client_restarts", "true", &["client"]),
     ] {
-        let scenario = Scenario::parse("idle.toml", &text("", &only(key, value))).unwrap();
+        let scenario = Scenario::parse("idle.toml", &scenario_text("", &only(key, value))).unwrap();
         seeds::exactly(expected, 4, 30, |seed| {
             let faults = faults(&scenario, seed).concat();
             ["server", "cache", "client"].into_iter().filter(move |role| faults.contains(role))
@@ -322,7 +364,7 @@ fn a_target_limits_a_kind_of_fault_to_its_nodes() {
 
 #[test]
 fn a_restarted_client_goes_on_as_another_process() {
-    let scenario = Scenario::parse("idle.toml", &text("", &only("client_restarts", "true"))).unwrap();
+    let scenario = Scenario::parse("idle.toml", &scenario_text("", &only("client_restarts", "true"))).unwrap();
     let run = |seed| seedbed::run(&Idle, &scenario, seed, RunOptions::default().history(true)).unwrap();
     let report = (0..100).map(run).find(|report| report.counters.contains_key("client.restarted")).unwrap();
     let processes: BTreeSet<_> = report.history.unwrap().iter().map(|line| line.process).collect();
@@ -335,6 +377,10 @@ fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
     let slow = plans("", "actions = []\ntimeout = '3s'");
     assert!((5..30).contains(&usual.iter().filter(|plan| plan.faults.is_empty()).count()));
     assert!(usual.iter().zip(&slow).all(|(usual, slow)| 3 * usual.run.main.nanos() == slow.run.main.nanos()));
+}
+
+#[test]
+fn the_name_of_a_workload_can_be_drawn() {
     let workloads = plans("", "[[workload]]\nname.one_of = ['read', 'other']")
         .into_iter()
         .map(|plan| plan.workloads[0].name.to_string());
@@ -349,6 +395,7 @@ fn crash_states_find_a_missing_sync_without_any_fault() {
         let scenario = Scenario::parse("store.toml", &text).unwrap();
         seedbed::run(&Store, &scenario, seed, RunOptions::default()).unwrap().outcome == Outcome::Fail
     };
+
     let found = seeds::find("the sync is missed", 200, |seed| fails("directory", true, seed).then_some(seed));
     for seed in seeds::sample(5, 200).chain([found]) {
         assert!(!fails("directory", false, seed) && !fails("nothing", true, seed), "seed {seed}");
@@ -356,11 +403,21 @@ fn crash_states_find_a_missing_sync_without_any_fault() {
 }
 
 #[test]
-fn a_restart_on_an_image_spares_the_last_copy_in_memory() {
+fn a_restart_on_a_crash_state_spares_the_last_copy_in_memory() {
     let opened = |is_protected: bool| {
         let text = format!(
-            "[system]\nname = 'idle'\nis_protected = {is_protected}\n[run]\nmain = '1s'\n\
-             [crash_states]\nof = 'cache'\nenumerate = 5"
+            "
+            [system]
+            name = 'idle'
+            is_protected = {is_protected}
+
+            [run]
+            main = '1s'
+
+            [crash_states]
+            of = 'cache'
+            enumerate = 5
+            "
         );
         let report = seedbed::run(&Idle, &Scenario::parse("idle.toml", &text).unwrap(), 0, RunOptions::default());
         report.unwrap().counters.contains_key("crash_states.opened")
@@ -370,7 +427,8 @@ fn a_restart_on_an_image_spares_the_last_copy_in_memory() {
 
 #[test]
 fn a_frozen_run_needs_no_generator() {
-    let scenario = Scenario::parse("idle.toml", &text("", "client_restarts = true\ndrift_ppm = 1000")).unwrap();
+    let scenario =
+        Scenario::parse("idle.toml", &scenario_text("", "client_restarts = true\ndrift_ppm = 1000")).unwrap();
     for seed in seeds::sample(4, 100) {
         let original = seedbed::run(&Idle, &scenario, seed, RunOptions::default().freeze(true)).unwrap();
         let frozen = original.frozen.unwrap();
@@ -382,7 +440,8 @@ fn a_frozen_run_needs_no_generator() {
 
 #[test]
 fn errors_are_reported_once_at_their_keys() {
-    let findings = |swarm: &str| examine(&Draft::new(Source::new("idle.toml", &text("", swarm))), Some(&Idle)).findings;
+    let findings =
+        |swarm: &str| examine(&Draft::new(Source::new("idle.toml", &scenario_text("", swarm))), Some(&Idle)).findings;
     assert_eq!(findings("").diagnostics(), [], "generated rules get no warnings");
     let invalid = [
         "crash = true",

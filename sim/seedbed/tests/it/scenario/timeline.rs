@@ -61,7 +61,7 @@ fn as_line(planned: &Planned) -> Option<String> {
 }
 
 #[test]
-fn what_the_clock_brings_happens_as_planned() {
+fn timed_faults_happen_as_planned() {
     let scenario = scenario("", "", RULES);
     let mut passed_over = 0;
     for seed in 0..30 {
@@ -101,7 +101,7 @@ fn times_are_those_of_the_trace_whatever_comes_before_the_main_phase() {
 }
 
 #[test]
-fn what_waits_for_an_event_says_so() {
+fn the_timeline_marks_rules_that_wait_for_an_event() {
     let plan = timeline(&scenario("", "", RULES).plan(1).unwrap(), 1, 0);
     let last = plan.last().unwrap();
     assert_eq!((last.rule.as_str(), last.at_ns, last.lasts_ns), ("on-event", None, None));

@@ -1,7 +1,10 @@
-//! Every fault with every trigger: its effect shows while it is active, not before, and not after its `for`.
+//! Tests every fault with every trigger: its effect must show while it is active, and neither before nor after.
 //!
-//! Three gauges beat at each other and report what they see of clocks, disks and each other. What is reported is dated
-//! by the simulator's own time, so that a wrong clock spoils no measurement.
+//! The system has three nodes, called *gauges*. Every 10 ms each of them sends a numbered beat to the others, uses its
+//! disk, reads its clocks, and reports the results as events. A *measure* summarises the events in a window of time as
+//! a short text. The table [`FAULTS`] gives each fault a measure, and its expected values in three windows.
+//!
+//! The events are dated by the simulator's own time, so that a wrong clock spoils no measurement.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -20,12 +23,15 @@ use seedbed::{
 };
 use serde::{Deserialize, Serialize};
 
+/// The wall-clock time at which a run begins, 2026-01-01, in nanoseconds since 1970.
+const START_DATE_NS: i64 = 1_767_225_600_000_000_000;
+
 struct Gauges;
 
 #[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Params {
-    /// Which run of the tests this is.
+    /// The key of this run in `SEEN`.
     run: u64,
     batch: u64,
     version: String,
@@ -45,7 +51,7 @@ seedbed::event! {
     "gauge.acted" => struct Acted { run: u64, by: u64 }
 }
 
-/// What was reported, and when.
+/// An event that a node has reported.
 #[derive(Clone, Debug)]
 enum Seen {
     Booted(Booted),
@@ -55,12 +61,14 @@ enum Seen {
     Acted,
 }
 
+/// The events of each run, with their times in nanoseconds. Tests run in parallel, so each run has its own entry.
 static SEEN: Mutex<BTreeMap<u64, Vec<(u64, Seen)>>> = Mutex::new(BTreeMap::new());
 
-fn saw(run: u64, at: u64, what: Seen) {
+fn record_event(run: u64, at: u64, what: Seen) {
     SEEN.lock().unwrap().entry(run).or_default().push((at, what));
 }
 
+/// An invariant that only copies the events to [`SEEN`].
 #[derive(Default)]
 struct Watch;
 
@@ -68,24 +76,25 @@ impl Invariant for Watch {
     const NAME: &'static str = "watch";
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Booted>(|_, moment, event| {
-            saw(event.run, moment.at_ns, Seen::Booted(event.clone()));
+            record_event(event.run, moment.at_ns, Seen::Booted(event.clone()));
         });
         on.fold::<Tick>(|_, moment, event| {
-            saw(event.run, moment.at_ns, Seen::Tick(event.clone()));
+            record_event(event.run, moment.at_ns, Seen::Tick(event.clone()));
         });
         on.fold::<Heard>(|_, moment, event| {
-            saw(event.run, moment.at_ns, Seen::Heard(event.clone()));
+            record_event(event.run, moment.at_ns, Seen::Heard(event.clone()));
         });
         on.fold::<Disk>(|_, moment, event| {
-            saw(event.run, moment.at_ns, Seen::Disk(event.clone()));
+            record_event(event.run, moment.at_ns, Seen::Disk(event.clone()));
         });
         on.fold::<Acted>(|_, moment, event| {
             assert_eq!(event.by, 2, "the scenario's arguments");
-            saw(event.run, moment.at_ns, Seen::Acted);
+            record_event(event.run, moment.at_ns, Seen::Acted);
         });
     }
 }
 
+/// An operation without an effect, for which a trigger can wait.
 #[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
 struct Ask;
 
@@ -97,6 +106,7 @@ impl Op for Ask {
     }
 }
 
+/// The arguments of the action `grow`, which fails if `by` is 0.
 #[derive(Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Grow {
@@ -138,6 +148,8 @@ impl System for Gauges {
 async fn gauge(params: Rc<Params>) {
     let run = params.run;
     let me = node::this().index() as u16;
+
+    // Report which files of the last incarnation have survived, and leave a durable and an unsynced one for the next.
     let mut found = fs::read_dir("").await.unwrap();
     found.retain(|name| name != "used");
     found.sort();
@@ -152,6 +164,8 @@ async fn gauge(params: Rc<Params>) {
     fs::File::create("kept").await.unwrap().sync_all().await.unwrap();
     fs::sync_dir("").await.unwrap();
     fs::File::create("unsynced").await.unwrap();
+
+    // One task uses the disk.
     task::spawn(async move {
         let mut tick = time::interval(Duration::from_millis(10));
         loop {
@@ -160,15 +174,19 @@ async fn gauge(params: Rc<Params>) {
             observe!(Disk { run, gauge: me, what });
         }
     });
+
+    // Another receives the beats of the peers.
     let socket = Rc::new(UdpSocket::bind(1).unwrap());
-    let ear = socket.clone();
+    let receiver = socket.clone();
     task::spawn(async move {
         loop {
-            let datagram = ear.recv_from().await;
+            let datagram = receiver.recv_from().await;
             let number = codec::decode::<u64>(&datagram.payload).unwrap();
             observe!(Heard { run, from: datagram.from.node.index() as u16, to: me, number });
         }
     });
+
+    // This task reads the clocks and sends the beats. `spin` is the time of ten polls, which shows a slow processor.
     let mut tick = time::interval(Duration::from_millis(10));
     for number in 1u64.. {
         tick.tick().await;
@@ -178,8 +196,8 @@ async fn gauge(params: Rc<Params>) {
         }
         let spin = before.elapsed().as_nanos() as u64;
         let monotonic = time::now().as_nanos();
-        let skew = SystemTime::now().as_nanos() - monotonic as i64 - 1_767_225_600_000_000_000;
-        // Events have at most a millisecond: the hundredth is at one second, whatever the kernel's jitter.
+        let skew = SystemTime::now().as_nanos() - monotonic as i64 - START_DATE_NS;
+
         observe!(Tick { run, gauge: me, monotonic, skew: skew / 1_000_000_000, spin, fired: buggify!("gauge.point") });
         for peer in (0..3).filter(|&peer| peer != me) {
             socket.send_to(codec::encode(&number).unwrap(), seedbed::NodeId::new(peer).port(1));
@@ -187,27 +205,30 @@ async fn gauge(params: Rc<Params>) {
     }
 }
 
-/// Writes a file if it is not as it should be, or for the first time; reads it and syncs it. What became of that.
+/// Reads, writes and syncs a file, and describes the result as `well`, `slow`, `wrong` or an error.
 async fn try_disk() -> String {
     let begun = time::now();
-    let should = vec![7; 1024];
-    let used = async {
+    let expected = vec![7; 1024];
+    let attempt = async {
         let file = fs::OpenOptions::new().read(true).write(true).create(true).open("used").await?;
-        let mut found = vec![0; should.len()];
+        let mut found = vec![0; expected.len()];
         let read = file.read_at(&mut found, 0).await;
-        if matches!(read, Ok(1024)) && found == should {
-            file.write_all_at(&should[..1], 0).await?;
+        if matches!(read, Ok(1024)) && found == expected {
+            file.write_all_at(&expected[..1], 0).await?;
             file.sync_all().await?;
-            // A kilobyte more, for a moment.
-            file.write_all_at(&should, 1024).await?;
+            // Grow the file briefly, so that a full disk shows.
+            file.write_all_at(&expected, 1024).await?;
             file.set_len(1024).await?;
             return Ok(if begun.elapsed() > Duration::from_millis(20) { "slow" } else { "well" });
         }
-        file.write_all_at(&should, 0).await?;
+
+        // The file is new, damaged or unreadable, so write it again.
+        file.write_all_at(&expected, 0).await?;
         file.sync_all().await?;
         read.map(|n| if n == 0 { "well" } else { "wrong" })
     };
-    match used.await {
+
+    match attempt.await {
         Ok(what) => what.to_owned(),
         Err(error) if error.raw_os_error() == Some(libc::ENOSPC) => "ENOSPC".to_owned(),
         Err(error) if error.raw_os_error() == Some(libc::EIO) => "EIO".to_owned(),
@@ -215,13 +236,13 @@ async fn try_disk() -> String {
     }
 }
 
-// ---- what there is to look at ------------------------------------------------------------------------------------
+// ---- measures ----------------------------------------------------------------------------------------------------
 
-/// What happened from one moment to another.
+/// The events in an interval of time.
 struct Window<'a>(&'a [(u64, Seen)]);
 
 impl<'a> Window<'a> {
-    fn of(all: &'a [(u64, Seen)], from: u64, to: u64) -> Window<'a> {
+    fn between(all: &'a [(u64, Seen)], from: u64, to: u64) -> Window<'a> {
         let start = all.partition_point(|(at, _)| *at < from);
         let end = all.partition_point(|(at, _)| *at < to);
         Window(&all[start..end])
@@ -235,7 +256,7 @@ impl<'a> Window<'a> {
         self.0.iter().filter_map(tick).collect()
     }
 
-    /// The numbers of the beats from gauge 0 to gauge 1, in order of arrival.
+    /// The time of arrival and the number of each beat from gauge 0 to gauge 1.
     fn beats(&self) -> Vec<(u64, u64)> {
         let beat = |(at, seen): &(u64, Seen)| match seen {
             Seen::Heard(heard) if (heard.from, heard.to) == (0, 1) => Some((*at, heard.number)),
@@ -245,7 +266,7 @@ impl<'a> Window<'a> {
     }
 }
 
-/// The directions in which nothing is heard.
+/// The directions in which no beat has arrived, such as `0>1 0>2`.
 fn silence(window: &Window) -> String {
     let heard = |(_, seen): &(u64, Seen)| match seen {
         Seen::Heard(heard) => Some((heard.from, heard.to)),
@@ -256,12 +277,12 @@ fn silence(window: &Window) -> String {
     all.filter(|pair| !heard.contains(pair)).map(|(a, b)| format!("{a}>{b}")).collect::<Vec<_>>().join(" ")
 }
 
-/// How many directions are silent, for shapes that are drawn.
-fn silent(window: &Window) -> String {
+/// The number of silent directions, for partitions whose sides are drawn.
+fn silent_count(window: &Window) -> String {
     silence(window).split_whitespace().count().to_string()
 }
 
-/// In how many directions nothing was heard for some time.
+/// The number of directions in which no beat has arrived for more than 40 ms.
 fn gaps(window: &Window) -> String {
     let mut heard: BTreeMap<(u16, u16), Vec<u64>> = BTreeMap::new();
     for (at, seen) in window.0 {
@@ -274,6 +295,7 @@ fn gaps(window: &Window) -> String {
     heard.values().filter(has_gap).count().to_string()
 }
 
+/// Whether a beat has arrived twice.
 fn copies(window: &Window) -> String {
     let beats = window.beats();
     let numbers: BTreeSet<u64> = beats.iter().map(|(_, number)| *number).collect();
@@ -291,17 +313,19 @@ fn delay(window: &Window) -> String {
     if late > 30_000_000 { "late".to_owned() } else { "in time".to_owned() }
 }
 
+/// Whether ten polls of gauge 0 have taken more than 9 ms.
 fn spin(window: &Window) -> String {
     let slow = window.ticks(0).iter().any(|(_, tick)| tick.spin > 9_000_000);
     if slow { "slow".to_owned() } else { "fast".to_owned() }
 }
 
+/// The offsets that the wall clock of gauge 0 has had, in seconds.
 fn skew(window: &Window) -> String {
     let skews: BTreeSet<i64> = window.ticks(0).iter().map(|(_, tick)| tick.skew).collect();
     format!("{skews:?}")
 }
 
-/// How much faster than time gauge 0's monotonic clock goes, in percent.
+/// The drift of the monotonic clock of gauge 0, rounded to a whole percentage.
 fn rate(window: &Window) -> String {
     let ticks = window.ticks(0);
     let (from, first) = ticks[0];
@@ -315,7 +339,7 @@ fn fired(window: &Window) -> String {
     window.ticks(0).iter().any(|(_, tick)| tick.fired).to_string()
 }
 
-/// What was said at boots of gauge 0.
+/// `INCARNATION:BATCH:FILES` for each boot of gauge 0.
 fn boots(window: &Window) -> String {
     let boot = |(_, seen): &(u64, Seen)| match seen {
         Seen::Booted(boot) if boot.gauge == 0 => Some(format!("{}:{}:{}", boot.incarnation, boot.batch, boot.found)),
@@ -324,32 +348,30 @@ fn boots(window: &Window) -> String {
     window.0.iter().filter_map(boot).collect::<Vec<_>>().join(", ")
 }
 
-/// The same after a loss of power, which what was not synced may survive.
+/// Like [`boots`], but ignores the unsynced file, which may or may not survive a power loss.
 fn boots_after_loss(window: &Window) -> String {
     boots(window).replace(" unsynced", "")
 }
 
-/// How many boots there were, of anybody.
-fn how_many_boots(window: &Window) -> String {
+/// The number of boots of all gauges.
+fn boot_count(window: &Window) -> String {
     window.0.iter().filter(|(_, seen)| matches!(seen, Seen::Booted(_))).count().to_string()
 }
 
-/// All that became of the first gauge's disk, and a word for nothing. The others' go well.
+/// The distinct results of [`try_disk`] on gauge 0. Asserts that the other disks are unaffected.
 fn disk(window: &Window) -> String {
-    let of = |gauge: u16| -> BTreeSet<&str> {
-        let disk = |(_, seen): &'_ (u64, Seen)| matches!(seen, Seen::Disk(disk) if disk.gauge == gauge);
-        window
-            .0
-            .iter()
-            .filter(|seen| disk(seen))
-            .map(|(_, seen)| match seen {
-                Seen::Disk(disk) => disk.what.as_str(),
-                _ => unreachable!("they were chosen"),
-            })
-            .collect()
-    };
-    assert_eq!((of(1), of(2)), (BTreeSet::from(["well"]), BTreeSet::from(["well"])));
-    of(0).into_iter().collect::<Vec<_>>().join(" ")
+    let mut results: [BTreeSet<&str>; 3] = Default::default();
+    for (_, seen) in window.0 {
+        if let Seen::Disk(disk) = seen {
+            results[usize::from(disk.gauge)].insert(&disk.what);
+        }
+    }
+
+    let [faulty, others @ ..] = results;
+    for other in others {
+        assert_eq!(other, BTreeSet::from(["well"]));
+    }
+    Vec::from_iter(faulty).join(" ")
 }
 
 fn acted(window: &Window) -> String {
@@ -358,105 +380,123 @@ fn acted(window: &Window) -> String {
 
 // ---- the tables --------------------------------------------------------------------------------------------------
 
-/// The keys of the fault's entry that make it come up about a second after the main phase began, and what they need
-/// before them.
-const TRIGGERS: [(&str, &str, &str); 9] = [
-    ("at", "", "at = \"1s\""),
-    ("every", "", "every = \"1s\"\ntimes = 1"),
-    ("every drawn", "", "every = { draw = [\"900ms\", \"1100ms\"] }\ntimes = 1"),
-    ("event of another", "", "when = { event = \"gauge.tick\", node = \"gauge-1\", nth = 101 }"),
-    ("own event", "", "when = { event = \"gauge.tick\", node = \"gauge-0\", nth = 101 }"),
-    ("event and delay", "", "when = { event = \"gauge.tick\", node = \"gauge-0\", nth = 91 }\ndelay = \"100ms\""),
-    ("operation", "", "when = { op = \"ask\", nth = 21 }"),
-    ("after", FIRST, "after = \"first\""),
-    ("while", FIRST, "every = \"450ms\"\nwhile = \"first\"\ntimes = 1"),
+/// The keys of triggers that all fire about one second into the main phase.
+const TRIGGERS: [&str; 9] = [
+    "at = '1s'",
+    "every = '1s'\ntimes = 1",
+    "every = { draw = ['900ms', '1100ms'] }\ntimes = 1",
+    "when = { event = 'gauge.tick', node = 'gauge-1', nth = 101 }",
+    "when = { event = 'gauge.tick', node = 'gauge-0', nth = 101 }",
+    "when = { event = 'gauge.tick', node = 'gauge-0', nth = 91 }\ndelay = '100ms'",
+    "when = { op = 'ask', nth = 21 }",
+    "after = 'first'",
+    "every = '450ms'\nwhile = 'first'\ntimes = 1",
 ];
 
-const FIRST: &str = "[[fault]]\nname = \"first\"\nat = \"800ms\"\nfor = \"200ms\"\ndo = { slow_cpu = { nodes = \"client\", poll = \"1us\" } }\n";
+/// The harmless fault to which the last two triggers refer.
+const FIRST: &str = "
+    [[fault]]
+    name = 'first'
+    at = '800ms'
+    for = '200ms'
+    do.slow_cpu = { nodes = 'client', poll = '1us' }
+";
 
-type Look = fn(&Window) -> String;
+/// The kinds of fault that have no duration.
+const INSTANT_FAULTS: [&str; 5] = ["crash_restart", "reconfigure", "action", "bit_rot", "bad_sectors"];
 
-/// What it does, what shows it, and what that shows before, while it is active, and after.
-type Row = (&'static str, Look, [&'static str; 3]);
+type Measure = fn(&Window) -> String;
 
+/// A fault, the measure that shows its effect, and the values of that measure before, during and after the fault.
+type Row = (&'static str, Measure, [&'static str; 3]);
+
+/// All directions to and from gauge 0.
 const ALL_OF_0: &str = "0>1 0>2 1>0 2>0";
 
 const FAULTS: [Row; 40] = [
-    ("crash = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
-    ("crash = \"gauge-0\"", boots_after_loss, ["", "", "2:1:kept"]),
-    ("crash = \"zone-1\"", silence, ["", "0>1 1>0 1>2 2>1", ""]),
-    ("kill = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
-    ("terminate = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
-    ("crash_restart = \"gauge-0\"", boots_after_loss, ["", "2:1:kept", ""]),
-    ("wipe = \"gauge-0\"", boots, ["", "", "2:1:"]),
-    ("pause = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
-    ("partition = { groups = [[\"gauge-0\"], [\"rest\"]] }", silence, ["", ALL_OF_0, ""]),
-    ("ring = \"gauge\"", silent, ["0", "3", "0"]),
-    ("one_way = { from = \"gauge-0\", to = \"gauge-1\" }", silence, ["", "0>1", ""]),
-    ("isolate = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
-    ("clog = { from = \"gauge-0\", to = \"gauge\" }", silence, ["", "0>1 0>2", ""]),
-    ("clock = { nodes = \"gauge-0\", offset = \"-5s\" }", skew, ["{0}", "{-5}", "{0}"]),
-    ("clock = { nodes = \"gauge-0\", drift_ppm = 200_000 }", rate, ["0", "20", "0"]),
-    ("clock = { nodes = \"gauge-0\", drift_ppm = -500_000 }", rate, ["0", "-50", "0"]),
-    ("slow_cpu = { nodes = \"gauge-0\", poll = \"1ms\" }", spin, ["fast", "slow", "fast"]),
+    ("crash = 'gauge-0'", silence, ["", ALL_OF_0, ""]),
+    ("crash = 'gauge-0'", boots_after_loss, ["", "", "2:1:kept"]),
+    ("crash = 'zone-1'", silence, ["", "0>1 1>0 1>2 2>1", ""]),
+    ("kill = 'gauge-0'", boots, ["", "", "2:1:kept unsynced"]),
+    ("terminate = 'gauge-0'", boots, ["", "", "2:1:kept unsynced"]),
+    ("crash_restart = 'gauge-0'", boots_after_loss, ["", "2:1:kept", ""]),
+    ("wipe = 'gauge-0'", boots, ["", "", "2:1:"]),
+    ("pause = 'gauge-0'", silence, ["", ALL_OF_0, ""]),
+    ("partition = { groups = [['gauge-0'], ['rest']] }", silence, ["", ALL_OF_0, ""]),
+    ("ring = 'gauge'", silent_count, ["0", "3", "0"]),
+    ("one_way = { from = 'gauge-0', to = 'gauge-1' }", silence, ["", "0>1", ""]),
+    ("isolate = 'gauge-0'", silence, ["", ALL_OF_0, ""]),
+    ("clog = { from = 'gauge-0', to = 'gauge' }", silence, ["", "0>1 0>2", ""]),
+    ("clock = { nodes = 'gauge-0', offset = '-5s' }", skew, ["{0}", "{-5}", "{0}"]),
+    ("clock = { nodes = 'gauge-0', drift_ppm = 200_000 }", rate, ["0", "20", "0"]),
+    ("clock = { nodes = 'gauge-0', drift_ppm = -500_000 }", rate, ["0", "-50", "0"]),
+    ("slow_cpu = { nodes = 'gauge-0', poll = '1ms' }", spin, ["fast", "slow", "fast"]),
     (
-        "reconfigure = { nodes = \"gauge-0\", with = { batch = 7, version = \"+v2\" } }",
+        "reconfigure = { nodes = 'gauge-0', with = { batch = 7, version = '+v2' } }",
         boots_after_loss,
         ["", "2:7:kept+v2", ""],
     ),
-    ("action = { name = \"grow\", args = { by = 2 } }", acted, ["false", "true", "false"]),
-    ("failpoints = \"gauge.*\"", fired, ["false", "true", "false"]),
-    ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { loss = 1.0 } }", silence, ["", "0>1", ""]),
-    ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { duplicate = 0.5 } }", copies, ["none", "copies", "none"]),
+    ("action = { name = 'grow', args = { by = 2 } }", acted, ["false", "true", "false"]),
+    ("failpoints = 'gauge.*'", fired, ["false", "true", "false"]),
+    ("link = { from = 'gauge-0', to = 'gauge-1', set = { loss = 1.0 } }", silence, ["", "0>1", ""]),
+    ("link = { from = 'gauge-0', to = 'gauge-1', set = { duplicate = 0.5 } }", copies, ["none", "copies", "none"]),
     (
-        "link = { from = \"gauge-0\", to = \"gauge-1\", set = { reorder = 0.5, reorder_by = \"60ms\" } }",
+        "link = { from = 'gauge-0', to = 'gauge-1', set = { reorder = 0.5, reorder_by = '60ms' } }",
         order,
         ["in order", "out of order", "in order"],
     ),
     (
-        "link = { from = \"gauge-0\", to = \"gauge-1\", set = { latency = { constant = \"50ms\" } } }",
+        "link = { from = 'gauge-0', to = 'gauge-1', set = { latency = { constant = '50ms' } } }",
         delay,
         ["in time", "late", "in time"],
     ),
     (
-        "link = { from = \"gauge-0\", to = \"gauge-1\", set = { bandwidth = \"640B/s\" } }",
+        "link = { from = 'gauge-0', to = 'gauge-1', set = { bandwidth = '640B/s' } }",
         delay,
         ["in time", "late", "in time"],
     ),
     (
-        "link = { from = \"gauge-0\", to = \"gauge-1\", set = { bandwidth = \"1MB/s\", queue = \"1B\" } }",
+        "link = { from = 'gauge-0', to = 'gauge-1', set = { bandwidth = '1MB/s', queue = '1B' } }",
         silence,
         ["", "0>1", ""],
     ),
-    ("disk = { nodes = \"gauge-0\", set = { sync = { constant = \"30ms\" } } }", disk, ["well", "slow", "well"]),
-    ("disk = { nodes = \"gauge-0\", set = { iops = 80 } }", disk, ["well", "slow", "well"]),
-    ("disk = { nodes = \"gauge-0\", set = { sync_error = 1.0 } }", disk, ["well", "EIO", "well"]),
-    ("disk_stall = \"gauge-0\"", disk, ["well", "", "well"]),
-    ("abort_journal = \"gauge-0\"", boots_after_loss, ["", "", "2:1:kept"]),
-    ("disk_full = { nodes = \"gauge-0\", free = \"512B\" }", disk, ["well", "ENOSPC", "well"]),
-    ("bit_rot = { nodes = \"gauge-0\", files = \"u*d\" }", disk, ["well", "well wrong", "well"]),
-    ("bad_sectors = { nodes = \"gauge-0\" }", disk, ["well", "EIO well", "well"]),
-    ("halves = \"gauge\"", silent, ["0", "4", "0"]),
-    ("bridge = \"gauge\"", silent, ["0", "2", "0"]),
-    ("crash_loop = { nodes = \"gauge-0\", up = \"20ms\", down = \"40ms\" }", how_many_boots, ["0", "10", "0"]),
-    (
-        "crash_loop = { nodes = \"gauge\", up = \"50ms\", down = \"100ms\", rolling = true }",
-        how_many_boots,
-        ["0", "3", "0"],
-    ),
-    ("swizzle = \"gauge\"", gaps, ["0", "6", "0"]),
-    ("pause = \"self\"", silent, ["0", "4", "0"]),
+    ("disk = { nodes = 'gauge-0', set = { sync = { constant = '30ms' } } }", disk, ["well", "slow", "well"]),
+    ("disk = { nodes = 'gauge-0', set = { iops = 80 } }", disk, ["well", "slow", "well"]),
+    ("disk = { nodes = 'gauge-0', set = { sync_error = 1.0 } }", disk, ["well", "EIO", "well"]),
+    ("disk_stall = 'gauge-0'", disk, ["well", "", "well"]),
+    ("abort_journal = 'gauge-0'", boots_after_loss, ["", "", "2:1:kept"]),
+    ("disk_full = { nodes = 'gauge-0', free = '512B' }", disk, ["well", "ENOSPC", "well"]),
+    ("bit_rot = { nodes = 'gauge-0', files = 'u*d' }", disk, ["well", "well wrong", "well"]),
+    ("bad_sectors = { nodes = 'gauge-0' }", disk, ["well", "EIO well", "well"]),
+    ("halves = 'gauge'", silent_count, ["0", "4", "0"]),
+    ("bridge = 'gauge'", silent_count, ["0", "2", "0"]),
+    ("crash_loop = { nodes = 'gauge-0', up = '20ms', down = '40ms' }", boot_count, ["0", "10", "0"]),
+    ("crash_loop = { nodes = 'gauge', up = '50ms', down = '100ms', rolling = true }", boot_count, ["0", "3", "0"]),
+    ("swizzle = 'gauge'", gaps, ["0", "6", "0"]),
+    ("pause = 'self'", silent_count, ["0", "4", "0"]),
 ];
 
 /// Milliseconds that the fault lasts.
-const LASTS: u64 = 600;
+const DURATION_MS: u64 = 600;
 
+/// Runs the gauges with these fault rules, and returns the report and the events.
 fn run(text: &str) -> (Report, Vec<(u64, Seen)>) {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     let run = RUNS.fetch_add(1, Ordering::Relaxed);
     let source = format!(
-        "[system]\nname = \"gauges\"\nrun = {run}\n[run]\nmain = \"3s\"\nmax_down = \"all\"\n\
-         [[workload]]\nname = \"asks\"\n{text}"
+        "
+        [system]
+        name = 'gauges'
+        run = {run}
+
+        [run]
+        main = '3s'
+        max_down = 'all'
+
+        [[workload]]
+        name = 'asks'
+        {text}
+        "
     );
     let scenario = Scenario::parse("gauges.toml", &source).unwrap_or_else(|error| panic!("{error}"));
     seedbed::validate(&Gauges, &scenario).unwrap_or_else(|error| panic!("{error}"));
@@ -465,76 +505,105 @@ fn run(text: &str) -> (Report, Vec<(u64, Seen)>) {
     (report, SEEN.lock().unwrap().remove(&run).unwrap())
 }
 
-/// What is seen in the windows before, during and after a fault that begins then.
-fn look(seen: &[(u64, Seen)], at: u64, what: &str, look: Look) -> [String; 3] {
+/// The kind of a fault in the table, such as `crash`.
+fn kind_of(fault: &str) -> &str {
+    fault.split(' ').next().unwrap()
+}
+
+/// The values of a measure before, during and after a fault that begins at the nanosecond `at`.
+fn measure_windows(seen: &[(u64, Seen)], at: u64, fault: &str, measure: Measure) -> [String; 3] {
     let ms = |n: u64| n * 1_000_000;
-    // What does several things shows as a whole.
-    let (from, to) = match what.split(' ').next().unwrap_or_default() {
-        "swizzle" => (at - ms(50), at + ms(LASTS + 50)),
-        "crash_loop" => (at, at + ms(LASTS) - 1),
-        "crash_restart" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => (at, at + ms(LASTS) - 1),
-        _ => (at + ms(100), at + ms(LASTS - 10)),
+    let before = Window::between(seen, at - ms(500), at);
+
+    // A sequence of faults or an instant one must lie wholly within the window. Others get time to take effect.
+    let during = match kind_of(fault) {
+        "swizzle" => Window::between(seen, at - ms(50), at + ms(DURATION_MS + 50)),
+        kind if kind == "crash_loop" || INSTANT_FAULTS.contains(&kind) => {
+            Window::between(seen, at, at + ms(DURATION_MS) - 1)
+        }
+        _ => Window::between(seen, at + ms(100), at + ms(DURATION_MS - 10)),
     };
-    // What is left of it is over: released, caught up, booted. Boots show at once.
-    let settled =
-        if [boots as Look, boots_after_loss].iter().any(|boots| std::ptr::fn_addr_eq(look, *boots)) { 0 } else { 400 };
-    let after = at + ms(LASTS + settled);
-    [(at - ms(500), at), (from, to), (after, after + ms(500))].map(|(from, to)| look(&Window::of(seen, from, to)))
+
+    // The nodes need time to catch up after the fault, but a boot comes at its very end.
+    let measures_boots = [boots as Measure, boots_after_loss].iter().any(|boots| std::ptr::fn_addr_eq(measure, *boots));
+    let recovery_ms = if measures_boots { 0 } else { 400 };
+    let recovered = at + ms(DURATION_MS + recovery_ms);
+    let after = Window::between(seen, recovered, recovered + ms(500));
+
+    [measure(&before), measure(&during), measure(&after)]
+}
+
+/// Runs one fault with one trigger, and checks its time and its effect.
+fn check_fault((fault, measure, expected): Row, trigger: &str) {
+    let first = if trigger.contains("'first'") { FIRST } else { "" };
+    let mut rules = format!("{first}[[fault]]\nname = 'it'\n{trigger}\ndo = {{ {fault} }}\n");
+    if !INSTANT_FAULTS.contains(&kind_of(fault)) && !fault.contains("rolling") {
+        rules += &format!("for = '{DURATION_MS}ms'\n");
+    }
+    let (report, seen) = run(&rules);
+
+    let line = report.faults.iter().find(|line| line.contains(" it: ")).expect(&rules);
+    let (seconds, _) = line.split_once('s').unwrap();
+    let at = (seconds.parse::<f64>().unwrap() * 1e9) as u64;
+    // The first clog of a swizzle comes some time after its trigger.
+    let latest = if kind_of(fault) == "swizzle" { 1_400_000_000 } else { 1_110_000_000 };
+    assert!((900_000_000..=latest).contains(&at), "{rules}at {at}");
+
+    assert_eq!(measure_windows(&seen, at, fault, measure), expected, "{rules}{:?}", report.faults);
 }
 
 #[test]
 fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
-    let calm = run("").1;
-    for (nth, (what, with, expected)) in FAULTS.into_iter().enumerate() {
-        let name = what.split(' ').next().unwrap();
-        let without = look(&calm, 1_000_000_000, what, with);
-        assert!(without.iter().all(|seen| seen == expected[0]), "without {what}: {without:?}");
+    let (_, without_faults) = run("");
+    for (nth, row) in FAULTS.into_iter().enumerate() {
+        let (fault, measure, [normal, _, _]) = row;
+        assert_eq!(measure_windows(&without_faults, 1_000_000_000, fault, measure), [normal; 3], "without {fault}");
+
+        // The target `self` needs a trigger that names a node.
+        let triggers = TRIGGERS.into_iter().filter(|trigger| !fault.contains("self") || trigger.contains("node"));
         // Outside of a search, the faults take turns: each has a third of the triggers.
         let stride = if seeds::is_search() { 1 } else { 3 };
-        let triggers = TRIGGERS.into_iter().filter(|(.., trigger)| !what.contains("self") || trigger.contains("node"));
-        for (kind, first, trigger) in triggers.skip(nth % stride).step_by(stride) {
-            let lasts = match name {
-                "crash_restart" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => String::new(),
-                "crash_loop" if what.contains("rolling") => String::new(),
-                _ => format!("for = \"{LASTS}ms\"\n"),
-            };
-            let (report, seen) =
-                run(&format!("{first}[[fault]]\nname = \"it\"\n{trigger}\n{lasts}do = {{ {what} }}\n"));
-            let line =
-                report.faults.iter().find(|line| line.contains(" it: ")).unwrap_or_else(|| panic!("{what} {kind}"));
-            let at = (line.split('s').next().unwrap().parse::<f64>().unwrap() * 1e9) as u64;
-            assert_eq!(look(&seen, at, what, with), expected, "{what}, trigger {kind}: {:?}", report.faults);
-            // A swizzle's first clog is not its beginning.
-            let latest = if name == "swizzle" { 1_400_000_000 } else { 1_110_000_000 };
-            assert!((900_000_000..=latest).contains(&at), "{what}, trigger {kind}: at {at}");
+        for trigger in triggers.skip(nth % stride).step_by(stride) {
+            check_fault(row, trigger);
         }
     }
 }
 
 #[test]
 fn an_action_is_a_trigger_only_if_it_succeeds() {
-    let pauses = |by: u64| {
+    let pauses_and_effects = |by: u64| {
         let text = format!(
-            "system.name = 'gauges'\nrun.main = '1s'\n\
-             [[fault]]\nat = '300ms'\ndo.action = {{ name = 'grow', args.by = {by} }}\n\
-             [[fault]]\nwhen.event = 'action.grow'\nfor = '1ms'\ndo.pause = 'gauge-0'"
+            "
+            system.name = 'gauges'
+            run.main = '1s'
+
+            [[fault]]
+            at = '300ms'
+            do.action = {{ name = 'grow', args.by = {by} }}
+
+            [[fault]]
+            when.event = 'action.grow'
+            for = '1ms'
+            do.pause = 'gauge-0'
+            "
         );
         let report =
             seedbed::run(&Gauges, &Scenario::parse("grow.toml", &text).unwrap(), 1, RunOptions::default()).unwrap();
-        let effects = report.obligations.iter().find(|it| it.name == "grow").map(|it| it.effects);
+
+        let effects =
+            report.obligations.iter().find(|obligation| obligation.name == "grow").map(|obligation| obligation.effects);
         let is_reported =
             report.skipped_faults.contains(&"the action grow was started, but never succeeded".to_owned());
         assert_eq!(is_reported, by == 0);
         (report.counters.get("pause").copied(), effects)
     };
-    assert_eq!([pauses(2), pauses(0)], [(Some(1), Some(1)), (None, Some(0))]);
+    assert_eq!([pauses_and_effects(2), pauses_and_effects(0)], [(Some(1), Some(1)), (None, Some(0))]);
 }
 
 #[test]
 fn the_table_has_every_fault_and_every_nemesis() {
     // The fault `message` has only its own triggers: `messages.rs`.
-    let covered: BTreeSet<&str> =
-        FAULTS.iter().map(|(what, ..)| what.split(' ').next().unwrap()).chain(["message"]).collect();
+    let covered: BTreeSet<&str> = FAULTS.iter().map(|(fault, ..)| kind_of(fault)).chain(["message"]).collect();
     let all: BTreeSet<&str> = super::native_faults().into_iter().chain(Nemesis::<()>::NAMES).collect();
     assert_eq!(covered, all);
 }

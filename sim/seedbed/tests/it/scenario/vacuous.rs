@@ -331,7 +331,7 @@ fn a_supervisor_starts_what_panics_again_if_the_scenario_says_so() {
 }
 
 #[test]
-fn what_was_probably_not_meant_is_warned_of() {
+fn suspicious_settings_get_warnings() {
     assert_eq!(run("none", MAIN).warnings, [""; 0]);
     let returned = run("returns", MAIN).warnings;
     assert_eq!(returned.len(), 1);
@@ -374,6 +374,16 @@ fn a_known_violation_hides_no_other_of_its_check() {
         }
     }
     assert_eq!(knowing("'judge:early', 'judge:late'").outcome, Outcome::Pass);
+}
+
+#[test]
+fn a_known_violation_hides_no_later_one_with_other_fields() {
+    // The assertion fails in every call, and its explanation ends with the number of that call.
+    let entry = "{ continue_after = 'always:it-holds', fields.explanation = 'after [12]$' }";
+    let report = run("always is false", &format!("{MAIN}[expect]\nknown = [{entry}]"));
+    assert_eq!(report.known.len(), 1);
+    let explanation = report.failure.unwrap().explanation;
+    assert!(explanation.contains("after 3"), "{explanation}");
 }
 
 #[test]
@@ -456,7 +466,7 @@ fn a_fault_that_never_fired_fails_an_expectation_and_the_failure_says_why() {
 }
 
 #[test]
-fn an_oracle_that_objects_to_what_the_simulator_did_is_heard() {
+fn an_oracle_can_fail_a_run_on_an_event_of_the_simulator() {
     let restarts = |node: &str, times: u32| {
         let rule = format!("[[fault]]\nevery = \"100ms\"\ntimes = {times}\ndo = {{ crash_restart = \"{node}\" }}\n");
         run("none", &format!("{MAIN}{rule}{FINAL}")).failure

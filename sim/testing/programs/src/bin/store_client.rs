@@ -1,28 +1,46 @@
-//! A client program for `store`: it reads operations as lines of JSON, and performs them on port 7000.
+//! A client program for `store`. It reads requests as lines of JSON, sends them as commands to port 7000, and prints
+//! each answer as a line of JSON:
 //!
-//! Its first argument is the model. With `revisions`, it uses the commands for registers with revisions. It then passes
-//! the numbers on in the replies if it has the argument `numbered-replies`, and in the notifications with
-//! `numbered-changes`. The arguments `chatters` and `wrong-field` break the protocol.
+//! ```text
+//! request  {"f":"read","host":"server-0","key":"k000"}
+//! command  get k000
+//! reply    VALUES v1 END
+//! answer   {"type": "ok", "value": "v1"}
+//! ```
 //!
-//! The custom operation `command` appends to one of three further keys, and the step `contents` lists these.
+//! The first argument is the model, such as `register`. Any of these options may follow:
+//!
+//! | option | effect |
+//! |---|---|
+//! | `revisions` | uses the commands for registers with revisions |
+//! | `numbered-replies`, `numbered-changes` | includes the revisions in answers, or in the notifications of a watch |
+//! | `duplicates` | declares that a watch may repeat notifications |
+//! | `chatters`, `wrong-field` | breaks the protocol by printing other text, or by misnaming `value` |
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::{env, process, thread};
 
-fn has(word: &str) -> bool {
-    env::args().any(|arg| arg == word)
+/// The further fields of an answer. Each has a name, and a value that is already encoded as JSON.
+type Fields = Vec<(String, String)>;
+
+fn has_option(option: &str) -> bool {
+    env::args().any(|arg| arg == option)
 }
 
-/// The text of a field of a request. No string there has an escape or any punctuation.
+/// The text of a field of a request, or `""` if it is absent.
+///
+/// This needs no JSON parser, because a request has at most one list, and its strings have no escapes or punctuation.
 fn field<'r>(request: &'r str, name: &str) -> &'r str {
-    let value = request.split_once(&format!("\"{name}\":")).map_or("", |(_, rest)| rest);
-    let end = if value.starts_with('[') { value.rfind(']').map(|at| at + 1) } else { value.find([',', '}']) };
-    value[..end.unwrap_or(0)].trim_matches('"')
+    let Some((_, rest)) = request.split_once(&format!("\"{name}\":")) else { return "" };
+    let end = if rest.starts_with('[') { rest.rfind(']').map(|bracket| bracket + 1) } else { rest.find([',', '}']) };
+    rest[..end.unwrap_or(0)].trim_matches('"')
 }
 
 enum Error {
+    /// The operation has certainly had no effect.
     Fail(String),
+    /// The operation may or may not have taken effect.
     Unknown(String),
 }
 
@@ -40,14 +58,15 @@ impl Connection {
         Ok(Connection(BufReader::new(stream)))
     }
 
-    fn line(&mut self) -> Result<String, Error> {
+    /// Reads a line of the server. Each byte becomes one character, because a defect may damage the encoding.
+    fn read_line(&mut self) -> Result<String, Error> {
         let mut line = Vec::new();
         self.0.read_until(b'\n', &mut line)?;
         let line: String = line.into_iter().map(char::from).collect();
         match line.strip_suffix('\n') {
             None => Err(Error::Unknown("the connection was closed".to_owned())),
             Some(refusal @ ("BUSY" | "CANCELLED")) => Err(Error::Fail(refusal.to_owned())),
-            // It does not know this reply, and says so by its exit.
+            // The client cannot classify this reply, so it exits with an error.
             Some(error) if error.starts_with("ERROR") => {
                 eprintln!("{error}");
                 process::exit(1)
@@ -56,130 +75,185 @@ impl Connection {
         }
     }
 
-    /// Sends a command, and returns the words of the reply without those that frame it.
+    /// Sends a command and follows redirects. Returns the words of the reply, without keywords such as `VALUES`.
     fn ask(&mut self, command: &str) -> Result<Vec<String>, Error> {
         self.0.get_mut().write_all(format!("{}\n", command.trim_end()).as_bytes())?;
-        let line = self.line()?;
+        let line = self.read_line()?;
         if let Some(leader) = line.strip_prefix("MOVED ") {
             *self = Connection::open(leader)?;
             return self.ask(command);
         }
-        let is_frame = |word: &&str| ["", "VALUES", "END", "SUM", "EMPTY", "OK"].contains(word);
-        Ok(line.split(' ').filter(|word| !is_frame(word)).map(str::to_owned).collect())
+
+        let is_keyword = |word: &&str| ["", "VALUES", "END", "SUM", "EMPTY", "OK"].contains(word);
+        Ok(line.split(' ').filter(|word| !is_keyword(word)).map(str::to_owned).collect())
     }
 
-    /// Performs a request, and returns the further fields of its `ok`.
-    fn perform(&mut self, model: &str, request: &str) -> Result<String, Error> {
-        let [f, key, value, old] = ["f", "key", "value", "old"].map(|name| field(request, name));
-        let command = match f {
-            "txn" => return self.transaction(value),
-            "watch" => return self.watch(request),
-            "command" => {
-                let seed: u32 = field(request, "seed").parse().unwrap();
-                let command = format!("push c{} {}", seed % 3, seed % 1000);
-                return self.ask(&command).map(|_| format!(", \"value\": \"{command}\""));
-            }
-            "contents" => {
-                let line = |key| Ok(format!("{key}: {}", self.ask(&format!("get {key}"))?.join(" ")));
-                let lines: Result<Vec<String>, Error> = ["c0", "c1", "c2"].into_iter().map(line).collect();
-                return Ok(format!(", \"value\": {}", list(&lines?)));
-            }
-            "read" | "get" if has("revisions") => "look",
-            "write" | "put" if has("revisions") => "assign",
-            "read" if model == "counter" => "sum",
-            "read" => "get",
-            "write" => "put",
-            "delete" => "erase",
-            "append" | "add" | "enqueue" => "push",
-            "dequeue" => "pop",
-            "acquire" => "lock",
-            "release" => "unlock",
-            // The `call` of a step is a command.
-            other => other,
-        };
-        let words = self.ask(&[command, key, old, value].join(" ").replace("  ", " "))?;
-        let (numbers, values): (Vec<String>, Vec<String>) = words.into_iter().partition(|word| word.contains('='));
-        let mut fields = String::new();
-        for (name, number) in numbers.iter().filter(|_| has("numbered-replies")).filter_map(|it| it.split_once('=')) {
-            fields += &format!(", \"{name}\": {number}");
-            if command != "look" {
-                fields += &format!(", \"version\": {number}");
+    /// Performs a request, and returns the further fields of the answer `ok`.
+    fn perform(&mut self, model: &str, request: &str) -> Result<Fields, Error> {
+        match field(request, "f") {
+            "txn" => self.transaction(field(request, "value")),
+            "watch" => self.watch(request),
+            "command" => self.custom_command(request),
+            "contents" => self.dump_custom_keys(),
+            operation => self.single_command(model, operation, request),
+        }
+    }
+
+    /// Performs an operation that corresponds to one command of the server.
+    fn single_command(&mut self, model: &str, operation: &str, request: &str) -> Result<Fields, Error> {
+        let command = command_for(model, operation);
+        let words = [command, field(request, "key"), field(request, "old"), field(request, "value")];
+        // An absent field leaves two spaces in a row.
+        let reply = self.ask(&words.join(" ").replace("  ", " "))?;
+
+        // Besides its values, a reply can have words of the form `NAME=NUMBER`.
+        let mut fields = Fields::new();
+        let mut values = Vec::new();
+        for word in reply {
+            match word.split_once('=') {
+                Some((name, number)) if has_option("numbered-replies") => {
+                    fields.push((name.into(), number.into()));
+                    if command != "look" {
+                        fields.push(("version".into(), number.into()));
+                    }
+                }
+                Some(_) => {}
+                None => values.push(word),
             }
         }
-        let value = match (model, &values[..]) {
-            (_, []) if !f.contains(' ') => "null".to_owned(),
-            (_, [no]) if no == "NO" => "false".to_owned(),
-            ("counter", [sum]) if f == "read" => sum.clone(),
-            ("register" | "queue", [value]) => quoted(value),
-            ("kv", _) if f == "get" => quoted(&values.concat()),
-            _ => list(&values),
-        };
-        Ok(format!("{fields}, \"{}\": {value}", if has("wrong-field") { "result" } else { "value" }))
+
+        let name = if has_option("wrong-field") { "result" } else { "value" };
+        fields.push((name.into(), encode_result(model, operation, &values)));
+        Ok(fields)
     }
 
-    fn transaction(&mut self, steps: &str) -> Result<String, Error> {
+    /// Appends a number to one of the keys `c0` to `c2`, which the model does not use.
+    fn custom_command(&mut self, request: &str) -> Result<Fields, Error> {
+        let seed: u32 = field(request, "seed").parse().unwrap();
+        let command = format!("push c{} {}", seed % 3, seed % 1000);
+        self.ask(&command)?;
+        Ok(vec![("value".into(), format!("\"{command}\""))])
+    }
+
+    fn dump_custom_keys(&mut self) -> Result<Fields, Error> {
+        let mut lines = Vec::new();
+        for key in ["c0", "c1", "c2"] {
+            let values = self.ask(&format!("get {key}"))?;
+            lines.push(format!("{key}: {}", values.join(" ")));
+        }
+        Ok(vec![("value".into(), json_list(&lines))])
+    }
+
+    /// Performs steps such as `[["append","k000","v1"],["r","k001",null]]` in one transaction.
+    fn transaction(&mut self, steps: &str) -> Result<Fields, Error> {
         self.ask("begin")?;
         let mut results = Vec::new();
         for step in steps.replace('"', "").trim_matches(['[', ']']).split("],[") {
-            let [f, key, value] = step.split(',').collect::<Vec<_>>()[..] else { panic!("{step}") };
-            let result = match f {
-                "append" => self.ask(&format!("push {key} {value}")).map(|_| quoted(value))?,
-                _ => list(&self.ask(&format!("get {key}"))?),
+            let [operation, key, value] = step.split(',').collect::<Vec<_>>()[..] else { panic!("{step}") };
+            let result = if operation == "append" {
+                self.ask(&format!("push {key} {value}"))?;
+                json_string(value)
+            } else {
+                let values = self.ask(&format!("get {key}"))?;
+                json_list(&values)
             };
-            results.push(format!("[\"{f}\", \"{key}\", {result}]"));
+            results.push(format!("[\"{operation}\", \"{key}\", {result}]"));
         }
         self.ask("commit")?;
-        Ok(format!(", \"value\": [{}]", results.join(", ")))
+        Ok(vec![("value".into(), format!("[{}]", results.join(", ")))])
     }
 
-    fn watch(&mut self, request: &str) -> Result<String, Error> {
-        let from = field(request, "from");
-        self.ask(&format!("watch {}", if from.is_empty() { "0" } else { from }))?;
-        answer(request, "ok", &format!(", \"duplicates\": {}", has("duplicates")));
+    /// Starts a watch, and prints a notification for each change. It returns only with an error.
+    fn watch(&mut self, request: &str) -> Result<Fields, Error> {
+        let from = match field(request, "from") {
+            "" => "0",
+            revision => revision,
+        };
+        self.ask(&format!("watch {from}"))?;
+        answer(request, "ok", vec![("duplicates".into(), has_option("duplicates").to_string())]);
+
         loop {
-            let line = self.line()?;
+            let line = self.read_line()?;
             let [_, key, revision, value] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
-            let value = if value.is_empty() { "null".to_owned() } else { quoted(value) };
-            let number = if has("numbered-changes") { format!(", \"revision\": {revision}") } else { String::new() };
-            answer(request, "change", &format!(", \"key\": \"{key}\", \"value\": {value}{number}"));
+            let value = if value.is_empty() { "null".to_owned() } else { json_string(value) };
+            let mut fields: Fields = vec![("key".into(), format!("\"{key}\"")), ("value".into(), value)];
+            if has_option("numbered-changes") {
+                fields.push(("revision".into(), revision.into()));
+            }
+            answer(request, "change", fields);
         }
     }
 }
 
-fn quoted(text: &str) -> String {
+/// The command of the server that performs an operation of the model.
+fn command_for<'a>(model: &str, operation: &'a str) -> &'a str {
+    match operation {
+        "read" | "get" if has_option("revisions") => "look",
+        "write" | "put" if has_option("revisions") => "assign",
+        "read" if model == "counter" => "sum",
+        "read" => "get",
+        "write" => "put",
+        "delete" => "erase",
+        "append" | "add" | "enqueue" => "push",
+        "dequeue" => "pop",
+        "acquire" => "lock",
+        "release" => "unlock",
+        // This includes a whole command with its arguments, which a scenario can give as the `call` of a step.
+        other => other,
+    }
+}
+
+/// Encodes the values of a reply as the JSON that the model expects for this operation.
+fn encode_result(model: &str, operation: &str, values: &[String]) -> String {
+    let is_whole_command = operation.contains(' ');
+    match (model, values) {
+        (_, []) if !is_whole_command => "null".to_owned(),
+        (_, [word]) if word == "NO" => "false".to_owned(),
+        ("counter", [sum]) if operation == "read" => sum.clone(),
+        ("register" | "queue", [value]) => json_string(value),
+        ("kv", _) if operation == "get" => json_string(&values.concat()),
+        _ => json_list(values),
+    }
+}
+
+fn json_string(text: &str) -> String {
     let escape = |c: char| if c.is_ascii_alphanumeric() { c.to_string() } else { format!("\\u{:04x}", u32::from(c)) };
     format!("\"{}\"", text.chars().map(escape).collect::<String>())
 }
 
-fn list(values: &[String]) -> String {
-    format!("[{}]", values.iter().map(|value| quoted(value)).collect::<Vec<_>>().join(", "))
+fn json_list(values: &[String]) -> String {
+    format!("[{}]", values.iter().map(|value| json_string(value)).collect::<Vec<_>>().join(", "))
 }
 
-fn answer(request: &str, kind: &str, fields: &str) {
+/// Prints an answer, with the session of the request if it has one.
+fn answer(request: &str, kind: &str, fields: Fields) {
+    let fields: String = fields.iter().map(|(name, value)| format!(", \"{name}\": {value}")).collect();
     match field(request, "session") {
         "" => println!("{{\"type\": \"{kind}\"{fields}}}"),
         session => println!("{{\"session\": {session}, \"type\": \"{kind}\"{fields}}}"),
     }
 }
 
+/// Performs one request on a new connection, and answers it.
 fn serve(request: &str) {
     let model = env::args().nth(1).unwrap();
     match Connection::open(field(request, "host")).and_then(|mut server| server.perform(&model, request)) {
-        Ok(fields) => answer(request, "ok", &fields),
-        Err(Error::Fail(why)) => answer(request, "fail", &format!(", \"error\": {}", quoted(&why))),
-        Err(Error::Unknown(why)) => answer(request, "unknown", &format!(", \"error\": {}", quoted(&why))),
+        Ok(fields) => answer(request, "ok", fields),
+        Err(Error::Fail(why)) => answer(request, "fail", vec![("error".into(), json_string(&why))]),
+        Err(Error::Unknown(why)) => answer(request, "unknown", vec![("error".into(), json_string(&why))]),
     }
 }
 
 fn main() {
     eprintln!("the client has started");
     for request in io::stdin().lines().map(Result::unwrap) {
-        if has("chatters") {
+        if has_option("chatters") {
             println!("connecting");
         }
         match (field(&request, "f"), field(&request, "session")) {
-            ("close", _) => answer(&request, "ok", ""),
+            ("close", _) => answer(&request, "ok", Fields::new()),
             (_, "") => serve(&request),
+            // The requests of different sessions run concurrently.
             _ => _ = thread::spawn(move || serve(&request)),
         }
     }

@@ -1,4 +1,7 @@
-//! Changes the members' keys, and compares each copy of a state with its original.
+//! The client, which changes the keys of the members and checks what they have learned from each other.
+//!
+//! Each member owns a *state*, which is a set of versioned keys. The owner has the *original*, and gossip gives every
+//! other member a *copy*.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +12,7 @@ use wire::{Peer, duration, setting};
 use crate::member::{PATIENCE, Request, State, View};
 
 /// The kind of a wrong result, and its details.
-pub type Wrong = (&'static str, String);
+pub type Violation = (&'static str, String);
 
 pub const UNDELETED: &str = "a deleted key has come back";
 
@@ -17,42 +20,60 @@ fn members() -> Vec<Peer> {
     wire::addresses().iter().map(|address| Peer::new(address)).collect()
 }
 
-/// The original was read after the copy. Each member expires keys by its own clock, so those prove nothing.
-fn compare(copy: &State, original: &State) -> Result<(), Wrong> {
-    let lacks = |a: &State, b: &State| {
-        b.items.iter().any(|(key, item)| !item.expires && item.version <= a.version && a.items.get(key) != Some(item))
-    };
+/// Whether `state` lacks an item of `other` that its version should include. Items that expire are ignored, because
+/// each member removes them by its own clock.
+fn lacks_item(state: &State, other: &State) -> bool {
+    let mut due = other.items.iter().filter(|(_, item)| !item.expires && item.version <= state.version);
+    due.any(|(key, item)| state.items.get(key) != Some(item))
+}
+
+/// Checks a copy against its original, which must have been read after the copy.
+fn compare(copy: &State, original: &State) -> Result<(), Violation> {
     let details = || format!("the copy is {copy:?}, and the original {original:?}");
-    if lacks(copy, original) {
-        Err(("a key is missing", details()))
-    } else if copy.version >= original.version && lacks(original, copy) {
-        Err((UNDELETED, details()))
-    } else {
-        Ok(())
+    if lacks_item(copy, original) {
+        return Err(("a key is missing", details()));
+    }
+    if copy.version >= original.version && lacks_item(original, copy) {
+        return Err((UNDELETED, details()));
+    }
+    Ok(())
+}
+
+/// Checks the copy that `observer` has of the state of `owner`, provided that both answer and the copy exists.
+async fn check_copy(members: &mut [Peer], observer: usize, owner: usize) -> Result<(), Violation> {
+    let Ok(observer) = members[observer].call::<View>(Request::View, PATIENCE).await else { return Ok(()) };
+    let Ok(owner) = members[owner].call::<View>(Request::View, PATIENCE).await else { return Ok(()) };
+    match observer.states.get(&owner.me) {
+        Some(copy) => compare(copy, &owner.states[&owner.me]),
+        None => Ok(()),
     }
 }
 
-pub async fn work(seconds: u64) -> Result<(), Wrong> {
+fn random_change(rng: &mut fastrand::Rng) -> Request {
+    let key = format!("k{}", rng.u8(..setting("keys", 4)));
+    let value = rng.u8(..9).to_string();
+    // The last two choices need the setting `ttl`.
+    let choices = if setting("ttl", true) { 8 } else { 6 };
+    match rng.u8(..choices) {
+        0..4 => Request::Set(key, value),
+        4..6 => Request::Delete(key),
+        6 => Request::SetWithTtl(key, value),
+        _ => Request::DeleteAfterTtl(key),
+    }
+}
+
+/// For this many seconds, repeatedly picks a member, checks one copy of its state, and changes some of its keys.
+pub async fn work(seconds: u64) -> Result<(), Violation> {
     let mut members = members();
     let mut rng = wire::rng();
     let end = Instant::now() + Duration::from_secs(seconds);
     while Instant::now() < end {
-        let [observer, owner] = [(); 2].map(|()| rng.usize(..members.len()));
-        if let Ok(of_observer) = members[observer].call::<View>(Request::View, PATIENCE).await
-            && let Ok(of_owner) = members[owner].call::<View>(Request::View, PATIENCE).await
-            && let Some(copy) = of_observer.states.get(&of_owner.me)
-        {
-            compare(copy, &of_owner.states[&of_owner.me])?;
-        }
+        let observer = rng.usize(..members.len());
+        let owner = rng.usize(..members.len());
+        check_copy(&mut members, observer, owner).await?;
+
         for _ in 0..rng.u8(1..6) {
-            let key = format!("k{}", rng.u8(..setting("keys", 4)));
-            let value = rng.u8(..9).to_string();
-            let request = match rng.u8(..if setting("ttl", true) { 8 } else { 6 }) {
-                0..4 => Request::Set(key, value),
-                4..6 => Request::Delete(key),
-                6 => Request::SetWithTtl(key, value),
-                _ => Request::DeleteAfterTtl(key),
-            };
+            let request = random_change(&mut rng);
             let Ok(()) = members[owner].call(&request, PATIENCE).await else { break };
         }
         sleep(duration("think", "200ms").mul_f64(rng.f64())).await;
@@ -61,21 +82,28 @@ pub async fn work(seconds: u64) -> Result<(), Wrong> {
 }
 
 /// Checks that all members see exactly each other, with the same keys.
-async fn agree() -> Result<(), Wrong> {
+async fn check_agreement() -> Result<(), Violation> {
     let mut views: Vec<View> = vec![];
     for mut member in members() {
-        views.push(member.call(Request::View, PATIENCE).await.map_err(|error| ("no answer", error.to_string()))?);
+        let view = member.call(Request::View, PATIENCE).await.map_err(|error| ("no answer", error.to_string()))?;
+        views.push(view);
     }
+
     let all: BTreeSet<_> = views.iter().map(|view| view.me.clone()).collect();
     for View { me, states, live, watched } in &views {
         if *live != all || !watched.keys().eq(&all) || !states.keys().eq(&all) {
             return Err(("wrong members", format!("{me} has {live:?}, {:?} and {:?}", watched.keys(), states.keys())));
         }
         for owner in &views {
-            let [copy, watched, original] = [states, watched, &owner.states].map(|states| &states[&owner.me]);
+            let copy = &states[&owner.me];
+            let watched = &watched[&owner.me];
+            let original = &owner.states[&owner.me];
             compare(copy, original)?;
             compare(watched, original)?;
-            if copy != original || watched.version != original.version || copy.items.values().any(|item| item.expires) {
+
+            let is_behind = copy != original || watched.version != original.version;
+            let awaits_expiry = copy.items.values().any(|item| item.expires);
+            if is_behind || awaits_expiry {
                 return Err(("a copy is stale", format!("{me} has {copy:?} and {watched:?} for {original:?}")));
             }
         }
@@ -84,12 +112,12 @@ async fn agree() -> Result<(), Wrong> {
 }
 
 /// Waits until the members agree.
-pub async fn settle(seconds: u64) -> Result<(), Wrong> {
+pub async fn settle(seconds: u64) -> Result<(), Violation> {
     for _ in 0..seconds {
-        if agree().await.is_ok() {
+        if check_agreement().await.is_ok() {
             return Ok(());
         }
         sleep(Duration::from_secs(1)).await;
     }
-    agree().await
+    check_agreement().await
 }

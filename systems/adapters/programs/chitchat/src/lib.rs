@@ -12,14 +12,14 @@ use seedbed_test::{Cluster, Link, Node, Swarm, cluster};
 use serde_json::{Value, json};
 use wire::one_of;
 
-use client::{UNDELETED, Wrong, settle, work};
+use client::{UNDELETED, Violation, settle, work};
 
 fn start(cluster: &Cluster, settings: Value) -> Vec<Node> {
     wire::start(cluster, settings, |(id, settings)| wire::run(settings, member::serve(id)))
 }
 
 #[cluster(seeds = 20)]
-async fn members_agree_after_a_swarm(cluster: Cluster) -> Result<(), Wrong> {
+async fn members_agree_after_a_swarm(cluster: Cluster) -> Result<(), Violation> {
     let settings = json!({
         "servers": one_of([2, 3, 4, 5]),
         "workers": one_of([0, 0, 0, 2]),
@@ -38,23 +38,31 @@ async fn members_agree_after_a_swarm(cluster: Cluster) -> Result<(), Wrong> {
         "think": one_of(["200ms", "800ms"]),
     });
     start(&cluster, settings);
+
+    // This invariant checks nothing. It only notes whether a member has had to rebuild a copy from scratch.
     static WAS_RESET: AtomicBool = AtomicBool::new(false);
-    cluster.invariant(|_, event| _ = WAS_RESET.fetch_or(matches!(event, member::Event::Reset), Ordering::Relaxed));
+    cluster.invariant(|_, event| {
+        let is_reset = matches!(event, member::Event::Reset);
+        WAS_RESET.fetch_or(is_reset, Ordering::Relaxed);
+    });
 
     // Wall clocks must not step back, because they supply the generation of a restarted member.
     let swarm = cluster.swarm(Swarm::new().timeout(Duration::from_secs(2)).drift_ppm(100_000).slow_disks(false));
     let during_faults = work(15).await;
     swarm.heal();
-    match during_faults.and(settle(40).await) {
+    let after_heal = settle(40).await;
+
+    match during_faults.and(after_heal) {
         // This is the known bug, which the next test shows.
         Err((UNDELETED, _)) if WAS_RESET.load(Ordering::Relaxed) => Ok(()),
         result => result,
     }
 }
 
+/// Shows the known bug: a member whose copy is being reset gets a deleted key back from a stale member.
 #[cluster(seeds = 40)]
 #[ignore = "fails with: a deleted key has come back"]
-async fn deleted_key(cluster: Cluster) -> Result<(), Wrong> {
+async fn deleted_key(cluster: Cluster) -> Result<(), Violation> {
     // With padding a reset takes several datagrams, which makes the bug likelier.
     let settings = json!({
         "tombstone_grace": "300ms", "dead_grace": "100s", "seeds": 3, "padding": 45_000, "keys": 12, "ttl": false,

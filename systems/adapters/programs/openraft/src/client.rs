@@ -10,13 +10,20 @@ use crate::protocol::{Call, Failure, Read, Reply, Request};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 
+const CALL_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// How often [`finish`] tests the cluster before it gives up.
+const RECOVERY_ATTEMPTS: usize = 100;
+
 async fn sleep_up_to(longest: Duration) {
     sleep(longest.mul_f64(rng().f64())).await
 }
 
+/// A client that makes one call at a time.
 struct Session {
     history: History,
     servers: Vec<Peer>,
+    /// The index of the server that gets the next call.
     target: usize,
 }
 
@@ -26,26 +33,32 @@ impl Session {
         Session { history: History::new(Model::Kv), servers, target: 0 }
     }
 
+    /// Calls the target. After a failure, the new target is the leader if the reply names one, or else a random server.
     async fn call(&mut self, call: Call) -> Reply {
-        let reply = self.servers[self.target].call(Request::<()>::Client(call), Duration::from_millis(400)).await;
+        let reply = self.servers[self.target].call(Request::<()>::Client(call), CALL_TIMEOUT).await;
         let reply = reply.unwrap_or(Err(Failure::Unknown(None)));
         match reply {
             Ok(_) => {}
             Err(Failure::Refused(Some(leader)) | Failure::Unknown(Some(leader))) => self.target = leader as usize,
-            Err(_) => self.target = self.any() as usize,
+            Err(_) => self.switch_server(),
         }
         reply
     }
 
-    fn any(&self) -> u64 {
+    fn random_server(&self) -> u64 {
         rng().u64(..self.servers.len() as u64)
     }
 
-    async fn record(&mut self, f: &str, key: &str, value: &str, call: Call) -> bool {
-        let operation = self.history.invoke(f, key, value);
+    fn switch_server(&mut self) {
+        self.target = self.random_server() as usize;
+    }
+
+    /// Makes a call, and records it in the history as `function`. Returns whether it has succeeded.
+    async fn record(&mut self, function: &str, key: &str, value: &str, call: Call) -> bool {
+        let operation = self.history.invoke(function, key, value);
         let reply = self.call(call).await;
         match &reply {
-            Ok(read) if f == "get" => operation.ok(read),
+            Ok(read) if function == "get" => operation.ok(read),
             Ok(_) => operation.ok(()),
             Err(Failure::Unknown(_)) => drop(operation),
             Err(Failure::Refused(_)) => operation.fail(),
@@ -57,15 +70,16 @@ impl Session {
         self.record("get", key, "", Call::Get(key.into(), read)).await
     }
 
+    /// Reads and writes random keys for ever. `process` is the number of the session, and makes its values unique.
     async fn work(mut self, process: usize) {
         let reads = setting("reads", vec![Read::Index, Read::Follower]);
         for n in 0.. {
             let key = wire::one_of(KEYS);
             let value = format!("{process}.{n};");
             if rng().u8(..8) == 0 {
-                self.target = self.any() as usize;
+                self.switch_server();
             }
-            // A session that only reads stays with a deposed leader for as long as that answers.
+            // Process 0 only reads, so it stays with a deposed leader for as long as that leader answers.
             match rng().u8(..8) {
                 0 if process > 0 => self.record("put", key, &value, Call::Write(format!("{key}={value}"))).await,
                 1..6 if process > 0 => self.record("append", key, &value, Call::Write(format!("{key}+{value}"))).await,
@@ -75,54 +89,74 @@ impl Session {
         }
     }
 
+    /// Draws a call of one of the kinds that the setting `admin` can list.
+    fn random_admin_call(&self, kind: &str) -> Call {
+        // The set has fewer voters if a server is drawn twice.
+        let draws = self.random_server() + 2;
+        let voters = (0..draws).map(|_| self.random_server()).collect();
+        match (kind, rng().u8(..4)) {
+            ("members", 0) => Call::AddLearner(self.random_server()),
+            ("members", 1) => Call::RemoveLearner(self.random_server()),
+            ("members", n) => Call::SetVoters { voters, retain: n == 2 },
+            ("elect", 0) => Call::Heartbeat,
+            ("elect", _) => Call::Elect,
+            ("compact", 0 | 1) => Call::Snapshot,
+            ("compact", _) => Call::Purge,
+            _ => panic!("expected members, elect or compact in `admin`, found {kind}"),
+        }
+    }
+
+    /// Makes random administrative calls for ever. Returns at once if the setting `admin` is empty.
     async fn administer(mut self) {
         let kinds: Vec<String> = setting("admin", vec![]);
         while let Some(kind) = rng().choice(&kinds) {
             sleep_up_to(duration("admin_pause", "400ms")).await;
-            let voters = (0..=self.any() + 1).map(|_| self.any()).collect();
-            let call = match (kind.as_str(), rng().u8(..4)) {
-                ("members", 0) => Call::AddLearner(self.any()),
-                ("members", 1) => Call::RemoveLearner(self.any()),
-                ("members", n) => Call::SetVoters { voters, retain: n == 2 },
-                ("elect", 0) => Call::Heartbeat,
-                ("elect", _) => Call::Elect,
-                ("compact", 0 | 1) => Call::Snapshot,
-                ("compact", _) => Call::Purge,
-                _ => panic!("expected members, elect or compact in `admin`, found {kind}"),
-            };
-            self.target = self.any() as usize;
-            if self.call(call.clone()).await.is_err() {
+            let call = self.random_admin_call(kind);
+            self.switch_server();
+            let reply = self.call(call.clone()).await;
+            // The first attempt may only have found the leader.
+            if reply.is_err() {
                 let _ = self.call(call).await;
             }
         }
     }
 
-    /// Succeeds if the cluster serves reads and commits a write. It reads first, because a write could repair a member.
-    async fn finish(&mut self) -> Option<()> {
-        self.read_all().await?;
-        let write = Call::Write("end=end".into());
-        if !self.record("put", "end", "end", write.clone()).await {
-            self.record("put", "end", "end", write).await.then_some(())?;
-        }
-        self.read_all().await
+    /// Whether the cluster serves reads and commits a write. The reads come first, because a write could repair a
+    /// member.
+    async fn has_recovered(&mut self) -> bool {
+        self.can_read_everywhere().await && self.can_write().await && self.can_read_everywhere().await
     }
 
-    /// Succeeds if each voter and learner has caught up.
-    async fn read_all(&mut self) -> Option<()> {
-        // The leader knows the current members. A server that is not the leader redirects this read.
-        if !self.get(KEYS[0], Read::Index).await {
-            self.get(KEYS[0], Read::Index).await.then_some(())?;
+    /// Makes up to two attempts, since the first may be redirected to the leader.
+    async fn can_write(&mut self) -> bool {
+        let write = Call::Write("end=end".into());
+        self.record("put", "end", "end", write.clone()).await || self.record("put", "end", "end", write).await
+    }
+
+    /// Whether each voter and learner has caught up, and serves reads of all keys.
+    async fn can_read_everywhere(&mut self) -> bool {
+        // The leader knows the current members. Any other server redirects the first of these reads.
+        let has_found_leader = self.get(KEYS[0], Read::Index).await || self.get(KEYS[0], Read::Index).await;
+        if !has_found_leader {
+            return false;
         }
-        for member in serde_json::from_str::<Vec<usize>>(&self.call(Call::Members).await.ok()?).unwrap() {
+        let Ok(members) = self.call(Call::Members).await else { return false };
+        let members: Vec<usize> = serde_json::from_str(&members).unwrap();
+
+        for member in members {
             self.target = member;
             for key in KEYS {
-                self.get(key, Read::Follower).await.then_some(())?;
+                let has_answered = self.get(key, Read::Follower).await;
+                if !has_answered {
+                    return false;
+                }
             }
         }
-        Some(())
+        true
     }
 }
 
+/// Runs the sessions and the administrator for this long.
 pub async fn work(length: Duration) {
     let mut sessions = JoinSet::new();
     sessions.spawn(Session::new().administer());
@@ -135,12 +169,12 @@ pub async fn work(length: Duration) {
 /// Reads all keys on each member, before and after one write.
 pub async fn finish() {
     let mut session = Session::new();
-    for _ in 0..100 {
-        if session.finish().await.is_some() {
+    for _ in 0..RECOVERY_ATTEMPTS {
+        if session.has_recovered().await {
             return;
         }
         // A removed server may name a wrong leader for ever.
-        session.target = session.any() as usize;
+        session.switch_server();
         sleep(Duration::from_millis(100)).await;
     }
     panic!("the cluster has not recovered");

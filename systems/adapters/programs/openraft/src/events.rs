@@ -1,8 +1,8 @@
-//! What the servers report, and Raft's invariants over it.
+//! The events that the servers emit, and Raft's invariants over these events.
 
 use std::collections::BTreeMap;
 
-use seedbed_test::Cluster;
+use seedbed_test::{Cluster, Node};
 use serde::{Deserialize, Serialize};
 
 use crate::api::LogId;
@@ -28,22 +28,47 @@ pub struct Installing;
 #[derive(Serialize, Deserialize)]
 pub struct Stopped;
 
-pub fn check_invariants(cluster: &Cluster) {
-    let mut terms = BTreeMap::new();
-    let mut payloads = BTreeMap::new();
-    let mut digests = BTreeMap::new();
-    let mut applied = BTreeMap::new();
-    cluster.invariant(move |node, event| match event {
-        Event::Started => _ = applied.remove(&node),
-        Event::Term(term) => assert!(terms.insert(node, term) <= Some(term), "a durable term is lost"),
-        Event::Appended(entries) => {
-            for (id, payload) in entries {
-                assert_eq!(*payloads.entry(id).or_insert(payload), payload, "log matching");
+/// The facts that the servers have reported so far.
+#[derive(Default)]
+struct Observed {
+    /// The latest durable term of each server.
+    terms: BTreeMap<Node, u64>,
+    /// The hash of the payload of each log entry.
+    payloads: BTreeMap<LogId, u64>,
+    /// The digest of the state machine after each index.
+    digests: BTreeMap<u64, u64>,
+    /// The last index that each server has applied since its start.
+    applied: BTreeMap<Node, u64>,
+}
+
+impl Observed {
+    /// Records an event, and panics if it contradicts an earlier one.
+    fn check(&mut self, node: Node, event: Event) {
+        match event {
+            Event::Started => {
+                self.applied.remove(&node);
+            }
+            Event::Term(term) => {
+                let previous = self.terms.insert(node, term).unwrap_or(0);
+                assert!(previous <= term, "a durable term is lost");
+            }
+            Event::Appended(entries) => {
+                for (id, payload) in entries {
+                    let first = *self.payloads.entry(id).or_insert(payload);
+                    assert_eq!(first, payload, "log matching");
+                }
+            }
+            Event::Applied { index, digest } => {
+                let first = *self.digests.entry(index).or_insert(digest);
+                assert_eq!(first, digest, "state machine safety");
+                let previous = self.applied.insert(node, index).unwrap_or(0);
+                assert!(previous <= index, "entries are applied out of order");
             }
         }
-        Event::Applied { index, digest } => {
-            assert_eq!(*digests.entry(index).or_insert(digest), digest, "state machine safety");
-            assert!(applied.insert(node, index) <= Some(index), "entries are applied out of order");
-        }
-    });
+    }
+}
+
+pub fn check_invariants(cluster: &Cluster) {
+    let mut observed = Observed::default();
+    cluster.invariant(move |node, event| observed.check(node, event));
 }

@@ -23,6 +23,7 @@ fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
+/// Runs a server. If it ends with one of the `known_errors`, the node emits [`Stopped`] instead of failing the test.
 async fn serve(id: usize) -> io::Result<()> {
     let known: Vec<String> = setting("known_errors", vec![]);
     match server::serve(id as u64).await {
@@ -39,6 +40,7 @@ fn start(cluster: &Cluster, settings: Value) -> Vec<Node> {
     wire::start(cluster, settings, |(id, settings)| wire::run(settings, serve(id)))
 }
 
+/// With random settings and faults, the history is linearizable and the cluster recovers.
 #[cluster(seeds = 20)]
 async fn swarm(cluster: Cluster) {
     let settings = json!({
@@ -65,12 +67,15 @@ async fn swarm(cluster: Cluster) {
     let swarm = cluster.swarm(Swarm::new().clock_offset(ms(2000)));
     work(ms(6000)).await;
     swarm.heal();
+
+    // The cluster need not recover if a known bug has stopped a server.
     tokio::select! {
         () = finish() => {}
         _ = cluster.wait_for(|_, _: &Stopped| true) => {}
     }
 }
 
+/// The cluster recovers from failing and full disks, if its servers are restarted when they exit.
 #[cluster(seeds = 10)]
 async fn disk_errors(cluster: Cluster) {
     let settings = json!({ "snapshot_policy": { "LogsSinceLast": 10 }, "durable_machine": one_of([false, true]) });
@@ -82,7 +87,7 @@ async fn disk_errors(cluster: Cluster) {
     finish().await;
 }
 
-/// This shows that the check can fail.
+/// Reads without a barrier can be stale. This shows that the check of the history can fail.
 #[cluster(seeds = 10)]
 #[ignore = "fails with: not linearizable"]
 async fn local_reads(cluster: Cluster) {
@@ -91,6 +96,8 @@ async fn local_reads(cluster: Cluster) {
     work(ms(1000)).await;
 }
 
+/// A follower falls behind, and is killed while it installs a snapshot: after it has purged its log, but before the
+/// snapshot is saved.
 #[cluster(seeds = 20)]
 #[ignore = "fails with: Failed to get log entries"]
 async fn early_purge(cluster: Cluster) {
@@ -102,6 +109,7 @@ async fn early_purge(cluster: Cluster) {
     work(ms(3000)).await;
 }
 
+/// All servers are killed at once, and restart without their commit index.
 #[cluster(seeds = 20)]
 #[ignore = "fails with: not linearizable"]
 async fn unsaved_commit(cluster: Cluster) {
@@ -113,6 +121,7 @@ async fn unsaved_commit(cluster: Cluster) {
     work(ms(1500)).await;
 }
 
+/// Elections are frequent while lagging followers need snapshots.
 #[cluster(seeds = 60)]
 #[ignore = "fails with: replication channel closed"]
 async fn closed_channel(cluster: Cluster) {

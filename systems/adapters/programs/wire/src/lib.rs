@@ -11,11 +11,17 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Builder;
 
+const PORT: u16 = 7000;
+
 /// The test and all its nodes have the same settings.
 static SETTINGS: OnceLock<Value> = OnceLock::new();
 
+/// Returns a setting of the test, or `default` if the test does not set it.
 pub fn setting<T: DeserializeOwned>(name: &str, default: T) -> T {
-    SETTINGS.wait().get(name).map_or(default, |value| T::deserialize(value).expect(name))
+    match SETTINGS.wait().get(name) {
+        Some(value) => T::deserialize(value).expect(name),
+        None => default,
+    }
 }
 
 /// A setting that is a duration with its unit, such as `50ms`.
@@ -28,21 +34,31 @@ pub fn rng() -> fastrand::Rng {
     fastrand::Rng::with_seed(RandomState::new().hash_one(0))
 }
 
+/// Picks one of the choices at random. Repeat a choice to make it likelier.
 pub fn one_of<T, const N: usize>(choices: [T; N]) -> T {
     rng().choice(choices).unwrap()
+}
+
+fn server_count() -> usize {
+    setting("servers", 3)
+}
+
+fn host_name(id: usize) -> String {
+    format!("n{id}")
 }
 
 /// Starts as many nodes as the setting `servers` says. Each gets its index and the settings.
 pub fn start(cluster: &Cluster, settings: Value, main: fn((usize, Value)) -> io::Result<()>) -> Vec<Node> {
     println!("{settings}");
     SETTINGS.set(settings.clone()).unwrap();
-    cluster.nodes((0..setting("servers", 3)).map(|id| (format!("n{id}"), (id, settings.clone()))), main)
+    let nodes = (0..server_count()).map(|id| (host_name(id), (id, settings.clone())));
+    cluster.nodes(nodes, main)
 }
 
-/// The addresses of these nodes, in numbers: tokio would start a thread to resolve a name.
+/// The addresses of the servers. They are numeric, because tokio would start a thread to resolve a name.
 pub fn addresses() -> Vec<String> {
-    let address = |id| (format!("n{id}"), 7000).to_socket_addrs().unwrap().next().unwrap().to_string();
-    (0..setting("servers", 3)).map(address).collect()
+    let address = |id| (host_name(id), PORT).to_socket_addrs().unwrap().next().unwrap().to_string();
+    (0..server_count()).map(address).collect()
 }
 
 /// Runs a node on the calling thread, with as many further workers as the setting `workers` says.
@@ -67,7 +83,8 @@ impl Connection {
     async fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let mut line = String::new();
         self.0.read_line(&mut line).await?;
-        Ok(serde_json::from_str(line.strip_suffix('\n').ok_or(io::ErrorKind::UnexpectedEof)?).expect(&line))
+        let text = line.strip_suffix('\n').ok_or(io::ErrorKind::UnexpectedEof)?;
+        Ok(serde_json::from_str(text).expect(&line))
     }
 }
 
@@ -80,19 +97,21 @@ where
     let listener = TcpListener::bind(address).await?;
 
     loop {
-        let mut connection = Connection(BufReader::new(listener.accept().await?.0));
+        let (stream, _) = listener.accept().await?;
+        let mut connection = Connection(BufReader::new(stream));
         tokio::spawn(async move {
-            while let Ok(request) = connection.receive().await
-                && let Some(reply) = answer(request).await
-                && connection.send(reply).await.is_ok()
-            {}
+            while let Ok(request) = connection.receive().await {
+                let Some(reply) = answer(request).await else { break };
+                let Ok(()) = connection.send(reply).await else { break };
+            }
         });
     }
 }
 
-/// A server, to which a call connects if need be.
+/// A client of one server, which connects on demand.
 pub struct Peer {
     address: String,
+    /// The open connection, while no call is using it.
     idle: Option<Connection>,
 }
 
@@ -101,7 +120,8 @@ impl Peer {
         Peer { address: address.into(), idle: None }
     }
 
-    /// A call that fails or is dropped takes its connection along, so the next one reads no stale reply.
+    /// Sends a request and waits for its reply. A call that fails or is dropped closes its connection, so that the next
+    /// call cannot read a stale reply.
     pub async fn call<T: DeserializeOwned>(&mut self, request: impl Serialize, limit: Duration) -> io::Result<T> {
         let exchange = async {
             let mut connection = match self.idle.take() {
@@ -109,7 +129,9 @@ impl Peer {
                 None => Connection(BufReader::new(TcpStream::connect(&self.address).await?)),
             };
             connection.send(json(request)).await?;
-            connection.receive().await.inspect(|_| self.idle = Some(connection))
+            let reply: T = connection.receive().await?;
+            self.idle = Some(connection);
+            io::Result::Ok(reply)
         };
         tokio::time::timeout(limit, exchange).await?
     }

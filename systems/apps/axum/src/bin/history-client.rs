@@ -6,7 +6,8 @@ use std::{env, net::TcpStream, thread, time::Duration};
 fn main() {
     let [_, server, name] = &env::args().collect::<Vec<_>>()[..] else { panic!("expected HOST:PORT and a name") };
     for (n, f) in ["put", "get"].into_iter().cycle().enumerate() {
-        let (key, value) = (format!("k{}", n % 3), format!("{name}.{n}"));
+        let key = format!("k{}", n % 3);
+        let value = format!("{name}.{n}");
         let print = |what: &str, value: &str| {
             println!(r#"{{"process": 0, "type": "{what}", "f": "{f}", "key": "{key}", "value": "{value}"}}"#)
         };
@@ -22,7 +23,8 @@ fn main() {
 }
 
 fn post(mut stream: TcpStream, body: &str) -> Option<String> {
-    let (ask, mut reply) = (format!("POST / HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len()), String::new());
+    let ask = format!("POST / HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let mut reply = String::new();
     stream.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
     stream.write_all(ask.as_bytes()).and_then(|()| stream.read_to_string(&mut reply)).ok()?;
     let (head, body) = reply.strip_prefix("HTTP/1.0 200")?.split_once("\r\n\r\n")?;

@@ -19,7 +19,8 @@ impl Etcd {
             "POST /v3/kv/{method} HTTP/1.1\r\nHost: etcd\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         ))?;
-        let (status, mut len) = (self.0.line()?, None);
+        let status = self.0.line()?;
+        let mut len = None;
         while let Some((name, value)) = self.0.line()?.split_once(": ") {
             len = len.or(value.parse().ok().filter(|_| name == "Content-Length"));
         }

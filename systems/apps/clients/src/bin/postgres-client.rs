@@ -21,7 +21,8 @@ impl Postgres {
         self.0.send([tag, &(4 + body.len() as u32).to_be_bytes(), body].concat())?;
         let mut value = String::new();
         loop {
-            let (tag, len) = (self.0.bytes(1)?[0], self.0.length()?);
+            let tag = self.0.bytes(1)?[0];
+            let len = self.0.length()?;
             let body = self.0.bytes(len - 4)?;
             match tag {
                 b'D' => value = String::from_utf8_lossy(&body[ROW_HEADER..]).into_owned(),

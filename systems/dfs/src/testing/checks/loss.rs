@@ -137,11 +137,11 @@ impl Invariant for ChunksStay {
         on.fold::<Acked>(|this, _, event| _ = this.chunks.insert(event.handle, event.version));
         on.fold::<GarbageCollected>(|this, _, event| _ = this.collected.insert(event.handle));
         on.note::<Unreadable>(|this, moment, note| {
-            let image = fs::crash_image(moment.node, Loss::Nothing);
+            let contents = fs::crash_state(moment.node, Loss::Nothing);
             let path = note.metadata.path();
             // A read also fails on a transient error, and a file may be in the middle of a mutation.
             let is_damaged = |block: &Block| fs::damaged(moment.node, &path, block.start.into(), block.end.into());
-            let blocks = note.mismatches(image.read(&path).unwrap_or_default()).filter(is_damaged).collect();
+            let blocks = note.mismatches(contents.read(&path).unwrap_or_default()).filter(is_damaged).collect();
             this.corrupt.insert((note.handle, moment.node), (note.metadata, blocks));
             this.stays(note.handle)
         });

@@ -38,10 +38,10 @@ impl ReplicasRecover {
             ensure!(is_damaged, about = "lost", "has lost chunk {handle} without a damaged disk: {allowed:?}");
             allowed.push(None);
         }
-        let image = fs::crash_image(node, Loss::Nothing);
+        let contents = fs::crash_state(node, Loss::Nothing);
         for (handle, replica) in replicas {
             let path = replica.path();
-            let is_intact = replica.describes(image.read(&path).unwrap_or_default(), *block);
+            let is_intact = replica.describes(contents.read(&path).unwrap_or_default(), *block);
             ensure!(
                 is_intact || is_damaged,
                 about = "content",

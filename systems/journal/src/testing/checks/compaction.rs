@@ -3,7 +3,7 @@
 use seedbed::check::{Invariant, Violation};
 use seedbed::ensure;
 use seedbed::event::On;
-use seedbed::fs::CrashImage;
+use seedbed::fs::CrashState;
 use storage::wal;
 
 use super::files;
@@ -33,10 +33,10 @@ pub struct Compaction {
 }
 
 /// The files are snapshots, one file of marks, and segments that count for records from `first` on.
-fn audit(image: &CrashImage, first: u64) -> Result<(), Violation> {
-    let firsts: Vec<u64> = files::segments(image).map(|(first, _)| first).collect();
-    let names: Vec<&str> = image.paths().collect();
-    let needed = firsts.len() + files::snapshots(image).count() + 1;
+fn audit(on_disk: &CrashState, first: u64) -> Result<(), Violation> {
+    let firsts: Vec<u64> = files::segments(on_disk).map(|(first, _)| first).collect();
+    let names: Vec<&str> = on_disk.paths().collect();
+    let needed = firsts.len() + files::snapshots(on_disk).count() + 1;
     ensure!(names.len() <= needed, about = "leak", "keeps a file that nothing needs among {names:?}");
     let all_count = firsts.windows(2).all(|pair| pair[0].max(first) < pair[1]);
     ensure!(all_count, about = "segment", "needs the records from {first} on, and keeps segments from {firsts:?}");
@@ -57,14 +57,14 @@ impl Invariant for Compaction {
             this.snapshots.1 = snapshot;
             this.begun = snapshot;
             this.earliest = snapshot + this.params.snapshot_every;
-            let image = files::cached(moment.node);
-            let newest = files::snapshots(&image).last().map_or(0, |(index, _)| index);
+            let on_disk = files::cached(moment.node);
+            let newest = files::snapshots(&on_disk).last().map_or(0, |(index, _)| index);
             ensure!(
                 snapshot == 0 || snapshot == newest,
                 about = "snapshot",
                 "loads snapshot {snapshot}, and keeps {newest}"
             );
-            audit(&image, first)
+            audit(&on_disk, first)
         });
         on.event::<Acked>(|this, _, &Acked { index, ref path, offset, len, .. }| {
             let fits = offset + len <= this.params.segment || wal::first_in(path) == Some(index);
@@ -97,10 +97,10 @@ impl Invariant for Compaction {
         });
         on.event::<Compacted>(|this, moment, _| {
             this.is_compacting = false;
-            let image = files::cached(moment.node);
-            let snapshots = files::snapshots(&image).count();
+            let on_disk = files::cached(moment.node);
+            let snapshots = files::snapshots(&on_disk).count();
             ensure!(snapshots <= 2, about = "snapshot", "keeps {snapshots} snapshots");
-            audit(&image, this.snapshots.0 + 1)
+            audit(&on_disk, this.snapshots.0 + 1)
         });
     }
 }

@@ -3,7 +3,7 @@
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
-use seedbed::fs::{self, CrashImage};
+use seedbed::fs::{self, CrashState};
 use seedbed::{NodeId, ensure};
 use storage::wal;
 use storage::wal::{Finding, Marking, Recovery};
@@ -38,8 +38,8 @@ pub struct DamageClassified {
 
 impl DamageClassified {
     fn judge(&mut self, node: NodeId, recovery: &Recovery) -> Result<(), Violation> {
-        let image = files::cached(node);
-        self.has_met_damage |= files::segments(&image).any(|(_, path)| fs::damaged_file(node, path));
+        let on_disk = files::cached(node);
+        self.has_met_damage |= files::segments(&on_disk).any(|(_, path)| fs::damaged_file(node, path));
         self.present.clone_from(&recovery.findings);
         ensure!(
             recovery.last >= self.promised,
@@ -48,18 +48,18 @@ impl DamageClassified {
             recovery.last,
             self.promised
         );
-        let is_blind = lost_copies(node, &image) >= 2;
+        let is_blind = lost_copies(node, &on_disk) >= 2;
         for (index, ambiguous) in lost(&recovery.findings) {
             if !self.lost.insert((index, ambiguous)) {
                 continue;
             }
-            let is_intact = files::find(&image, index).is_some();
+            let is_intact = files::find(&on_disk, index).is_some();
             ensure!(!is_intact, about = "intact", "reports record {index} as lost, which is intact");
             if ambiguous {
                 let may_be = self.exposed.contains_key(&index) || is_blind && index > self.settled;
                 ensure!(may_be, about = "ambiguous", "calls record {index} ambiguous, although the marks decide it");
             } else {
-                let is_damaged = files::segment_of(&image, index).is_some_and(|path| fs::damaged_file(node, path));
+                let is_damaged = files::segment_of(&on_disk, index).is_some_and(|path| fs::damaged_file(node, path));
                 let has_lost_note = self.has_met_damage && self.lost.contains(&(index, true));
                 // Without marks, removed segments that a crash has brought back look like a log with holes.
                 let may_be = is_damaged || has_lost_note || is_blind && index <= self.promised;
@@ -81,8 +81,8 @@ fn lost(findings: &[Finding]) -> impl Iterator<Item = (u64, bool)> {
 }
 
 /// The number of copies of the marks that are damaged or torn.
-fn lost_copies(node: NodeId, image: &CrashImage) -> usize {
-    let Some((path, bytes)) = files::marks(image) else { return 0 };
+fn lost_copies(node: NodeId, on_disk: &CrashState) -> usize {
+    let Some((path, bytes)) = files::marks(on_disk) else { return 0 };
     let mark = |at: u64| wal::decode_mark(path, at, bytes.get(at as usize..)?);
     files::COPIES.into_iter().filter(|&at| mark(at).is_none() || fs::damaged(node, path, at, at + 1)).count()
 }

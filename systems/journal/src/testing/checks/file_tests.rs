@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::Requests;
-use seedbed::check::{ImageCheck, Invariant};
+use seedbed::check::{CrashStateCheck, Invariant};
 use seedbed::event::note;
 use seedbed::{fs, observe};
 use storage::StorageError;
@@ -164,7 +164,7 @@ fn each_finding_needs_its_cause() {
 }
 
 #[test]
-fn an_image_has_no_corrupt_record() {
+fn a_crash_state_has_no_corrupt_record() {
     let script = async |open| {
         erase(open, 2).await;
         let verdict = Reopens::default().open(Rc::default()).await;

@@ -1,7 +1,7 @@
-//! The journal's files, as the checks see them in an image of the disk.
+//! The journal's files, as the checks see them on the disk.
 
 use seedbed::NodeId;
-use seedbed::fs::{self, CrashImage, Loss};
+use seedbed::fs::{self, CrashState, Loss};
 use storage::wal::HEADER;
 use storage::{snapshot, wal};
 
@@ -11,35 +11,35 @@ use super::ledger::Place;
 pub(super) const COPIES: [u64; 4] = [0, 4096, 8192, 12288];
 
 /// The files as the node reads them now.
-pub(super) fn cached(node: NodeId) -> CrashImage {
-    fs::crash_image(node, Loss::Nothing)
+pub(super) fn cached(node: NodeId) -> CrashState {
+    fs::crash_state(node, Loss::Nothing)
 }
 
 /// The first record and the path of each segment, in the order of creation.
-pub(super) fn segments(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
-    image.paths().filter_map(|path| Some((wal::first_in(path)?, path)))
+pub(super) fn segments(on_disk: &CrashState) -> impl Iterator<Item = (u64, &str)> {
+    on_disk.paths().filter_map(|path| Some((wal::first_in(path)?, path)))
 }
 
 /// The last record and the path of each snapshot, ascending.
-pub(super) fn snapshots(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
-    image.paths().filter_map(|path| Some((snapshot::parse(path.rsplit('/').next()?)?, path)))
+pub(super) fn snapshots(on_disk: &CrashState) -> impl Iterator<Item = (u64, &str)> {
+    on_disk.paths().filter_map(|path| Some((snapshot::parse(path.rsplit('/').next()?)?, path)))
 }
 
 /// The path and the bytes of the file of marks.
-pub(super) fn marks(image: &CrashImage) -> Option<(&str, &[u8])> {
-    let path = image.paths().find(|path| path.contains("/mark-"))?;
-    Some((path, image.read(path)?))
+pub(super) fn marks(on_disk: &CrashState) -> Option<(&str, &[u8])> {
+    let path = on_disk.paths().find(|path| path.contains("/mark-"))?;
+    Some((path, on_disk.read(path)?))
 }
 
 /// The path of the segment that counts for a record.
-pub(super) fn segment_of(image: &CrashImage, index: u64) -> Option<&str> {
-    segments(image).filter(|(first, _)| *first <= index).last().map(|(_, path)| path)
+pub(super) fn segment_of(on_disk: &CrashState, index: u64) -> Option<&str> {
+    segments(on_disk).filter(|(first, _)| *first <= index).last().map(|(_, path)| path)
 }
 
 /// The place of a record, if it is intact. The search tries every offset, so it shares no bug with the log's scan.
-pub(super) fn find(image: &CrashImage, index: u64) -> Option<Place> {
-    let path = segment_of(image, index)?;
-    let bytes = image.read(path)?;
+pub(super) fn find(on_disk: &CrashState, index: u64) -> Option<Place> {
+    let path = segment_of(on_disk, index)?;
+    let bytes = on_disk.read(path)?;
     // Decoding is slow, and a header contains its number.
     let may_begin = |at: &usize| bytes[*at..].chunks(8).take(HEADER / 8).any(|word| word == index.to_le_bytes());
     (0..bytes.len()).step_by(8).filter(may_begin).find_map(|at| {

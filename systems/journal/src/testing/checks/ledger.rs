@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use seedbed::NodeId;
 use seedbed::collections::{Map, Set};
-use seedbed::fs::{self, CrashImage, Loss};
+use seedbed::fs::{self, CrashState, Loss};
 use storage::wal::HEADER;
 use storage::{snapshot, wal};
 
@@ -112,7 +112,7 @@ impl Ledger {
                 continue;
             }
             if kept.place.is_none() {
-                kept.place = files::find(&disk.image, *index);
+                kept.place = files::find(&disk.on_disk, *index);
             }
             match disk.fate(*index, kept) {
                 Fate::There => {}
@@ -162,7 +162,7 @@ enum Fate {
 /// What is on a disk for certain.
 struct Disk {
     node: NodeId,
-    image: CrashImage,
+    on_disk: CrashState,
     snapshots: OnceCell<Vec<Snapshot>>,
 }
 
@@ -176,15 +176,15 @@ struct Snapshot {
 
 impl Disk {
     fn of(node: NodeId) -> Disk {
-        Disk { node, image: fs::crash_image(node, Loss::Everything), snapshots: OnceCell::new() }
+        Disk { node, on_disk: fs::crash_state(node, Loss::Everything), snapshots: OnceCell::new() }
     }
 
     fn snapshots(&self) -> &[Snapshot] {
         self.snapshots.get_or_init(|| {
             // Recovery ignores temporary files.
-            let files = self.image.paths().filter_map(|path| {
+            let files = self.on_disk.paths().filter_map(|path| {
                 let name = path.strip_prefix(SNAPSHOTS)?.strip_prefix('/')?;
-                Some((snapshot::parse(name)?, path, self.image.read(path)?))
+                Some((snapshot::parse(name)?, path, self.on_disk.read(path)?))
             });
             let snapshots = files.map(|(index, path, bytes)| Snapshot {
                 index,
@@ -200,9 +200,9 @@ impl Disk {
 
     fn fate(&self, index: u64, kept: &Kept) -> Fate {
         let Kept { record, place, .. } = kept;
-        let found = place.is_none().then(|| files::find(&self.image, index)).flatten();
+        let found = place.is_none().then(|| files::find(&self.on_disk, index)).flatten();
         let in_log = |place: &Place| {
-            let bytes = self.image.read(&place.path)?.get(usize::try_from(place.header()).ok()?..)?;
+            let bytes = self.on_disk.read(&place.path)?.get(usize::try_from(place.header()).ok()?..)?;
             place.has(index, *record, bytes).then_some(())
         };
         // A fault excuses only the bits that it destroys, not the rest of the sector.
@@ -214,7 +214,7 @@ impl Disk {
             return Fate::There;
         }
         let destroyed = match place {
-            Some(place) if self.image.read(&place.path).is_some() => place.is_damaged(self.node),
+            Some(place) if self.on_disk.read(&place.path).is_some() => place.is_damaged(self.node),
             // A log file that is gone was cut off because there were snapshots.
             Some(place) => place.is_damaged(self.node) || self.were_snapshots_damaged(index),
             // A record that only was read back has no place if it was damaged before the ledger found it.
@@ -232,7 +232,7 @@ impl Disk {
     /// Whether anything is damaged in a file of the log that a record could be in.
     fn was_log_damaged(&self, index: u64) -> bool {
         let could = |path: &str| wal::first_in(path).is_some_and(|first| first <= index);
-        self.image.files().any(|(path, bytes)| could(path) && self.is_damaged(path, bytes))
+        self.on_disk.files().any(|(path, bytes)| could(path) && self.is_damaged(path, bytes))
     }
 
     fn is_damaged(&self, path: &str, bytes: &[u8]) -> bool {

@@ -2,7 +2,7 @@
 
 mod availability;
 mod compaction;
-mod crash_images;
+mod crash_states;
 mod damage;
 mod durability;
 #[cfg(test)]
@@ -16,7 +16,7 @@ mod redundancy;
 
 pub use availability::Availability;
 pub use compaction::Compaction;
-pub use crash_images::Reopens;
+pub use crash_states::Reopens;
 pub use damage::DamageClassified;
 pub use durability::{Durable, ReadBack};
 pub use marks::MarksDurable;

@@ -46,9 +46,9 @@ impl Model {
     }
 
     fn snapshotted(&self, node: NodeId, index: u64) -> Result<(), Violation> {
-        let image = files::cached(node);
-        for (_, path) in files::snapshots(&image).filter(|(of, path)| *of == index && !fs::damaged_file(node, path)) {
-            let state = image.read(path).and_then(|bytes| State::decode(&snapshot::decode(bytes).ok()?.1).ok());
+        let on_disk = files::cached(node);
+        for (_, path) in files::snapshots(&on_disk).filter(|(of, path)| *of == index && !fs::damaged_file(node, path)) {
+            let state = on_disk.read(path).and_then(|bytes| State::decode(&snapshot::decode(bytes).ok()?.1).ok());
             let owed = self.held.records.partition_point(|(number, _)| *number <= index);
             let is_right = |state: State| {
                 state.last() == index && state.records().len() == owed && self.begins_with(&Contents::from(&state))

@@ -22,12 +22,12 @@ pub struct SnapshotRedundancy {
 
 /// The snapshots that every crash leaves, and those that a fault has damaged.
 fn durable(node: NodeId) -> Vec<u64> {
-    let image = files::cached(node);
+    let on_disk = files::cached(node);
     let counts = |path| {
-        let len = image.read(path).map_or(0, <[u8]>::len);
+        let len = on_disk.read(path).map_or(0, <[u8]>::len);
         fs::survives(node, path, 0, len as u64) || fs::damaged_file(node, path)
     };
-    files::snapshots(&image).filter(|(_, path)| counts(path)).map(|(index, _)| index).collect()
+    files::snapshots(&on_disk).filter(|(_, path)| counts(path)).map(|(index, _)| index).collect()
 }
 
 impl SnapshotRedundancy {
@@ -72,9 +72,9 @@ impl Invariant for SnapshotRedundancy {
         on.event::<Recovered>(|this, moment, event| this.inspect(moment.node, event.snapshot));
         on.event::<SnapshotSkipped>(|this, moment, &SnapshotSkipped { index }| {
             this.kept.remove(&index);
-            let image = files::cached(moment.node);
+            let on_disk = files::cached(moment.node);
             let is_damaged =
-                files::snapshots(&image).any(|(of, path)| of == index && fs::damaged_file(moment.node, path));
+                files::snapshots(&on_disk).any(|(of, path)| of == index && fs::damaged_file(moment.node, path));
             ensure!(is_damaged, about = "skipped", "skips snapshot {index}, which no fault has damaged");
             Ok(())
         });

@@ -1,5 +1,8 @@
-//! The lab's generic test: three times five seconds in which clients write and read what they please while servers are
-//! partitioned from each other, and all of them crash at the end.
+//! The generic test of the key-value lab, which `rows.rs` runs with various faults.
+//!
+//! The test has three rounds. In each, clients read and write for five seconds, while the servers may be partitioned.
+//! All servers may then crash and restart, and the clients must finish their operations. After the last round, all
+//! replicas must have the same state.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -10,130 +13,187 @@ use seedbed::{rand, time};
 use super::handle::ClientHandle;
 use super::lab::{ELECTION, Lab, Result, ensure, ms};
 
-/// What happens.
+const ROUNDS: usize = 3;
+
+/// The workload and the faults of one test.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Generic {
     pub clients: u64,
-    /// After the first second servers are divided anew each 1 to 1.2 s.
+    /// Whether the servers are partitioned anew every 1 to 1.2 s, after the first second of a round.
     pub partitions: bool,
-    /// All servers crash, and start again a second later.
+    /// Whether all servers crash at the end of a round, and restart a second later.
     pub restarts: bool,
-    /// Each client writes to any key, and not to its own one only.
+    /// Whether the clients share all keys. Otherwise each client has a key of its own.
     pub any_key: bool,
 }
 
-/// What was seen.
+/// Measurements of a run, by which a test confirms that its faults took effect and that the logs stayed small.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
-    /// Operations that were completed, and the least of one client's in one round.
+pub(crate) struct Statistics {
+    /// The number of completed operations.
     pub ops: usize,
-    pub least: u64,
-    /// How often servers were divided such that the leader was in a minority.
+    /// The fewest writes that any client completed in any round.
+    pub fewest_writes: u64,
+    /// The number of partitions that left the leader in a minority.
     pub minorities: u64,
-    /// Operations that were in progress when all servers crashed.
+    /// The number of operations in progress when all servers crashed, summed over the rounds.
     pub in_flight: usize,
-    /// Servers that had a snapshot when they crashed.
+    /// The number of servers that had a snapshot when they crashed, summed over the rounds.
     pub with_snapshot: usize,
-    /// The most bytes that a log had at the end of a round, and at any time.
+    /// The size in bytes of the largest log at the end of a round.
     pub log_at_end: usize,
+    /// The size in bytes of the largest log at any time.
     pub largest_log: usize,
+    /// The size in bytes of the largest snapshot at any time.
     pub largest_snapshot: usize,
-    /// The last term.
+    /// The highest term at the end of the run.
     pub term: u64,
-    /// Messages that were lost, and those that a partition kept.
+    /// The number of messages that the network lost at random.
     pub lost: u64,
-    pub kept: u64,
+    /// The number of messages that a partition blocked.
+    pub partitioned: u64,
 }
 
-/// Until it is done, a client appends every other time and reads otherwise, and knows what it will read. With any key
-/// it puts now and then; what it reads then, the judge of the whole history knows. How often it wrote.
-pub(crate) async fn client(handle: &mut ClientHandle, me: u64, generic: Generic, done: Rc<Cell<bool>>) -> Result<u64> {
-    let key = |of: u64| format!("{of}");
+/// Runs all rounds, and checks that the replicas agree afterwards.
+pub(crate) fn run_generic(lab: &Lab, options: Generic) -> Result<Statistics> {
+    let mut stats = Statistics { fewest_writes: u64::MAX, ..Statistics::default() };
+    for _ in 0..ROUNDS {
+        run_round(lab, options, &mut stats)?;
+    }
+
+    (stats.largest_log, stats.largest_snapshot) = lab.largest();
+    stats.ops = lab.history.borrow().iter().filter(|op| matches!(op.outcome, Outcome::Ok { .. })).count();
+    stats.term = lab.term();
+    stats.lost = lab.sim.effect("net.lost");
+    stats.partitioned = lab.sim.effect("net.partitioned");
+
+    wait_for_agreement(lab)?;
+    Ok(stats)
+}
+
+fn run_round(lab: &Lab, options: Generic, stats: &mut Statistics) -> Result {
+    let done = Rc::new(Cell::new(false));
+    let mut clients = Vec::new();
+    for id in 0..options.clients {
+        let done = done.clone();
+        clients.push(lab.client(async move |handle| run_client(handle, id, options, done).await));
+    }
+
+    // The clients work for one second without partitions, and for four more in which there may be some.
+    lab.sleep(ms(1_000))?;
+    let end = lab.now() + ms(4_000);
+    while options.partitions && lab.now() < end {
+        let leader_is_in_minority = lab.partition_at_random();
+        stats.minorities += u64::from(leader_is_in_minority);
+        lab.sleep(ms(1_000 + lab.below(200)))?;
+    }
+    lab.sleep(end.saturating_sub(lab.now()))?;
+
+    if options.partitions {
+        lab.heal();
+        lab.sleep(ELECTION)?;
+    }
+    if options.restarts {
+        restart_all_servers(lab, stats)?;
+    }
+
+    // Each client finishes the operation that it has begun.
+    done.set(true);
+    for client in clients {
+        let writes = lab.wait(client)??;
+        stats.fewest_writes = stats.fewest_writes.min(writes);
+    }
+
+    // The followers need time to learn of the last commits before their logs are measured.
+    lab.sleep(ms(200))?;
+    for (log_bytes, _) in lab.sizes() {
+        stats.log_at_end = stats.log_at_end.max(log_bytes);
+    }
+    Ok(())
+}
+
+/// Crashes all servers while some operation is in progress, and boots them a second later.
+fn restart_all_servers(lab: &Lab, stats: &mut Statistics) -> Result {
+    let in_flight = || lab.history.borrow().iter().filter(|op| op.outcome == Outcome::Unknown).count();
+    lab.until(ELECTION, || in_flight() > 0)?;
+    stats.in_flight += in_flight();
+    stats.with_snapshot += lab.sizes().into_iter().filter(|(_, snapshot_bytes)| *snapshot_bytes > 0).count();
+
+    lab.crash_all();
+    lab.sleep(ELECTION)?;
+    lab.boot_all();
+    Ok(())
+}
+
+/// Reads and writes until `done` is set, and returns the number of writes.
+pub(crate) async fn run_client(
+    handle: &mut ClientHandle,
+    id: u64,
+    options: Generic,
+    done: Rc<Cell<bool>>,
+) -> Result<u64> {
+    if options.any_key {
+        use_shared_keys(handle, id, options, &done).await
+    } else {
+        use_own_key(handle, id, options, &done).await
+    }
+}
+
+/// Appends to one key and reads it. No other client writes that key, so the result of each read is known.
+async fn use_own_key(handle: &mut ClientHandle, id: u64, options: Generic, done: &Cell<bool>) -> Result<u64> {
+    let key = id.to_string();
+    handle.put(&key, "").await?;
+
     let mut expected = String::new();
     let mut writes = 0;
-    if !generic.any_key {
-        handle.put(&key(me), "").await?;
-    }
     while !done.get() {
-        let of = if generic.any_key { rand::below(generic.clients) } else { me };
-        let value = format!("x {me} {writes} y");
         if rand::chance(0.5) {
-            handle.append(&key(of), &value).await?;
+            let value = format!("x {id} {writes} y");
+            handle.append(&key, &value).await?;
             expected += &value;
             writes += 1;
-        } else if generic.any_key && rand::chance(0.1) {
-            handle.put(&key(of), &value).await?;
-            writes += 1;
-        } else if generic.any_key {
-            drop(handle.get(&key(of)).await?)
         } else {
-            handle.expect(&key(of), &expected).await?
+            handle.expect(&key, &expected).await?;
         }
-        // As many operations with many clients as with few.
-        time::sleep(rand::duration(ms(0), ms(8 * generic.clients))).await;
+        think(options).await;
     }
-    if !generic.any_key {
-        handle.expect(&key(me), &expected).await?;
+
+    handle.expect(&key, &expected).await?;
+    Ok(writes)
+}
+
+/// Appends to, overwrites and reads random keys. The reads are left to the linearizability check of the whole history.
+async fn use_shared_keys(handle: &mut ClientHandle, id: u64, options: Generic, done: &Cell<bool>) -> Result<u64> {
+    let mut writes = 0;
+    while !done.get() {
+        let key = rand::below(options.clients).to_string();
+        let value = format!("x {id} {writes} y");
+        if rand::chance(0.5) {
+            handle.append(&key, &value).await?;
+            writes += 1;
+        } else if rand::chance(0.1) {
+            handle.put(&key, &value).await?;
+            writes += 1;
+        } else {
+            handle.get(&key).await?;
+        }
+        think(options).await;
     }
     Ok(writes)
 }
 
-/// The whole of it.
-pub(crate) fn generic(lab: &Lab, what: Generic) -> Result<Seen> {
-    let mut seen = Seen { least: u64::MAX, ..Seen::default() };
-    for _ in 0..3 {
-        let done = Rc::new(Cell::new(false));
-        let begin = |me| {
-            let done = done.clone();
-            lab.client(async move |handle| client(handle, me, what, done).await)
-        };
-        let clients: Vec<_> = (0..what.clients).map(begin).collect();
-        lab.sleep(ms(1_000))?;
-        let until = lab.now() + ms(4_000);
-        while what.partitions && lab.now() < until {
-            seen.minorities += u64::from(lab.partition_at_random());
-            lab.sleep(ms(1_000 + lab.below(200)))?;
-        }
-        lab.sleep(until.saturating_sub(lab.now()))?;
-        if what.partitions {
-            lab.heal();
-            lab.sleep(ELECTION)?;
-        }
-        if what.restarts {
-            let in_flight = || lab.history.borrow().iter().filter(|op| op.outcome == Outcome::Unknown).count();
-            lab.until(ELECTION, || in_flight() > 0)?;
-            seen.in_flight += in_flight();
-            seen.with_snapshot += lab.up().iter().filter(|(_, replica)| replica.raft().size().1 > 0).count();
-            lab.crash_all();
-            lab.sleep(ELECTION)?;
-            lab.boot_all();
-        }
-        // Who waits for an answer goes on waiting.
-        done.set(true);
-        for client in clients {
-            seen.least = seen.least.min(lab.wait(client)??);
-        }
-        // The log of who leads ends with what nobody has been told of yet.
-        lab.sleep(ms(200))?;
-        let log_at_end = lab.sizes().into_iter().map(|(log, _)| log).max().unwrap_or(0);
-        seen.log_at_end = seen.log_at_end.max(log_at_end);
-    }
-    (seen.largest_log, seen.largest_snapshot) = lab.largest();
-    seen.ops = lab.history.borrow().iter().filter(|op| matches!(op.outcome, Outcome::Ok { .. })).count();
-    seen.term = lab.term();
-    seen.lost = lab.sim.effect("net.lost");
-    seen.kept = lab.sim.effect("net.partitioned");
-    agree(lab)?;
-    Ok(seen)
+/// Pauses between two operations. The pause grows with the number of clients, which keeps the total load the same.
+async fn think(options: Generic) {
+    time::sleep(rand::duration(ms(0), ms(8 * options.clients))).await;
 }
 
-/// All servers come to the same state.
-pub(crate) fn agree(lab: &Lab) -> Result {
-    let same = || {
+/// Waits until all replicas have applied the same entries and have the same state. All servers must be up.
+pub(crate) fn wait_for_agreement(lab: &Lab) -> Result {
+    let agree = || {
         let up = lab.up();
         let states: Vec<_> = up.iter().map(|(_, replica)| (replica.applied(), replica.peek(Clone::clone))).collect();
-        states.windows(2).all(|two| two[0] == two[1])
+        states.windows(2).all(|pair| pair[0] == pair[1])
     };
-    lab.until(5 * ELECTION, same).map_err(|error| format!("servers do not agree: {error}"))?;
+    lab.until(5 * ELECTION, agree).map_err(|error| format!("servers do not agree: {error}"))?;
     ensure(lab.up().len() == lab.servers.len(), || "not all servers are up".to_owned())
 }

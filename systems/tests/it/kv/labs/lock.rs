@@ -60,12 +60,12 @@ fn shows_mutual_exclusion(config: &LabConfig) {
 }
 
 #[test]
-fn one_holds_the_lock_at_a_time() {
+fn one_client_holds_the_lock_at_a_time() {
     shows_mutual_exclusion(&servers(3));
 }
 
 #[test]
-fn also_over_an_unreliable_network() {
+fn one_client_holds_the_lock_at_a_time_over_an_unreliable_network() {
     shows_mutual_exclusion(&servers(3).unreliable());
     assert_detects("rsm.executes-again", &servers(3).unreliable(), |lab| mutual_exclusion(lab, 5));
 }

@@ -74,8 +74,8 @@ fn count_by_swaps(lab: &Lab) -> Result<(u64, u64)> {
     let mut not = 0;
     for client in clients {
         let (of_swapped, of_not) = lab.wait(client)??;
-        swapped = swapped + of_swapped;
-        not = not + of_not;
+        swapped += of_swapped;
+        not += of_not;
     }
     let count = lab.run(async |handle| handle.get("n").await)?;
     ensure(count == swapped.to_string(), || format!("{swapped} swapped, and the count is {count}"))?;

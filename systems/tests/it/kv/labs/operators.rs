@@ -12,7 +12,7 @@ use seedbed::Job;
 use seedbed::check::linearizable::Outcome;
 use testkit::experiments::assert_busy;
 
-use super::generic::{Generic, agree, client};
+use super::generic::{Generic, run_client, wait_for_agreement};
 use super::lab::{Lab, Result, assert_holds, ensure, ms, servers};
 
 /// Clients that go on until they are told to stop.
@@ -27,7 +27,7 @@ impl Load {
         let what = Generic { clients: 5, ..Generic::default() };
         let begin = |me| {
             let done = done.clone();
-            lab.client(async move |handle| client(handle, me, what, done).await)
+            lab.client(async move |handle| run_client(handle, me, what, done).await)
         };
         Load { clients: (0..5).map(begin).collect(), done }
     }
@@ -66,7 +66,7 @@ fn transfers(lab: &Lab) -> Result<(u64, Duration)> {
     }
     lab.sleep(ms(200))?;
     let writes = load.end(lab)?;
-    agree(lab)?;
+    wait_for_agreement(lab)?;
     Ok((writes, longest(lab)))
 }
 

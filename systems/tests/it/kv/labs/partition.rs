@@ -108,7 +108,7 @@ fn a_minority_completes_nothing_until_the_heal() {
 /// A client that does not go elsewhere hears from the deposed leader when another's entry has come to the place of its
 /// own.
 #[test]
-fn nor_for_a_client_that_waits_where_it_is() {
+fn a_client_that_stays_with_a_deposed_leader_is_answered_after_the_heal() {
     let took = assert_holds(&servers(5), |lab| one_partition(lab, 60_000));
     println!("{took:?} ms after the heal");
     assert!(took.iter().flatten().all(|&took| took <= 3_000), "{took:?} ms after the heal");
@@ -146,7 +146,7 @@ fn shutdown(lab: &Lab) -> Result<Vec<u128>> {
 }
 
 #[test]
-fn who_waits_for_a_server_that_shuts_down_hears_of_it() {
+fn a_waiting_client_is_notified_when_its_server_shuts_down() {
     let took: Vec<_> = assert_holds(&servers(3), shutdown).into_iter().flatten().collect();
     println!("the last of {} who waited did so for {:?} ms", took.len(), took.iter().max());
     assert!(took.len() == 100 * sample().count() && took.iter().all(|&took| took <= 3_000), "{took:?} ms");

@@ -10,7 +10,7 @@ use seedbed::models::{StoreOp, StoreRet};
 use seedbed::{Addr, OpError, Time, rpc, time};
 use testkit::experiments::assert_busy;
 
-use super::generic::agree;
+use super::generic::wait_for_agreement;
 use super::handle::ClientHandle;
 use super::lab::{Lab, LabConfig, Result, assert_detects, assert_holds, ensure, ms, servers};
 
@@ -29,7 +29,7 @@ fn append(session: u64, number: u64, value: &str) -> Request<Store> {
 
 /// The value of the key that all servers have.
 fn value(lab: &Lab) -> Result<Option<String>> {
-    agree(lab)?;
+    wait_for_agreement(lab)?;
     let answer = lab.replica(0)?.peek(|sessions| sessions.state().query(&Query::Get("k".to_owned())));
     match answer {
         Answer::Value(value) => Ok(value),
@@ -125,7 +125,7 @@ fn leaders_come_and_go(lab: &Lab, idle: u64) -> Result<u64> {
         let value = handle.get("k").await?;
         ensure(!value.contains('b'), || "a session that was idle for too long has not ended".to_owned())
     })?;
-    agree(lab)?;
+    wait_for_agreement(lab)?;
     Ok(terms)
 }
 
@@ -172,8 +172,8 @@ fn too_many_clients(lab: &Lab) -> Result<(u64, u64)> {
             let times = value.matches(done.as_str()).count();
             ensure(times == 1, || format!("{done:?} is there {times} times"))?;
         }
-        succeeded = succeeded + done.len() as u64;
-        unknown = unknown + of_unknown;
+        succeeded += done.len() as u64;
+        unknown += of_unknown;
     }
     let there = value.matches('y').count() as u64;
     ensure((succeeded..=succeeded + unknown).contains(&there), || format!("{there} of {succeeded} and {unknown}"))?;

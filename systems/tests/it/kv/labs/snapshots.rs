@@ -74,7 +74,7 @@ fn one_is_away(lab: &Lab) -> Result<Seen> {
 }
 
 #[test]
-fn who_was_away_gets_a_snapshot() {
+fn a_server_that_was_away_gets_a_snapshot() {
     let runs = assert_holds(&servers(3).limit(LIMIT), one_is_away);
     // Somebody has needed a snapshot.
     assert_busy(&runs, |seen| seen.behind > 0);

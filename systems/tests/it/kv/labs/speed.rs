@@ -49,6 +49,6 @@ fn appends_do_not_wait_for_heartbeats() {
 }
 
 #[test]
-fn nor_with_snapshots() {
+fn appends_do_not_wait_for_heartbeats_with_snapshots() {
     shows_speed(&servers(3).limit(1_000));
 }

@@ -7,7 +7,7 @@ use seedbed::fault::Fault;
 use seedbed::time;
 use testkit::experiments::transcribe;
 
-use super::generic::agree;
+use super::generic::wait_for_agreement;
 use super::lab::{Lab, ensure, ms, servers};
 
 #[test]
@@ -39,7 +39,7 @@ fn an_append_is_sent_again_and_executed_once() {
         lab.say("the old leader starts again");
         lab.boot(leader);
         lab.sleep(ms(200))?;
-        agree(lab)?;
+        wait_for_agreement(lab)?;
         ensure(lab.leader()? != leader, || "the same leader".to_owned())
     });
     insta::assert_snapshot!("an_append_is_sent_again_and_executed_once", text);

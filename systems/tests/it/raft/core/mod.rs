@@ -19,7 +19,7 @@ fn a_leader_is_elected_and_stays() {
 }
 
 #[test]
-fn what_is_proposed_is_committed_everywhere_once_and_in_order() {
+fn proposals_are_committed_everywhere_once_and_in_order() {
     let mut cluster = Cluster::new(5, Config::default(), 2);
     assert!(cluster.agree(b"a", 100) && cluster.agree(b"b", 100));
     for server in cluster.servers.values() {

@@ -192,7 +192,7 @@ fn an_old_leader_comes_back(lab: &Lab) -> Result {
 }
 
 #[test]
-fn what_an_old_leader_took_alone_is_overwritten() {
+fn uncommitted_entries_of_an_old_leader_are_overwritten() {
     assert_holds(&servers(3), an_old_leader_comes_back);
     for bug in ["raft.stale-leader-accepted", "raft.vote-ignores-last-term", "raft.heartbeat-without-log-check"] {
         assert_detects(bug, &servers(3), an_old_leader_comes_back);

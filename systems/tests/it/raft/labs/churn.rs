@@ -49,7 +49,7 @@ fn leaders_crash(lab: &Lab) -> Result<u64> {
 }
 
 #[test]
-fn figure_8_leaders_that_crash() {
+fn servers_agree_although_leaders_crash_as_in_figure_8() {
     let crashed = assert_holds(&slow(), leaders_crash);
     println!("{crashed:?} leaders crashed");
     assert_busy(&crashed, |&crashed| crashed >= 50);
@@ -84,7 +84,7 @@ fn leaders_are_cut_off(lab: &Lab) -> Result<u64> {
 }
 
 #[test]
-fn figure_8_over_an_unreliable_network() {
+fn servers_agree_in_figure_8_over_an_unreliable_network() {
     let cut = assert_holds(&servers(5), leaders_are_cut_off);
     println!("{cut:?} leaders were cut off");
     assert_busy(&cut, |&cut| cut >= 5);
@@ -170,13 +170,13 @@ fn shows_churn(experiment: fn(&Lab) -> Result<usize>) {
 }
 
 #[test]
-fn churn_over_a_good_network() {
+fn servers_agree_under_churn() {
     shows_churn(churn);
     assert_detects("raft.vote-ignores-last-index", &servers(5), churn);
 }
 
 #[test]
-fn churn_over_an_unreliable_network() {
+fn servers_agree_under_churn_over_an_unreliable_network() {
     shows_churn(unreliable_churn);
     for bug in ["raft.acks-unmatched-entries", "raft.match-index-from-next-index"] {
         assert_detects(bug, &servers(5), unreliable_churn);

@@ -34,7 +34,7 @@ fn power_fails(lab: &Lab) -> Result<u64> {
 }
 
 #[test]
-fn what_was_applied_survives_the_loss_of_power() {
+fn applied_entries_survive_a_power_loss() {
     let commands = assert_holds(&slow_disks(), power_fails);
     println!("{commands:?} commands");
     // Twice as many as were waited for: power failed in the middle of the others.

@@ -115,7 +115,7 @@ fn some(text: &str) -> Content {
 }
 
 #[test]
-fn servers_that_agree_are_right() {
+fn the_record_accepts_servers_that_agree() {
     let mut record = Record::new(2);
     record.applied(0, 1, None);
     record.applied(0, 2, some("a"));
@@ -129,7 +129,7 @@ fn servers_that_agree_are_right() {
 }
 
 #[test]
-fn what_differs_is_wrong_and_so_is_a_gap() {
+fn the_record_rejects_differing_entries_and_gaps() {
     let wrong = |what: fn(&mut Record)| {
         let mut record = Record::new(2);
         record.applied(0, 1, some("a"));

@@ -18,7 +18,7 @@ fn tell(kind: Kind, config: LabConfig, experiment: impl FnOnce(&Lab) -> Result +
 }
 
 #[test]
-fn an_election() {
+fn a_leader_is_elected() {
     let text = tell(Kind::Thesis, servers(3), |lab| {
         let first = lab.leader()?;
         lab.say("a command");
@@ -33,7 +33,7 @@ fn an_election() {
         lab.join(first);
         lab.agree(3).map(drop)
     });
-    insta::assert_snapshot!("an_election", text);
+    insta::assert_snapshot!("a_leader_is_elected", text);
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn an_old_entry_on_a_majority_is_overwritten() {
 }
 
 #[test]
-fn a_snapshot_for_one_that_was_away() {
+fn a_server_that_was_away_gets_a_snapshot() {
     let text = tell(Kind::Paper, LabConfig { snapshots: true, ..servers(3) }, |lab| {
         let leader = lab.leader()?;
         let away = (leader + 1) % 3;
@@ -69,11 +69,11 @@ fn a_snapshot_for_one_that_was_away() {
         lab.crash_and_boot(away);
         lab.agree(3).map(drop)
     });
-    insta::assert_snapshot!("a_snapshot_for_one_that_was_away", text);
+    insta::assert_snapshot!("a_server_that_was_away_gets_a_snapshot", text);
 }
 
 #[test]
-fn a_change_of_membership() {
+fn the_membership_changes() {
     let text = tell(Kind::Thesis, LabConfig { voters: 3, ..servers(5) }, |lab| {
         let leader = lab.leader()?;
         lab.agree(3)?;
@@ -87,5 +87,5 @@ fn a_change_of_membership() {
         [0, 1, 2].iter().filter(|&&server| server != leader).for_each(|&server| lab.crash(server));
         lab.agree(3).map(drop)
     });
-    insta::assert_snapshot!("a_change_of_membership", text);
+    insta::assert_snapshot!("the_membership_changes", text);
 }

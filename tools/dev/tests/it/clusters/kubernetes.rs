@@ -69,9 +69,9 @@ fn ctrl_c_cancels() {
 #[ignore = "needs a cluster"]
 fn a_job_that_cannot_run_is_one_error() {
     project().fails("-- --namespace none", r#"namespaces "none" not found"#);
-    project().fails("--patience 10s --volume none", r#"persistentvolumeclaim "none" not found"#);
-    project().fails("--patience 10s --volume /none", "/none is not a directory");
-    Project::new("--on kubernetes --image local.test/none:1").fails("--patience 10s", "Image");
+    project().fails("--scheduler-timeout 10s --volume none", r#"persistentvolumeclaim "none" not found"#);
+    project().fails("--scheduler-timeout 10s --volume /none", "/none is not a directory");
+    Project::new("--on kubernetes --image local.test/none:1").fails("--scheduler-timeout 10s", "Image");
     assert_eq!(shell("kubectl get pods --field-selector status.phase=Pending -o name"), "");
 }
 

@@ -93,10 +93,10 @@ fn ctrl_c_cancels() {
 #[ignore = "needs a cluster"]
 fn a_job_that_cannot_run_is_one_error() {
     project().fails("-- --partition=none", "invalid partition specified");
-    project().fails("--for 1h --patience 2s -- --partition=short", "PartitionTimeLimit");
+    project().fails("--for 1h --scheduler-timeout 2s -- --partition=short", "PartitionTimeLimit");
     // Three arrays.
     let held = project();
-    let mut sweep = held.submit("scenarios/lock --tasks 2500 --patience 2s -- --hold");
+    let mut sweep = held.submit("scenarios/lock --tasks 2500 --scheduler-timeout 2s -- --hold");
     sweep.end(2);
     assert_eq!(sweep.job().split(',').count(), 3);
     assert_eq!(shell("squeue -h"), "");

@@ -111,7 +111,7 @@ impl GitHub {
     /// Runs the jobs that have not succeeded, and those that need them, as "Re-run failed jobs" does.
     #[track_caller]
     pub(super) fn attempt(&mut self, faults: &[(&str, Fault)], failing: &[&str]) {
-        self.attempt = self.attempt + 1;
+        self.attempt += 1;
         self.summary = String::new();
         self.log = String::new();
         self.context.set("github.run_attempt", self.attempt);

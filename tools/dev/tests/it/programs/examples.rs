@@ -1,4 +1,4 @@
-//! The example programs do what their README says.
+//! Tests that the example programs do what their README says. CI selects these tests by the first word of their names.
 
 use std::fs;
 use std::path::Path;
@@ -47,7 +47,7 @@ fn shown_race_is_explained_by_its_preemption() {
 fn assertions_that_never_hold_are_listed() {
     let summary =
         Dst::in_repository().run("sweep scenarios/apps/assertions/swarm.toml --seeds 5 --json").expect(0).json();
-    let [never] = &summary["never"].as_array().unwrap()[..] else { panic!("{}", summary["never"]) };
+    let [never] = &summary["missed_probes"].as_array().unwrap()[..] else { panic!("{}", summary["missed_probes"]) };
     assert_eq!([&never["name"], &never["kind"]], [&json!("antithesis:a value is appended"), &json!("reachable")]);
     assert!(never["at"].as_str().unwrap().starts_with("asserting/src/main.rs:"), "{never}");
 }
@@ -62,23 +62,44 @@ fn assertions_fail_each_run_of_a_worker_whatever_the_host_has() {
     assert_eq!(failure["signature"], "always:the limit holds");
     assert!(failure["count"].as_u64().unwrap() > 1, "{failure}");
 
-    // On a machine with Antithesis' library, the SDK would report to that.
+    // If the host has Antithesis' library, the SDK prefers it. Plant a stub of it, which must not swallow the report.
     let bundle = failure["bundle"].as_str().unwrap();
     let source = dst.file("voidstar.c");
     fs::write(&source, "void fuzz_json_data() {} void fuzz_flush() {} long fuzz_get_random() { return 0; }").unwrap();
     let library = dst.file("libvoidstar.so");
     dst.prepare("cc", &format!("-shared {source} -o {library}"));
     add_input(Path::new(bundle), "/usr/lib/libvoidstar.so", &fs::read(library).unwrap());
+
     let cause = r#"`the limit holds` does not hold at asserting/src/main.rs:\d+ \{"left":3,"right":2\}"#;
     dst.assert_narrative(&format!("{bundle}/minimal.toml"), &[cause]);
 }
 
-/// The planted races of the Raft in Go: the build tag, the test that finds the race, its message, and the function
-/// that must be preempted.
-const RACES: [[&str; 4]; 3] = [
-    ["double_vote", "TestSimultaneousElections", "has two leaders", "RequestVote"],
-    ["stale_start", "TestStartDuringElection", r"entry \d+ is .* on another", "Start"],
-    ["two_appliers", "TestConcurrentStarts", r"applied entry \d+ before entry", "applyCommitted"],
+/// A planted race of the Raft in Go.
+struct Race {
+    /// The build tag that enables the race.
+    tag: &'static str,
+    /// The test that finds it.
+    test: &'static str,
+    /// A regular expression for the message of that test.
+    message: &'static str,
+    /// The method that must be preempted.
+    function: &'static str,
+}
+
+const RACES: [Race; 3] = [
+    Race { tag: "double_vote", test: "TestSimultaneousElections", message: "has two leaders", function: "RequestVote" },
+    Race {
+        tag: "stale_start",
+        test: "TestStartDuringElection",
+        message: r"entry \d+ is .* on another",
+        function: "Start",
+    },
+    Race {
+        tag: "two_appliers",
+        test: "TestConcurrentStarts",
+        message: r"applied entry \d+ before entry",
+        function: "applyCommitted",
+    },
 ];
 
 #[test]
@@ -87,7 +108,8 @@ fn races_in_go_are_found_and_shrunk_to_three_preemptions() {
     let dst = Dst::at(apps().join("go-raft"));
     _ = fs::remove_dir_all(dst.directory.join(".dst-test"));
     dst.run("test --seeds 100").expect(0);
-    for [tag, test, message, function] in RACES {
+
+    for Race { tag, test, message, function } in RACES {
         dst.run(&format!("test -tags {tag} -run {test} --seeds 100")).expect(1);
 
         // The command has left the scenario of the test that failed.
@@ -101,7 +123,7 @@ fn races_in_go_are_found_and_shrunk_to_three_preemptions() {
     }
 }
 
-/// Gives the host of a bundle one more file.
+/// Adds a file to the inputs of a bundle, so that its replays see that file on the host.
 fn add_input(bundle: &Path, path: &str, contents: &[u8]) {
     let hash = format!("{:032x}", twox_hash::XxHash3_128::oneshot(contents));
     let copy = bundle.join("files").join(seedbed::host::Copies::location(Path::new(path), &hash));

@@ -1,4 +1,5 @@
-//! The presets pass on the servers that only conda-forge provides, and work as gates.
+//! Tests that the presets pass on the servers that only conda-forge provides, and that they work as *gates*: as checks
+//! of a user's own configuration or upgrade of a server.
 
 use toml::{Table, toml};
 

@@ -1,4 +1,7 @@
-//! The rows of "Reproducing published failures" in the book.
+//! Checks the rows of "Reproducing published failures" in the book. CI selects tests by the first word of their names.
+//!
+//! A *limit* is an anomaly that a server's manual documents, and a *bug* is one that it does not allow. A *control* is
+//! a similar scenario that must pass, for example because it has a safer setting or another release.
 
 use std::env;
 
@@ -6,17 +9,25 @@ use toml::{Table, toml};
 
 use super::{Dst, keep_isolation_levels, key, omit};
 
-/// The documented limits: the scenario, the beginning of its signature, and what its narrative must mention.
-const LIMITS: [(&str, &str, &[&str]); 8] = [
+struct Limit {
+    /// A path below `scenarios`, or the name of a preset.
+    name: &'static str,
+    /// The beginning of the failure's signature.
+    signature: &'static str,
+    /// Patterns that the narrative of the shrunk run must match.
+    causes: &'static [&'static str],
+}
+
+const LIMITS: [Limit; 8] = [
     // A follower lags even without the partition, so the shrinker may remove that.
-    ("servers/published/etcd-serializable", "linearizable", &["serializable\": true"]),
-    ("servers/published/etcd-lock", "linearizable", &["pause"]),
-    ("servers/published/zookeeper-reads", "linearizable", &[]),
-    ("servers/published/jetstream-power-loss", "history:lost", &["crash"]),
-    ("redis-sentinel", "history:lost", &["partition"]),
-    ("redis-cluster", "history:lost", &["partition"]),
-    ("servers/published/postgres-repeatable-read", "isolation:G2-item", &[]),
-    ("servers/published/postgres-asynchronous", "isolation", &["promote"]),
+    Limit { name: "servers/published/etcd-serializable", signature: "linearizable", causes: &["serializable\": true"] },
+    Limit { name: "servers/published/etcd-lock", signature: "linearizable", causes: &["pause"] },
+    Limit { name: "servers/published/zookeeper-reads", signature: "linearizable", causes: &[] },
+    Limit { name: "servers/published/jetstream-power-loss", signature: "history:lost", causes: &["crash"] },
+    Limit { name: "redis-sentinel", signature: "history:lost", causes: &["partition"] },
+    Limit { name: "redis-cluster", signature: "history:lost", causes: &["partition"] },
+    Limit { name: "servers/published/postgres-repeatable-read", signature: "isolation:G2-item", causes: &[] },
+    Limit { name: "servers/published/postgres-asynchronous", signature: "isolation", causes: &["promote"] },
 ];
 
 const CONTROLS: [&str; 8] = [
@@ -33,7 +44,7 @@ const CONTROLS: [&str; 8] = [
 #[test]
 #[ignore = "needs five servers: .ci/run programs_published"]
 fn limits_are_found_shrunk_and_explained() {
-    for (name, signature, causes) in LIMITS {
+    for Limit { name, signature, causes } in LIMITS {
         let dst = Dst::in_repository();
         let mut scenario = dst.failing_scenario(name);
         // A preset excuses what its manual documents.
@@ -68,12 +79,15 @@ pub(super) fn with_release(variable: &str) -> Dst {
     Dst::in_repository().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
 }
 
-/// Requires a failure whose signature begins with one of these among the first seeds of a scenario. The search ends at
-/// the first one, so a generous number costs nothing, and another build of the server does not break the test.
+/// Asserts that one of the first `seeds` seeds fails with a signature that begins with one of `wanted`.
+///
+/// The search ends at that failure, so a generous number costs nothing, and allows for other builds of the server.
 #[track_caller]
 pub(super) fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&str]) {
     let mut others = Vec::new();
     let mut first = 0;
+
+    // A sweep stops at any failure. If that is not a wanted one, the next sweep continues after its seed.
     while first < seeds {
         let summary = dst.sweep(scenario, &format!("--seeds {first}..{seeds} --fail-fast --jobs 1")).json();
         let failures = summary["failures"].as_array().unwrap();
@@ -91,7 +105,7 @@ pub(super) fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&s
     panic!("expected one of {wanted:?} within {seeds} seeds, found {others:?}");
 }
 
-/// Requires that no run of a control fails. It may miss the bounds of a scenario that is written for the bug.
+/// Asserts that all runs pass. The exit code is ignored, since the scenario may have expectations that need the bug.
 #[track_caller]
 fn assert_finds_nothing(dst: &Dst, scenario: &Table, seeds: u64) {
     let summary = dst.sweep(scenario, &format!("--seeds {seeds}")).json();
@@ -120,8 +134,8 @@ fn bugs_of_etcd_are_absent_from_other_releases() {
     assert_finds_nothing(&with_release("OLD_ETCD"), &etcd_bug("stale-read"), 50);
 }
 
-/// The preset of a database without faults, with many sessions at one isolation level. So it needs only a few seeds,
-/// and the server's other bugs stay out of the control.
+/// The preset of a database without faults, and with many sessions at one isolation level. It finds an anomaly within a
+/// few seeds, and avoids the server's other bugs.
 fn dense_preset(dst: &Dst, name: &str, level: &str, main: &str) -> Table {
     let mut preset = dst.scenario(name);
     omit(&mut preset, "swarm");

@@ -1,4 +1,5 @@
-//! `software.md`: the software that the presets and the example scenarios run.
+//! Generates the book's page `software.md` from `.ci/software.toml`, and checks that this file lists all presets and
+//! example scenarios.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -19,9 +20,11 @@ struct Software {
     example: BTreeMap<String, Example>,
 }
 
+/// A group of example scenarios. All paths are relative to the directory `scenarios`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Example {
+    /// The number of seeds with which CI sweeps each file or directory.
     seeds: BTreeMap<String, u64>,
     servers: Rows,
     runtimes: Rows,
@@ -37,31 +40,35 @@ fn software() -> Software {
 pub(super) fn generate() -> String {
     let software = software();
     let presets = software.preset.keys().map(|name| {
-        let preset = read(&scenario(&format!("presets/{name}.toml")));
+        let preset = read(&scenario_path(&format!("presets/{name}.toml")));
         let packages = preset["system"]["packages"].as_array().unwrap().iter().filter_map(Value::as_str);
         [format!("`{name}`"), code_list(packages), description(&preset)]
     });
+
     let mut page = format!("### Presets\n\n{}", table(["Preset", "Packages", "Description"], presets));
-    page += &section("Servers and databases", software.example.values().flat_map(|it| &it.servers).collect());
-    page += &section("Languages and runtimes", software.example.values().flat_map(|it| &it.runtimes).collect());
+    page += &section("Servers and databases", software.example.values().flat_map(|example| &example.servers).collect());
+    page +=
+        &section("Languages and runtimes", software.example.values().flat_map(|example| &example.runtimes).collect());
     page
 }
 
 fn section(heading: &str, mut rows: Vec<(&String, &String)>) -> String {
     rows.sort_by_key(|(name, _)| name.to_lowercase());
-    let rows =
-        rows.into_iter().map(|(name, file)| [name.clone(), format!("`{file}`"), description(&read(&scenario(file)))]);
+    let rows = rows
+        .into_iter()
+        .map(|(name, file)| [name.clone(), format!("`{file}`"), description(&read(&scenario_path(file)))]);
     format!("### {heading}\n\n{}", table(["Software", "Scenario", "Description of the scenario"], rows))
 }
 
-fn scenario(path: &str) -> PathBuf {
+fn scenario_path(path: &str) -> PathBuf {
     root().join("scenarios").join(path)
 }
 
 fn all_examples() -> Vec<PathBuf> {
-    ["apps", "servers"].map(|directory| files(&scenario(directory), "toml")).concat()
+    ["apps", "servers"].map(|directory| files(&scenario_path(directory), "toml")).concat()
 }
 
+/// Reads a scenario, and merges it with the files that it extends.
 fn read(file: &Path) -> Table {
     Scenario::of(&Draft::load(file, seedbed_tools::presets())).unwrap().source().parse().unwrap()
 }
@@ -73,15 +80,15 @@ fn description(scenario: &Table) -> String {
 /// The `command` of each role of a scenario.
 fn commands(file: PathBuf) -> Vec<String> {
     let scenario = read(&file);
-    let roles = scenario["system"].get("roles").and_then(Value::as_table).into_iter().flat_map(Table::values);
-    roles.filter_map(|role| Some(role.get("command")?.as_str()?.to_owned())).collect()
+    let Some(Value::Table(roles)) = scenario["system"].get("roles") else { return Vec::new() };
+    roles.values().filter_map(|role| role.get("command").and_then(Value::as_str)).map(str::to_owned).collect()
 }
 
 #[test]
 fn every_command_of_an_example_has_a_row() {
     let examples = software().example;
-    let shown = examples.values().flat_map(|it| it.servers.values().chain(it.runtimes.values()));
-    let listed: BTreeSet<String> = shown.map(|file| scenario(file)).flat_map(commands).collect();
+    let shown = examples.values().flat_map(|example| example.servers.values().chain(example.runtimes.values()));
+    let listed: BTreeSet<String> = shown.map(|file| scenario_path(file)).flat_map(commands).collect();
     for command in all_examples().into_iter().flat_map(commands) {
         assert!(listed.contains(&command), "add a row for `{command}` to .ci/software.toml");
     }
@@ -96,8 +103,10 @@ fn every_preset_has_a_row() {
 #[test]
 fn every_example_is_swept() {
     let examples = software().example;
-    let swept: Vec<PathBuf> = examples.values().flat_map(|it| it.seeds.keys()).map(|path| scenario(path)).collect();
-    // The published failures have tests of their own.
+    let swept: Vec<PathBuf> =
+        examples.values().flat_map(|example| example.seeds.keys()).map(|path| scenario_path(path)).collect();
+
+    // The published failures have tests of their own, so it is enough that the source of those tests names them.
     let tests = include_str!("../programs/published.rs");
     for file in all_examples() {
         let name = file.file_stem().unwrap().to_str().unwrap();

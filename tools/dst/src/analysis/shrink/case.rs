@@ -203,7 +203,9 @@ impl Case {
 /// Prepares a frozen fault for shrinking. An event is counted from the beginning of the main phase, instead of from a
 /// time, because its number survives more changes to the run.
 fn thaw(fault: &mut FaultEntry, observations: &Observations) {
-    if let Some(when) = fault.at.zip(fault.when.as_ref()).and_then(|(at, when)| observations.observed(at, when)) {
+    if let Some(when) =
+        fault.at.zip(fault.when.as_ref()).and_then(|(at, when)| observations.equivalent_trigger(at, when))
+    {
         fault.at = None;
         fault.when = Some(when);
     }

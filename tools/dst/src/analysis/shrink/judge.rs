@@ -62,7 +62,7 @@ struct Candidate<'a> {
 pub(crate) enum Cutoff {
     /// A signal arrived.
     Interrupt,
-    /// The candidates of `--shrink-runs` are used up.
+    /// The candidates of `--max-runs` are used up.
     Runs,
     /// The time of `--for` is over.
     Time,
@@ -220,7 +220,7 @@ impl Judge<'_> {
     /// If the run cannot be made.
     pub(crate) fn observations(&self, case: &Case) -> Result<Observations> {
         let observations = self.batch.with_runner(&[self.task(case, self.scenario(case)?)], |runner| {
-            Observations::of(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
+            Observations::record(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
         });
         // After an interruption nothing is tried any more.
         if self.batch.stop.is_interrupted() { Ok(Observations::default()) } else { observations }

@@ -33,7 +33,7 @@ use seedbed::{Failure, Report};
 use crate::analysis::failing::FailingRun;
 use crate::catalog::registry::Entry;
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 use case::Case;
@@ -42,7 +42,7 @@ use observations::Observations;
 use planted::Needed;
 use search::Shrunk;
 
-/// The default of `--shrink-runs`.
+/// The default of `--max-runs`.
 const DEFAULT_RUNS: u64 = 400;
 
 /// The default for a short run with preemptions at sites. Shrinking a race takes several attempts, and so more runs.
@@ -59,7 +59,7 @@ const MAX_WORK_OF_RACE: u64 = 25_000;
 /// If a run cannot be made.
 pub(crate) fn smallest(
     failing: FailingRun,
-    subject: &Subject<'_>,
+    subject: &RunSubject<'_>,
     batch: &Batch,
     limit: Option<u64>,
     time: Option<Duration>,
@@ -112,7 +112,7 @@ impl Original {
         let FailingRun { report, failure, frozen } = failing;
         let run = Run { scenario: 0, seed: report.seed };
         let ops = &entry.description.ops;
-        let observations = batch.with_runner(&[task], |runner| Observations::of(run, runner, ops))?;
+        let observations = batch.with_runner(&[task], |runner| Observations::record(run, runner, ops))?;
         let case = Case::of_frozen(frozen, report.seed, &observations, &failure.kind, entry);
         Ok(Original { failure, report, case })
     }

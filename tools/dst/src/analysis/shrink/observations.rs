@@ -1,4 +1,7 @@
 //! The events and operations of a run that can trigger a fault.
+//!
+//! A frozen run gives each fault an exact time, which no longer fits once the run changes. The shrinker uses these
+//! *observations* to replace the time by a trigger, such as "the third `became_leader`".
 
 use std::collections::BTreeMap;
 
@@ -41,7 +44,7 @@ impl Observations {
     /// # Errors
     ///
     /// If the run cannot be made.
-    pub(crate) fn of(run: Run, runner: &mut dyn Runner, ops: &[String]) -> Result<Observations> {
+    pub(crate) fn record(run: Run, runner: &mut dyn Runner, ops: &[String]) -> Result<Observations> {
         let mut observations = Observations::default();
         let mut in_main = false;
         let mut counts = BTreeMap::new();
@@ -67,9 +70,9 @@ impl Observations {
         Ok(observations)
     }
 
-    /// Returns a trigger that needs no time, for the observation at which a frozen fault with these keys fires. The
-    /// result is `None` if `when` waits for something else, such as a message.
-    pub(crate) fn observed(&self, at: Time, when: &When) -> Option<When> {
+    /// Finds the observation at which a frozen fault with the keys `at` and `when` fires, and returns a trigger for it
+    /// that needs no time. The result is `None` if `when` waits for something else, such as a message.
+    pub(crate) fn equivalent_trigger(&self, at: Time, when: &When) -> Option<When> {
         let node = when.node.as_ref()?.to_string();
         let is_match = |observed: &&Observed| {
             let name = match observed.kind {
@@ -80,20 +83,25 @@ impl Observations {
                 && observed.node == node
                 && name.as_ref() == Some(&observed.name)
         };
-        self.observed.iter().filter(is_match).nth(when.nth.unwrap_or(1) as usize - 1).map(Observed::trigger)
+
+        // Here `nth` counts from 1 among the matches of that instant, whereas the result counts over the main phase.
+        let index = when.nth.unwrap_or(1) as usize - 1;
+        let observed = self.observed.iter().filter(is_match).nth(index)?;
+        Some(observed.trigger())
     }
 
-    /// Returns up to `most` triggers: one for the last observation of each name until `at_ns`, latest first. Each comes
-    /// with its distance from `at_ns`, in nanoseconds. If `node` is given, only its observations count.
-    pub(crate) fn before(&self, at_ns: u64, node: Option<&str>, most: usize) -> Vec<(When, u64)> {
+    /// Returns up to `limit` triggers: one for the last observation of each name until `at_ns`, latest first. Each
+    /// comes with its distance from `at_ns`, in nanoseconds. If `node` is given, only its observations count.
+    pub(crate) fn triggers_before(&self, at_ns: u64, node: Option<&str>, limit: usize) -> Vec<(When, u64)> {
         let mut names = Vec::new();
         let mut found = Vec::new();
         let earlier = self.observed.iter().rev().skip_while(|observed| observed.at_ns > at_ns);
         for observed in earlier.filter(|observed| node.is_none_or(|node| observed.node == node)) {
-            if found.len() == most {
+            if found.len() == limit {
                 break;
             }
-            if !observed.name.starts_with("sim.") && !names.contains(&&observed.name) {
+            let is_from_simulator = observed.name.starts_with("sim.");
+            if !is_from_simulator && !names.contains(&&observed.name) {
                 names.push(&observed.name);
                 found.push((observed.trigger(), at_ns - observed.at_ns));
             }
@@ -105,7 +113,8 @@ impl Observations {
 impl Observed {
     fn trigger(&self) -> When {
         let name = Some(self.name.clone());
-        let nth = Some(self.nth).filter(|nth| *nth > 1);
+        // The first occurrence is the default.
+        let nth = if self.nth > 1 { Some(self.nth) } else { None };
         match self.kind {
             Kind::Event => When { event: name, nth, ..When::default() },
             Kind::Operation => When { op: name, nth, ..When::default() },

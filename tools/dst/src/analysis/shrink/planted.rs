@@ -11,7 +11,7 @@ use seedbed::{Failure, Scenario};
 use super::values::without_each;
 use crate::analysis::failing::FailingRun;
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
@@ -33,7 +33,7 @@ pub(crate) struct Needed<'a> {
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batch) -> Result<Needed<'a>> {
+pub(crate) fn needed<'a>(subject: &RunSubject<'a>, failing: &FailingRun, batch: &Batch) -> Result<Needed<'a>> {
     let scenario = without_planted(subject, failing)?;
     let original = &failing.failure;
     let task = |planted| Task::new(scenario.clone(), subject.loaded.entry.system, planted);
@@ -86,7 +86,7 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
 }
 
 /// The scenario of the run. A frozen file would switch its planted bugs on by itself.
-fn without_planted(subject: &Subject<'_>, failing: &FailingRun) -> Result<Scenario> {
+fn without_planted(subject: &RunSubject<'_>, failing: &FailingRun) -> Result<Scenario> {
     if subject.loaded.frozen().is_none() {
         return Ok(subject.loaded.scenario.clone());
     }

@@ -121,11 +121,11 @@ fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec
     // Each trigger has its distance from the fault, and the node that the fault can call `self`.
     let mut triggers = Vec::new();
     if let Some(node) = first_node(&case.file.faults[index].what, &nodes) {
-        for (when, gap) in observations.before(now, Some(&node), EVENTS) {
+        for (when, gap) in observations.triggers_before(now, Some(&node), EVENTS) {
             triggers.push((when, gap, Some(node.clone())));
         }
     }
-    for (when, gap) in observations.before(now, None, EVENTS) {
+    for (when, gap) in observations.triggers_before(now, None, EVENTS) {
         triggers.push((when, gap, None));
     }
 

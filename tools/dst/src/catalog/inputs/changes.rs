@@ -1,4 +1,7 @@
-//! Compares what runs have seen of a host with what it has now.
+//! Finds the files of the host that have changed since a run used them.
+//!
+//! A run records the files that it has read, listed or failed to find in [`HostFiles`]. Comparing that record with the
+//! host explains why a replay differs, and shows whether the saved results of a sweep are still valid.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -20,13 +23,15 @@ pub(crate) struct Change {
     pub kind: ChangeKind,
 }
 
-/// How a path has changed, the most telling first.
+/// How a path has changed. The kinds that are most likely to explain a different run come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ChangeKind {
     Contents,
     Missing,
     New,
+    /// A symbolic link points elsewhere, or is no longer a link.
     Target,
+    /// The file has gained or lost the permission to execute it.
     Mode,
     Length,
     Time,
@@ -49,17 +54,24 @@ impl Display for Change {
     }
 }
 
-/// The changes since some runs, by their kinds and then in the order of first use. Relative paths begin at `project`.
+/// Returns the changes since `files` was recorded, sorted by kind and then by first use. Relative paths begin at
+/// `project`.
 pub(crate) fn since(files: &HostFiles, project: &Path) -> Vec<Change> {
     let mut kinds = BTreeMap::new();
+
+    // Paths that existed may have changed or vanished.
     for path in files.read.keys().chain(files.unread.keys()) {
-        kinds.extend(of_found(files, path, &project.join(path)).map(|kind| (path.clone(), kind)));
+        if let Some(kind) = compare_file(files, path, &project.join(path)) {
+            kinds.insert(path.clone(), kind);
+        }
     }
     for (path, link) in &files.links {
         if !fs::read_link(project.join(path)).is_ok_and(|target| target == link.target) {
             kinds.entry(path.clone()).or_insert(ChangeKind::Target);
         }
     }
+
+    // A new file matters only if a run has looked for it, or has listed its directory.
     for (path, errno) in &files.absent {
         if *errno == ENOENT && project.join(path).exists() {
             kinds.insert(path.clone(), ChangeKind::New);
@@ -67,30 +79,39 @@ pub(crate) fn since(files: &HostFiles, project: &Path) -> Vec<Change> {
     }
     for directory in &files.listed {
         let known = files.names_in(directory);
-        let new = names_in(&project.join(directory)).into_iter().filter(|name| !known.contains(name.as_os_str()));
-        kinds.extend(new.map(|name| (directory.join(name), ChangeKind::New)));
+        for name in names_in(&project.join(directory)) {
+            if !known.contains(name.as_os_str()) {
+                kinds.insert(directory.join(name), ChangeKind::New);
+            }
+        }
     }
 
-    let ranks: BTreeMap<&Path, usize> = files.order.iter().map(PathBuf::as_path).zip(0..).collect();
+    // A path that was not used itself, such as a new file, takes the position of its directory.
+    let positions: BTreeMap<&Path, usize> = files.order.iter().map(PathBuf::as_path).zip(0..).collect();
+    let first_use = |path: &Path| path.ancestors().find_map(|ancestor| positions.get(ancestor).copied());
     let mut changes = Vec::from_iter(kinds.into_iter().map(|(path, kind)| Change { path, kind }));
-    sort::by_key(&mut changes, |change| (change.kind, change.path.ancestors().find_map(|it| ranks.get(it))));
+    sort::by_key(&mut changes, |change| (change.kind, first_use(&change.path)));
     changes
 }
 
+/// The names in a directory. One that cannot be read counts as empty.
 fn names_in(directory: &Path) -> BTreeSet<OsString> {
     fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
 }
 
 /// How a file or a directory that was found at `path` differs from what is at `real` now.
-fn of_found(files: &HostFiles, path: &Path, real: &Path) -> Option<ChangeKind> {
+fn compare_file(files: &HostFiles, path: &Path, real: &Path) -> Option<ChangeKind> {
     let Ok(now) = fs::metadata(real) else { return Some(ChangeKind::Missing) };
     // Reading a FIFO that has taken its place might never end.
     let has_hash = |hash: &String| (now.is_file() || now.is_dir()) && hash_of(real).is_ok_and(|found| found == *hash);
     let modified = files.modified.get(path);
     let was_runnable = files.runnable.contains(path);
+    // The mode of a file is recorded together with its time.
+    let is_mode_known = modified.is_some() || was_runnable;
+
     if files.read.get(path).is_some_and(|hash| !has_hash(hash)) {
         Some(ChangeKind::Contents)
-    } else if (modified.is_some() || was_runnable) && was_runnable != is_runnable(&now) {
+    } else if is_mode_known && was_runnable != is_runnable(&now) {
         Some(ChangeKind::Mode)
     } else if files.unread.get(path).is_some_and(|len| *len != now.len()) {
         Some(ChangeKind::Length)

@@ -11,7 +11,7 @@ pub(crate) mod changes;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use anyhow::{Context, Result, ensure};
 use seedbed::host::{Copies, Executables, Fallback, HostFiles, Places};
 use seedbed::{DynSystem, Report};
 use serde::{Deserialize, Serialize};
+use tempfile::NamedTempFile;
 
 use crate::base::files;
 use crate::catalog::executables::hash_of;
@@ -34,7 +35,9 @@ pub(crate) const FILES: &str = "files";
 pub(crate) struct Inputs {
     /// The original path of each executable, by name.
     pub executables: BTreeMap<String, PathBuf>,
+    /// The project directory and the home directory that the runs had.
     pub places: Places,
+    /// The paths that the runs have used, with their hashes and metadata.
     pub files: HostFiles,
 }
 
@@ -81,25 +84,23 @@ impl Inputs {
     pub(crate) fn copy_to(&self, directory: &Path, others: &[PathBuf]) -> Result<()> {
         let provided = Executables::provided();
         for (path, hash) in self.files.contents() {
-            let is_intact = |copy: &Path| hash_of(copy).is_ok_and(|found| found == *hash);
             let copy = copy_in(directory, path, hash);
-            if is_intact(&copy) {
+            if is_intact(&copy, hash) {
                 continue;
             }
-            let cannot = || format!("cannot copy `{}` to `{}`", path.display(), copy.display());
-            fs::create_dir_all(files::directory(&copy)).with_context(cannot)?;
-            let mut twins = others.iter().map(|other| copy_in(other, path, hash)).filter(|twin| is_intact(twin));
-            if twins.any(|twin| fs::hard_link(twin, &copy).is_ok()) {
+            let context = || format!("cannot copy `{}` to `{}`", path.display(), copy.display());
+            fs::create_dir_all(files::directory(&copy)).with_context(context)?;
+
+            let is_linked = link_from_any(others, path, hash, &copy);
+            if is_linked {
                 continue;
             }
-            let original = provided.real_path(path);
-            // A file that others may not read must stay so.
-            let mode = original.metadata().with_context(cannot)?.mode() & 0o044 | 0o600;
-            // Another command may be reading the copy. It need not be durable, since each reader verifies it.
-            let mut staged = files::temporary(mode).tempfile_in(files::directory(&copy)).with_context(cannot)?;
-            fs::read(original).and_then(|bytes| staged.write_all(&bytes)).with_context(cannot)?;
-            ensure!(is_intact(staged.path()), "`{}` has changed since it was read", path.display());
-            staged.persist(&copy).with_context(cannot)?;
+
+            // Another command may be reading the copy, so it appears by a rename. It need not be durable, since each
+            // reader verifies it.
+            let staged = stage_copy(&provided.real_path(path), files::directory(&copy)).with_context(context)?;
+            ensure!(is_intact(staged.path(), hash), "`{}` has changed since it was read", path.display());
+            staged.persist(&copy).with_context(context)?;
         }
         Ok(())
     }
@@ -126,6 +127,36 @@ impl Inputs {
         let copies = Copies { files: self.files.clone(), places: self.places.clone(), directory, fallback };
         Executables { paths: self.executables.clone(), places, copies: Some(Arc::new(copies)) }.provide();
     }
+}
+
+/// Whether a file exists, and has this hash.
+fn is_intact(file: &Path, hash: &str) -> bool {
+    hash_of(file).is_ok_and(|found| found == hash)
+}
+
+/// Makes `link` a hard link to an intact copy of `path` in one of the directories. Returns whether that was possible.
+fn link_from_any(directories: &[PathBuf], path: &Path, hash: &str, link: &Path) -> bool {
+    for directory in directories {
+        let existing = copy_in(directory, path, hash);
+        if !is_intact(&existing, hash) {
+            continue;
+        }
+        if fs::hard_link(existing, link).is_ok() {
+            return true;
+        }
+    }
+    false
+}
+
+/// Copies a file to a temporary name in a directory. Other users can read the copy only if they can read the original.
+fn stage_copy(original: &Path, directory: &Path) -> io::Result<NamedTempFile> {
+    const OWNER_READS_AND_WRITES: u32 = 0o600;
+    const GROUP_AND_OTHERS_READ: u32 = 0o044;
+
+    let mode = OWNER_READS_AND_WRITES | (original.metadata()?.mode() & GROUP_AND_OTHERS_READ);
+    let mut staged = files::temporary(mode).tempfile_in(directory)?;
+    staged.write_all(&fs::read(original)?)?;
+    Ok(staged)
 }
 
 /// The path of the copy of a file with this hash, in the store, a bundle or a sweep's directory.

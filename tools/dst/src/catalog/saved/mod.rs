@@ -1,16 +1,18 @@
 //! A *saved run* is a scenario with a table `[replay]`, which has the seed and the digest of one of its runs.
 //!
-//! Every bug that a command reports is one, in the store. A corpus entry, a frozen run and a shrunk scenario are saved
-//! runs in files, and a bundle is such a file with its [inputs](super::inputs).
+//! Commands put a saved run in the store for every bug that they report. A corpus entry, a frozen run and a shrunk
+//! scenario are saved runs in files, and a bundle is such a file with its [inputs](super::inputs).
 //!
 //! | module | contents |
 //! |---|---|
 //! | `name` | how a command line names a run, and whether a replay is that run |
 //! | `file` | the text of a saved run |
+//! | `spans` | locates the parts of that text that are edited |
 //! | `store` | the saved runs of this user, with their inputs |
 
 pub(crate) mod file;
 pub(crate) mod name;
+mod spans;
 pub(crate) mod store;
 
 use std::collections::BTreeSet;
@@ -29,15 +31,17 @@ use crate::catalog::inputs::Inputs;
 pub(crate) struct SavedRun {
     /// The text of the scenario, with its bases and included files.
     pub scenario: String,
-    /// The [hashes](hash_of_text) of the files of which that was composed.
+    /// The [hashes](hash_of_text) of the files from which `scenario` was composed.
     pub sources: BTreeSet<u64>,
-    /// The text of the scenario from which it was frozen or shrunk, and to which its rate refers.
+    /// For a frozen or shrunk run, the text of the scenario in which the bug was found. The rate of the bug refers to
+    /// that scenario.
     pub original: Option<String>,
     pub replay: Replay,
     /// The [build](this_build) of `dst`.
     pub build: String,
-    /// What the run has drawn and injected, one line each. It locates a difference whose cause is unknown.
+    /// The draws and the faults of the run, one line each. If a replay differs, comparing these lines shows where.
     pub outline: Vec<String>,
+    /// The files of the host that its programs have used. A native run has none.
     pub inputs: Option<Inputs>,
 }
 
@@ -55,7 +59,8 @@ impl SavedRun {
         }
     }
 
-    /// Turns it into a frozen or shrunk version of itself, which has this text. `path` is that of the present scenario.
+    /// Replaces the scenario, whose file is `path`, by a frozen or shrunk version. The first scenario is remembered as
+    /// the original.
     pub(crate) fn derive(&mut self, path: &str, scenario: String) {
         let present = std::mem::replace(&mut self.scenario, scenario);
         self.original.get_or_insert(present);
@@ -72,13 +77,14 @@ impl SavedRun {
         Some(self)
     }
 
-    /// Whether one of today's files of the scenario is as it was then.
+    /// Whether a file of the scenario has the same text as when the run was saved.
     pub(crate) fn has_source(&self, file: &Source) -> bool {
         self.sources.contains(&hash_of_text(file))
     }
 }
 
-/// The table `[replay]` of a run of which nothing else is known.
+/// Makes the table `[replay]` from the report of a run. The keys that need a whole sweep, such as `rate`, are left
+/// empty.
 pub(crate) fn replay_table(report: &Report, planted: &[String]) -> Replay {
     Replay {
         seed: report.seed,
@@ -94,9 +100,14 @@ pub(crate) fn replay_table(report: &Report, planted: &[String]) -> Replay {
 /// The names of the entries and the settings whose faults have taken effect in a run.
 pub(crate) fn effective_faults(report: &Report) -> BTreeSet<String> {
     use ObligationKind::{Alternative, CrashState, Fault, RandomFault};
-    let faults =
-        report.obligations.iter().filter(|it| matches!(it.kind, Fault | Alternative | RandomFault | CrashState));
-    faults.filter(|it| it.effects > 0).map(|it| it.name.clone()).collect()
+    let mut names = BTreeSet::new();
+    for obligation in &report.obligations {
+        let is_fault = matches!(obligation.kind, Fault | Alternative | RandomFault | CrashState);
+        if is_fault && obligation.effects > 0 {
+            names.insert(obligation.name.clone());
+        }
+    }
+    names
 }
 
 /// The version and the identity of this `dst`.
@@ -106,9 +117,10 @@ pub(crate) fn this_build() -> String {
 
 /// See [`SavedRun::outline`].
 pub(crate) fn outline(report: &Report) -> Vec<String> {
-    let draws = report.draws.iter().map(|(key, value)| format!("{key} = {value}"));
-    let end = format!("the end after {} events", report.events);
-    draws.chain(report.faults.iter().map(|fault| fault.trim().to_owned())).chain([end]).collect()
+    let mut lines = Vec::from_iter(report.draws.iter().map(|(key, value)| format!("{key} = {value}")));
+    lines.extend(report.faults.iter().map(|fault| fault.trim().to_owned()));
+    lines.push(format!("the end after {} events", report.events));
+    lines
 }
 
 /// The file of a scenario, followed by its bases and included files.
@@ -116,7 +128,7 @@ pub(crate) fn files_of(source: &Source) -> &[Source] {
     if source.files().is_empty() { std::slice::from_ref(source) } else { source.files() }
 }
 
-/// Identifies a version of one of [these files](files_of).
+/// Identifies a version of a scenario file, of a base or of an included file.
 pub(crate) fn hash_of_text(file: &Source) -> u64 {
     XxHash3_64::oneshot(file.text().as_bytes())
 }

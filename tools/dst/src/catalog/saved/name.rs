@@ -9,6 +9,8 @@ use twox_hash::XxHash3_128;
 
 /// The number of hexadecimal digits of a digest that a name has at least.
 pub(super) const DIGITS: usize = 8;
+/// The number of hexadecimal digits of a whole digest, which has 128 bits.
+const MAX_DIGITS: usize = 32;
 
 /// A seed, and perhaps the beginning of the digest that its run must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +21,7 @@ pub(crate) struct RunName {
 
 impl RunName {
     /// The name under which a run is reported.
-    pub(crate) fn of(report: &Report) -> RunName {
+    pub(crate) fn from_report(report: &Report) -> RunName {
         RunName { seed: report.seed, digest: digest(report).map(|digest| digest[..DIGITS].to_owned()) }
     }
 }
@@ -29,16 +31,20 @@ impl FromStr for RunName {
 
     fn from_str(text: &str) -> Result<RunName, String> {
         let expected = "expected a seed such as 17, or a run as a sweep prints it, such as 17@9bdcc9fe";
-        let mut parts = text.splitn(2, '@');
-        let seed = parts.next().and_then(|seed| seed.parse().ok()).ok_or(expected)?;
-        let digest = parts.next();
-        let is_digest =
-            |digest: &str| (DIGITS..=32).contains(&digest.len()) && digest.chars().all(|c| c.is_ascii_hexdigit());
-        if !digest.is_none_or(is_digest) {
+        let (seed, digest) = match text.split_once('@') {
+            Some((seed, digest)) => (seed, Some(digest)),
+            None => (text, None),
+        };
+        let seed = seed.parse().map_err(|_| expected)?;
+        if !digest.is_none_or(is_digest_prefix) {
             return Err(expected.to_owned());
         }
         Ok(RunName { seed, digest: digest.map(str::to_ascii_lowercase) })
     }
+}
+
+fn is_digest_prefix(text: &str) -> bool {
+    (DIGITS..=MAX_DIGITS).contains(&text.len()) && text.chars().all(|c| c.is_ascii_hexdigit())
 }
 
 impl Display for RunName {
@@ -50,8 +56,9 @@ impl Display for RunName {
     }
 }
 
-/// The digest of a run. For one that has ended its process, the hash of its failure and of the files that it has read
-/// stands in. One that has reached a limit has none, since it may end anywhere.
+/// The digest that names a run. A run that has ended its process reports no digest, so the hash of its failure and of
+/// the files that it has read is used instead. Returns `None` for a run that was stopped at a limit, since that may
+/// happen at any point.
 pub(crate) fn digest(report: &Report) -> Option<String> {
     if !report.digest.is_empty() {
         return Some(report.digest.clone());
@@ -67,13 +74,13 @@ pub(crate) fn recorded(replay: &Replay) -> Option<&str> {
     replay.digest.as_deref().or(replay.frozen.as_deref())
 }
 
-/// If a run is not the one that a table records, returns what it has in place of the [recorded] digest.
+/// Returns the digest of a run if it differs from the [recorded] one, and `None` if they match or either is unknown.
 pub(crate) fn differing_digest(replay: &Replay, report: &Report) -> Option<String> {
     let expected = recorded(replay)?;
-    let found =
-        if replay.digest.is_none() && !report.world.is_empty() { report.world.clone() } else { digest(report)? };
+    let is_world_digest = replay.digest.is_none() && !report.world.is_empty();
+    let found = if is_world_digest { report.world.clone() } else { digest(report)? };
     let is_same = expected.len() >= DIGITS && found.starts_with(expected);
-    (!is_same).then_some(found)
+    if is_same { None } else { Some(found) }
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@
 //! need no lock. The entries that were used least recently are removed beyond `$DST_STORE_LIMIT`.
 
 use std::env;
+use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Once, OnceLock};
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, ensure};
@@ -34,8 +35,16 @@ use crate::catalog::inputs::{self, FILES};
 
 const RUNS: &str = "runs";
 const SUFFIX: &str = ".json.gz";
+
+/// The lengths of the hashes in the names of entries: `runs/KEY.json.gz` and `files/CONTENTS-PATH`.
+const KEY_DIGITS: usize = 16;
+const CONTENTS_HASH_DIGITS: usize = 32;
+const PATH_HASH_DIGITS: usize = 8;
+
+/// The size of the store without `DST_STORE_LIMIT`: 2 GiB.
 const DEFAULT_LIMIT: u64 = 2 << 30;
-/// Each save looks at all entries, and native runs alone would take very many to reach the limit of size.
+/// The limit on the number of entries. Each save lists all of them, and native runs are so small that the size limit
+/// alone would allow too many.
 const MAX_ENTRIES: usize = 10_000;
 
 /// The store of this process. A caller of [`crate::run_from`] has none.
@@ -43,11 +52,11 @@ static STORE: OnceLock<Store> = OnceLock::new();
 
 struct Store {
     directory: PathBuf,
-    /// The most bytes of all entries.
+    /// The limit on the total size of the entries, in bytes.
     limit: u64,
 }
 
-/// What a saved run is found by. It does not depend on the directory of the project, which may move.
+/// The key under which a run is stored. It does not depend on the directory of the project, which may move.
 pub(crate) struct Key(u64);
 
 impl Key {
@@ -56,8 +65,8 @@ impl Key {
         Key(XxHash3_64::oneshot(format!("{:?} {seed} {digest:.DIGITS$}", scenario.file_name()).as_bytes()))
     }
 
-    /// A further key, with the whole path. A run that has ended its process needs it, because its digest says so little
-    /// that a scenario of the same name in another directory may have the same.
+    /// A second key, with the whole path, for a run that has ended its process. Its digest covers only its failure and
+    /// its files, so a scenario with the same name in another directory could have the same first key.
     pub(crate) fn of_path(scenario: &Path, seed: u64, digest: &str) -> Key {
         Key(XxHash3_64::oneshot(format!("{scenario:?} {seed} {digest:.DIGITS$}").as_bytes()))
     }
@@ -75,12 +84,7 @@ impl Key {
 ///
 /// If `DST_STORE_LIMIT` is not a size.
 pub(crate) fn enable() -> Result<()> {
-    let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
-    let cache = variable("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = cache.or_else(|| Some(env::home_dir()?.join(".cache")));
-    let Some(directory) = variable("DST_STORE").map(PathBuf::from).or(cache.map(|it| it.join("seedbed/store"))) else {
-        return Ok(());
-    };
+    let Some(directory) = configured_directory() else { return Ok(()) };
     let limit = match variable("DST_STORE_LIMIT") {
         None => DEFAULT_LIMIT,
         Some(text) => parse_limit(&text.to_string_lossy())?,
@@ -89,6 +93,23 @@ pub(crate) fn enable() -> Result<()> {
         STORE.get_or_init(|| Store { directory, limit });
     }
     Ok(())
+}
+
+/// The value of an environment variable, unless it is unset or empty.
+fn variable(name: &str) -> Option<OsString> {
+    env::var_os(name).filter(|value| !value.is_empty())
+}
+
+/// The directory of the store. It is `None` if no variable names it, and the user has no home directory.
+fn configured_directory() -> Option<PathBuf> {
+    if let Some(directory) = variable("DST_STORE") {
+        return Some(directory.into());
+    }
+    let cache = match variable("XDG_CACHE_HOME").map(PathBuf::from) {
+        Some(cache) if cache.is_absolute() => cache,
+        _ => env::home_dir()?.join(".cache"),
+    };
+    Some(cache.join("seedbed/store"))
 }
 
 fn parse_limit(text: &str) -> Result<u64> {
@@ -103,15 +124,15 @@ fn parse_limit(text: &str) -> Result<u64> {
 
 /// Saves a run that was made with the executables of this process. If that fails, it only warns.
 pub(crate) fn save(key: &Key, run: &SavedRun, observer: &dyn Observer) {
-    static HAS_WARNED: OnceLock<()> = OnceLock::new();
+    static WARNING: Once = Once::new();
+
     let Some(store) = STORE.get() else { return };
-    if let Err(error) = store.save(key, run)
-        && HAS_WARNED.set(()).is_ok()
-    {
+    let Err(error) = store.save(key, run) else { return };
+    WARNING.call_once(|| {
         let directory = store.directory.display();
         observer.say(&format!("warning: cannot save a run in `{directory}`: {error:#}\n"));
         observer.say("  its replay will use the files of that day; DST_STORE chooses another directory\n");
-    }
+    });
 }
 
 /// Returns a saved run, if the store has it. A damaged one is reported, and counts as missing.
@@ -137,7 +158,9 @@ pub(crate) fn load(key: &Key, observer: &dyn Observer) -> Option<SavedRun> {
 /// Makes later runs use the inputs of a saved run, and returns whether they will. Copies that are damaged or evicted
 /// are reported, and are restored if the host still has the originals.
 pub(crate) fn provide(run: &SavedRun, observer: &dyn Observer) -> bool {
-    let Some((store, inputs)) = STORE.get().zip(run.inputs.as_ref()) else { return false };
+    let Some(store) = STORE.get() else { return false };
+    let Some(inputs) = &run.inputs else { return false };
+
     if let Err(damage) = inputs.verify(&store.directory) {
         let is_restored = inputs.copy_to(&store.directory, &[]).is_ok();
         let remedy = if is_restored { "it was restored from the original" } else { "today's files are used instead" };
@@ -154,7 +177,10 @@ pub(crate) fn provide(run: &SavedRun, observer: &dyn Observer) -> bool {
 /// Does some work with the saved inputs of a run, if there are any, and then returns to the present executables.
 pub(crate) fn with_inputs_of<T>(key: &Key, observer: &dyn Observer, work: impl FnOnce() -> T) -> T {
     let present = Executables::provided();
-    let is_provided = load(key, observer).is_some_and(|run| provide(&run, observer));
+    let is_provided = match load(key, observer) {
+        Some(run) => provide(&run, observer),
+        None => false,
+    };
     let result = work();
     if is_provided {
         present.provide();
@@ -185,12 +211,14 @@ impl Store {
             // The directory may have existed. This also fails if it belongs to another user.
             fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
         }
+
         if let Some(inputs) = &run.inputs {
             let provided = Executables::provided();
             let bytes: u64 = inputs.files.contents().map(|(path, _)| size_of_entry(&provided.real_path(path))).sum();
             ensure!(bytes < self.limit, "its inputs have {bytes} bytes, which is more than DST_STORE_LIMIT allows");
             inputs.copy_to(&self.directory, &[])?;
         }
+
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(&serde_json::to_vec(run)?)?;
         self.touch_inputs(run);
@@ -198,7 +226,8 @@ impl Store {
         self.evict().context("cannot remove old entries")
     }
 
-    /// Touches the directory of each copy. A new time on the copy itself would alarm a command that is using it.
+    /// Marks the inputs of a run as used, by touching the directory of each copy. If the copy itself got a new time, a
+    /// command that is using it would report it as changed.
     fn touch_inputs(&self, run: &SavedRun) {
         for (path, hash) in run.inputs.iter().flat_map(|inputs| inputs.files.contents()) {
             touch(files::directory(&inputs::copy_in(&self.directory, path, hash)));
@@ -212,16 +241,18 @@ impl Store {
             let path = entry?.path();
             // Another command may have removed it meanwhile.
             if is_entry(&path)
-                && let Ok(used) = path.metadata().and_then(|it| it.modified())
+                && let Ok(used) = path.metadata().and_then(|metadata| metadata.modified())
             {
                 entries.push((used, path));
             }
         }
         sort::by_key(&mut entries, |(used, _)| *used);
+
+        // Count from the newest entry on, and remove all entries beyond a limit.
         let mut bytes = 0;
-        for (newer, (_, path)) in entries.iter().rev().enumerate() {
+        for (newer_entries, (_, path)) in entries.iter().rev().enumerate() {
             bytes += size_of_entry(path);
-            if bytes > self.limit || newer >= MAX_ENTRIES {
+            if bytes > self.limit || newer_entries >= MAX_ENTRIES {
                 _ = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
             }
         }
@@ -229,12 +260,18 @@ impl Store {
     }
 }
 
-/// Whether the store has given a file its name. `DST_STORE` may name a directory that holds other files too.
+/// Whether a file is named like an entry of the store. `DST_STORE` may name a directory that holds other files too.
 fn is_entry(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let is_hash = |text: &str, digits| text.len() == digits && text.chars().all(|c| c.is_ascii_hexdigit());
-    let is_run = name.strip_suffix(SUFFIX).is_some_and(|key| is_hash(key, 16));
-    is_run || name.split_once('-').is_some_and(|(contents, path)| is_hash(contents, 32) && is_hash(path, 8))
+    if let Some(key) = name.strip_suffix(SUFFIX) {
+        return is_hash(key, KEY_DIGITS);
+    }
+    let Some((contents_hash, path_hash)) = name.split_once('-') else { return false };
+    is_hash(contents_hash, CONTENTS_HASH_DIGITS) && is_hash(path_hash, PATH_HASH_DIGITS)
+}
+
+fn is_hash(text: &str, digits: usize) -> bool {
+    text.len() == digits && text.chars().all(|c| c.is_ascii_hexdigit())
 }
 
 /// The bytes of a file, or of the files in a directory.

@@ -56,7 +56,7 @@ fn of_system(entry: &Entry<'_>) -> Option<ScenarioError> {
 fn scenarios_of(bug: &PlantedInfo, system: &str) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
     for search in &bug.found_by {
-        let path = scenarios::of(system, &search.scenario);
+        let path = scenarios::path_of(system, &search.scenario);
         let shown = path.display();
         let bug = &bug.name;
         if !path.is_file() {

@@ -8,7 +8,7 @@ use seedbed::Report;
 use serde_json::json;
 
 use super::ExplainArgs;
-use crate::analysis::nearest::{self, Side};
+use crate::analysis::nearest;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
 use crate::catalog::registry::Registry;
@@ -66,30 +66,24 @@ pub(super) fn print(
     batch: &Batch,
 ) -> Result<Exit> {
     let run = &args.run;
-    let named = |run: &RunArgs| -> Result<Compared> {
-        let origin = Origin::of(run, registry, console)?;
-        let (trace, report) = trace(origin.subject.task(), origin.seed, batch)?;
-        origin.compare(&report, console);
-        Ok(Compared { name: format!("{} seed {}", report.scenario, origin.seed), trace, exit: origin.exit() })
-    };
     let [first, second] = match other {
-        Other::Nearest => {
-            let origin = Origin::of(run, registry, console)?;
-            let (first, second) = nearest::find(&origin.subject, &origin.failing(batch, console)?, batch)?;
-            let variant = |Side { name, task, seed }| -> Result<Compared> {
-                Ok(Compared { name, trace: trace(task, seed, batch)?.0, exit: origin.exit() })
-            };
-            [variant(first)?, variant(second)?]
+        Other::Nearest => trace_with_nearest(run, registry, console, batch)?,
+        Other::Seed(seed) => {
+            let other_run = RunArgs { seed: Some(seed.clone()), ..run.clone() };
+            trace_both(run, &other_run, registry, console, batch)?
         }
-        Other::Seed(seed) => [named(run)?, named(&RunArgs { seed: Some(seed.clone()), ..run.clone() })?],
         Other::File(file) => match read_traces(&run.scenario, file)? {
             Some(both) => both,
-            None => [named(run)?, named(&RunArgs { scenario: file.clone(), seed: None, ..run.clone() })?],
+            None => {
+                let other_run = RunArgs { scenario: file.clone(), seed: None, ..run.clone() };
+                trace_both(run, &other_run, registry, console, batch)?
+            }
         },
     };
+
     let divergence = Divergence::find(&first.trace, &second.trace, CONTEXT);
     if args.json {
-        console.json(&json!({ "type": "diff", "runs": [first.name, second.name], "parting": divergence }))?;
+        console.json(&json!({ "type": "diff", "runs": [first.name, second.name], "divergence": divergence }))?;
     } else {
         let text = divergence.map_or("both have the same events\n".to_owned(), |divergence| divergence.text());
         console.print(&format!("first   {}\nsecond  {}\n\n{text}", first.name, second.name))?;
@@ -97,23 +91,57 @@ pub(super) fn print(
     Ok(first.exit.max(second.exit))
 }
 
-/// Makes a run with the executables that were chosen last, and returns its trace and its report.
-fn trace(task: Task<'_>, seed: u64, batch: &Batch) -> Result<(Trace, Box<Report>)> {
+/// Traces two runs that the command line names.
+fn trace_both(
+    first: &RunArgs,
+    second: &RunArgs,
+    registry: &Registry<'_>,
+    console: &Console,
+    batch: &Batch,
+) -> Result<[Compared; 2]> {
+    let first = trace_named(first, registry, console, batch)?;
+    let second = trace_named(second, registry, console, batch)?;
+    Ok([first, second])
+}
+
+fn trace_named(run: &RunArgs, registry: &Registry<'_>, console: &Console, batch: &Batch) -> Result<Compared> {
+    let origin = Origin::resolve(run, registry, console)?;
+    let (trace, report) = record_trace(origin.subject.task(), origin.seed, batch)?;
+    origin.compare(&report, console);
+    Ok(Compared { name: format!("{} seed {}", report.scenario, origin.seed), trace, exit: origin.exit() })
+}
+
+/// Traces a failing run and the most similar run that passes.
+fn trace_with_nearest(
+    run: &RunArgs,
+    registry: &Registry<'_>,
+    console: &Console,
+    batch: &Batch,
+) -> Result<[Compared; 2]> {
+    let origin = Origin::resolve(run, registry, console)?;
+    let failing = origin.failing(batch, console)?;
+    let (first, second) = nearest::find(&origin.subject, &failing, batch)?;
+
+    let (first_trace, _) = record_trace(first.task, first.seed, batch)?;
+    let (second_trace, _) = record_trace(second.task, second.seed, batch)?;
+    Ok([
+        Compared { name: first.name, trace: first_trace, exit: origin.exit() },
+        Compared { name: second.name, trace: second_trace, exit: origin.exit() },
+    ])
+}
+
+/// Makes a run with the executables of the latest [`Origin`], and returns its trace and its report.
+fn record_trace(task: Task<'_>, seed: u64, batch: &Batch) -> Result<(Trace, Box<Report>)> {
     batch.with_runner(&[task], |runner| Trace::record(runner, Run { scenario: 0, seed }))
 }
 
 /// Reads two trace files. Returns `None` if neither file is a trace.
 fn read_traces(first: &Path, second: &Path) -> Result<Option<[Compared; 2]>> {
-    match (read_trace(first)?, read_trace(second)?) {
+    let first = read_trace(first)?;
+    let second = read_trace(second)?;
+    match (first, second) {
         (None, None) => Ok(None),
-        (Some(one), Some(other)) => {
-            let side = |path: &Path, text| Compared {
-                name: path.display().to_string(),
-                trace: Trace::read(text),
-                exit: Exit::Passed,
-            };
-            Ok(Some([side(first, &one), side(second, &other)]))
-        }
+        (Some(first), Some(second)) => Ok(Some([first, second])),
         _ => Err(BadInput::error(
             "a trace can only be compared with another trace",
             "specify either two traces or two runs",
@@ -121,20 +149,26 @@ fn read_traces(first: &Path, second: &Path) -> Result<Option<[Compared; 2]>> {
     }
 }
 
-/// Returns the text of the file if it is a trace, that is, if it begins with a time. A damaged trace is an error.
-fn read_trace(path: &Path) -> Result<Option<String>> {
-    let is_event = |line: &str| {
-        let seconds = line.split_whitespace().next().and_then(|time| time.strip_suffix('s'));
-        seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
-    };
-    let Some(text) = files::read_text(path).ok().filter(|text| is_event(text)) else { return Ok(None) };
-    let path = path.display();
-    let title = if !text.ends_with('\n') {
-        format!("the trace `{path}` is truncated at line {}", text.lines().count())
-    } else if let Some(index) = text.lines().position(|line| !is_event(line)) {
-        format!("line {} of the trace `{path}` is not an event", index + 1)
-    } else {
-        return Ok(Some(text));
-    };
-    Err(BadInput::error(title, "`cargo dst sweep --bundles` writes a complete `trace.txt` for each bug"))
+/// Reads a file if it is a trace, that is, if it begins with a time. A damaged trace is an error.
+fn read_trace(path: &Path) -> Result<Option<Compared>> {
+    let Ok(text) = files::read_text(path) else { return Ok(None) };
+    if !begins_with_time(&text) {
+        return Ok(None);
+    }
+
+    let name = path.display().to_string();
+    let help = "`cargo dst sweep --bundles` writes a complete `trace.txt` for each bug";
+    if !text.ends_with('\n') {
+        return Err(BadInput::error(format!("the trace `{name}` is truncated at line {}", text.lines().count()), help));
+    }
+    if let Some(index) = text.lines().position(|line| !begins_with_time(line)) {
+        return Err(BadInput::error(format!("line {} of the trace `{name}` is not an event", index + 1), help));
+    }
+    Ok(Some(Compared { name, trace: Trace::read(&text), exit: Exit::Passed }))
+}
+
+/// Whether the first word of a text is a time such as `0.001000000s`.
+fn begins_with_time(text: &str) -> bool {
+    let first_word = text.split_whitespace().next().unwrap_or_default();
+    first_word.strip_suffix('s').is_some_and(|seconds| seconds.parse::<f64>().is_ok())
 }

@@ -1,4 +1,7 @@
 //! `dst explain --likelihood`: estimates when a failure became inevitable.
+//!
+//! The run is repeated up to several points in time, and continued from each with other random draws. The chart shows
+//! how many of these continuations still fail.
 
 use anyhow::Result;
 use clap::Args;
@@ -51,34 +54,35 @@ impl LikelihoodArgs {
     }
 }
 
-/// Measures, and prints the chart as text or as JSON.
+/// Measures the chart, and prints it as text or as JSON.
 ///
 /// # Errors
 ///
 /// If the input names no run that fails, or a run cannot be made.
 pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: &Batch) -> Result<Exit> {
-    let origin = Origin::of(&args.run, registry, console)?;
+    let origin = Origin::resolve(&args.run, registry, console)?;
     let failing = origin.failing(batch, console)?;
     let chart = args.likelihood.chart(&origin, &failing.report, &failing.failure, batch)?;
     if args.json {
-        console.json(&object(&chart))?;
+        console.json(&to_json(&chart))?;
     } else {
         console.print(&chart.text())?;
     }
     Ok(origin.exit())
 }
 
-/// Measures, and draws the chart for the page.
+/// Measures the chart, and draws it for the HTML page.
 ///
 /// # Errors
 ///
 /// If the run does not fail, or a run cannot be made.
 pub(super) fn html(settings: &LikelihoodArgs, origin: &Origin<'_>, run: &Recording, batch: &Batch) -> Result<String> {
     let failure = failing::failure(&origin.subject.task(), run.report.seed, &run.report)?;
-    Ok(svg::html(&settings.chart(origin, &run.report, &failure, batch)?))
+    let chart = settings.chart(origin, &run.report, &failure, batch)?;
+    Ok(svg::html(&chart))
 }
 
-fn object(chart: &Chart<'_>) -> serde_json::Value {
+fn to_json(chart: &Chart<'_>) -> serde_json::Value {
     let moment =
         |sample: &Sample| json!({ "at_ns": sample.at_ns, "failed": sample.failed, "spared": sample.first_pass });
     json!({

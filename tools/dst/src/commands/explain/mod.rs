@@ -21,7 +21,8 @@ use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
 use crate::exec::recording::RecordOptions;
 use crate::exec::worker::Workers;
-use crate::report::explain::{page, story};
+use crate::report::explain::narrative::Narrative;
+use crate::report::explain::page;
 use crate::report::file_systems::{LOSS_IS_IRRELEVANT, paragraph};
 
 /// `dst explain`
@@ -93,19 +94,23 @@ aborts or is interrupted is shown up to that point.";
 pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let batch = args.parallel.batch(workers, console);
     if let Some(other) = &args.diff {
-        diff::print(args, other, registry, console, &batch.interruptible()?)
+        let batch = batch.interruptible()?;
+        diff::print(args, other, registry, console, &batch)
     } else if args.likelihood.is_wanted && (args.text || args.json) {
-        likelihood::print(args, registry, console, &batch.interruptible()?)
+        let batch = batch.interruptible()?;
+        likelihood::print(args, registry, console, &batch)
     } else {
         show_run(args, registry, console, batch)
     }
 }
 
-/// Writes the page, or prints the summary.
+/// Writes the page, or prints the narrative.
 fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: Batch) -> Result<Exit> {
+    // Check the output file first, since the run may take long.
     let path = args.output.as_deref().unwrap_or(Path::new("run.html"));
     let file = if args.text { None } else { Some(Destination::check_or_force(path, Kind::Page, args.force)?) };
-    let origin = Origin::of(&args.run, registry, console)?;
+
+    let origin = Origin::resolve(&args.run, registry, console)?;
     let batch = batch.interruptible()?;
     let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
     let run = origin.recording(options, &batch, console)?;
@@ -116,10 +121,11 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
         } else {
             None
         };
-        file.write(page::html(&run, chart)?)?;
+        let html = page::html(&run, chart)?;
+        file.write(html)?;
         console.print(&format!("page: {}\n", text::quoted(&path.display().to_string())))?;
     } else {
-        console.print(&story::Story::of(&run).text())?;
+        console.print(&Narrative::new(&run).text())?;
     }
 
     // If the failure follows a power loss, report the file systems on which it still occurs.

@@ -58,6 +58,7 @@ To list a directory that has the same name as a system, write it as ./NAME.";
 
 /// What the command prints. JSON has all of it, and text has the part that the arguments ask for.
 #[derive(Serialize)]
+#[serde(tag = "type", rename = "list")]
 struct Listing<'a> {
     systems: Vec<System<'a>>,
     scenarios: Vec<ScenarioLine>,

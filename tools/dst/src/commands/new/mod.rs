@@ -19,7 +19,7 @@ use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{self, Destination, Kind};
 use crate::base::{files, text};
 use crate::catalog::presets::presets;
-use crate::catalog::registry::{Registry, help_for_omitted};
+use crate::catalog::registry::{Entry, Registry, help_for_omitted};
 use crate::catalog::scenarios;
 use crate::commands::console::Console;
 
@@ -138,57 +138,91 @@ pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) ->
     }
 }
 
-fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    let entry = registry.get(&args.system);
-    // A system takes precedence over a preset of the same name.
-    let is_preset = entry.is_none() && presets().names().any(|name| name == args.system);
-    let is_import = compose::is_compose_file(&args.system);
-    if entry.is_none() && args.system == "maelstrom" {
+/// What the argument SYSTEM of `dst new scenario` names.
+#[derive(Clone, Copy)]
+enum Template<'a> {
+    Native(&'a Entry<'a>),
+    Preset,
+    ComposeFile,
+    /// The system `programs`, with a server that the command line describes.
+    Command,
+}
+
+/// Interprets the argument SYSTEM. A native system takes precedence over a preset of the same name.
+fn find_template<'a>(system: &str, registry: &'a Registry<'_>) -> Result<Template<'a>> {
+    if let Some(entry) = registry.get(system) {
+        Ok(Template::Native(entry))
+    } else if presets().names().any(|name| name == system) {
+        Ok(Template::Preset)
+    } else if compose::is_compose_file(system) {
+        Ok(Template::ComposeFile)
+    } else if system == programs::SYSTEM {
+        Ok(Template::Command)
+    } else if system == "maelstrom" {
         let help = "`cargo dst maelstrom --output FILE` generates a scenario from Maelstrom's options";
-        return Err(BadInput::error("the system `maelstrom` has no scenario template", help));
-    } else if entry.is_none() && !is_preset && !is_import && args.system != programs::SYSTEM {
+        Err(BadInput::error("the system `maelstrom` has no scenario template", help))
+    } else {
         let known = registry.names().chain([programs::SYSTEM]).chain(presets().names().map(|name| name as &str));
-        let help =
-            help_for_omitted(&args.system).unwrap_or_else(|| suggest(&args.system, "systems and presets", known));
-        return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
-    } else if (is_preset || is_import) && args.no_swarm {
+        let help = help_for_omitted(system).unwrap_or_else(|| suggest(system, "systems and presets", known));
+        Err(BadInput::error(format!("unknown system `{system}`"), help))
+    }
+}
+
+/// Rejects the flags that do not apply to a template.
+fn check_flags(args: &NewScenarioArgs, template: Template<'_>) -> Result<()> {
+    if args.no_swarm && matches!(template, Template::Preset | Template::ComposeFile) {
         return Err(BadInput::error("a preset or an import already defines its faults", "remove --no-swarm"));
-    } else if !is_import && args.suite.service().is_some() {
-        return Err(BadInput::error(
-            format!("`{}` has no services", args.system),
-            "name a Compose file, or remove --service and --exec",
-        ));
-    } else if args.system != programs::SYSTEM && args.suite.service().is_none() && !args.server.command.is_empty() {
-        return Err(BadInput::error(
-            format!("`{}` does not take a command", args.system),
-            "to test your own server, use the system `programs`",
-        ));
     }
 
+    let has_service = args.suite.service().is_some();
+    if has_service && !matches!(template, Template::ComposeFile) {
+        let help = "name a Compose file, or remove --service and --exec";
+        return Err(BadInput::error(format!("`{}` has no services", args.system), help));
+    }
+
+    let takes_command = has_service || args.system == programs::SYSTEM;
+    if !takes_command && !args.server.command.is_empty() {
+        let help = "to test your own server, use the system `programs`";
+        return Err(BadInput::error(format!("`{}` does not take a command", args.system), help));
+    }
+    Ok(())
+}
+
+/// Validates the name of the new scenario, and returns the path of its file.
+fn scenario_path(args: &NewScenarioArgs, template: Template<'_>) -> Result<PathBuf> {
     let name = args.name.strip_suffix(".toml").unwrap_or(&args.name);
     let is_plain = |c: char| c.is_alphanumeric() || "-_.+".contains(c);
     if name.is_empty() || name.starts_with(['.', '-']) || !name.chars().all(is_plain) {
         let help = "use letters, digits, `-` and `_`, as in slow-leader; the file is scenarios/SYSTEM/NAME.toml";
         return Err(BadInput::error(format!("{:?} is not a valid scenario name", args.name), help));
     }
+    let system = if matches!(template, Template::ComposeFile) { programs::SYSTEM } else { args.system.as_str() };
+    Ok(scenarios::path_of(system, name))
+}
 
-    let file = scenarios::of(if is_import { programs::SYSTEM } else { &args.system }, name);
-    let path = file.display().to_string();
-    let text = match entry {
-        Some(entry) if args.no_swarm => scenario::crashes(entry)?.to_string(),
-        Some(entry) => scenario::swarm(entry)?.to_string(),
-        None if is_preset => presets::scenario(&args.system)?,
-        None if is_import => {
+fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+    let template = find_template(&args.system, registry)?;
+    check_flags(args, template)?;
+    let file = scenario_path(args, template)?;
+
+    let text = match template {
+        Template::Native(entry) if args.no_swarm => scenario::crashes(entry)?.to_string(),
+        Template::Native(entry) => scenario::swarm(entry)?.to_string(),
+        Template::Preset => presets::scenario(&args.system)?,
+        Template::ComposeFile => {
             let scenario = compose::scenario(args.system.as_ref(), &args.suite, &args.server.command)?;
-            scenario.comments[&Part::System].lines().for_each(|line| console.say(&format!("{line}\n")));
+            // This comment lists what the import has left out, which the user should see at once.
+            for line in scenario.comments[&Part::System].lines() {
+                console.say(&format!("{line}\n"));
+            }
             scenario.to_string()
         }
-        None => programs::for_command(&args.server)?.to_string(),
+        Template::Command => programs::for_command(&args.server)?.to_string(),
     };
     output::prepare_directory(files::directory(&file))?;
     Destination::check(&file, Kind::Template)?.write(text)?;
 
-    let path = text::quoted(&path);
+    let path = text::quoted(&file.display().to_string());
     console.print(&format!(
         "wrote {path}\n\n\
          edit it, then:\n  \
@@ -222,11 +256,17 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
                     avoid reserved words";
         return Err(BadInput::error(format!("{name:?} is not a valid system name"), help));
     }
-    let harness = harness(args)?;
+    let harness = find_harness(args)?;
     let place = directory.clone().unwrap_or_else(|| name.into());
     let shown = place.display().to_string();
-    let files = system::files(name, &harness).map(|(file, text)| (file.into(), text.into_bytes()));
-    write_directory(&place, files.chain(harness.lock_file().map(|lock| ("Cargo.lock".into(), lock))))?;
+    let mut contents = Vec::new();
+    for (file, text) in system::files(name, &harness) {
+        contents.push((PathBuf::from(file), text.into_bytes()));
+    }
+    if let Some(lock) = harness.lock_file() {
+        contents.push((PathBuf::from("Cargo.lock"), lock));
+    }
+    write_directory(&place, contents)?;
 
     let directory = text::quoted(&shown);
     let workflows = match harness {
@@ -263,7 +303,8 @@ fn write_directory(place: &Path, contents: impl IntoIterator<Item = (PathBuf, Ve
     fs::rename(&directory, place).with_context(cannot)
 }
 
-fn harness(args: &NewSystemArgs) -> Result<Harness> {
+/// Decides from where a new crate gets Seedbed.
+fn find_harness(args: &NewSystemArgs) -> Result<Harness> {
     if let Some(url) = &args.git {
         system::check_git_url(url)?;
         return Ok(Harness::Git(url.clone()));

@@ -63,11 +63,9 @@ pub(super) fn tomorrow() -> String {
 ///
 /// Without a command.
 pub(super) fn for_command(server: &ServerArgs) -> Result<ScenarioFile> {
-    let (Some((command, args)), Some(port)) = (server.command.split_first(), server.port) else {
-        let help =
-            "specify the server's port and command line: cargo dst new scenario programs NAME --port 8080 -- my-server";
-        return Err(BadInput::error("expected the command of a server, found none", help));
-    };
+    let (command, args) = server.command.split_first().ok_or_else(missing_server)?;
+    let port = server.port.ok_or_else(missing_server)?;
+
     let client = client_role(server.client.as_deref().unwrap_or("connect"), port);
     let command = command.as_str();
     let args = args.to_vec();
@@ -85,6 +83,12 @@ pub(super) fn for_command(server: &ServerArgs) -> Result<ScenarioFile> {
             .into(),
         ..ScenarioFile::default()
     })
+}
+
+fn missing_server() -> anyhow::Error {
+    let help =
+        "specify the server's port and command line: cargo dst new scenario programs NAME --port 8080 -- my-server";
+    BadInput::error("expected the command of a server, found none", help)
 }
 
 /// The role `client` for a well-known protocol, or else for a client program.

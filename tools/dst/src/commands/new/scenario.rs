@@ -44,10 +44,13 @@ const EXPECT: &str = "\
 Bounds on the number of faults, events and operations in a whole sweep. A plain number is a minimum, and
 { max = 0 } means that something must never happen. Use [expect.run] for bounds that apply to each run.";
 
-/// The parts that all scenarios have. `[system]` sets only the parameters that are `needed`.
-fn outline(system: &Description, about: &str, needed: Table) -> ScenarioFile {
+/// The value of a parameter without a default. Most parameters are numbers of nodes.
+const GUESSED_PARAMETER: i64 = 3;
+
+/// The parts that all scenarios have. `[system]` sets only the parameters that are `required`.
+fn common_parts(system: &Description, about: &str, required: Table) -> ScenarioFile {
     let comments = [(Part::Description, DESCRIPTION), (Part::System, &system.doc), (Part::Expect, EXPECT)];
-    let mut file = ScenarioFile { description: about.to_owned(), system: needed, ..ScenarioFile::default() };
+    let mut file = ScenarioFile { description: about.to_owned(), system: required, ..ScenarioFile::default() };
     file.comments.extend(comments.map(|(part, text)| (part, text.to_owned())));
     file.system.insert("name".to_owned(), system.name.as_str().into());
     file.expect.sweep.insert("ops_ok".to_owned(), Bounds::at_least(10));
@@ -60,45 +63,49 @@ fn outline(system: &Description, about: &str, needed: Table) -> ScenarioFile {
 ///
 /// If the system needs parameters without defaults that are not numbers.
 pub(super) fn crashes(entry: &Entry<'_>) -> Result<ScenarioFile> {
-    let (instance, needed) = instance(entry)?;
+    let (instance, required) = instantiate(entry)?;
     let system = &entry.description;
     let target = main_role(instance.as_ref());
     let RunTable { main, quiet, .. } = RunTable::default();
     let main = main.to_string();
     let quiet = quiet.to_string();
     let any = format!("random({target})");
+
+    // The examples are written as comments, for the user to enable.
     let examples = ScenarioFile {
-        system: optional_parameters(instance.as_ref(), &needed),
+        system: optional_parameters(instance.as_ref(), &required),
         run: toml! { main = main quiet = quiet },
         network: toml! { latency = { uniform = ["100us", "2ms"] } loss = 0.01 },
         workloads: system.suggested.iter().map(WorkloadEntry::from).collect(),
-        faults: examples(own_event(&system.events), &target),
+        faults: example_faults(own_event(&system.events), &target),
         ..ScenarioFile::default()
     };
+
     let crashes = FaultEntry {
         name: Some("crashes".to_owned()),
-        every: Some(between(1_000, 3_000)),
-        lasts: Some(between(100, 1_000)),
+        every: Some(between_ms(1_000, 3_000)),
+        lasts: Some(between_ms(100, 1_000)),
         ..FaultEntry::new(toml! { crash = any })
     };
     let mut file = ScenarioFile {
         run: toml! { max_down = 1 },
         faults: vec![crashes],
         examples: Some(examples.into()),
-        ..outline(system, "A server crashes periodically", needed)
+        ..common_parts(system, "A server crashes periodically", required)
     };
     file.expect.sweep.insert("crash".to_owned(), Bounds::at_least(1));
 
+    // The comments list the names that the user can put in workloads and faults.
     let nodes: Vec<String> = instance.nodes().into_iter().map(|node| node.name).collect();
     let events: Vec<String> = system.events.iter().map(|event| event.name.clone()).collect();
-    let of_workloads = lists([("workloads", &system.workloads), ("operations", &system.ops)]);
-    let of_faults =
+    let workload_names = lists([("workloads", &system.workloads), ("operations", &system.ops)]);
+    let target_names =
         lists([("nodes", &nodes), ("roles", &system.roles), ("selectors", &system.selectors), ("events", &events)]);
     file.comments.extend([
         (Part::Run, RUN.to_owned()),
         (Part::Network, "The properties of every link.".to_owned()),
-        (Part::Workloads, format!("{WORKLOADS}{of_workloads}")),
-        (Part::Faults, format!("{FAULTS}{of_faults}")),
+        (Part::Workloads, format!("{WORKLOADS}{workload_names}")),
+        (Part::Faults, format!("{FAULTS}{target_names}")),
     ]);
     Ok(file)
 }
@@ -109,8 +116,8 @@ pub(super) fn crashes(entry: &Entry<'_>) -> Result<ScenarioFile> {
 ///
 /// As [`crashes`].
 pub(super) fn swarm(entry: &Entry<'_>) -> Result<ScenarioFile> {
-    let (instance, needed) = instance(entry)?;
-    let mut params = optional_parameters(instance.as_ref(), &needed);
+    let (instance, required) = instantiate(entry)?;
+    let mut params = optional_parameters(instance.as_ref(), &required);
     for Setting { name, swarm, .. } in Settings::of(entry.system).parameters {
         if let Some(draw) = swarm
             && let Some(value) = nested_value(&mut params, &name)
@@ -122,7 +129,7 @@ pub(super) fn swarm(entry: &Entry<'_>) -> Result<ScenarioFile> {
     let examples = ScenarioFile { system: params, swarm: Some(declared), ..ScenarioFile::default() };
 
     let about = "Random settings, and a random mix of all faults that the system tolerates";
-    let mut file = outline(&entry.description, about, needed);
+    let mut file = common_parts(&entry.description, about, required);
     file.swarm = Some(Table::new());
     file.examples = Some(examples.into());
     let draws = "The swarm draws each parameter that is shown with a draw, unless this file sets it.";
@@ -134,9 +141,9 @@ pub(super) fn swarm(entry: &Entry<'_>) -> Result<ScenarioFile> {
     Ok(file)
 }
 
-/// The parameters that have defaults, with these.
-fn optional_parameters(instance: &dyn Instance, needed: &Table) -> Table {
-    instance.params().into_iter().filter(|(key, _)| !needed.contains_key(key)).collect()
+/// The default values of the parameters that are not `required`.
+fn optional_parameters(instance: &dyn Instance, required: &Table) -> Table {
+    instance.params().into_iter().filter(|(key, _)| !required.contains_key(key)).collect()
 }
 
 /// The value at a dotted path, such as `raft.tick`.
@@ -150,40 +157,36 @@ fn nested_value<'a>(table: &'a mut Table, path: &str) -> Option<&'a mut Value> {
 }
 
 /// Instantiates the system with its defaults. Also returns the values chosen for parameters without a default.
-fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
-    let mut needed = Table::new();
+fn instantiate(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
+    let mut required = Table::new();
+    // Each attempt reveals one parameter that has no default.
     loop {
-        let error = match entry.system.instantiate(needed.clone()) {
-            Ok(instance) => return Ok((instance, needed)),
+        let error = match entry.system.instantiate(required.clone()) {
+            Ok(instance) => return Ok((instance, required)),
             Err(error) => error,
         };
-        match error.missing_key() {
-            // Most parameters are numbers of nodes.
-            Some(key) if !needed.contains_key(key) => needed.insert(key.to_owned(), Value::Integer(3)),
-            _ => {
-                let name = &entry.description.name;
-                let title = format!("`{name}` has no defaults for its parameters: {error}");
-                return Err(BadInput::error(title, "copy a scenario of that system, or give its parameters defaults"));
-            }
-        };
+        if let Some(key) = error.missing_key()
+            && !required.contains_key(key)
+        {
+            required.insert(key.to_owned(), Value::Integer(GUESSED_PARAMETER));
+            continue;
+        }
+        let name = &entry.description.name;
+        let title = format!("`{name}` has no defaults for its parameters: {error}");
+        return Err(BadInput::error(title, "copy a scenario of that system, or give its parameters defaults"));
     }
 }
 
 /// Faults for the user to enable. They are aimed at the role `target`, and at an event if the system has one.
-fn examples(event: Option<&EventInfo>, target: &str) -> Vec<FaultEntry> {
-    let lasting = |name: &str, ms, what: Table| FaultEntry {
-        name: Some(name.to_owned()),
-        lasts: Some(Every::Fixed(Time::from_millis(ms))),
-        ..FaultEntry::new(what)
-    };
+fn example_faults(event: Option<&EventInfo>, target: &str) -> Vec<FaultEntry> {
     let any = format!("random({target})");
-    let cut = lasting("cut", 1_000, toml! { isolate = any });
+    let cut = fault_lasting("cut", 1_000, toml! { isolate = any });
     let mut examples = match event {
         None => vec![FaultEntry { at: Some(Time::from_secs(3)), ..cut }],
         Some(event) => {
             let when = |nth| Some(When { event: Some(event.name.clone()), nth, ..When::default() });
             // The second fault strikes a node that reports an event while the first fault is active.
-            let aimed = lasting("aimed", 200, toml! { pause = "self" });
+            let aimed = fault_lasting("aimed", 200, toml! { pause = "self" });
             vec![
                 FaultEntry { when: when(Some(3)), ..cut },
                 FaultEntry { when: when(None), during: Some("cut".to_owned()), ..aimed },
@@ -193,13 +196,22 @@ fn examples(event: Option<&EventInfo>, target: &str) -> Vec<FaultEntry> {
     let lossy = toml! { link = { from = "all", to = target, set = { loss = { draw = [0.1, 0.5] } } } };
     examples.push(FaultEntry {
         enabled: Some(toml! { chance = 0.5 }.into()),
-        every: Some(between(1_000, 3_000)),
-        ..lasting("bad-links", 1_000, lossy)
+        every: Some(between_ms(1_000, 3_000)),
+        ..fault_lasting("bad-links", 1_000, lossy)
     });
     examples
 }
 
-fn between(low_ms: u64, high_ms: u64) -> Every {
+/// A named fault with a fixed duration.
+fn fault_lasting(name: &str, duration_ms: u64, fault: Table) -> FaultEntry {
+    FaultEntry {
+        name: Some(name.to_owned()),
+        lasts: Some(Every::Fixed(Time::from_millis(duration_ms))),
+        ..FaultEntry::new(fault)
+    }
+}
+
+fn between_ms(low_ms: u64, high_ms: u64) -> Every {
     Every::Drawn { draw: (Time::from_millis(low_ms), Time::from_millis(high_ms)) }
 }
 
@@ -222,10 +234,14 @@ fn main_role(instance: &dyn Instance) -> String {
 
 /// Lists of names, each after its title. An empty list is left out.
 fn lists<const N: usize>(all: [(&str, &Vec<String>); N]) -> String {
-    let titled = |(title, names): (&str, &Vec<String>)| {
-        list(WIDTH, &format!("{title}:"), title.len() + 4, names.iter().cloned(), ", ")
-    };
-    all.into_iter().filter(|(_, names)| !names.is_empty()).map(titled).collect()
+    let mut text = String::new();
+    for (title, names) in all {
+        if !names.is_empty() {
+            let indent = title.len() + 4;
+            text += &list(WIDTH, &format!("{title}:"), indent, names.iter().cloned(), ", ");
+        }
+    }
+    text
 }
 
 #[cfg(test)]

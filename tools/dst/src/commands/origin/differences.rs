@@ -1,6 +1,10 @@
-//! What has changed since a run was saved: before its replay, and after one that has turned out to be another run.
+//! Tells the user what has changed since a run was saved.
+//!
+//! Before a replay, [`Origin::announcement`] lists the files that differ from the saved copies which the replay uses.
+//! If the replay then has another digest, [`Origin::first_difference`] looks for the cause in the planted bugs, the
+//! scenario, the files of the host and the build of `dst`.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use owo_colors::OwoColorize;
 use seedbed::Report;
@@ -20,11 +24,13 @@ const MAX_LISTED: usize = 5;
 /// A line for each of the files of a scenario that has changed.
 pub(super) fn changed_sources(run: &SavedRun, today: &Draft) -> Vec<String> {
     let source = today.source();
+    if source.text().is_empty() {
+        return vec![format!("`{}` is missing", source.path())];
+    }
+
     let changed = saved::files_of(source).iter().filter(|file| !run.has_source(file));
     let mut lines = Vec::from_iter(changed.map(|file| format!("`{}` has other contents", file.path())));
-    if source.text().is_empty() {
-        lines = vec![format!("`{}` is missing", source.path())];
-    } else if lines.is_empty() && today.system().is_none() {
+    if lines.is_empty() && today.system().is_none() {
         lines.push(format!("a file that `{}` names is missing", source.path()));
     }
     lines
@@ -48,18 +54,25 @@ impl Origin<'_> {
         if copies.is_none() && changes.is_empty() {
             return String::new();
         }
-        let of_files = copies.iter().flat_map(|copies| changed_files(&copies.files, &copies.places));
-        changes.extend(of_files.filter(|it| it.kind != ChangeKind::TimeOfDirectory).map(|it| it.to_string()));
+        if let Some(copies) = &copies {
+            for change in changed_files(&copies.files, &copies.places) {
+                if change.kind != ChangeKind::TimeOfDirectory {
+                    changes.push(change.to_string());
+                }
+            }
+        }
+
         let mut text = match &self.bundle {
             Some(bundle) => format!("using the inputs stored in `{}`", bundle.display()),
             None => "using the saved inputs of this run".to_owned(),
         };
         // The sources of a build are no inputs, so an edit of them is not among the changes.
-        let is_built =
-            copies.is_some() && self.subject.loaded.entry.description.executables.iter().any(|it| it.is_built());
+        let executables = &self.subject.loaded.entry.description.executables;
+        let is_built = copies.is_some() && executables.iter().any(|executable| executable.is_built());
         if is_built {
             text += ", with the build that it had";
         }
+
         text += if changes.is_empty() { "\n" } else { "; since then:\n" };
         text.extend(changes.iter().take(MAX_LISTED).map(|change| format!("  {change}\n")));
         if changes.len() > MAX_LISTED {
@@ -71,14 +84,15 @@ impl Origin<'_> {
         text
     }
 
-    /// The first of the causes, and else of the effects, in which a replay is known to differ from the saved run.
+    /// Explains why a replay is not the saved run: with the first known cause, and the first point at which the runs
+    /// differ.
     pub(super) fn first_difference(&self, report: &Report) -> String {
-        let cause = self.other_planted().or_else(|| self.other_input()).or_else(|| self.other_build());
-        let effect = self.stored.as_ref().filter(|run| run.replay.frozen.is_none()).and_then(|run| {
-            let (then, now) = run.outline.iter().zip(saved::outline(report)).find(|(then, now)| *then != now)?;
-            Some(format!("the saved run has `{then}`, and this one `{now}`"))
-        });
-        let known = Vec::from_iter(cause.into_iter().chain(effect));
+        let cause = self
+            .describe_changed_planted()
+            .or_else(|| self.describe_changed_input())
+            .or_else(|| self.describe_changed_build());
+        let mut known = Vec::from_iter(cause);
+        known.extend(self.describe_changed_outline(report));
         if !known.is_empty() {
             known.join("; ")
         } else if inputs::are_copies() {
@@ -88,13 +102,28 @@ impl Origin<'_> {
         }
     }
 
-    fn other_planted(&self) -> Option<String> {
-        let then = &self.stored.as_ref().map(|run| &run.replay).or(self.subject.loaded.saved_run())?.planted;
+    /// Describes the first draw or fault that differs. A frozen run has no draws to compare.
+    fn describe_changed_outline(&self, report: &Report) -> Option<String> {
+        let run = self.stored.as_ref()?;
+        if run.replay.frozen.is_some() {
+            return None;
+        }
+        let (then, now) = run.outline.iter().zip(saved::outline(report)).find(|(then, now)| *then != now)?;
+        Some(format!("the saved run has `{then}`, and this one `{now}`"))
+    }
+
+    fn describe_changed_planted(&self) -> Option<String> {
+        let record = match &self.stored {
+            Some(run) => &run.replay,
+            None => self.subject.loaded.saved_run()?,
+        };
+        let then = &record.planted;
         let now = &self.subject.planted;
         (then != now).then(|| format!("the planted bugs were {then:?}, and are {now:?}"))
     }
 
-    fn other_input(&self) -> Option<String> {
+    /// Describes the first changed file that the replay has used, whether of the scenario or of the host.
+    fn describe_changed_input(&self) -> Option<String> {
         if self.args.build.is_current
             && let Some(first) = self.changed_sources().into_iter().next()
         {
@@ -103,39 +132,58 @@ impl Origin<'_> {
         if inputs::are_copies() {
             return None;
         }
-        let of_bundle = self.bundle.as_ref().and_then(|bundle| Inputs::read(bundle).ok());
-        let saved = self.stored.as_ref().and_then(|run| run.inputs.as_ref()).or(of_bundle.as_ref());
+
+        let in_store = self.stored.as_ref().and_then(|run| run.inputs.as_ref());
+        let in_bundle = self.bundle.as_ref().and_then(|bundle| Inputs::read(bundle).ok());
+        let saved = in_store.or(in_bundle.as_ref());
         let changes = match saved {
             Some(inputs) => changed_files(&inputs.files, &inputs.places),
-            None => {
-                let hashes =
-                    self.subject.loaded.inputs.iter().filter(|(name, _)| *name != BUILD && image_named(name).is_none());
-                let read = hashes.map(|(path, hash)| (path.into(), hash.clone())).collect();
-                changed_files(&HostFiles { read, ..HostFiles::default() }, &Places::current())
-            }
+            None => changed_files(&self.files_in_inputs_table(), &Places::current()),
         };
-        self.other_executable(saved).or(changes.first().map(Change::to_string))
+        self.describe_changed_executable(saved).or(changes.first().map(Change::to_string))
     }
 
-    /// An image that was rebuilt, or a command that is now found elsewhere. The old files may well be unchanged.
-    fn other_executable(&self, saved: Option<&Inputs>) -> Option<String> {
-        let version = |path: &PathBuf| digest_of(path).unwrap_or_else(|| path.display().to_string());
-        Executables::provided().paths.iter().find_map(|(name, path)| {
+    /// The files whose hashes the scenario has in `[inputs]`. Without saved inputs, only these can be compared.
+    fn files_in_inputs_table(&self) -> HostFiles {
+        let mut files = HostFiles::default();
+        for (name, hash) in &self.subject.loaded.inputs {
+            let is_path = name != BUILD && image_named(name).is_none();
+            if is_path {
+                files.read.insert(name.into(), hash.clone());
+            }
+        }
+        files
+    }
+
+    /// Describes an image that was rebuilt, or a command that is now found elsewhere. The old files may well be
+    /// unchanged.
+    fn describe_changed_executable(&self, saved: Option<&Inputs>) -> Option<String> {
+        for (name, path) in &Executables::provided().paths {
             let then = match saved {
-                Some(inputs) => version(inputs.executables.get(name)?),
-                None => image_named(name).and(self.subject.loaded.inputs.get(name))?.clone(),
+                Some(inputs) => inputs.executables.get(name).map(|path| executable_version(path)),
+                None if image_named(name).is_some() => self.subject.loaded.inputs.get(name).cloned(),
+                None => None,
             };
-            let now = version(path);
-            (then != now).then(|| format!("`{name}` was {then}, and is {now}"))
-        })
+            let now = executable_version(path);
+            if let Some(then) = then
+                && then != now
+            {
+                return Some(format!("`{name}` was {then}, and is {now}"));
+            }
+        }
+        None
     }
 
-    fn other_build(&self) -> Option<String> {
-        let then = self.stored.as_ref().map(|run| &run.build).or(self.subject.loaded.inputs.get(BUILD))?;
+    fn describe_changed_build(&self) -> Option<String> {
+        let then = match &self.stored {
+            Some(run) => &run.build,
+            None => self.subject.loaded.inputs.get(BUILD)?,
+        };
         let now = saved::this_build();
         (*then != now).then(|| format!("`dst` is another build, with its native systems (was {then}, is {now})"))
     }
 
+    /// The message for a replay whose digest is `found`, and not the recorded one.
     pub(super) fn describe_other_run(&self, record: &Replay, found: &str, difference: &str) -> String {
         let expected = name::recorded(record).unwrap_or_default();
         let title = "NOT THE SAME RUN".yellow().bold().to_string();
@@ -143,4 +191,9 @@ impl Origin<'_> {
         text += &format!("  one run does not show that a bug is fixed; a search does: {}\n", self.command("retest"));
         text
     }
+}
+
+/// The digest of an image, or the path of any other executable.
+fn executable_version(path: &Path) -> String {
+    digest_of(path).unwrap_or_else(|| path.display().to_string())
 }

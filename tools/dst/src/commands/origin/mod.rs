@@ -4,8 +4,8 @@
 //! |---|---|---|
 //! | `SCENARIO SEED` | today's | |
 //! | `SCENARIO SEED@DIGEST` | those in the store, or else today's | that digest |
-//! | the file of a saved run | the same | the digest in the file |
-//! | a bundle, or a file in it | those in the bundle | the same |
+//! | the file of a saved run | those in the store, or else today's | the digest in the file |
+//! | a bundle, or a file in it | those in the bundle | the digest in the file |
 //!
 //! `differences` says what has changed since the run was saved.
 
@@ -35,12 +35,12 @@ use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::exec::batch::Batch;
 use crate::exec::recording::{RecordOptions, Recording};
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::report::bundle::SCENARIO;
 
 /// The run that a command names. The executables of this process are those that it needs.
 pub(crate) struct Origin<'a> {
-    pub subject: Subject<'a>,
+    pub subject: RunSubject<'a>,
     pub seed: u64,
     /// What is recorded of the run, unless it was named by a bare seed.
     pub record: Option<Replay>,
@@ -61,15 +61,12 @@ impl<'a> Origin<'a> {
     /// # Errors
     ///
     /// If the input is missing, is invalid, or names no run, or the programs cannot be prepared.
-    pub(crate) fn of(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<Origin<'a>> {
+    pub(crate) fn resolve(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<Origin<'a>> {
         registry.check_planted(&args.planted.names)?;
         let path = file_to_load(&args.scenario)?;
         let today = Draft::load(&path, presets());
         let stored = find_in_store(args, &path, &today, console);
-        let is_in_bundle = stored.is_none()
-            && path.with_file_name(inputs::MANIFEST).exists()
-            && path.with_file_name(SCENARIO).exists();
-        let bundle = is_in_bundle.then(|| files::directory(&path).to_owned());
+        let bundle = if stored.is_none() { enclosing_bundle(&path) } else { None };
         if bundle.is_some() || stored.as_ref().is_some_and(|run| run.inputs.is_some()) {
             programs::prefer("this run")?;
         }
@@ -80,10 +77,12 @@ impl<'a> Origin<'a> {
         if !is_current {
             provide_inputs(stored.as_ref(), bundle.as_deref(), console)?;
         }
-        let is_outdated = |run: &&SavedRun| !differences::changed_sources(run, &today).is_empty();
-        let draft = match stored.as_ref().filter(is_outdated) {
-            // The scenarios of `dst test` vanish with the directory of the build.
-            Some(run) if !is_current || !path.exists() => {
+
+        // Even --current-build needs the saved text if the file is gone. The scenarios of `dst test` vanish with the
+        // directory of the build.
+        let prefers_saved_text = !is_current || !path.exists();
+        let draft = match &stored {
+            Some(run) if prefers_saved_text && !differences::changed_sources(run, &today).is_empty() => {
                 &Draft::new(Source::new(&path.to_string_lossy(), &run.scenario))
             }
             _ => &today,
@@ -94,7 +93,7 @@ impl<'a> Origin<'a> {
 
         let record = record_of(args, &loaded, stored.as_ref());
         let origin = Origin {
-            subject: Subject { loaded, planted },
+            subject: RunSubject { loaded, planted },
             seed,
             record,
             stored,
@@ -120,10 +119,12 @@ impl<'a> Origin<'a> {
 
     /// The text of the scenario in which the failure was found, as it was then.
     pub(crate) fn original_text(&self) -> Option<String> {
-        match &self.stored {
-            Some(run) => Some(run.original.as_ref().unwrap_or(&run.scenario).clone()),
-            None => files::read_text(&self.bundle.as_ref().unwrap_or(&self.args.scenario).join(SCENARIO)).ok(),
+        if let Some(run) = &self.stored {
+            return Some(run.original.as_ref().unwrap_or(&run.scenario).clone());
         }
+        // The bundle of a native run has no inputs, so only the argument names it.
+        let directory = self.bundle.as_ref().unwrap_or(&self.args.scenario);
+        files::read_text(&directory.join(SCENARIO)).ok()
     }
 
     /// The command that applies a subcommand to this run.
@@ -182,7 +183,7 @@ impl<'a> Origin<'a> {
 
     /// A replay of this run as a saved run. It keeps what is known about the bug, even if the replay has passed.
     pub(crate) fn saved_run(&self, report: &Report) -> SavedRun {
-        let Subject { loaded, planted } = &self.subject;
+        let RunSubject { loaded, planted } = &self.subject;
         let own = saved::replay_table(report, planted);
         let replay = match self.record.clone().filter(|record| record.failure.is_some()) {
             Some(record) => Replay { planted: own.planted, digest: own.digest, ..record },
@@ -224,18 +225,37 @@ fn file_to_load(path: &Path) -> Result<PathBuf> {
     Err(BadInput::error(title, "specify a directory that `cargo dst sweep --bundles` wrote, or a scenario and a seed"))
 }
 
-fn find_in_store(args: &RunArgs, path: &Path, today: &Draft, console: &Console) -> Option<SavedRun> {
-    let Some(RunName { seed, digest }) = &args.seed else {
-        return store::load(&Key::of_file(saved::files_of(today.source())[0].text()), console);
-    };
-    let digest = digest.as_ref()?;
-    [Key::of_path(path, *seed, digest), Key::of_name(path, *seed, digest)]
-        .iter()
-        .find_map(|key| store::load(key, console))
+/// The directory of a file, if that is a bundle with inputs.
+fn enclosing_bundle(file: &Path) -> Option<PathBuf> {
+    let is_in_bundle = file.with_file_name(inputs::MANIFEST).exists() && file.with_file_name(SCENARIO).exists();
+    is_in_bundle.then(|| files::directory(file).to_owned())
 }
 
+/// Looks up the run by `SEED@DIGEST`, or by the text of its file if no seed is given. A bare seed is never in the
+/// store.
+fn find_in_store(args: &RunArgs, path: &Path, today: &Draft, console: &Console) -> Option<SavedRun> {
+    let Some(RunName { seed, digest }) = &args.seed else {
+        let own_file = &saved::files_of(today.source())[0];
+        return store::load(&Key::of_file(own_file.text()), console);
+    };
+    let digest = digest.as_ref()?;
+    let by_path = store::load(&Key::of_path(path, *seed, digest), console);
+    by_path.or_else(|| store::load(&Key::of_name(path, *seed, digest), console))
+}
+
+/// Makes later runs use the inputs in a bundle or in the store. Returns whether there are any.
 fn provide_inputs(stored: Option<&SavedRun>, bundle: Option<&Path>, console: &Console) -> Result<bool> {
-    let Some(bundle) = bundle else { return Ok(stored.is_some_and(|run| store::provide(run, console))) };
+    match (bundle, stored) {
+        (Some(bundle), _) => {
+            provide_bundle(bundle)?;
+            Ok(true)
+        }
+        (None, Some(run)) => Ok(store::provide(run, console)),
+        (None, None) => Ok(false),
+    }
+}
+
+fn provide_bundle(bundle: &Path) -> Result<()> {
     let damaged = |error: anyhow::Error| {
         let title = format!("the bundle `{}` is damaged: {error:#}", bundle.display());
         BadInput::error(title, "copy the whole bundle directory, or run with --current-build")
@@ -243,13 +263,15 @@ fn provide_inputs(stored: Option<&SavedRun>, bundle: Option<&Path>, console: &Co
     let inputs = Inputs::read(bundle).map_err(damaged)?;
     inputs.verify(bundle).map_err(damaged)?;
     inputs.provide(bundle, Fallback::Host);
-    Ok(true)
+    Ok(())
 }
 
+/// The table `[replay]` with which a replay is compared. A bare seed has none.
 fn record_of(args: &RunArgs, loaded: &Loaded<'_>, stored: Option<&SavedRun>) -> Option<Replay> {
     let Some(RunName { seed, digest }) = &args.seed else { return loaded.saved_run().cloned() };
+    let digest = digest.clone()?;
     let known = stored.map_or_else(Replay::default, |run| run.replay.clone());
-    Some(Replay { seed: *seed, digest: Some(digest.clone()?), ..known })
+    Some(Replay { seed: *seed, digest: Some(digest), ..known })
 }
 
 /// Combines the arguments with the table `[replay]`, which supplies the seed and the planted bugs if there is no seed.
@@ -267,9 +289,11 @@ fn seed_and_planted(args: &RunArgs, loaded: &Loaded<'_>) -> Result<(u64, Vec<Str
         }
         return Ok((frozen.seed, frozen.planted.clone()));
     }
+
     let (seed, planted) = match (&args.seed, &loaded.replay) {
         (Some(name), _) => (name.seed, given),
-        (None, Some(replay)) => (replay.seed, if given.is_empty() { &replay.planted } else { given }),
+        (None, Some(replay)) if given.is_empty() => (replay.seed, &replay.planted),
+        (None, Some(replay)) => (replay.seed, given),
         (None, None) => {
             let title = format!("expected a seed after the scenario `{path}`, found none");
             let help =

@@ -17,7 +17,7 @@ use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::files;
 use crate::catalog::scenarios::Loaded;
 use crate::commands::console::Console;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::Workers;
 use crate::exec::worker::limits::Limits;
 use crate::exec::worker::watchdog::{Overrun, Watchdog};
@@ -29,43 +29,55 @@ struct Target<'a> {
     options: RunOptions,
     at: &'a BreakAt,
     node: &'a str,
-    /// It watches the run up to the moment.
+    /// Enforces the limits of the run until the moment is reached.
     watchdog: Watchdog,
 }
 
-/// Does what the arguments ask for at the moment, if they [ask for anything](ReplayArgs::inspects).
+/// The outcome of looking inside a node.
+struct Visit {
+    /// The node and the time, in words.
+    place: String,
+    /// The text for the user, or the reason for a failure.
+    result: Result<String, String>,
+}
+
+/// Runs up to `--break-at` and looks inside the node, if the arguments [ask for that](ReplayArgs::inspects).
 ///
 /// # Errors
 ///
 /// If the run does not reach the moment, or the node is not in a state for that.
 pub(super) fn run(
     args: &ReplayArgs,
-    subject: &Subject<'_>,
+    subject: &RunSubject<'_>,
     seed: u64,
     console: &Console,
     workers: Workers,
 ) -> Result<()> {
-    let Some(at) = args.break_at.as_ref().filter(|_| args.inspects()) else { return Ok(()) };
+    let Some(at) = &args.break_at else { return Ok(()) };
+    if !args.inspects() {
+        return Ok(());
+    }
     let [node] = &args.node[..] else {
         let title = format!("expected one --node to look inside, found {}", args.node.len());
         return Err(BadInput::error(title, "repeat the command for each node, or add --trace to print their events"));
     };
-    // With threads in place of workers, the process belongs to somebody else, and has no limits.
-    let watchdog = if workers == Workers::Threads { Watchdog::default() } else { enforce(args.limits.get(), console)? };
+
+    // With `Workers::Threads`, the process belongs to a caller of the library, so no watchdog may end it.
+    let watchdog =
+        if workers == Workers::Threads { Watchdog::default() } else { start_watchdog(args.limits.get(), console)? };
     let target =
         Target { loaded: &subject.loaded, seed, options: args.run_options(&subject.planted), at, node, watchdog };
+
     let text = match &args.copy_files {
         Some(directory) => target.copy_files(directory)?,
-        None if args.command.is_empty() => target.visit("show the stacks of", |branch, place| {
-            Ok(format!("{} of {place}:\n{}\n", "stacks".bold(), branch.stacks()?))
-        })?,
+        None if args.command.is_empty() => target.stacks()?,
         None => target.run_command(args.command.clone(), console)?,
     };
     if args.json { console.on_stderr().print(&text) } else { console.print(&text) }
 }
 
 /// Ends this process if its run exceeds the limits. A run that hangs cannot be stopped in any other way.
-fn enforce(limits: Limits, console: &Console) -> Result<Watchdog> {
+fn start_watchdog(limits: Limits, console: &Console) -> Result<Watchdog> {
     let console = console.clone();
     let end = move |overrun: Option<Overrun>| {
         let Some(overrun) = overrun else { return };
@@ -83,6 +95,15 @@ fn enforce(limits: Limits, console: &Console) -> Result<Watchdog> {
 }
 
 impl Target<'_> {
+    /// Returns the stacks of the node's threads.
+    fn stacks(self) -> Result<String> {
+        self.visit("show the stacks of", |branch, place| {
+            let stacks = branch.stacks()?;
+            Ok(format!("{} of {place}:\n{stacks}\n", "stacks".bold()))
+        })
+    }
+
+    /// Copies the node's files to a new directory, which appears by a rename. Returns a message for the user.
     fn copy_files(self, directory: &Path) -> Result<String> {
         let name = directory.display();
         if directory.symlink_metadata().is_ok() {
@@ -94,6 +115,7 @@ impl Target<'_> {
         })?;
         // Until the moment, only the name is needed. A run that is interrupted then leaves nothing behind.
         fs::remove_dir(&staged)?;
+
         let copy = staged.path().to_owned();
         let place = self.visit("copy the files of", move |branch, place| {
             branch.copy_files(&copy).map_err(|error| format!("cannot write the copy: {error}"))?;
@@ -103,6 +125,7 @@ impl Target<'_> {
         Ok(format!("copied the files of {place} to `live` and `power-loss` in `{name}`\n\n"))
     }
 
+    /// Runs a command on the node, with the standard streams of `dst`. Returns a message with its exit status.
     fn run_command(self, command: Vec<String>, console: &Console) -> Result<String> {
         let streams = Streams::new(console).context("cannot pass on the standard streams")?;
         let name = command[0].clone();
@@ -113,28 +136,37 @@ impl Target<'_> {
         })
     }
 
-    /// Makes the run, and calls `look` with the branch and the words for its node and time.
+    /// Runs up to the moment, and returns the result of `look`. Its second argument names the node and the time. `verb`
+    /// completes the error message "cannot ...".
     fn visit(
         self,
         verb: &str,
         look: impl FnOnce(Branch<'_>, &str) -> Result<String, String> + Send + 'static,
     ) -> Result<String> {
-        let (sender, result) = mpsc::channel();
+        // The callback runs on the thread of the run, so its result comes back through a channel.
+        let (sender, receiver) = mpsc::channel();
         let node = self.node.to_owned();
         let options = self.options.branch(self.at.clone(), self.node, move |reached| {
             self.watchdog.end();
-            _ = sender.send(reached.map(|branch| {
-                let place = format!("{node} at {}", Stamp(branch.now_ns()));
-                (look(branch, &place), place)
-            }));
+            let visit = match reached {
+                Ok(branch) => {
+                    let place = format!("{node} at {}", Stamp(branch.now_ns()));
+                    let result = look(branch, &place);
+                    Ok(Visit { place, result })
+                }
+                Err(unreached) => Err(unreached),
+            };
+            _ = sender.send(visit);
         });
+
         match seedbed::run(self.loaded.entry.system, &self.loaded.scenario, self.seed, options) {
             Ok(_) | Err(RunError::Cancelled) => {}
             Err(RunError::Scenario(error)) => return Err(BadScenarios::from(*error).into()),
             Err(error) => return Err(error.into()),
         }
-        match result.recv()? {
-            Ok((text, place)) => text.map_err(|why| BadInput::error(format!("cannot {verb} {place}"), why)),
+
+        match receiver.recv()? {
+            Ok(Visit { place, result }) => result.map_err(|why| BadInput::error(format!("cannot {verb} {place}"), why)),
             Err(run) => {
                 super::require_nodes(&[self.node.to_owned()], &run.nodes, "at that moment")?;
                 Err(breakpoint::unreached(self.at, &format!("it ends at {}", Stamp(run.end_ns)), &run.events))

@@ -179,8 +179,9 @@ fn break_at(text: &str) -> Result<BreakAt, String> {
 
 /// Parses `TIME:N`.
 fn reseed(text: &str) -> Result<Reseed, String> {
-    let parts = text.rsplit_once(':').and_then(|(at, number)| Some((at, number.trim().parse().ok()?)));
-    let (at, number) = parts.ok_or("expected a time and a number, such as 2500ms:3")?;
+    let expected = "expected a time and a number, such as 2500ms:3";
+    let (at, number) = text.rsplit_once(':').ok_or(expected)?;
+    let number = number.trim().parse().map_err(|_| expected)?;
     Ok(Reseed { at_ns: at.parse::<Time>()?.nanos(), number, only: None })
 }
 
@@ -193,12 +194,13 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     if args.keep.is_some() && args.file_system.is_some() && !args.freeze {
         return Err(BadInput::error("--keep cannot record --file-system in the original scenario", "add --freeze"));
     }
-    let file = args
-        .keep
-        .as_deref()
-        .map(|file| Destination::check_or_force(file, output::Kind::Record, args.force))
-        .transpose()?;
-    let origin = &Origin::of(&args.run, registry, console)?;
+    // The destination is checked first, so that a wrong path does not cost a run.
+    let file = match &args.keep {
+        Some(file) => Some(Destination::check_or_force(file, output::Kind::Record, args.force)?),
+        None => None,
+    };
+
+    let origin = &Origin::resolve(&args.run, registry, console)?;
     let subject = &origin.subject;
     let plan = subject.loaded.plan(origin.seed).map_err(BadScenarios::from)?;
     let nodes = recording::nodes(subject.loaded.entry.system, &plan)?;
@@ -206,30 +208,36 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     if subject.loaded.scenario.system() != programs::TEST {
         require_nodes(&args.node, &nodes, "with this seed")?;
     }
-    // A command has standard output to itself.
+
+    // A command that runs inside a node has standard output to itself.
     let console = &if args.command.is_empty() { console.clone() } else { console.on_stderr() };
     inspect::run(args, subject, origin.seed, console, workers)?;
 
     if !args.json {
         console.print(&(run::header(&subject.loaded, origin.seed, &subject.planted) + "\n"))?;
     }
-    let report = make(args, origin, &nodes, console, workers)?;
+    let report = make_run(args, origin, &nodes, console, workers)?;
     if !args.json {
         print_end(args, &report, &plan.draws, console)?;
     }
     if let Some(file) = &file {
         keep(args, origin, file, &report, console)?;
     }
+
+    // These flags change the run on purpose, so it is not compared with the saved one.
     let is_variant = args.reseed_at.is_some() || args.file_system.is_some();
     let difference = if is_variant { None } else { origin.compare(&report, console) };
     if args.json {
         let mut line = run::object(&report, &subject.planted);
-        line["frozen"] = json!(args.keep.as_ref().filter(|_| args.freeze).map(|file| file.display().to_string()));
+        let frozen_file = if args.freeze { args.keep.as_ref() } else { None };
+        line["frozen"] = json!(frozen_file.map(|file| file.display().to_string()));
         line["drift"] = json!(difference);
         console.json(&line)?;
     }
-    let least = if difference.is_some() { Exit::Inconclusive } else { Exit::Passed };
-    Ok(least.max(report.outcome.into()))
+
+    // If another run passes, that says nothing about the one that was named.
+    let exit: Exit = report.outcome.into();
+    if difference.is_some() { Ok(exit.max(Exit::Inconclusive)) } else { Ok(exit) }
 }
 
 /// Fails if a node of `--node` is not among those that a run has.
@@ -240,7 +248,7 @@ fn require_nodes(wanted: &[String], nodes: &[String], when: &str) -> Result<()> 
 }
 
 /// Makes the run, and prints its trace as it goes.
-fn make(
+fn make_run(
     args: &ReplayArgs,
     origin: &Origin<'_>,
     nodes: &[String],
@@ -252,10 +260,12 @@ fn make(
         Task { reseed: reseed.map(|reseed| (origin.seed, reseed)), model: args.file_system, ..origin.subject.task() };
     // For a reseeded task, the seed of a run selects the new draws.
     let seed = reseed.map_or(origin.seed, |reseed| reseed.number);
+
     let tracer = trace::Tracer::new(args, nodes, console)?;
     let capture = Capture { freeze: args.freeze, inputs: args.keep.is_some(), ..tracer.capture() };
     let receiver = tracer.clone();
     let sink = move |item| receiver.receive(&item);
+
     // A breakpoint needs the stack of the run, and a debugger sees only this process.
     let report = if args.breakpoint().is_some() || debugger::is_attached() {
         let (result, _) = InProcess::on(Side::Alone, &[task]).stream(Run { scenario: 0, seed }, &capture, sink);

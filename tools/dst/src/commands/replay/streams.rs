@@ -18,19 +18,27 @@ use signal_hook::flag;
 
 use crate::commands::console::Console;
 
+/// The index of standard input among the streams.
+const STDIN: usize = 0;
+
+/// The rows and columns of a terminal that does not report its size.
+const DEFAULT_SIZE: [u16; 2] = [24, 80];
+
 /// How often a wait for input looks for an interrupt, whose signal goes to another thread.
 const POLL_MS: u8 = 50;
 
 /// The real time after which the user is told that a silent command is still running.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// Dropping the value restores the terminal, and the usual effect of Ctrl-C.
+/// The streams of a command. Dropping the value restores the terminal, and the usual effect of Ctrl-C.
 pub(super) struct Streams {
+    /// Standard input, output and error, indexed by their descriptors.
     files: [File; 3],
     /// The original settings of standard input, if it is a terminal.
     settings: Option<Termios>,
     /// Set by Ctrl-C. If it is set already, Ctrl-C ends `dst`.
     is_interrupted: Arc<AtomicBool>,
+    /// Tells [`report_silence`] that the command has written, or waits for input.
     activity: SyncSender<()>,
     console: Console,
 }
@@ -40,15 +48,18 @@ impl Streams {
     pub(super) fn new(console: &Console) -> io::Result<Streams> {
         let copy = |stream: BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
         let files = [copy(io::stdin().as_fd())?, console.raw_stdout()?, copy(io::stderr().as_fd())?];
+
+        // The first handler ends the process if the flag is set, and the second sets it. The flag is set until the
+        // command begins, so that Ctrl-C has its usual effect until then.
         let is_interrupted = Arc::new(AtomicBool::new(true));
         flag::register_conditional_default(SIGINT, is_interrupted.clone())?;
         flag::register(SIGINT, is_interrupted.clone())?;
 
         let (activity, receiver) = mpsc::sync_channel(1);
-        let of_watcher = console.clone();
+        let watcher_console = console.clone();
         let console = console.clone();
-        thread::spawn(move || report_silence(&receiver, &of_watcher));
-        Ok(Streams { settings: tcgetattr(&files[0]).ok(), files, is_interrupted, activity, console })
+        thread::spawn(move || report_silence(&receiver, &watcher_console));
+        Ok(Streams { settings: tcgetattr(&files[STDIN]).ok(), files, is_interrupted, activity, console })
     }
 
     /// Notes that the command begins, and gets Ctrl-C from now on.
@@ -58,36 +69,44 @@ impl Streams {
     }
 }
 
-/// Has a thread of its own, because a command may compute without ever returning to the simulator.
+/// Prints one note if the command is silent for too long. This needs a thread of its own, because a command may compute
+/// without ever returning to the simulator.
 fn report_silence(activity: &Receiver<()>, console: &Console) {
-    let mut sign = activity.recv().map_err(RecvTimeoutError::from);
-    while sign.is_ok() {
-        sign = activity.recv_timeout(SILENCE);
+    // The first message means that the command has begun.
+    let Ok(()) = activity.recv() else { return };
+    loop {
+        match activity.recv_timeout(SILENCE) {
+            Ok(()) => {}
+            Err(RecvTimeoutError::Timeout) => break,
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
     }
-    if sign == Err(RecvTimeoutError::Timeout) {
-        console.say(&format!("{} the command is still running; press Ctrl-C, twice if necessary\n", "note:".bold()));
-    }
+    console.say(&format!("{} the command is still running; press Ctrl-C, twice if necessary\n", "note:".bold()));
 }
 
 impl UserStreams for Streams {
     fn terminal_size(&self, stream: usize) -> Option<[u16; 2]> {
-        let file = Some(&self.files[stream]).filter(|file| file.is_terminal())?;
-        Some(terminal_size::terminal_size_of(file).map_or([24, 80], |(columns, rows)| [rows.0, columns.0]))
+        let file = &self.files[stream];
+        if !file.is_terminal() {
+            return None;
+        }
+        Some(terminal_size::terminal_size_of(file).map_or(DEFAULT_SIZE, |(columns, rows)| [rows.0, columns.0]))
     }
 
     fn set_modes(&self, modes: InputModes) {
         if let Some(mut settings) = self.settings.clone() {
             settings.input_flags = InputFlags::from_bits_truncate(modes.input as _);
             settings.local_flags = LocalFlags::from_bits_truncate(modes.local as _);
-            _ = tcsetattr(&self.files[0], SetArg::TCSANOW, &settings);
+            _ = tcsetattr(&self.files[STDIN], SetArg::TCSANOW, &settings);
         }
     }
 
     fn read(&self) -> Option<Vec<u8>> {
-        let mut input = &self.files[0];
+        let mut input = &self.files[STDIN];
         while !self.is_interrupted.load(Ordering::Relaxed) {
             _ = self.activity.try_send(());
-            if poll(&mut [PollFd::new(input.as_fd(), PollFlags::POLLIN)], POLL_MS) == Ok(1) {
+            let ready = poll(&mut [PollFd::new(input.as_fd(), PollFlags::POLLIN)], POLL_MS);
+            if ready == Ok(1) {
                 let mut bytes = [0; 4096];
                 // A terminal that has hung up fails instead of ending.
                 let len = input.read(&mut bytes).unwrap_or(0);
@@ -115,7 +134,7 @@ impl Drop for Streams {
     fn drop(&mut self) {
         self.is_interrupted.store(true, Ordering::Relaxed);
         if let Some(settings) = &self.settings {
-            _ = tcsetattr(&self.files[0], SetArg::TCSANOW, settings);
+            _ = tcsetattr(&self.files[STDIN], SetArg::TCSANOW, settings);
         }
     }
 }

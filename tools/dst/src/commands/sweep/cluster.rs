@@ -13,10 +13,10 @@ use crate::exec::pool::shard::MAX_SHARDS;
 use crate::sweep::engine::job::{EngineOptions, JobOptions};
 
 /// Kubernetes takes about six minutes to replace a pod of a lost node.
-const DEFAULT_PATIENCE: Duration = Duration::from_secs(600);
+const DEFAULT_SCHEDULER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The flags that only the end of a sweep uses.
-const OF_THE_END: [&str; 7] = ["json", "verbose", "junit", "markdown", "bundles", "strict", "patience"];
+const OF_THE_END: [&str; 7] = ["json", "verbose", "junit", "markdown", "bundles", "strict", "scheduler_timeout"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum On {
@@ -44,7 +44,7 @@ pub(super) struct ClusterFlags {
     volume: Option<String>,
     /// Give up if the job cannot start or the scheduler does not respond for this long [default: 10m]
     #[arg(long, value_name = "DURATION", requires = "on", value_parser = duration)]
-    patience: Option<Duration>,
+    scheduler_timeout: Option<Duration>,
     /// Prepare the --results directory, and print the job file instead of submitting it
     #[arg(long, requires = "on", conflicts_with_all = OF_THE_END)]
     pub print: bool,
@@ -76,7 +76,7 @@ impl ClusterFlags {
             engine,
             results: results.expect("--on requires --results").to_owned(),
             cpus: cpus.unwrap_or(1),
-            patience: self.patience.unwrap_or(DEFAULT_PATIENCE),
+            scheduler_timeout: self.scheduler_timeout.unwrap_or(DEFAULT_SCHEDULER_TIMEOUT),
             client_arguments: self.options.clone(),
         }))
     }

@@ -15,7 +15,7 @@ use crate::commands::console::Console;
 use crate::commands::error;
 use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::death;
 use crate::report::sweep::Files;
 use crate::report::sweep::bundles::Bundles;
@@ -83,7 +83,7 @@ impl Listener for Output<'_> {
         !self.files.is_empty() || self.wants_bundles()
     }
 
-    fn checkpoint(&self, summary: &Summary, subjects: &[Subject<'_>], batch: Option<&Batch>) {
+    fn checkpoint(&self, summary: &Summary, subjects: &[RunSubject<'_>], batch: Option<&Batch>) {
         // An error does not end the sweep. If it lasts, the final write reports it.
         let _ = self.files.write(summary);
         let Some(bundles) = &self.bundles else { return };
@@ -96,7 +96,7 @@ impl Listener for Output<'_> {
         self.bundles.is_some()
     }
 
-    fn write_bundles(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) {
+    fn write_bundles(&self, summary: &mut Summary, subjects: &[RunSubject<'_>], batch: &Batch) {
         if let Some(bundles) = &self.bundles {
             bundles.write(summary, subjects, batch);
         }
@@ -118,7 +118,7 @@ fn failure_line(report: &Report) -> serde_json::Value {
         "at_ns": failure.filter(|_| !death::is_death(report)).map(|failure| failure.at_ns),
         "explanation": failure.map(|failure| &failure.explanation),
         "mentions": failure.map(|failure| &failure.mentions),
-        "also": also,
+        "later_failures": also,
         "digest": report.digest,
         "events": report.events,
     })

@@ -1,4 +1,6 @@
 //! The flags of `cargo test` and of libtest that `dst test` accepts.
+//!
+//! Cargo's flags are only passed on to Cargo, so they are declared as lists, and kept as words such as `--package=kv`.
 
 use std::time::Duration;
 
@@ -9,10 +11,12 @@ use super::plan::{DEFAULT_TIME_LIMIT, Plan, Stop};
 use crate::report::test::LibtestStyle;
 use crate::sweep::test::cargo::{Cargo, Ignored};
 
+/// A flag without a value.
 fn switch(name: &'static str) -> Arg {
     Arg::new(name).long(name).action(ArgAction::SetTrue)
 }
 
+/// A flag that takes a value, and may be repeated.
 fn with_value(name: &'static str, value_name: &'static str) -> Arg {
     Arg::new(name).long(name).action(ArgAction::Append).value_name(value_name)
 }

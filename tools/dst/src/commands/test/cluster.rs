@@ -1,7 +1,10 @@
 //! `--cluster-test`, with which the crate `seedbed-test` hands one test over from `cargo test` or nextest.
+//!
+//! The test's process starts `dst test` with this flag, which then runs the same executable in the simulator.
 
 use std::env;
-use std::path::{Path, PathBuf};
+use std::ffi::OsStr;
+use std::path::PathBuf;
 
 use anyhow::Result;
 use serde::Deserialize;
@@ -30,18 +33,21 @@ impl ClusterTest {
     /// Parses `VERSION:JSON`.
     pub(super) fn parse(text: &str) -> Result<ClusterTest, String> {
         let (version, json) = text.split_once(':').ok_or("expected VERSION:JSON")?;
-        match version.parse().map_err(|_| "expected a version")? {
+        let version = version.parse().map_err(|_| "expected a version")?;
+        match version {
             CLUSTER_PROTOCOL => serde_json::from_str(json).map_err(|error| error.to_string()),
             other => Err(protocol_mismatch(other)),
         }
     }
 
-    /// Also moves to the root of the workspace, where the user will enter the printed commands.
+    /// The plan that runs only this test. Also changes the working directory to the root of the workspace, where the
+    /// user will enter the printed commands.
     pub(super) fn plan(&self) -> Result<Plan> {
         let target = TestTarget::of_parent(&self.executable, &self.package, &self.kind, &self.crate_name);
         let target =
             target.map_err(|error| BadInput::error(error.to_string(), "run the test where its sources are"))?;
         env::set_current_dir(&target.workspace)?;
+
         let cargo = Cargo {
             flags: self.flags(&target),
             filters: vec![self.name.clone()],
@@ -70,11 +76,20 @@ impl ClusterTest {
         if !self.features.is_empty() {
             flags.push(format!("--features={}", self.features));
         }
-        // The executable is `PROFILE/deps/NAME`.
-        let directory = self.executable.parent().filter(|it| it.ends_with("deps")).and_then(Path::parent);
-        if let Some(profile) = directory.and_then(Path::file_name).filter(|name| *name != "debug") {
+        if let Some(profile) = self.profile()
+            && profile != "debug"
+        {
             flags.push(format!("--profile={}", profile.display()));
         }
         flags
+    }
+
+    /// The profile of the executable, whose path ends in `PROFILE/deps/NAME`.
+    fn profile(&self) -> Option<&OsStr> {
+        let directory = self.executable.parent()?;
+        if !directory.ends_with("deps") {
+            return None;
+        }
+        directory.parent()?.file_name()
     }
 }

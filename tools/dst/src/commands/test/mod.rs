@@ -8,6 +8,7 @@ mod cluster;
 mod go;
 mod plan;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -29,8 +30,8 @@ use crate::exec::pool::shard::Shard;
 use crate::exec::worker::Workers;
 use crate::report::test::{self as report, JsonStyle, LibtestStyle};
 use crate::sweep::test::command::TestCommand;
+use crate::sweep::test::driver::TestDriver;
 use crate::sweep::test::suite::Settings;
-use crate::sweep::test::trial::Trial;
 use cargo::CargoFlags;
 use choice::{Given, Kind};
 use cluster::ClusterTest;
@@ -125,6 +126,7 @@ pub(super) fn respell(args: &mut [OsString]) -> Result<()> {
 }
 
 impl TestArgs {
+    /// Chooses the framework for a directory, and interprets the flags for it.
     fn plan(&self, directory: &Path) -> Result<Plan> {
         let given = Given {
             cargo_flag: self.cargo.first(),
@@ -148,7 +150,8 @@ impl TestArgs {
 
     /// The part of `--seeds` that this shard runs. It is one range, since adjacent seeds may share their start.
     fn seeds_of_shard(&self) -> Result<Option<Range<u64>>> {
-        let Some((seeds, shard)) = self.seeds.clone().zip(self.shard) else { return Ok(self.seeds.clone()) };
+        let Some(seeds) = self.seeds.clone() else { return Ok(None) };
+        let Some(shard) = self.shard else { return Ok(Some(seeds)) };
         let count = seeds.end - seeds.start;
         if count < shard.of {
             return Err(BadInput::error(
@@ -156,10 +159,13 @@ impl TestArgs {
                 "raise --seeds",
             ));
         }
+
+        // Shards are numbered from 1. The product may exceed 64 bits.
         let bound = |index: u64| seeds.start + (u128::from(count) * u128::from(index) / u128::from(shard.of)) as u64;
         Ok(Some(bound(shard.index - 1)..bound(shard.index)))
     }
 
+    /// The plan for `dst test -- COMMAND`.
     fn plan_command(&self) -> Result<Plan> {
         if self.together {
             return Err(BadInput::error(
@@ -186,22 +192,27 @@ impl TestArgs {
         time_limit: Duration,
         programs: &'static dyn ProgramsPlugin,
     ) -> Result<Settings> {
-        let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
-        let given = self.env.iter().map(|it| match it.split_once('=') {
-            Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-            None => inherited(it).ok_or_else(|| {
-                BadInput::error(format!("the environment variable `{it}` is not set"), "use --env NAME=VALUE")
-            }),
-        });
-        Ok(Settings {
-            programs,
-            directory,
-            env: ["PATH", "HOME", "USER"].into_iter().filter_map(inherited).collect(),
-            secret_env: given.collect::<Result<_>>()?,
-            time_limit,
-            varies_loopback: !self.plain_loopback,
-        })
+        let mut env = BTreeMap::new();
+        for name in ["PATH", "HOME", "USER"] {
+            if let Ok(value) = std::env::var(name) {
+                env.insert(name.to_owned(), value);
+            }
+        }
+        let secret_env = self.env.iter().map(|argument| parse_variable(argument)).collect::<Result<_>>()?;
+        Ok(Settings { programs, directory, env, secret_env, time_limit, varies_loopback: !self.plain_loopback })
     }
+}
+
+/// The name and the value for an argument of `--env`, which is `NAME=VALUE` or the name of a variable of this process.
+fn parse_variable(argument: &str) -> Result<(String, String)> {
+    if let Some((name, value)) = argument.split_once('=') {
+        return Ok((name.to_owned(), value.to_owned()));
+    }
+    let Ok(value) = std::env::var(argument) else {
+        let title = format!("the environment variable `{argument}` is not set");
+        return Err(BadInput::error(title, "use --env NAME=VALUE"));
+    };
+    Ok((argument.to_owned(), value))
 }
 
 /// Runs the command.
@@ -211,10 +222,12 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
         Some(test) => test.plan()?,
         None => args.plan(&std::env::current_dir()?)?,
     };
+    // The plan of a cluster test has changed the working directory.
     let directory = std::env::current_dir()?;
+
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console).interruptible()?;
-    let trial = &Trial {
+    let driver = &TestDriver {
         registry,
         batch,
         seeds: args.seeds_of_shard()?,
@@ -226,17 +239,30 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     };
 
     // The JUnit report is written even after an error, with the results up to that point.
-    let mut all = Vec::new();
-    let exit = args.settings(directory, plan.time_limit, programs).and_then(|settings| {
-        provide_variables(settings.secret_env.clone());
-        let is_together = args.together;
-        let lasts = args.lasts;
-        let bundles = args.bundles.create()?;
-        let shard = args.shard.filter(|_| args.seeds.is_none());
-        Execution { plan, settings: &settings, shard, trial, console, is_together, lasts, bundles }.run(&mut all)
-    });
+    let mut results = Vec::new();
+    let settings = args.settings(directory, plan.time_limit, programs);
+    let exit = settings.and_then(|settings| execute(args, plan, &settings, driver, console, &mut results));
     if let Some(junit) = junit {
-        junit.write(report::junit(&all, exit.as_ref().err())?)?;
+        let xml = report::junit(&results, exit.as_ref().err())?;
+        junit.write(xml)?;
     }
     exit
+}
+
+/// Carries out a plan, and adds the results of each finished suite to `results`.
+fn execute(
+    args: &TestArgs,
+    plan: &Plan,
+    settings: &Settings,
+    driver: &TestDriver<'_>,
+    console: &Console,
+    results: &mut Vec<report::Results>,
+) -> Result<Exit> {
+    provide_variables(settings.secret_env.clone());
+    let bundles = args.bundles.create()?;
+    // With --seeds, the shards divide the seeds, and each of them runs all tests.
+    let shard = if args.seeds.is_some() { None } else { args.shard };
+    let execution =
+        Execution { plan, settings, shard, driver, console, is_together: args.together, lasts: args.lasts, bundles };
+    execution.run(results)
 }

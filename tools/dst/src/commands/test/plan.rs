@@ -1,4 +1,8 @@
-//! What `dst test` does once its flags are understood. From here on it is the same for all frameworks.
+//! Runs the tests of `dst test` and prints their results, in the same way for all frameworks.
+//!
+//! A *suite* is the tests of one executable. A *case* is one test, or all tests of a suite with `--together`. The
+//! suites run one after the other. Within a suite the cases take turns, each with a *round* of seeds, so that a failure
+//! that is easy to find appears early.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -16,8 +20,10 @@ use crate::exec::pool::shard::Shard;
 use crate::report::sweep::bundles::Bundles;
 use crate::report::test::{self as report, Counts, Results, Style};
 use crate::sweep::engine::listener::Gauge;
+use crate::sweep::test::driver::TestDriver;
+use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::{Case, Framework, LeftOut, ListedTest, Settings, Suite};
-use crate::sweep::test::trial::{TestStatus, Trial, Tried, certain_failure};
+use crate::sweep::test::tally::certain_failure;
 use crate::sweep::totals;
 
 /// The virtual time that a run may take, unless its framework has a default of its own.
@@ -52,7 +58,7 @@ pub(super) enum Stop {
 pub(super) struct Execution<'a> {
     pub plan: &'a Plan,
     pub settings: &'a Settings,
-    pub trial: &'a Trial<'a>,
+    pub driver: &'a TestDriver<'a>,
     pub console: &'a Console,
     /// The part of the tests that is run, if not all are.
     pub shard: Option<Shard>,
@@ -68,7 +74,7 @@ struct Progress<'a> {
     indicator: Indicator<'a>,
     began: Instant,
     runs: totals::Counts,
-    /// The number of cases that have their status, and of all.
+    /// The number of cases that have their result.
     finished: usize,
     cases: usize,
     /// The test whose seeds are being run.
@@ -77,7 +83,19 @@ struct Progress<'a> {
     found: BTreeSet<(String, String)>,
 }
 
-impl Progress<'_> {
+impl<'a> Progress<'a> {
+    fn new(console: &'a Console, cases: usize, began: Instant) -> Progress<'a> {
+        Progress {
+            indicator: Indicator::new(console, cases as u64, MAX_LOG_INTERVAL),
+            began,
+            runs: totals::Counts::default(),
+            finished: 0,
+            cases,
+            current: String::new(),
+            found: BTreeSet::new(),
+        }
+    }
+
     fn add_run(&mut self, outcome: Outcome) {
         self.runs.add_run(outcome);
         let line = format!("{}; {} of {} finished", self.runs.line(), self.finished, count(self.cases as u64, "test"));
@@ -90,7 +108,6 @@ impl Execution<'_> {
     /// error.
     pub(super) fn run(&self, all: &mut Vec<Results>) -> Result<Exit> {
         let Execution { plan, console, .. } = self;
-        let stop = &self.trial.batch.stop;
         let mut suites = plan.framework.suites(self.settings)?;
         if let Some(shard) = self.shard {
             self.keep_shard(&mut suites, shard)?;
@@ -102,23 +119,40 @@ impl Execution<'_> {
             return Ok(Exit::Passed);
         }
 
+        self.run_suites(&suites, all)?;
+        self.print_notes(&suites, all);
+        self.conclude(all)
+    }
+
+    /// Runs the suites in order, until a failure or a signal ends the command.
+    fn run_suites(&self, suites: &[Suite], all: &mut Vec<Results>) -> Result<()> {
+        let stop = &self.driver.batch.stop;
         let mut time_left = self.lasts;
         for (index, suite) in suites.iter().enumerate() {
             // Each test has the same share of the time. What a suite does not use goes to the later ones.
             let tests_left: usize = suites[index..].iter().map(|suite| suite.tests.len()).sum();
-            let share = time_left.map(|left| left.mul_f64(suite.tests.len() as f64 / tests_left.max(1) as f64));
+            let fraction = suite.tests.len() as f64 / tests_left.max(1) as f64;
+            let share = time_left.map(|left| left.mul_f64(fraction));
             let results = match self.run_suite(suite, share) {
                 // The signal has also ended the compiler.
                 Err(_) if stop.is_interrupted() => break,
                 results => results?,
             };
             time_left = time_left.map(|left| left.saturating_sub(results.took()));
+
             let has_failed = Counts::of(&results.tests).failed > 0;
             all.push(results);
-            if stop.is_interrupted() || (has_failed && plan.stop != Stop::Never) {
+            if stop.is_interrupted() || (has_failed && self.plan.stop != Stop::Never) {
                 break;
             }
         }
+        Ok(())
+    }
+
+    /// Tells the user what the results do not cover.
+    fn print_notes(&self, suites: &[Suite], all: &[Results]) {
+        let Execution { plan, console, .. } = self;
+        let stop = &self.driver.batch.stop;
 
         let left = suites.len() - all.len();
         if left > 0 {
@@ -130,14 +164,19 @@ impl Execution<'_> {
             console.say(&format!("note: {} did not run{help}\n", count(left as u64, "target")));
         }
         let has_warnings = all.iter().flat_map(|results| &results.tests).any(|test| !test.warnings.is_empty());
-        if has_warnings && !self.trial.is_strict {
+        if has_warnings && !self.driver.is_strict {
             console.say("note: warnings do not affect the exit code; --strict makes them failures\n");
         }
         console.say(&report::reach(all));
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");
         }
+    }
 
+    /// Prints the verdict over all suites, and returns the exit code. It is an error if no test has run.
+    fn conclude(&self, all: &[Results]) -> Result<Exit> {
+        let Execution { plan, console, .. } = self;
+        let stop = &self.driver.batch.stop;
         let counts = Counts::of(all.iter().flat_map(|results| &results.tests));
         if stop.is_interrupted() {
             console.say("interrupted: the results are partial\n");
@@ -154,17 +193,21 @@ impl Execution<'_> {
     fn keep_shard(&self, suites: &mut [Suite], shard: Shard) -> Result<()> {
         let mut cases = 0;
         for suite in suites {
-            let listed = suite.tests.len();
-            let earlier = cases;
-            suite.tests.retain(|test| {
+            let cases_before_suite = cases;
+            for test in std::mem::take(&mut suite.tests) {
                 if test.left_out.is_some() {
-                    return true;
+                    suite.tests.push(test);
+                    continue;
                 }
-                cases = if self.is_together { earlier + 1 } else { cases + 1 };
-                cases % shard.of == shard.index % shard.of
-            });
-            suite.filtered_out += listed - suite.tests.len();
+                cases = if self.is_together { cases_before_suite + 1 } else { cases + 1 };
+                if cases % shard.of == shard.index % shard.of {
+                    suite.tests.push(test);
+                } else {
+                    suite.filtered_out += 1;
+                }
+            }
         }
+
         if cases < shard.of {
             let title = format!("expected at least {} tests, one for each shard, found {cases}", shard.of);
             return Err(BadInput::error(title, "use fewer shards, or add --seeds to divide the seeds instead"));
@@ -177,7 +220,8 @@ impl Execution<'_> {
         progress.add_run(report.outcome);
         let Progress { current: test, found, .. } = progress;
         let Some(failure) = certain_failure(report) else { return };
-        if found.insert((test.clone(), failure.identity.clone())) {
+        let is_new = found.insert((test.clone(), failure.identity.clone()));
+        if is_new {
             let signature = text::signature(&failure.signature);
             self.console.say(&format!("{} {signature} in {test} with seed {}\n", "found".red().bold(), report.seed));
             // If the output is broken, the line of the test reports that.
@@ -195,69 +239,66 @@ impl Execution<'_> {
         for ListedTest { name, left_out } in &suite.tests {
             match left_out {
                 None => selected.push(name.clone()),
-                Some(LeftOut::Ignored) => results.tests.push(Tried::new(name, TestStatus::Ignored)),
-                Some(LeftOut::NoHarness) => results.tests.push(Tried::new(name, TestStatus::NoHarness)),
+                Some(LeftOut::Ignored) => results.tests.push(TestResult::new(name, TestStatus::Ignored)),
+                Some(LeftOut::NoHarness) => results.tests.push(TestResult::new(name, TestStatus::NoHarness)),
             }
         }
-        results.tests.iter().try_for_each(|test| console.print_verbatim(&plan.style.line(test)))?;
+        for test in &results.tests {
+            console.print_verbatim(&plan.style.line(test))?;
+        }
 
         let tests_per_case = if self.is_together { selected.len().max(1) } else { 1 };
         let case = |tests| Case::new(&*plan.framework, settings, suite, tests);
         let cases = Vec::from_iter(selected.chunks(tests_per_case).map(case));
         if let Some(first) = cases.first() {
-            self.trial.build(*first)?;
+            self.driver.build(*first)?;
             self.run_rounds(&cases, lasts, &mut results)?;
         }
 
-        results.tests.sort_by_cached_key(|tried| suite.tests.iter().position(|test| test.name == tried.name));
+        results.tests.sort_by_cached_key(|result| suite.tests.iter().position(|test| test.name == result.name));
         console.print_verbatim(&plan.style.summary(&results))?;
         Ok(results)
     }
 
+    /// Gives each case a round of seeds in turn, until all have their results.
     fn run_rounds(&self, cases: &[Case<'_>], lasts: Option<Duration>, results: &mut Results) -> Result<()> {
         let Execution { plan, console, .. } = *self;
         let began = Instant::now();
-        let indicator = Indicator::new(console, cases.len() as u64, MAX_LOG_INTERVAL);
-        let progress = RefCell::new(Progress {
-            indicator,
-            began,
-            runs: Default::default(),
-            finished: 0,
-            cases: cases.len(),
-            current: String::new(),
-            found: BTreeSet::new(),
-        });
-        let trial = Trial {
-            seeds: self.trial.seeds.clone(),
+        let progress = RefCell::new(Progress::new(console, cases.len(), began));
+        let driver = TestDriver {
+            seeds: self.driver.seeds.clone(),
             deadline: lasts.map(|lasts| began + lasts),
             cases: cases.len(),
             on_run: &|report| self.on_run(&mut progress.borrow_mut(), report),
-            ..*self.trial
+            ..*self.driver
         };
 
         let mut searches = VecDeque::new();
         for case in cases {
             progress.borrow_mut().current = case.name();
-            searches.push_back(trial.begin(*case)?);
+            searches.push_back(driver.begin(*case)?);
         }
+
         let stops_at_failure = plan.stop == Stop::AfterTest;
         while let Some(mut search) = searches.pop_front() {
             progress.borrow_mut().current = search.name();
-            let wants_more = trial.advance(&mut search)? && !trial.batch.stop.is_interrupted();
-            if wants_more && !(stops_at_failure && search.has_failed()) {
+            let wants_more = driver.advance(&mut search)?;
+            let must_stop = driver.batch.stop.is_interrupted() || (stops_at_failure && search.has_failed());
+            if wants_more && !must_stop {
                 searches.push_back(search);
                 continue;
             }
-            let mut tried = trial.conclude(search)?;
+
+            let mut result = driver.conclude(search)?;
             if let Some(bundles) = &self.bundles {
-                report::write_bundles(bundles, &results.target, &mut tried, &trial)?;
+                report::write_bundles(bundles, &results.target, &mut result, &driver)?;
             }
             progress.borrow_mut().finished += 1;
-            console.print_verbatim(&plan.style.line(&tried))?;
-            if stops_at_failure && matches!(tried.status, TestStatus::Failed { .. }) {
+            console.print_verbatim(&plan.style.line(&result))?;
+            if stops_at_failure && matches!(result.status, TestStatus::Failed { .. }) {
                 searches.clear();
             }
-            results.tests.push(tried);
+            results.tests.push(result);
         }
         Ok(())
     }

@@ -1,4 +1,7 @@
-//! What a command asks a run for, beside its report, and the items in which that arrives.
+//! The details that a command can request from a run, in addition to its report.
+//!
+//! A [`Capture`] is sent to the worker with each run. While the run proceeds, the worker streams the requested trace
+//! records and the history back as [`Item`]s, so the command has them even if the run hangs or aborts.
 
 use check::lines::Line;
 use check::recording::Recording;
@@ -6,7 +9,7 @@ use seedbed::RunOptions;
 use seedbed::trace::{Kind, Record, Recorder};
 use serde::{Deserialize, Serialize};
 
-/// What is wanted of a run. A sweep uses the default, which is only the report.
+/// The details that are requested. A sweep uses the default, which requests only the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Capture {
     pub trace: Tracing,
@@ -14,7 +17,7 @@ pub(crate) struct Capture {
     pub history: bool,
     /// Whether the report has the run as a frozen scenario.
     pub freeze: bool,
-    /// Whether the report has all that is needed to save the inputs of the run. That of a failing run always has.
+    /// Whether the report has all that is needed to save the inputs of the run. A failing run always reports this.
     pub inputs: bool,
 }
 
@@ -23,9 +26,9 @@ pub(crate) struct Capture {
 pub(crate) enum Tracing {
     #[default]
     Off,
-    /// Those of these kinds.
+    /// Only the records of these kinds.
     Only(Vec<Kind>),
-    /// All but system calls, with their causes.
+    /// All records except system calls, with their causes.
     WithCauses {
         /// Whether messages have their bytes.
         payloads: bool,
@@ -37,7 +40,7 @@ pub(crate) enum Tracing {
 /// One item of the stream that precedes the report of a run.
 pub(crate) enum Item {
     Record(Record),
-    /// It comes before the checks, which may end the process.
+    /// The history is sent before it is checked, because a check may end the process.
     History(Box<History>),
 }
 
@@ -65,7 +68,7 @@ impl Capture {
         if self.trace == Tracing::Off && !self.freeze { 1 } else { TRACING_FACTOR }
     }
 
-    /// The options of a run that passes its items to `sink`, on its own thread.
+    /// The run options for this capture. `sink` is called for each item, on the thread of the run.
     pub(crate) fn options(&self, sink: impl Fn(Item) + Clone + Send + 'static) -> RunOptions {
         let options = RunOptions::default().freeze(self.freeze).recorder(self.recorder(sink.clone()));
         if !self.history {

@@ -3,8 +3,8 @@
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use seedbed::Snapshots;
 use seedbed::host::{CodeMeter, Executables};
+use seedbed::{Report, Snapshots};
 
 use super::capture::{Capture, Item};
 use super::task::{self, Task};
@@ -13,7 +13,8 @@ use super::{Run, RunResult, Runner, Side};
 /// Makes runs of these tasks.
 pub(crate) struct InProcess<'a> {
     tasks: &'a [Task<'a>],
-    /// One meter serves all runs, so that each block of code costs one trap.
+    /// Measures code coverage. One meter serves all runs, so that each block of code traps only the first time it is
+    /// reached.
     code_meter: Option<Arc<CodeMeter>>,
     /// Only a worker uses snapshots, since no other process can fork safely.
     pub(super) snapshots: Option<Arc<Snapshots>>,
@@ -34,22 +35,31 @@ impl<'a> InProcess<'a> {
     ) -> (RunResult, Duration) {
         let began = Instant::now();
         let options = capture.options(sink).code_meter(self.code_meter.clone()).snapshots(self.snapshots.clone());
-        let mut ran = task::run(&self.tasks[run.scenario], run.seed, options);
-        if let RunResult::Ended(report) = &mut ran {
-            // Two reports must not differ merely because a file has grown in a directory that the run has listed.
-            let mut files = std::mem::take(&mut report.programs.files);
-            report.programs.files.read = files.read.clone();
-            if !capture.inputs && report.violations().next().is_none() {
-                files.modified.clear();
-                files.order.clear();
-            }
-            report.measured.host_files = files;
-            // Unlike the paths of copies, those of the originals are the same for all shards.
-            for blocks in report.measured.code.executables.values_mut() {
-                blocks.path = Executables::provided().original_of(&blocks.path);
-            }
+        let mut result = task::run(&self.tasks[run.scenario], run.seed, options);
+        if let RunResult::Ended(report) = &mut result {
+            separate_host_details(report, capture);
         }
-        (ran, began.elapsed())
+        (result, began.elapsed())
+    }
+}
+
+/// Moves the details of the host's files to `report.measured`, which is ignored when two reports are compared. Reports
+/// must not differ merely because a file has grown in a directory that the run has listed.
+fn separate_host_details(report: &mut Report, capture: &Capture) {
+    let mut files = std::mem::take(&mut report.programs.files);
+    report.programs.files.read = files.read.clone();
+
+    // The times and the order are needed only to save the inputs of the run.
+    let may_be_saved = capture.inputs || report.violations().next().is_some();
+    if !may_be_saved {
+        files.modified.clear();
+        files.order.clear();
+    }
+    report.measured.host_files = files;
+
+    // Code coverage uses the paths of the originals, which are the same for all shards, unlike the paths of copies.
+    for blocks in report.measured.code.executables.values_mut() {
+        blocks.path = Executables::provided().original_of(&blocks.path);
     }
 }
 

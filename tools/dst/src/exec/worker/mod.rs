@@ -187,5 +187,6 @@ pub(crate) fn traced(
             sink(record);
         }
     };
-    runner.observe(run, capture, &mut take).ok_or_else(|| anyhow!("interrupted"))?.into_report()
+    let result = runner.observe(run, capture, &mut take).ok_or_else(|| anyhow!("interrupted"))?;
+    result.into_report()
 }

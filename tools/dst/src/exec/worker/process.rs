@@ -35,7 +35,9 @@ pub(crate) const COMMAND: &str = "worker";
 /// How long a worker may take until it is ready.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a worker may take to read new tasks, or to exit when it is asked to.
-const PATIENCE: Duration = Duration::from_secs(1);
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// How long a worker may take to exit after it has closed its socket.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval at which a waiting parent checks for a stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The most time that is counted for one poll of the socket. A longer poll means that this process was suspended, as
@@ -50,7 +52,7 @@ const MIN_BLOCKED: Duration = Duration::from_secs(30);
 const HANG_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The signal that asks a worker where its run hangs.
-pub(crate) const NAME_HANG: Signal = Signal::SIGUSR2;
+pub(crate) const LOCATE_HANG: Signal = Signal::SIGUSR2;
 
 /// The environment of a worker on [`Side::Second`], which inherits only the `LD_*` variables. `GLIBC_TUNABLES` changes
 /// the order in which the allocator reuses memory.
@@ -72,7 +74,9 @@ pub(crate) struct Launch {
     tasks: Vec<u8>,
     /// The list from which workers are taken and to which they are returned, if they are reused.
     pub(super) idle: Option<IdleWorkers>,
+    /// Passes the output of the workers on to the user.
     shown: Arc<Shown>,
+    /// The files of the programs, which must not change between runs.
     pub(super) files: Watched,
     /// How much CPU time a run may take.
     pub timeout: Duration,
@@ -126,18 +130,18 @@ pub(crate) type IdleWorkers = Arc<Mutex<Vec<WorkerProcess>>>;
 /// A running worker, which is killed on drop.
 pub(crate) struct WorkerProcess {
     /// The number of runs that it has made.
-    pub(super) made: u64,
+    pub(super) finished_runs: u64,
     /// The duration of its longest run.
-    pub(super) longest: Duration,
+    pub(super) longest_run: Duration,
     /// A hash of the setup that it was started with.
-    setup: u64,
+    setup_hash: u64,
     child: Child,
     stream: UnixStream,
     inbox: Inbox,
     output: Output,
     /// The failure with which the current run is ending the worker.
     fatal: Option<Failure>,
-    /// The files of the host that it has used by then.
+    /// The files of the host that the run had used when it reported `fatal`.
     files: HostFiles,
 }
 
@@ -163,15 +167,15 @@ impl WorkerProcess {
     /// If the worker does not start, exits, or sends an unexpected reply.
     pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<WorkerProcess>, String> {
         let setup = &launch.setup(side)?;
-        let idle = launch.idle.as_ref().and_then(|idle| idle.lock().unwrap_or_else(PoisonError::into_inner).pop());
-        if let Some(mut process) = idle.filter(|process| process.setup == XxHash3_64::oneshot(setup))
-            && process.replace_tasks(launch)
-        {
+        let setup_hash = XxHash3_64::oneshot(setup);
+        if let Some(process) = WorkerProcess::reuse_idle(launch, setup_hash) {
             return Ok(Some(process));
         }
+
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
-        let mut process = spawn(launch, side, XxHash3_64::oneshot(setup)).map_err(failed)?;
+        let mut process = spawn(launch, side, setup_hash).map_err(failed)?;
         process.send_in_background([&setup[..], &launch.tasks].concat()).map_err(failed)?;
+
         let why = match process.receive(START_TIMEOUT, stop) {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),
             Received::Stopped => return Ok(None),
@@ -188,6 +192,18 @@ impl WorkerProcess {
         Err(format!("a worker process failed to start: {why}"))
     }
 
+    /// Takes an idle worker, and gives it the new tasks. A worker that has another setup, or does not become ready, is
+    /// ended.
+    fn reuse_idle(launch: &Launch, setup_hash: u64) -> Option<WorkerProcess> {
+        let idle = launch.idle.as_ref()?;
+        let mut process = idle.lock().unwrap_or_else(PoisonError::into_inner).pop()?;
+        if process.setup_hash != setup_hash {
+            return None;
+        }
+        let is_ready = process.replace_tasks(launch);
+        is_ready.then_some(process)
+    }
+
     /// Writes to the worker from another thread. The write can block, because the tasks may exceed the socket's buffer
     /// and the worker may never read them.
     fn send_in_background(&self, bytes: Vec<u8>) -> io::Result<()> {
@@ -199,7 +215,7 @@ impl WorkerProcess {
     /// Gives an idle worker new tasks, and returns whether it has become ready for them. It may first have to finish a
     /// run that was asked for speculatively. If that takes unusually long, a new worker is cheaper.
     fn replace_tasks(&mut self, launch: &Launch) -> bool {
-        let deadline = Instant::now() + PATIENCE + 2 * self.longest;
+        let deadline = Instant::now() + GRACE_PERIOD + 2 * self.longest_run;
         if self.send_in_background(launch.tasks.clone()).is_err() {
             return false;
         }
@@ -241,6 +257,8 @@ impl WorkerProcess {
                 Ok(None) => {}
                 Err(why) => return Received::Malformed(why),
             }
+
+            // No complete reply is buffered, so wait for more bytes.
             if stop.drops_runs() {
                 return Received::Stopped;
             }
@@ -282,7 +300,7 @@ impl WorkerProcess {
     /// If waiting for the process fails.
     pub(crate) fn end(mut self) -> io::Result<(ExitStatus, LastWords)> {
         // The socket closes shortly before the process exits, and an early kill would hide the real exit status.
-        self.wait_for_exit(Duration::from_secs(10));
+        self.wait_for_exit(EXIT_TIMEOUT);
         self.child.kill()?;
         Ok((self.child.wait()?, self.last_words()))
     }
@@ -292,7 +310,7 @@ impl WorkerProcess {
         let deadline = Instant::now() + HANG_REPORT_TIMEOUT;
         while !self.has_exited() && Instant::now() < deadline {
             // The signal is repeated, because it may arrive at a point at which the run cannot report its location.
-            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.child.id() as i32), NAME_HANG);
+            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.child.id() as i32), LOCATE_HANG);
             thread::sleep(Duration::from_millis(10));
         }
         let _ = self.child.kill();
@@ -315,8 +333,11 @@ impl Drop for WorkerProcess {
     fn drop(&mut self) {
         // A worker with a snapshot is first asked to exit, by closing its socket. Only the worker can reap that child,
         // whose CPU time would otherwise be missing from that of the command.
-        if has_children(self.child.id()) && !self.has_exited() && self.stream.shutdown(Shutdown::Write).is_ok() {
-            self.wait_for_exit(PATIENCE);
+        if has_children(self.child.id()) && !self.has_exited() {
+            let closed = self.stream.shutdown(Shutdown::Write);
+            if closed.is_ok() {
+                self.wait_for_exit(GRACE_PERIOD);
+            }
         }
         // Reaping the worker adds its CPU time to this process, and completes its output.
         let _ = self.child.kill();
@@ -351,12 +372,14 @@ fn spawn_from_lasting_thread(command: Command) -> io::Result<Child> {
     child.recv().expect("the thread answers each order")
 }
 
-fn spawn(launch: &Launch, side: Side, setup: u64) -> io::Result<WorkerProcess> {
-    let (stream, theirs) = UnixStream::pair()?;
+/// Starts a worker, with a socket as its stdin, and one pipe as its stdout and stderr.
+fn spawn(launch: &Launch, side: Side, setup_hash: u64) -> io::Result<WorkerProcess> {
+    let (stream, worker_stream) = UnixStream::pair()?;
     stream.set_read_timeout(Some(POLL_INTERVAL))?;
     let (pipe, writer) = io::pipe()?;
+
     let mut command = Command::new(&launch.program);
-    command.arg(COMMAND).stdin(OwnedFd::from(theirs)).stdout(writer.try_clone()?).stderr(writer);
+    command.arg(COMMAND).stdin(OwnedFd::from(worker_stream)).stdout(writer.try_clone()?).stderr(writer);
     if side == Side::Second {
         let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
         command.env_clear().envs(linked).envs(SECOND_ENVIRONMENT).current_dir("/");
@@ -364,6 +387,7 @@ fn spawn(launch: &Launch, side: Side, setup: u64) -> io::Result<WorkerProcess> {
     // Ctrl-C must reach only the sweep, which then ends its workers.
     command.process_group(0);
     let child = spawn_from_lasting_thread(command)?;
+
     // The second side only repeats runs whose output the first has shown.
     let shown = match side {
         Side::Second => launch.shown.muted(),
@@ -373,9 +397,9 @@ fn spawn(launch: &Launch, side: Side, setup: u64) -> io::Result<WorkerProcess> {
     let output = Output::read(pipe, shown);
 
     Ok(WorkerProcess {
-        made: 0,
-        longest: Duration::ZERO,
-        setup,
+        finished_runs: 0,
+        longest_run: Duration::ZERO,
+        setup_hash,
         child,
         stream,
         inbox: Inbox::default(),

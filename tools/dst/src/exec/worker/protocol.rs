@@ -26,6 +26,9 @@ use super::{Run, RunResult, Side};
 /// setup of a shard, which lists all files of its mounts in about 200 bytes each.
 const LIMIT: u64 = 64 << 20;
 
+/// The size of the length prefix of a frame.
+const PREFIX_BYTES: usize = 4;
+
 /// The bit of a length prefix that marks the frame of a record.
 const IS_RECORD: u32 = 1 << 31;
 
@@ -118,10 +121,10 @@ fn encoding() -> impl Options {
 ///
 /// If the value exceeds [`LIMIT`].
 pub(crate) fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; 4];
+    let mut bytes = vec![0; PREFIX_BYTES];
     encoding().serialize_into(&mut bytes, value).map_err(io::Error::other)?;
-    let length = u32::try_from(bytes.len() - 4).map_err(io::Error::other)?;
-    bytes[..4].copy_from_slice(&length.to_le_bytes());
+    let length = u32::try_from(bytes.len() - PREFIX_BYTES).map_err(io::Error::other)?;
+    bytes[..PREFIX_BYTES].copy_from_slice(&length.to_le_bytes());
     Ok(bytes)
 }
 
@@ -154,7 +157,8 @@ impl Inbox {
     ///
     /// If the frame cannot be decoded.
     pub(crate) fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
-        self.next_frame()?.map(|(_, bytes)| decode(bytes)).transpose()
+        let Some((_, bytes)) = self.next_frame()? else { return Ok(None) };
+        decode(bytes).map(Some)
     }
 
     /// As [`Inbox::next`], for the replies of a worker, which include records.
@@ -169,14 +173,16 @@ impl Inbox {
 
     /// The prefix and the contents of the next frame, if that is complete.
     fn next_frame(&mut self) -> Result<Option<(u32, &[u8])>, String> {
-        let Some((prefix, rest)) = self.bytes[self.decoded..].split_first_chunk::<4>() else { return Ok(None) };
+        let Some((prefix, rest)) = self.bytes[self.decoded..].split_first_chunk::<PREFIX_BYTES>() else {
+            return Ok(None);
+        };
         let prefix = u32::from_le_bytes(*prefix);
         let length = (prefix & !IS_RECORD) as usize;
         if length as u64 > LIMIT {
             return Err(format!("an answer of {prefix} bytes"));
         }
         let Some(bytes) = rest.get(..length) else { return Ok(None) };
-        self.decoded += 4 + length;
+        self.decoded += PREFIX_BYTES + length;
         Ok(Some((prefix, bytes)))
     }
 }
@@ -213,11 +219,14 @@ impl Outbox {
     ///
     /// If the write fails.
     pub(crate) fn record(&mut self, record: &Record, is_urgent: bool) -> io::Result<()> {
-        let start = self.pending.len();
-        self.pending.extend_from_slice(&[0; 4]);
+        // The record is encoded in place, and its length is filled in afterwards.
+        let frame_start = self.pending.len();
+        let contents_start = frame_start + PREFIX_BYTES;
+        self.pending.extend_from_slice(&[0; PREFIX_BYTES]);
         record.encode(&mut self.pending);
-        let length = (self.pending.len() - start - 4) as u32;
-        self.pending[start..start + 4].copy_from_slice(&(length | IS_RECORD).to_le_bytes());
+        let length = (self.pending.len() - contents_start) as u32;
+        self.pending[frame_start..contents_start].copy_from_slice(&(length | IS_RECORD).to_le_bytes());
+
         if is_urgent || self.pending.len() >= BATCH_BYTES { self.flush() } else { Ok(()) }
     }
 
@@ -255,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_an_error() {
+    fn a_malformed_frame_is_an_error() {
         for nonsense in [&b"not a frame at all"[..], &[1, 0, 0, 0, 9], &[4, 0, 0, 0, 99, 0, 0, 0]] {
             let mut inbox = Inbox::default();
             inbox.fill(nonsense).unwrap();

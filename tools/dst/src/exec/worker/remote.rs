@@ -2,12 +2,12 @@
 //! current run, and starts a new worker for the next one.
 
 use std::collections::VecDeque;
-use std::process::ExitStatus;
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use seedbed::Failure;
+use seedbed::boundary::Profile;
 use seedbed::host::HostFiles;
 
 use super::capture::{Capture, Item};
@@ -41,19 +41,29 @@ pub(crate) struct Remote<'a> {
     stop: &'a Stop,
     process: Option<WorkerProcess>,
     /// The runs that were requested and have not been answered yet, oldest first.
-    asked: VecDeque<Run>,
+    in_flight: VecDeque<Run>,
     /// What is wanted of these runs.
     capture: Capture,
-    /// When the worker began the oldest run in `asked`.
-    since: Instant,
+    /// When the worker began the oldest run in `in_flight`.
+    run_began: Instant,
     /// The duration of the last run.
     last_duration: Duration,
     /// Whether the worker is to be replaced before the next run.
     needs_replacement: bool,
-    /// Whether the oldest run in `asked` is being retried in a fresh worker.
+    /// Whether the oldest run in `in_flight` is being retried in a fresh worker.
     is_retry: bool,
     /// The number of consecutive protocol errors.
     protocol_errors: u32,
+}
+
+/// The outcome of waiting for a run in one worker.
+enum Awaited {
+    /// The run has this result, after this much real time.
+    Finished(RunResult, Duration),
+    /// The worker is gone, and the run must be repeated in a fresh one.
+    Retry,
+    /// The sweep was stopped.
+    Stopped,
 }
 
 impl<'a> Remote<'a> {
@@ -65,14 +75,19 @@ impl<'a> Remote<'a> {
             tasks,
             stop,
             process: None,
-            asked: VecDeque::new(),
+            in_flight: VecDeque::new(),
             capture: Capture::default(),
-            since: Instant::now(),
+            run_began: Instant::now(),
             last_duration: Duration::ZERO,
             needs_replacement: false,
             is_retry: false,
             protocol_errors: 0,
         }
+    }
+
+    fn is_due_for_replacement(&self) -> bool {
+        let runs = self.finished_runs();
+        runs + 1 >= MAX_RUNS || (runs.is_multiple_of(MEASURE_EVERY) && self.has_grown())
     }
 
     /// Whether the worker uses so much memory that it should be replaced.
@@ -85,45 +100,19 @@ impl<'a> Remote<'a> {
     }
 
     /// The number of runs that the current worker has made.
-    fn made(&self) -> u64 {
-        self.process.as_ref().map_or(0, |process| process.made)
+    fn finished_runs(&self) -> u64 {
+        self.process.as_ref().map_or(0, |process| process.finished_runs)
     }
 
-    fn died(&self, run: Run, failure: Failure, files: HostFiles) -> RunResult {
+    /// The result of a run that has ended its worker with this failure, after using these files.
+    fn death_result(&self, run: Run, failure: Failure, files: HostFiles) -> RunResult {
         let mut report = death::report(&self.tasks[run.scenario], run.seed, failure);
         report.programs.files.read = files.read.clone();
         report.measured.host_files = files;
         RunResult::Ended(Box::new(report))
     }
 
-    /// The result of a run whose worker has exited, or `None` if the run should be retried in a fresh worker. A retry
-    /// is made after a signal from outside, which may not come again, and after a lack of memory that earlier runs may
-    /// have caused.
-    fn ended(&self, run: Run, status: ExitStatus, mut words: LastWords, may_have_leaked: bool) -> Option<RunResult> {
-        if let Some((signal, cause)) = death::signal_from_outside(status) {
-            if !self.is_retry {
-                return None;
-            }
-            let why = format!("two worker processes in a row were killed by {signal}; {cause}");
-            let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
-            return Some(if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) });
-        }
-        let files = std::mem::take(&mut words.files);
-        let failure = death::failure(Death::Ended(status), words);
-        if failure.kind == death::OUT_OF_MEMORY {
-            if may_have_leaked {
-                return None;
-            }
-            if let Some(limit) = limits::limit_of_host() {
-                return Some(RunResult::Broken(format!(
-                    "the host refused to allocate memory for the run: raise `{limit}`"
-                )));
-            }
-        }
-        Some(self.died(run, failure, files))
-    }
-
-    fn blocked(&self) -> String {
+    fn blocked_message(&self) -> String {
         format!(
             "a worker process has used no CPU time for {}: it was stopped, or it is blocked on a file system or on the \
              reader of its output",
@@ -133,107 +122,161 @@ impl<'a> Remote<'a> {
 
     /// Waits for the result of `run`, which is the oldest request, and retries it if necessary. Returns `None` if the
     /// sweep was stopped.
-    fn wait(&mut self, run: Run, items: &mut Items<'_>) -> Option<(RunResult, Duration)> {
+    fn wait(&mut self, run: Run, items: &mut ItemSink<'_>) -> Option<(RunResult, Duration)> {
+        loop {
+            match self.wait_once(run, items) {
+                Awaited::Finished(result, took) => return Some((result, took)),
+                Awaited::Stopped => return None,
+                Awaited::Retry => {
+                    assert!(!self.is_retry, "a run is retried at most once");
+                    self.is_retry = true;
+                }
+            }
+        }
+    }
+
+    fn wait_once(&mut self, run: Run, items: &mut ItemSink<'_>) -> Awaited {
         if let Err(why) = self.start() {
             // The signal that ends the sweep may have ended the worker.
             if self.stop.is_interrupted_soon() {
-                return None;
+                return Awaited::Stopped;
             }
-            return Some((RunResult::NoWorker(why), Duration::ZERO));
+            return Awaited::Finished(RunResult::NoWorker(why), Duration::ZERO);
         }
+        let Some(process) = &mut self.process else { return Awaited::Stopped };
 
-        let since = self.since;
-        // Earlier runs may have used up the memory of this one.
-        let may_have_leaked = self.made() > 0 && !self.is_retry;
-        let received = items.receive(self.process.as_mut()?, self.launch.blocked_limit(), self.stop);
-        let ran = match received {
+        let result = match items.receive(process, self.launch.blocked_limit(), self.stop) {
             Received::Reply(Reply::Ran { seed, took, mut result, measured, is_last }) if seed == run.seed => {
+                process.finished_runs += 1;
+                process.longest_run = process.longest_run.max(took);
                 if is_last {
                     self.process = None;
-                } else if let Some(process) = &mut self.process {
-                    process.made += 1;
-                    process.longest = process.longest.max(took);
                 }
                 self.protocol_errors = 0;
                 if let Some(report) = result.report_mut() {
                     report.measured = *measured;
                 }
-                return Some((result, took));
+                return Awaited::Finished(result, took);
             }
-            Received::Stopped => return None,
-            Received::Closed => match self.process.take()?.end() {
-                Ok((status, _)) if death::signal_from_outside(status).is_some() && self.stop.is_interrupted_soon() => {
-                    return None;
-                }
-                Ok((status, words)) => {
-                    let Some(ran) = self.ended(run, status, words, may_have_leaked) else {
-                        self.is_retry = true;
-                        return self.wait(run, items);
-                    };
-                    ran
-                }
-                Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
-            },
-            Received::Reply(Reply::Overran(Overrun::Memory, _)) if may_have_leaked => {
-                self.process = None;
-                self.is_retry = true;
-                return self.wait(run, items);
-            }
-            Received::Reply(Reply::Overran(overrun, profile)) => {
-                let mut last_words = match self.process.take() {
-                    // The worker is asked for the location of a hang. Where a slow or a large run happens to be at the
-                    // moment explains nothing, so such a worker is just dropped.
-                    Some(process) if !matches!(overrun, Overrun::Slow | Overrun::Memory) => process.kill(),
-                    _ => LastWords::default(),
-                };
-                let factor =
-                    if matches!(overrun, Overrun::Slow | Overrun::SlowCheck) { self.capture.time_factor() } else { 1 };
-                let death = Death::Overran(overrun, self.launch.timeout.saturating_mul(factor), profile);
-                let files = std::mem::take(&mut last_words.files);
-                self.died(run, death::failure(death, last_words), files)
-            }
+            Received::Stopped => return Awaited::Stopped,
+            Received::Closed => return self.handle_exit(run),
+            Received::Reply(Reply::Overran(overrun, profile)) => return self.handle_overrun(run, overrun, profile),
             Received::TimedOut => {
                 self.process = None;
-                RunResult::Broken(self.blocked())
+                RunResult::Broken(self.blocked_message())
             }
             Received::Reply(Reply::Cannot(why)) | Received::Malformed(why) => self.protocol_error(&why),
             Received::Reply(_) => self.protocol_error("an unexpected reply"),
         };
-        Some((ran, since.elapsed()))
+        self.finished_now(result)
+    }
+
+    /// Ends a run whose worker has not reported its duration.
+    fn finished_now(&self, result: RunResult) -> Awaited {
+        Awaited::Finished(result, self.run_began.elapsed())
+    }
+
+    /// Whether earlier runs of the worker may have used up the memory that the current run lacks.
+    fn may_have_leaked(&self) -> bool {
+        self.finished_runs() > 0 && !self.is_retry
+    }
+
+    /// Handles a worker that has exited during a run. The run is retried after a signal from outside, which may not
+    /// come again, and after a lack of memory that earlier runs may have caused.
+    fn handle_exit(&mut self, run: Run) -> Awaited {
+        let may_have_leaked = self.may_have_leaked();
+        let process = self.process.take().expect("the run had a worker");
+        let (status, mut last_words) = match process.end() {
+            Ok(end) => end,
+            Err(error) => {
+                let why = format!("cannot wait for a worker process: {error}");
+                return self.finished_now(RunResult::Broken(why));
+            }
+        };
+
+        if let Some((signal, cause)) = death::signal_from_outside(status) {
+            if self.stop.is_interrupted_soon() {
+                return Awaited::Stopped;
+            }
+            if !self.is_retry {
+                return Awaited::Retry;
+            }
+            let why = format!("two worker processes in a row were killed by {signal}; {cause}");
+            let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
+            let result = if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) };
+            return self.finished_now(result);
+        }
+
+        let files = std::mem::take(&mut last_words.files);
+        let failure = death::failure(Death::Ended(status), last_words);
+        if failure.kind == death::OUT_OF_MEMORY {
+            if may_have_leaked {
+                return Awaited::Retry;
+            }
+            if let Some(limit) = limits::limit_of_host() {
+                let why = format!("the host refused to allocate memory for the run: raise `{limit}`");
+                return self.finished_now(RunResult::Broken(why));
+            }
+        }
+        self.finished_now(self.death_result(run, failure, files))
+    }
+
+    /// Ends a worker whose run has exceeded its time or its memory.
+    fn handle_overrun(&mut self, run: Run, overrun: Overrun, profile: Profile) -> Awaited {
+        if overrun == Overrun::Memory && self.may_have_leaked() {
+            self.process = None;
+            return Awaited::Retry;
+        }
+
+        // The worker is asked for the location of a hang. Where a slow or a large run happens to be at the moment
+        // explains nothing, so such a worker is just dropped.
+        let mut last_words = match self.process.take() {
+            Some(process) if !matches!(overrun, Overrun::Slow | Overrun::Memory) => process.kill(),
+            _ => LastWords::default(),
+        };
+
+        let was_making_progress = matches!(overrun, Overrun::Slow | Overrun::SlowCheck);
+        let factor = if was_making_progress { self.capture.time_factor() } else { 1 };
+        let time_limit = self.launch.timeout.saturating_mul(factor);
+        let files = std::mem::take(&mut last_words.files);
+        let failure = death::failure(Death::Overran(overrun, time_limit, profile), last_words);
+        self.finished_now(self.death_result(run, failure, files))
     }
 
     /// Waits for the oldest run, and prepares for the next.
     fn complete(&mut self, run: Run, sink: &mut dyn FnMut(Item)) -> Option<(RunResult, Duration)> {
-        let (mut ran, took) = self.wait(run, &mut Items { sink, delivered: 0 })?;
-        if let Some(report) = ran.report_mut() {
+        let (mut result, took) = self.wait(run, &mut ItemSink { sink, delivered: 0 })?;
+        if let Some(report) = result.report_mut() {
             report.measured.is_retry = self.is_retry;
         }
-        let report = if let RunResult::Ended(report) = &ran { Some(&**report) } else { None };
-        let ran = match self.launch.files.check(report) {
-            Ok(()) => ran,
-            Err(why) => RunResult::NoWorker(why),
-        };
 
-        self.asked.pop_front();
-        self.since = Instant::now();
+        // If the files of the programs have changed, no further result would be comparable.
+        let report = match &result {
+            RunResult::Ended(report) => Some(&**report),
+            _ => None,
+        };
+        if let Err(why) = self.launch.files.check(report) {
+            result = RunResult::NoWorker(why);
+        }
+
+        self.in_flight.pop_front();
+        self.run_began = Instant::now();
         self.last_duration = took;
         self.is_retry = false;
-        self.needs_replacement = self.made() + 1 >= MAX_RUNS
-            || self.needs_replacement
-            || self.made().is_multiple_of(MEASURE_EVERY) && self.has_grown();
-        Some((ran, took))
+        self.needs_replacement = self.needs_replacement || self.is_due_for_replacement();
+        Some((result, took))
     }
 
     /// Starts a worker if none is running, and sends it the pending requests. Starts none if the sweep has ended.
     fn start(&mut self) -> Result<(), String> {
         if self.process.is_none() {
             self.process = WorkerProcess::start(self.launch, self.side, self.stop)?;
-            for run in &self.asked {
+            for run in &self.in_flight {
                 let Some(process) = &mut self.process else { break };
                 process.send(&Request::Run(*run, self.capture.clone()));
             }
             self.needs_replacement = false;
-            self.since = Instant::now();
+            self.run_began = Instant::now();
         }
         Ok(())
     }
@@ -248,13 +291,13 @@ impl<'a> Remote<'a> {
 }
 
 /// The destination of the items of one run.
-struct Items<'a> {
+struct ItemSink<'a> {
     sink: &'a mut dyn FnMut(Item),
     /// The number of items that the sink has had. A retry of the run sends them again.
     delivered: usize,
 }
 
-impl Items<'_> {
+impl ItemSink<'_> {
     /// Passes on the items of one attempt, and returns what follows them.
     fn receive(&mut self, process: &mut WorkerProcess, limit: Duration, stop: &Stop) -> Received {
         let mut received = 0;
@@ -297,26 +340,26 @@ impl Drop for Remote<'_> {
 impl Runner for Remote<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         self.begin(run);
-        self.finish(self.asked[0])
+        self.finish(self.in_flight[0])
     }
 
     /// If runs are short, two are kept in flight, so that the worker never waits for a request.
     fn can_queue(&self) -> bool {
-        self.asked.len() == 1 && self.last_duration < SHORT_RUN && !self.needs_replacement
+        self.in_flight.len() == 1 && self.last_duration < SHORT_RUN && !self.needs_replacement
     }
 
     fn begin(&mut self, run: Run) {
-        if self.asked.is_empty() {
+        if self.in_flight.is_empty() {
             // A worker that exited while idle is replaced silently.
             if self.needs_replacement || self.process.as_mut().is_some_and(WorkerProcess::has_exited) {
                 self.process = None;
             }
-            self.since = Instant::now();
+            self.run_began = Instant::now();
         }
         if let Some(process) = &mut self.process {
             process.send(&Request::Run(run, self.capture.clone()));
         }
-        self.asked.push_back(run);
+        self.in_flight.push_back(run);
     }
 
     fn finish(&mut self, run: Run) -> Option<(RunResult, Duration)> {
@@ -324,16 +367,16 @@ impl Runner for Remote<'_> {
     }
 
     fn observe(&mut self, run: Run, capture: &Capture, sink: &mut dyn FnMut(Item)) -> Option<RunResult> {
-        assert!(self.asked.is_empty(), "the items of a run in flight would be taken for those of this one");
+        assert!(self.in_flight.is_empty(), "the items of a run in flight would be taken for those of this one");
         self.capture = capture.clone();
         self.begin(run);
-        let ran = self.complete(run, sink);
+        let result = self.complete(run, sink);
         self.capture = Capture::default();
-        if ran.is_none() {
+        if result.is_none() {
             // The worker is still sending.
             self.process = None;
-            self.asked.clear();
+            self.in_flight.clear();
         }
-        ran.map(|(result, _)| result)
+        result.map(|(result, _)| result)
     }
 }

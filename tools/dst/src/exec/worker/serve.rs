@@ -24,7 +24,7 @@ use super::capture::{Capture, Item, Tracing};
 use super::in_process::InProcess;
 use super::limits::memory_in_use;
 use super::output::MARK;
-use super::process::NAME_HANG;
+use super::process::LOCATE_HANG;
 use super::protocol::{Inbox, Outbox, Reply, Request, Setup, TaskText};
 use super::task::Task;
 use super::watchdog::{self, Watchdog};
@@ -41,73 +41,114 @@ pub(crate) fn run(registry: &Registry<'_>) -> Result<Exit> {
     let stream = connection()?;
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
-    seedbed::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that locates a hang")?;
+    seedbed::boundary::report_hangs_on(LOCATE_HANG as i32).context("cannot catch the signal that locates a hang")?;
 
     let mut inbox = Inbox::default();
     let Some(Request::Setup(setup)) = next_request(&mut inbox, &stream) else {
         return Err(anyhow!("the worker got a request before its setup"));
     };
     let snapshots = Arc::new(supervised_snapshots(&setup));
-    let mut requests = read_requests(inbox, stream.try_clone()?, snapshots.clone()).into_iter().peekable();
-    setup.executables.clone().provide();
-    provide_variables(setup.variables.clone());
-    // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
-    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
-    setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
-    if setup.side == Side::Second {
-        perturb_process();
-    }
+    let requests = read_requests(inbox, stream.try_clone()?, snapshots.clone());
+    configure_process(&setup)?;
 
-    // Notifications come from the watchdog and from the run, so the socket is shared with other threads.
+    // The watchdog and the run send replies too, so the socket is shared with other threads.
     let outbox = Arc::new(Mutex::new(Outbox::new(stream)));
-    let shared = outbox.clone();
-    // If the parent is gone, the reader of requests ends the process.
-    let notify = move |reply: Reply| _ = lock(&shared).reply(&reply);
-    let notify_fatal = notify.clone();
-    seedbed::boundary::report_fatal_failures_to(move |failure, files| {
-        notify_fatal(Reply::Fatal(Box::new(failure), Box::new(files)))
-    });
-    Profile::enable();
-    let watchdog = Watchdog::start(setup.timeout, setup.memory, move |overrun| {
-        notify(overrun.map_or(Reply::Alive, |overrun| Reply::Overran(overrun, Profile::current())))
-    })?;
-    let reply = |reply: &Reply| {
-        let mut outbox = lock(&outbox);
-        // If the reply is too large for a frame, nothing has been written yet, and an error can be sent in its place.
-        outbox.reply(reply).or_else(|error| outbox.reply(&too_large(reply, &error.to_string())))
-    };
+    forward_fatal_failures(outbox.clone());
+    let watchdog = start_watchdog(&setup, outbox.clone())?;
 
     #[cfg(target_os = "linux")]
     if !setup.executables.paths.is_empty() {
         super::confinement::confine();
     }
-    while let Some(Request::Tasks(texts)) = requests.next() {
-        snapshots.set_cancelled(false);
-        let tasks = match parse_tasks(texts, registry) {
-            Ok(tasks) => tasks,
-            Err(error) => {
-                let _ = reply(&Reply::Cannot(format!("{error:#}")));
-                return Err(error);
-            }
-        };
-        reply(&Reply::Ready)?;
+    let worker = Worker { setup, snapshots, outbox, watchdog };
+    worker.serve(requests, registry)?;
+    Ok(Exit::Passed)
+}
 
-        let mut runner = InProcess::on(setup.side, &tasks);
-        runner.snapshots = Some(snapshots.clone());
-        while let Some(Request::Run(run, capture)) = requests.next_if(|request| matches!(request, Request::Run(..))) {
-            if snapshots.is_cancelled() {
-                continue;
-            }
-            watchdog.begin(setup.timeout, capture.time_factor());
-            let answer = answer(run, &capture, &runner, outbox.clone());
-            watchdog.end();
-            reply(&answer)?;
-            if matches!(answer, Reply::Ran { is_last: true, .. }) {
-                return Ok(Exit::Passed);
+/// A worker that has been set up.
+struct Worker {
+    setup: Setup,
+    snapshots: Arc<Snapshots>,
+    outbox: Arc<Mutex<Outbox>>,
+    watchdog: Watchdog,
+}
+
+impl Worker {
+    /// Answers the requests, in which each list of tasks is followed by the runs of these tasks.
+    fn serve(&self, requests: Receiver<Request>, registry: &Registry<'_>) -> Result<()> {
+        let mut requests = requests.into_iter().peekable();
+        let is_run = |request: &Request| matches!(request, Request::Run(..));
+        while let Some(Request::Tasks(texts)) = requests.next() {
+            self.snapshots.set_cancelled(false);
+            let tasks = match parse_tasks(texts, registry) {
+                Ok(tasks) => tasks,
+                Err(error) => {
+                    let _ = self.send(&Reply::Cannot(format!("{error:#}")));
+                    return Err(error);
+                }
+            };
+            self.send(&Reply::Ready)?;
+
+            let mut runner = InProcess::on(self.setup.side, &tasks);
+            runner.snapshots = Some(self.snapshots.clone());
+            while let Some(Request::Run(run, capture)) = requests.next_if(is_run) {
+                // The parent has already sent new tasks, and no longer needs this run.
+                if self.snapshots.is_cancelled() {
+                    continue;
+                }
+                self.watchdog.begin(self.setup.timeout, capture.time_factor());
+                let reply = make_run(run, &capture, &runner, self.outbox.clone());
+                self.watchdog.end();
+                self.send(&reply)?;
+                if matches!(reply, Reply::Ran { is_last: true, .. }) {
+                    return Ok(());
+                }
             }
         }
+        Ok(())
     }
-    Ok(Exit::Passed)
+
+    fn send(&self, reply: &Reply) -> io::Result<()> {
+        let mut outbox = lock(&self.outbox);
+        // If the reply is too large for a frame, nothing has been written yet, and an error can be sent in its place.
+        outbox.reply(reply).or_else(|error| outbox.reply(&too_large(reply, &error.to_string())))
+    }
+}
+
+/// Applies the parts of the setup that affect the whole process.
+fn configure_process(setup: &Setup) -> Result<()> {
+    setup.executables.clone().provide();
+    provide_variables(setup.variables.clone());
+
+    // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
+    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
+    setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
+
+    if setup.side == Side::Second {
+        perturb_process();
+    }
+    Ok(())
+}
+
+/// Makes a run that is about to end the process tell the parent why.
+fn forward_fatal_failures(outbox: Arc<Mutex<Outbox>>) {
+    seedbed::boundary::report_fatal_failures_to(move |failure, files| {
+        notify(&outbox, &Reply::Fatal(Box::new(failure), Box::new(files)));
+    });
+}
+
+/// Starts the thread that sends heartbeats, and reports a run that exceeds its limits.
+fn start_watchdog(setup: &Setup, outbox: Arc<Mutex<Outbox>>) -> Result<Watchdog> {
+    Profile::enable();
+    Watchdog::start(setup.timeout, setup.memory, move |overrun| match overrun {
+        Some(overrun) => notify(&outbox, &Reply::Overran(overrun, Profile::current())),
+        None => notify(&outbox, &Reply::Alive),
+    })
+}
+
+/// Sends a reply, and ignores an error. If the parent is gone, the reader of requests ends the process.
+fn notify(outbox: &Mutex<Outbox>, reply: &Reply) {
+    _ = lock(outbox).reply(reply);
 }
 
 /// Creates the worker's snapshots, whose forked children get the limits of a run. A run that exceeds a limit in a child
@@ -196,7 +237,7 @@ fn lock(outbox: &Mutex<Outbox>) -> MutexGuard<'_, Outbox> {
 }
 
 /// Makes a run, sends its items as they come, and returns the reply with its result.
-fn answer(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mutex<Outbox>>) -> Reply {
+fn make_run(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mutex<Outbox>>) -> Reply {
     // Separate the output of this run from that of the last. A write error must not fail the run.
     let _ = io::stderr().write_all(&[MARK, b'\n']);
     // Polls and timers are most of the records. If they only connect causes, a crash may as well lose the last few.

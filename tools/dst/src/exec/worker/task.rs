@@ -51,13 +51,18 @@ impl<'a> Task<'a> {
 
     /// The command that replays one of its runs. It leaves out the seed and the planted bugs if the file has them.
     pub(crate) fn replay_line(&self, seed: u64) -> String {
-        let is_this_run = |replay: Replay| replay.seed == seed && replay.planted == self.planted;
-        let plan = self.scenario.plan(seed);
-        if plan.is_ok_and(|plan| plan.frozen().is_some() || plan.replay.is_some_and(is_this_run)) {
+        if self.file_names_run(seed) {
             format!("{} replay {}", text::dst(), text::quoted(self.scenario.path()))
         } else {
             text::replay_line(self.scenario.path(), seed, &self.planted)
         }
+    }
+
+    /// Whether the scenario is frozen, or its table `[replay]` has this seed and the planted bugs of the task.
+    fn file_names_run(&self, seed: u64) -> bool {
+        let Ok(plan) = self.scenario.plan(seed) else { return false };
+        plan.frozen().is_some()
+            || plan.replay.is_some_and(|replay| replay.seed == seed && replay.planted == self.planted)
     }
 
     /// Saves a run with its inputs, for its [replay line](Task::named_replay_line).
@@ -74,7 +79,9 @@ impl<'a> Task<'a> {
     /// The command that replays exactly this run, from its saved inputs.
     pub(crate) fn named_replay_line(&self, report: &Report) -> String {
         let is_frozen = self.scenario.plan(report.seed).is_ok_and(|plan| plan.frozen().is_some());
-        text::replay_line(self.scenario.path(), RunName::of(report), if is_frozen { &[] } else { &self.planted })
+        // A frozen run takes its planted bugs from its file.
+        let planted: &[String] = if is_frozen { &[] } else { &self.planted };
+        text::replay_line(self.scenario.path(), RunName::from_report(report), planted)
     }
 }
 
@@ -90,6 +97,7 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
         .model(task.model)
         .lossless(task.lossless)
         .on_progress(watchdog::restart_account);
+
     match catch_unwind(AssertUnwindSafe(|| seedbed::run(task.system, &task.scenario, seed, options))) {
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),
@@ -98,11 +106,11 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
             RunResult::NotCopied { why: HarnessError::NotCopied(file.clone()).to_string(), file }
         }
         Ok(Err(error)) => RunResult::Broken(error.to_string()),
-        Err(payload) => RunResult::Broken(format!("the harness panicked: {}", message(payload.as_ref()))),
+        Err(payload) => RunResult::Broken(format!("the harness panicked: {}", panic_message(payload.as_ref()))),
     }
 }
 
-fn message(payload: &(dyn Any + Send)) -> &str {
+fn panic_message(payload: &(dyn Any + Send)) -> &str {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("its message is above")
 }

@@ -5,15 +5,23 @@
 
 use seedbed::check::transactions::{Cycle, Involved};
 
-use super::linearization::{Clock, TIMES, escaped, grid_line, sorted};
+use super::linearization::{AXIS_HEIGHT, BASELINE, Clock, escaped, grid_line, sorted};
 
-/// Width of a column, of the names to the left, and of the arrows to the right, in pixels.
-const COLUMN: usize = 90;
-const NAMES: usize = 130;
-const ARROWS: usize = 200;
-/// Height of a lane, of a bar, and of the times above.
-const LANE: usize = 46;
-const BAR: usize = 20;
+// All lengths are in pixels.
+const COLUMN_WIDTH: usize = 90;
+const LANE_HEIGHT: usize = 46;
+const BAR_HEIGHT: usize = 20;
+const MIN_BAR_WIDTH: usize = 6;
+/// The space for the names of the lanes, to the left of the bars.
+const NAMES_WIDTH: usize = 130;
+/// The space for the arrows, to the right of the bars.
+const ARROWS_WIDTH: usize = 200;
+/// The distance that the bend of an arrow keeps from both sides of that space.
+const ARROW_MARGIN: usize = 20;
+const ARROW_HEAD_LENGTH: usize = 10;
+/// How far from the middle of a lane an arrow starts and ends. The two differ so that the arrows do not touch.
+const ARROW_START_OFFSET: usize = 7;
+const ARROW_END_OFFSET: usize = 2;
 
 /// Renders the picture. The same transactions give the same bytes.
 pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
@@ -23,7 +31,8 @@ pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
                  cycle, and no serial order exists.";
     }
     html += "</p>\n";
-    html += &drawing(&cycle.transactions, clock);
+    html += &draw(&cycle.transactions, clock);
+
     html += "<table>\n<tr><th></th><th>client</th><th>transaction</th><th>why it comes before the next</th></tr>\n";
     for (n, Involved { client, accesses, why, .. }) in (1..).zip(&cycle.transactions) {
         let why = escaped(why.as_deref().unwrap_or_default());
@@ -38,50 +47,71 @@ pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
 
 /// Whether the anomaly is a cycle of dependencies. Other anomalies have no arrows.
 fn is_cycle(transactions: &[Involved]) -> bool {
-    transactions.iter().any(|one| one.why.is_some())
+    transactions.iter().any(|transaction| transaction.why.is_some())
 }
 
-fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
-    let moments = sorted(transactions.iter().flat_map(|one| [Some(one.invoked_ns), one.ended_ns]).flatten());
-    let x = |moment: u64| NAMES + moments.partition_point(|other| *other < moment) * COLUMN;
-    let end = NAMES + moments.len() * COLUMN;
-    let width = end + ARROWS;
-    let height = TIMES + transactions.len() * LANE;
+/// Draws the grid, the lanes and the arrows, as SVG.
+fn draw(transactions: &[Involved], clock: Clock<'_>) -> String {
+    // Each beginning and each end of a transaction has a column.
+    let beginnings = transactions.iter().map(|transaction| transaction.invoked_ns);
+    let ends = transactions.iter().filter_map(|transaction| transaction.ended_ns);
+    let moments = sorted(beginnings.chain(ends));
+    let column_x = |moment: u64| NAMES_WIDTH + moments.partition_point(|other| *other < moment) * COLUMN_WIDTH;
+    let arrows_x = NAMES_WIDTH + moments.len() * COLUMN_WIDTH;
+
+    let width = arrows_x + ARROWS_WIDTH;
+    let height = AXIS_HEIGHT + transactions.len() * LANE_HEIGHT;
     let mut svg = format!("<div class=\"scroll\">\n<svg width=\"{width}\" height=\"{height}\">\n");
-    svg.extend(moments.iter().map(|moment| grid_line(x(*moment), height, &clock(*moment))));
-    let middle = |lane: usize| TIMES + lane * LANE + LANE / 2;
-    for (lane, one) in transactions.iter().enumerate() {
-        let from = x(one.invoked_ns);
-        let to = one.ended_ns.map_or(end, x);
-        let y = middle(lane);
-        let class = if one.ended_ns.is_some() { "placed" } else { "open" };
-        let client = escaped(&one.client);
-        let accesses = escaped(&one.accesses);
-        svg += &format!(
-            "<text class=\"lane\" x=\"4\" y=\"{}\">T{} {client}</text>\n<g><title>{accesses}</title><rect class=\"{class}\" \
-             x=\"{from}\" y=\"{}\" width=\"{}\" height=\"{BAR}\" rx=\"3\"/></g>\n",
-            y + 4,
-            lane + 1,
-            y - BAR / 2,
-            (to - from).max(6),
-        );
+    for &moment in &moments {
+        svg += &grid_line(column_x(moment), height, &clock(moment));
     }
-    let arrows = if is_cycle(transactions) { transactions.len() } else { 0 };
-    for lane in 0..arrows {
-        let next = (lane + 1) % transactions.len();
-        let from = middle(lane);
-        let to = middle(next);
-        // Arrows between distant lanes bend further out, so that they do not hide each other.
-        let bend = end + 20 + ((ARROWS - 40) * lane.abs_diff(next) / transactions.len()).max(20);
-        // Incoming and outgoing arrows meet a bar at different heights.
-        let (from, to) = if next > lane { (from + 7, to - 2) } else { (from - 7, to + 2) };
-        svg += &format!(
-            "<path class=\"arrow\" d=\"M{end} {from} C{bend} {from} {bend} {to} {} {to}\"/>\
-             <path class=\"head\" d=\"M{end} {to} l10 -5 v10 z\"/>\n",
-            end + 10
-        );
+    for (lane, transaction) in transactions.iter().enumerate() {
+        let left = column_x(transaction.invoked_ns);
+        let right = transaction.ended_ns.map_or(arrows_x, column_x);
+        svg += &draw_lane(lane, transaction, left, right);
+    }
+    if is_cycle(transactions) {
+        for lane in 0..transactions.len() {
+            svg += &draw_arrow(lane, transactions.len(), arrows_x);
+        }
     }
     svg + "</svg>\n</div>\n"
+}
+
+/// Draws the name of a transaction, and its bar from `left` to `right`.
+fn draw_lane(lane: usize, transaction: &Involved, left: usize, right: usize) -> String {
+    let name = format!("T{} {}", lane + 1, escaped(&transaction.client));
+    let name_y = lane_middle(lane) + BASELINE;
+    let tooltip = escaped(&transaction.accesses);
+    let class = if transaction.ended_ns.is_some() { "placed" } else { "open" };
+    let top = lane_middle(lane) - BAR_HEIGHT / 2;
+    let width = (right - left).max(MIN_BAR_WIDTH);
+    format!(
+        "<text class=\"lane\" x=\"4\" y=\"{name_y}\">{name}</text>\n<g><title>{tooltip}</title>\
+         <rect class=\"{class}\" x=\"{left}\" y=\"{top}\" width=\"{width}\" height=\"{BAR_HEIGHT}\" rx=\"3\"/></g>\n"
+    )
+}
+
+/// Draws a curved arrow from a lane to the next, or from the last lane to the first. It starts and ends at `x`.
+fn draw_arrow(lane: usize, lane_count: usize, x: usize) -> String {
+    let next = (lane + 1) % lane_count;
+    let points_down = next > lane;
+    let from_y =
+        if points_down { lane_middle(lane) + ARROW_START_OFFSET } else { lane_middle(lane) - ARROW_START_OFFSET };
+    let to_y = if points_down { lane_middle(next) - ARROW_END_OFFSET } else { lane_middle(next) + ARROW_END_OFFSET };
+
+    // Arrows between distant lanes bend further out, so that they do not hide each other.
+    let bend = (ARROWS_WIDTH - 2 * ARROW_MARGIN) * lane.abs_diff(next) / lane_count;
+    let bend_x = x + ARROW_MARGIN + bend.max(ARROW_MARGIN);
+    let head_x = x + ARROW_HEAD_LENGTH;
+    format!(
+        "<path class=\"arrow\" d=\"M{x} {from_y} C{bend_x} {from_y} {bend_x} {to_y} {head_x} {to_y}\"/>\
+         <path class=\"head\" d=\"M{x} {to_y} l{ARROW_HEAD_LENGTH} -5 v10 z\"/>\n"
+    )
+}
+
+fn lane_middle(lane: usize) -> usize {
+    AXIS_HEIGHT + lane * LANE_HEIGHT + LANE_HEIGHT / 2
 }
 
 #[cfg(test)]
@@ -93,6 +123,7 @@ mod tests {
 
     #[test]
     fn transactions_are_drawn_with_an_arrow_for_each_reason() {
+        // Write skew: two concurrent transactions each find one list empty, and append to the other.
         let transaction = |process, invoked, key, other| Transaction {
             process,
             invoked,
@@ -111,6 +142,7 @@ mod tests {
             ],
             status: Status::Committed { at: 95 },
         };
+
         let report = check(&[transaction(1, 0, 1, 2), transaction(2, 10, 2, 1), last], 1_000);
         let page = html(&report.anomalies[0].cycle, &virtual_time);
         let count = |text| page.matches(text).count();

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use seedbed::Addr;
 use seedbed::history::Line;
 use seedbed::trace::{Data, Kind, Message, Payload, Record};
 
@@ -32,95 +33,122 @@ impl RequestOrReply<'_> {
     }
 }
 
-/// The records of an operation's client, from the invocation to the completion.
-pub(super) fn during<'a>(run: &'a Recording, line: &'a Line) -> impl Iterator<Item = (usize, &'a Record)> {
-    let first = run.records.partition_point(|record| record.at_ns < line.invoked_ns);
-    let records = run.records.iter().enumerate().skip(first);
-    let in_time = records.take_while(|(_, record)| line.ended_ns.is_none_or(|ended| record.at_ns <= ended));
-    let of_client = in_time.filter(|(_, record)| record.node.as_deref() == Some(&*line.node));
-    // The previous operation may end at the time of the invocation, and the next may begin at that of the completion.
-    let mut has_ended = false;
-    of_client.skip_while(move |(_, record)| !is_invocation(record)).take_while(move |(_, record)| {
-        let is_end = record.kind == Kind::Op && !is_invocation(record) && Some(record.at_ns) == line.ended_ns;
-        // Stop after the completion, which is still included.
-        let is_included = !has_ended;
-        has_ended = is_end;
-        is_included
-    })
+/// The records of an operation's client with their events, from the invocation to the completion.
+pub(super) fn client_records<'a>(run: &'a Recording, operation: &Line) -> Vec<(usize, &'a Record)> {
+    let first = run.records.partition_point(|record| record.at_ns < operation.invoked_ns);
+    let mut records = Vec::new();
+    for (event, record) in run.records.iter().enumerate().skip(first) {
+        if operation.ended_ns.is_some_and(|ended_ns| record.at_ns > ended_ns) {
+            break;
+        }
+        // The previous operation may end in the nanosecond in which this one is invoked.
+        let has_begun = !records.is_empty() || is_invocation(record);
+        if !has_begun || record.node.as_ref() != Some(&operation.node) {
+            continue;
+        }
+        records.push((event, record));
+
+        // Likewise, the next operation may begin in the nanosecond in which this one completes.
+        let is_completion = record.kind == Kind::Op && !is_invocation(record);
+        if is_completion && Some(record.at_ns) == operation.ended_ns {
+            break;
+        }
+    }
+    records
 }
 
 /// The requests and replies of an operation, in order. They come from the client's notes if it has made any, and
 /// otherwise from its TCP segments.
-pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<RequestOrReply<'a>> {
-    let mut notes: Vec<RequestOrReply<'a>> = Vec::new();
-    // Consecutive segments in one direction and with the same server form one piece.
-    let mut pieces: Vec<RequestOrReply<'a>> = Vec::new();
-    let mut seen = BTreeSet::new();
-    for (event, record) in during(run, line) {
+pub(super) fn requests_and_replies<'a>(run: &'a Recording, operation: &Line) -> Vec<RequestOrReply<'a>> {
+    let mut collector = Collector::default();
+    for (event, record) in client_records(run, operation) {
         match &record.payload {
-            Payload::Request { to, text } => {
-                notes.push(RequestOrReply {
-                    event,
-                    is_request: true,
-                    server: to.as_deref(),
-                    text: text.clone(),
-                    segment: None,
-                });
-            }
-            Payload::Reply { text } => {
-                let request = notes.last();
-                let is_reply =
-                    |piece: &&RequestOrReply<'_>| !piece.is_request && request.is_none_or(|it| it.event < piece.event);
-                let piece = pieces.last().filter(is_reply);
-                let server = request.and_then(|request| request.server).or(piece.and_then(|piece| piece.server));
-                notes.push(RequestOrReply {
-                    event,
-                    is_request: false,
-                    server,
-                    text: text.clone(),
-                    segment: piece.map(|it| it.event),
-                });
-            }
-            Payload::Message(message) if record.kind != Kind::Drop => {
-                let (Some(segment), Some(text)) = (message.segment, excerpt(message)) else { continue };
-                let is_request = record.kind == Kind::Send;
-                let peer = if is_request { message.to } else { message.from };
-                let server = Some(&*run.nodes[peer.node.index()]);
-                let position = (message.from, message.to, segment.seq);
-                let continues =
-                    pieces.last().is_some_and(|last| (last.is_request, last.server) == (is_request, server));
-                // The first segment that is sent after the note of a request carries that request.
-                if is_request
-                    && let Some(note) = notes.last_mut()
-                    && note.is_request
-                {
-                    note.segment = note.segment.or(Some(event));
-                    note.server = note.server.or(server);
-                }
-                // Skip retransmissions.
-                if !seen.insert(position) {
-                    continue;
-                }
-                match pieces.last_mut() {
-                    Some(last) if continues => extend(&mut last.text, text),
-                    _ => pieces.push(RequestOrReply {
-                        event,
-                        is_request,
-                        server,
-                        text: text.to_owned(),
-                        segment: Some(event),
-                    }),
-                }
-            }
+            Payload::Request { to, text } => collector.add_request_note(event, to.as_deref(), text),
+            Payload::Reply { text } => collector.add_reply_note(event, text),
+            Payload::Message(message) if record.kind != Kind::Drop => collector.add_segment(run, event, message),
             _ => {}
         }
     }
-    if notes.is_empty() { pieces } else { notes }
+    if collector.from_notes.is_empty() { collector.from_segments } else { collector.from_notes }
+}
+
+/// Collects requests and replies from both sources, and links each note to the segment that has carried it.
+#[derive(Default)]
+struct Collector<'a> {
+    from_notes: Vec<RequestOrReply<'a>>,
+    from_segments: Vec<RequestOrReply<'a>>,
+    seen_segments: BTreeSet<SegmentId>,
+}
+
+/// Identifies a TCP segment together with its retransmissions.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SegmentId {
+    from: Addr,
+    to: Addr,
+    seq: u32,
+}
+
+impl<'a> Collector<'a> {
+    fn add_request_note(&mut self, event: usize, server: Option<&'a str>, text: &str) {
+        self.from_notes.push(RequestOrReply { event, is_request: true, server, text: text.to_owned(), segment: None });
+    }
+
+    fn add_reply_note(&mut self, event: usize, text: &str) {
+        let request = self.from_notes.last();
+        let server = request.and_then(|request| request.server);
+        let mut reply = RequestOrReply { event, is_request: false, server, text: text.to_owned(), segment: None };
+
+        // The last segments have carried this reply if they have arrived since the request.
+        if let Some(last) = self.from_segments.last()
+            && !last.is_request
+            && request.is_none_or(|request| request.event < last.event)
+        {
+            reply.segment = Some(last.event);
+            reply.server = reply.server.or(last.server);
+        }
+        self.from_notes.push(reply);
+    }
+
+    /// Adds a message that the client has sent or received, if it is a TCP segment with data.
+    fn add_segment(&mut self, run: &'a Recording, event: usize, message: &Message) {
+        let Some(segment) = message.segment else { return };
+        let Some(text) = excerpt(message) else { return };
+        let is_request = run.records[event].kind == Kind::Send;
+        let peer = if is_request { message.to } else { message.from };
+        let server = Some(run.nodes[peer.node.index()].as_str());
+
+        // The first segment that is sent after the note of a request carries that request.
+        if is_request
+            && let Some(note) = self.from_notes.last_mut()
+            && note.is_request
+        {
+            note.segment = note.segment.or(Some(event));
+            note.server = note.server.or(server);
+        }
+
+        let is_new = self.seen_segments.insert(SegmentId { from: message.from, to: message.to, seq: segment.seq });
+        if !is_new {
+            return;
+        }
+        // Consecutive segments in one direction and with the same server form one request or reply.
+        match self.from_segments.last_mut() {
+            Some(last) if last.is_request == is_request && last.server == server => {
+                append_excerpt(&mut last.text, text)
+            }
+            _ => self.from_segments.push(RequestOrReply {
+                event,
+                is_request,
+                server,
+                text: text.to_owned(),
+                segment: Some(event),
+            }),
+        }
+    }
 }
 
 /// Appends a quoted excerpt to the previous one, since a program may write a request in many small pieces. Nothing is
 /// appended if the previous excerpt was truncated, and so does not end with a quote, or if it is long enough already.
-fn extend(text: &mut String, next: &str) {
+fn append_excerpt(text: &mut String, next: &str) {
     if text.len() < MAX_JOINED && text.ends_with('"') {
         text.pop();
         text.push_str(next.strip_prefix('"').unwrap_or(next));
@@ -128,13 +156,18 @@ fn extend(text: &mut String, next: &str) {
 }
 
 /// The server that has replied last to an operation.
-pub(super) fn server<'a>(run: &'a Recording, line: &'a Line) -> Option<&'a str> {
-    if let Some(reply) = of(run, line).into_iter().rfind(|said| !said.is_request) {
+pub(super) fn replying_server<'a>(run: &'a Recording, operation: &Line) -> Option<&'a str> {
+    if let Some(reply) = requests_and_replies(run, operation).into_iter().rfind(|message| !message.is_request) {
         return reply.server;
     }
-    let arrivals = during(run, line).filter(|(_, record)| record.kind == Kind::Recv);
-    let datagram = arrivals.filter_map(|(_, record)| record.message().filter(|it| it.segment.is_none())).last()?;
-    Some(&run.nodes[datagram.from.node.index()])
+    // Without notes and without TCP, the reply is the last datagram that the client has received.
+    for (_, record) in client_records(run, operation).into_iter().rev() {
+        let Some(message) = record.message() else { continue };
+        if record.kind == Kind::Recv && message.segment.is_none() {
+            return Some(&run.nodes[message.from.node.index()]);
+        }
+    }
+    None
 }
 
 /// Whether a message only opens, closes or acknowledges on a connection.
@@ -144,8 +177,9 @@ pub(super) fn is_control(message: &Message) -> bool {
 
 /// The first bytes of a segment, in quotes. `None` for a segment without data, and for any other message.
 pub(super) fn excerpt(message: &Message) -> Option<&str> {
-    match message.segment.and(message.data.as_deref())?.parts().first()? {
-        (_, Data::Verbatim(text)) => Some(text),
+    let data = message.data.as_deref()?;
+    match data.parts().first() {
+        Some((_, Data::Verbatim(text))) if message.segment.is_some() => Some(text),
         _ => None,
     }
 }

@@ -10,17 +10,27 @@ use seedbed::Stamp;
 use seedbed::check::linearizable::{Explanation, Step};
 
 /// Width of a column, and of the names to the left, in pixels.
-const COLUMN: usize = 30;
-const NAMES: usize = 90;
+const COLUMN_WIDTH: usize = 30;
+const NAMES_WIDTH: usize = 90;
 /// Height of a lane, and of the times above.
-const LANE: usize = 44;
-pub(super) const TIMES: usize = 24;
+const LANE_HEIGHT: usize = 44;
+pub(super) const AXIS_HEIGHT: usize = 24;
 /// Height of a bar.
-const BAR: usize = 22;
+const BAR_HEIGHT: usize = 22;
 /// The approximate width of a letter.
-const LETTER: usize = 7;
+const LETTER_WIDTH: usize = 7;
+/// The width of the shortest bar, and the preferred distance between two points.
+const MIN_WIDTH: usize = COLUMN_WIDTH / 3;
+/// The space between the ends of a bar and its label.
+const PADDING: usize = 5;
+/// The least distance of a point from the beginning of its bar.
+const POINT_INSET: usize = 4;
+/// How far the baseline of a text lies below the line on which the text is centred.
+pub(super) const BASELINE: usize = 4;
+/// The same for the smaller number within a point.
+const NUMBER_BASELINE: usize = 3;
 /// The number of columns between two time labels.
-const LABELLED: usize = 4;
+const COLUMNS_PER_LABEL: usize = 4;
 
 /// Formats a time: as virtual time for a run, or as a line number for a history file.
 pub(crate) type Clock<'a> = &'a dyn Fn(u64) -> String;
@@ -50,63 +60,121 @@ pub(crate) fn html(explanation: &Explanation, clock: Clock<'_>) -> String {
     html += "</p>\n<p>Each lane is a process, and each bar is an operation from invocation to completion. Dashed \
              operations had not completed, and are assumed to have taken effect. Numbered points are linearization \
              points. Time is not to scale: each invocation and response has its own column.</p>\n";
-    html += &drawing(&explanation.operations, clock);
+    html += &draw(&explanation.operations, clock);
     html + &table(explanation, clock)
 }
 
-/// The lanes with their bars.
-fn drawing(operations: &[Step], clock: Clock<'_>) -> String {
-    let moments = sorted(operations.iter().flat_map(|step| [Some(step.invoked_ns), step.ended_ns]).flatten());
-    let processes = sorted(operations.iter().map(|step| step.process));
-    let column = |moment: u64| moments.partition_point(|other| *other < moment);
-    let width = NAMES + (moments.len() + 2) * COLUMN;
-    let height = TIMES + processes.len() * LANE;
+/// The columns and lanes of the picture.
+struct Layout {
+    /// The time of each column, ascending.
+    moments: Vec<u64>,
+    /// The process of each lane, ascending.
+    processes: Vec<u32>,
+}
 
-    let mut svg = format!("<div class=\"scroll\">\n<svg width=\"{width}\" height=\"{height}\">\n");
-    for (place, moment) in moments.iter().enumerate().step_by(LABELLED) {
-        svg += &grid_line(NAMES + place * COLUMN, height, &clock(*moment));
-    }
-    for (lane, process) in processes.iter().enumerate() {
-        let y = TIMES + lane * LANE + LANE / 2;
-        let client = operations.iter().find(|step| step.process == *process).map_or("", |step| &step.client);
-        let client = escaped(&fitting(client, NAMES / LETTER));
-        svg += &format!("<text class=\"lane\" x=\"4\" y=\"{}\">{client}</text>\n", y + 4);
-    }
+/// The position of an operation's bar, in pixels.
+struct Bar {
+    left: usize,
+    right: usize,
+    top: usize,
+}
 
-    // Each operation takes effect as early as possible: after its invocation and after its predecessor.
-    let mut earliest = 0;
-    let mut points = String::new();
-    for step in operations {
-        let lane = processes.partition_point(|process| *process < step.process);
-        let y = TIMES + lane * LANE + (LANE - BAR) / 2;
-        let from = NAMES + column(step.invoked_ns) * COLUMN;
-        let to =
-            step.ended_ns.map_or(width - COLUMN / 2, |ended| NAMES + column(ended) * COLUMN).max(from + COLUMN / 3);
-        let class = match (step.place, step.ended_ns) {
-            (None, _) => "stuck",
-            (Some(_), None) => "open",
-            (Some(_), Some(_)) => "placed",
-        };
-        let wide = to - from;
-        let text = escaped(&fitting(&words(step), wide.saturating_sub(10) / LETTER));
-        svg += &format!(
-            "<g><title>{}</title><rect class=\"{class}\" x=\"{from}\" y=\"{y}\" width=\"{wide}\" height=\"{BAR}\" rx=\"3\"/>\
-             <text class=\"op\" x=\"{}\" y=\"{}\">{text}</text></g>\n",
-            escaped(&hover(step, clock)),
-            from + 5,
-            y + 15,
-        );
-        if let Some(place) = step.place {
-            earliest = (earliest + COLUMN / 3).max(from + 4).min(to);
-            points += &format!(
-                "<circle class=\"point\" cx=\"{earliest}\" cy=\"{0}\" r=\"8\"/>\
-                 <text class=\"number\" x=\"{earliest}\" y=\"{1}\">{place}</text>\n",
-                y + BAR,
-                y + BAR + 3,
-            );
+impl Layout {
+    fn new(operations: &[Step]) -> Layout {
+        let invocations = operations.iter().map(|step| step.invoked_ns);
+        let completions = operations.iter().filter_map(|step| step.ended_ns);
+        Layout {
+            moments: sorted(invocations.chain(completions)),
+            processes: sorted(operations.iter().map(|step| step.process)),
         }
     }
-    svg + &points + "</svg>\n</div>\n"
+
+    /// The width of the picture, with two spare columns for the operations that have not completed.
+    fn width(&self) -> usize {
+        NAMES_WIDTH + (self.moments.len() + 2) * COLUMN_WIDTH
+    }
+
+    fn height(&self) -> usize {
+        AXIS_HEIGHT + self.processes.len() * LANE_HEIGHT
+    }
+
+    fn column_x(&self, moment: u64) -> usize {
+        let column = self.moments.partition_point(|other| *other < moment);
+        NAMES_WIDTH + column * COLUMN_WIDTH
+    }
+
+    fn lane_middle(&self, process: u32) -> usize {
+        let lane = self.processes.partition_point(|other| *other < process);
+        AXIS_HEIGHT + lane * LANE_HEIGHT + LANE_HEIGHT / 2
+    }
+
+    fn bar(&self, step: &Step) -> Bar {
+        let left = self.column_x(step.invoked_ns);
+        let right = match step.ended_ns {
+            Some(ended_ns) => self.column_x(ended_ns),
+            None => self.width() - COLUMN_WIDTH / 2,
+        };
+        Bar { left, right: right.max(left + MIN_WIDTH), top: self.lane_middle(step.process) - BAR_HEIGHT / 2 }
+    }
+}
+
+/// Draws the grid, the names of the lanes, the bars and the points, as SVG.
+fn draw(operations: &[Step], clock: Clock<'_>) -> String {
+    let layout = Layout::new(operations);
+    let width = layout.width();
+    let height = layout.height();
+    let mut svg = format!("<div class=\"scroll\">\n<svg width=\"{width}\" height=\"{height}\">\n");
+
+    for &moment in layout.moments.iter().step_by(COLUMNS_PER_LABEL) {
+        svg += &grid_line(layout.column_x(moment), height, &clock(moment));
+    }
+    for &process in &layout.processes {
+        let client = operations.iter().find(|step| step.process == process).map_or("", |step| &step.client);
+        let client = escaped(&truncate(client, NAMES_WIDTH / LETTER_WIDTH));
+        let y = layout.lane_middle(process) + BASELINE;
+        svg += &format!("<text class=\"lane\" x=\"4\" y=\"{y}\">{client}</text>\n");
+    }
+    for step in operations {
+        svg += &draw_bar(step, layout.bar(step), clock);
+    }
+    svg += &draw_points(operations, &layout);
+    svg + "</svg>\n</div>\n"
+}
+
+fn draw_bar(step: &Step, Bar { left, right, top }: Bar, clock: Clock<'_>) -> String {
+    let class = match (step.place, step.ended_ns) {
+        (None, _) => "stuck",
+        (Some(_), None) => "open",
+        (Some(_), Some(_)) => "placed",
+    };
+    let width = right - left;
+    let tooltip = escaped(&tooltip(step, clock));
+    let letters = width.saturating_sub(2 * PADDING) / LETTER_WIDTH;
+    let text = escaped(&truncate(&label(step), letters));
+    let text_x = left + PADDING;
+    let text_y = top + BAR_HEIGHT / 2 + BASELINE;
+    format!(
+        "<g><title>{tooltip}</title>\
+         <rect class=\"{class}\" x=\"{left}\" y=\"{top}\" width=\"{width}\" height=\"{BAR_HEIGHT}\" rx=\"3\"/>\
+         <text class=\"op\" x=\"{text_x}\" y=\"{text_y}\">{text}</text></g>\n"
+    )
+}
+
+/// Draws a numbered linearization point on the lower edge of each bar that is part of the legal order.
+fn draw_points(operations: &[Step], layout: &Layout) -> String {
+    let mut svg = String::new();
+    let mut previous_x = 0;
+    for step in operations {
+        let Some(place) = step.place else { continue };
+        let bar = layout.bar(step);
+        // Each operation takes effect as early as possible: after its invocation and after its predecessor.
+        let x = usize::max(bar.left + POINT_INSET, previous_x + MIN_WIDTH).min(bar.right);
+        let y = bar.top + BAR_HEIGHT;
+        svg += &format!("<circle class=\"point\" cx=\"{x}\" cy=\"{y}\" r=\"8\"/>");
+        svg += &format!("<text class=\"number\" x=\"{x}\" y=\"{}\">{place}</text>\n", y + NUMBER_BASELINE);
+        previous_x = x;
+    }
+    svg
 }
 
 /// The distinct values, in ascending order.
@@ -116,10 +184,11 @@ pub(super) fn sorted<T: Ord>(values: impl Iterator<Item = T>) -> Vec<T> {
 
 /// A vertical line with its time above it.
 pub(super) fn grid_line(x: usize, height: usize, time: &str) -> String {
-    let line = format!("<line class=\"grid\" x1=\"{x}\" y1=\"{TIMES}\" x2=\"{x}\" y2=\"{height}\"/>");
+    let line = format!("<line class=\"grid\" x1=\"{x}\" y1=\"{AXIS_HEIGHT}\" x2=\"{x}\" y2=\"{height}\"/>");
     format!("{line}\n<text class=\"time\" x=\"{x}\" y=\"14\">{time}</text>\n")
 }
 
+/// Renders a row for each operation, with the state after it or the reason why it has no place.
 fn table(explanation: &Explanation, clock: Clock<'_>) -> String {
     let mut rows =
         "<table>\n<tr><th></th><th>client</th><th>operation</th><th>time</th><th>state after it</th></tr>\n".to_owned();
@@ -130,11 +199,11 @@ fn table(explanation: &Explanation, clock: Clock<'_>) -> String {
             Some(state) => escaped(state),
             None => escaped(&why_not_placed(step)),
         };
-        let words = escaped(&words(step));
+        let label = escaped(&label(step));
         let client = escaped(&step.client);
-        let when = when(step, clock);
+        let interval = interval(step, clock);
         rows += &format!(
-            "<tr class=\"{class}\"><td>{place}</td><td>{client}</td><td>{words}</td><td>{when}</td>\
+            "<tr class=\"{class}\"><td>{place}</td><td>{client}</td><td>{label}</td><td>{interval}</td>\
              <td>{state}</td></tr>\n"
         );
     }
@@ -142,12 +211,12 @@ fn table(explanation: &Explanation, clock: Clock<'_>) -> String {
 }
 
 /// The input and the output of an operation.
-fn words(step: &Step) -> String {
+fn label(step: &Step) -> String {
     let Step { input, output, .. } = step;
     output.as_ref().map_or(input.clone(), |output| format!("{input} -> {output}"))
 }
 
-fn when(step: &Step, clock: Clock<'_>) -> String {
+fn interval(step: &Step, clock: Clock<'_>) -> String {
     let ended = step.ended_ns.map_or("open".to_owned(), clock);
     format!("{} .. {ended}", clock(step.invoked_ns))
 }
@@ -157,16 +226,16 @@ fn why_not_placed(step: &Step) -> String {
     [step.why.as_deref(), step.needs.as_deref()].into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
-fn hover(step: &Step, clock: Clock<'_>) -> String {
+fn tooltip(step: &Step, clock: Clock<'_>) -> String {
     let what = match &step.state {
         Some(state) => format!("state after it: {state}"),
         None => why_not_placed(step),
     };
-    format!("{} {}\n{}\n{what}", step.client, words(step), when(step, clock))
+    format!("{} {}\n{}\n{what}", step.client, label(step), interval(step, clock))
 }
 
 /// Truncates a text to `letters` characters.
-fn fitting(text: &str, letters: usize) -> String {
+fn truncate(text: &str, letters: usize) -> String {
     if text.chars().count() <= letters {
         return text.to_owned();
     }
@@ -199,6 +268,7 @@ mod tests {
 
     use super::*;
 
+    /// Explains a stale read of "a", which follows a read of `value`. A completion time of 0 means no completion.
     fn explanation(value: &str) -> Explanation {
         let operation = |process, op, invoked, at, ret| {
             let outcome = if at == 0 { Outcome::Unknown } else { Outcome::Ok { at, ret } };
@@ -228,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_values_contain_is_shown_and_does_nothing() {
+    fn markup_in_values_is_escaped() {
         let page = html(&explanation("</svg><script>alert('x')</script>\u{7}&"), &virtual_time);
         assert!(!page.contains("<script>") && page.contains("&lt;script&gt;"), "{page}");
         assert_eq!(page.matches("</svg>").count(), 1);
@@ -237,10 +307,9 @@ mod tests {
 
     #[test]
     fn a_text_is_cut_where_its_bar_ends() {
-        assert_eq!(
-            (fitting("get(k)", 6), fitting("get(k)", 4), fitting("get(k)", 0)),
-            ("get(k)".into(), "get…".into(), "".into())
-        );
+        assert_eq!(truncate("get(k)", 6), "get(k)");
+        assert_eq!(truncate("get(k)", 4), "get…");
+        assert_eq!(truncate("get(k)", 0), "");
     }
 
     #[test]

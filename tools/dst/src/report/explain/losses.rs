@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use check::sort;
 use seedbed::Stamp;
+use seedbed::history::Line;
 use seedbed::trace::{Payload, Unsynced};
 
 use super::damage::Damage;
@@ -20,41 +21,63 @@ pub(super) struct Crash<'a> {
     pub at_ns: u64,
     /// The event that summarises the losses. The events of the losses follow it directly.
     pub summary: usize,
-    /// The losses with their events; never empty. Files that were last written during the missed write (see [`Damage`])
+    /// The losses; never empty. Files that were last written during the missed write (see [`Damage`])
     /// come first. Apart from that, the largest losses come first.
-    pub losses: Vec<(usize, &'a Unsynced)>,
+    pub losses: Vec<Loss<'a>>,
+}
+
+/// The unsynced data of one file, or one unsynced change to a directory, that a crash has discarded.
+pub(super) struct Loss<'a> {
+    pub event: usize,
+    unsynced: &'a Unsynced,
 }
 
 /// The crashes of a run that have lost something, in order.
-pub(super) fn of(run: &Recording) -> Vec<Crash<'_>> {
+pub(super) fn crashes(run: &Recording) -> Vec<Crash<'_>> {
     let mut crashes: Vec<Crash<'_>> = Vec::new();
     for (event, record) in run.records.iter().enumerate() {
-        let Payload::Unsynced(lost) = &record.payload else { continue };
+        let Payload::Unsynced(unsynced) = &record.payload else { continue };
+        let loss = Loss { event, unsynced };
         match crashes.last_mut() {
-            Some(crash) if crash.summary + crash.losses.len() + 1 == event => crash.losses.push((event, lost)),
+            // The losses of one crash are consecutive events.
+            Some(crash) if crash.summary + crash.losses.len() + 1 == event => crash.losses.push(loss),
             _ => crashes.push(Crash {
                 node: record.node.as_deref().unwrap_or_default(),
                 at_ns: record.at_ns,
                 summary: event.saturating_sub(1),
-                losses: vec![(event, lost)],
+                losses: vec![loss],
             }),
         }
     }
-    let write = Damage::of(run).and_then(|damage| run.report.history.as_ref()?.get(damage.nearest));
-    let is_of_write = |at: u64| write.is_some_and(|write| write.invoked_ns <= at && Some(at) <= write.ended_ns);
+
+    let history = run.report.history.as_deref().unwrap_or_default();
+    let missed_write = Damage::find(run).map(|damage| &history[damage.main_write]);
     for crash in &mut crashes {
-        sort::by_key(&mut crash.losses, |(_, lost)| match lost {
-            Unsynced::Data { bytes, written_ns, .. } => Reverse((is_of_write(*written_ns), *bytes)),
-            Unsynced::Name { .. } => Reverse((false, 0)),
-        });
+        sort::by_key(&mut crash.losses, |loss| Reverse((loss.was_written_during(missed_write), loss.bytes())));
     }
     crashes
+}
+
+impl Loss<'_> {
+    /// Whether this is data that was last written between the invocation and the completion of an operation.
+    fn was_written_during(&self, operation: Option<&Line>) -> bool {
+        let Some(operation) = operation else { return false };
+        let Unsynced::Data { written_ns, .. } = self.unsynced else { return false };
+        operation.ended_ns.is_some_and(|ended_ns| (operation.invoked_ns..=ended_ns).contains(written_ns))
+    }
+
+    fn bytes(&self) -> u64 {
+        match self.unsynced {
+            Unsynced::Data { bytes, .. } => *bytes,
+            Unsynced::Name { .. } => 0,
+        }
+    }
 }
 
 impl Crash<'_> {
     /// A few words for the node's lane: `lost 37 bytes of /log, and 2 more`.
     pub(super) fn caption(&self) -> String {
-        let first = match self.losses[0].1 {
+        let first = match self.losses[0].unsynced {
             Unsynced::Data { path, bytes, .. } => format!("{} of {path}", text::count(*bytes, "unsynced byte")),
             Unsynced::Name { operation, paths, .. } => format!("the unsynced {operation} of {}", paths.join(", ")),
         };
@@ -65,13 +88,13 @@ impl Crash<'_> {
     }
 }
 
-/// A list of all losses; each line leads to its event. Empty if there are none.
+/// Renders all losses as lists in which a click selects the event. Returns an empty string if there are none.
 pub(super) fn html(run: &Recording) -> String {
     let mut html = String::new();
-    for Crash { node, at_ns, losses, .. } in of(run) {
+    for Crash { node, at_ns, losses, .. } in crashes(run) {
         html += &format!("<ol><li class=\"head\">{} loses power at {}</li>", escaped(node), Stamp(at_ns));
-        for (event, lost) in losses.iter().take(MAX_LISTED) {
-            html += &format!("<li data-event=\"{event}\"><span>{}</span></li>", escaped(&lost.to_string()));
+        for Loss { event, unsynced } in losses.iter().take(MAX_LISTED) {
+            html += &format!("<li data-event=\"{event}\"><span>{}</span></li>", escaped(&unsynced.to_string()));
         }
         if losses.len() > MAX_LISTED {
             html += &format!("<li>and {} more</li>", losses.len() - MAX_LISTED);

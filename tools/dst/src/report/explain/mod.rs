@@ -1,4 +1,4 @@
-//! What happened in a run, as a page for a browser or as a story for a terminal.
+//! What happened in a run, as a page for a browser or as a narrative for a terminal.
 //!
 //! | file | contents |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | `spans` | faults, crashes and roles, from their beginnings to their ends |
 //! | `linearization` | the picture of a history that is not linearizable |
 //! | `cycle` | the picture of transactions that are not isolated |
-//! | `story` | the few events that explain a failure, in sentences |
+//! | `narrative` | the few events that explain a failure, in sentences |
 
 mod cycle;
 mod damage;
@@ -20,8 +20,8 @@ mod exchange;
 mod labels;
 pub(crate) mod linearization;
 mod losses;
+pub(crate) mod narrative;
 mod output;
 mod pack;
 pub(crate) mod page;
 pub(crate) mod spans;
-pub(crate) mod story;

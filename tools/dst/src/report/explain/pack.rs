@@ -8,22 +8,26 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use seedbed::history::{Ended, Line};
-use seedbed::trace::{Kind, Payload};
+use seedbed::history::Ended;
+use seedbed::trace::{Kind, Message, Payload, Record};
 use serde::Serialize;
 
 use super::damage::Damage;
+use super::narrative::opening::Opening;
+use super::narrative::times::with_short_durations;
 use super::spans::{self, Span};
-use super::story::opening::Opening;
-use super::story::times::with_short_durations;
 use super::{exchange, labels, losses};
 use crate::base::text;
 use crate::exec::recording::Recording;
+
+/// The length limit of the result of an operation.
+const MAX_OUTPUT_BYTES: usize = 500;
 
 /// The data of the page. In the columns from `at` to `message`, the i-th element belongs to the i-th event.
 #[derive(Default, Serialize)]
 struct Packed<'a> {
     nodes: &'a [String],
+    /// The names of the kinds of record.
     kinds: Vec<&'static str>,
     has_programs: bool,
     /// When the run ended.
@@ -31,12 +35,13 @@ struct Packed<'a> {
     failure: Option<FailedAt>,
     /// What the page of a failure shows first.
     opening: Option<&'a Opening>,
-    /// What crashes have lost, for the lanes.
+    /// A caption for each crash that has lost data.
     losses: Vec<Caption>,
     /// Nanoseconds since the event before.
     at: Vec<u64>,
     /// The index in `nodes`, or -1.
     node: Vec<i32>,
+    /// The index in `kinds`.
     kind: Vec<u8>,
     /// The index in `strings` of the event's text, or -1. The text of a message is in `messages`, so for a message this
     /// is only the reason why it was lost.
@@ -61,13 +66,14 @@ struct FailedAt {
     causes: usize,
 }
 
+/// A text that is drawn beside an event.
 #[derive(Serialize)]
 struct Caption {
     event: usize,
     text: String,
 }
 
-/// Columns of messages.
+/// The messages, with a column for each field. Nodes are indices in `nodes`, and texts are indices in `strings`.
 #[derive(Default, Serialize)]
 struct Messages {
     number: Vec<u64>,
@@ -103,115 +109,216 @@ struct Op {
 /// A table of interned strings.
 #[derive(Default)]
 struct Strings<'a> {
-    places: BTreeMap<&'a str, i64>,
+    indices: BTreeMap<&'a str, i64>,
     all: Vec<&'a str>,
 }
 
 impl<'a> Strings<'a> {
     /// Returns the index of a string, and adds the string if it is new.
-    fn place(&mut self, text: &'a str) -> i64 {
-        *self.places.entry(text).or_insert_with(|| {
-            self.all.push(text);
-            self.all.len() as i64 - 1
-        })
+    fn intern(&mut self, text: &'a str) -> i64 {
+        if let Some(&index) = self.indices.get(text) {
+            return index;
+        }
+        let index = self.all.len() as i64;
+        self.all.push(text);
+        self.indices.insert(text, index);
+        index
+    }
+
+    /// Like [`Strings::intern`], but returns -1 for `None`.
+    fn intern_optional(&mut self, text: Option<&'a str>) -> i64 {
+        match text {
+            Some(text) => self.intern(text),
+            None => -1,
+        }
     }
 }
 
 /// Packs a run, as base64.
 pub(crate) fn pack(run: &Recording, opening: Option<&Opening>) -> std::io::Result<String> {
-    let labels = labels::of(run);
-    let damage = Damage::of(run);
-    let mut strings = Strings::default();
-    let mut packed = Packed {
+    let labels = labels::by_message(run);
+    let mut packer = Packer {
+        run,
+        labels: &labels,
+        packed: overview(run, opening),
+        strings: Strings::default(),
+        message_entries: BTreeMap::new(),
+        previous_ns: 0,
+    };
+    for (event, record) in run.records.iter().enumerate() {
+        packer.add_record(event, record);
+    }
+    let packed = Packed { strings: packer.strings.all, ..packer.packed };
+
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
+    serde_json::to_writer(&mut gzip, &packed)?;
+    gzip.flush()?;
+    let compressed = gzip.finish()?;
+    Ok(STANDARD.encode(compressed))
+}
+
+/// Fills in the fields that describe the run as a whole, and leaves the columns empty.
+fn overview<'a>(run: &'a Recording, opening: Option<&'a Opening>) -> Packed<'a> {
+    let crashes = losses::crashes(run);
+    let mut spans = spans::collect(run);
+    for span in &mut spans {
+        span.text = with_short_durations(&span.text);
+    }
+    Packed {
         nodes: &run.nodes,
         kinds: Kind::ALL.map(Kind::name).to_vec(),
         has_programs: run.has_programs(),
         end: run.report.virtual_ns,
+        failure: locate_failure(run),
         opening,
-        losses: losses::of(run).iter().map(|crash| Caption { event: crash.summary, text: crash.caption() }).collect(),
-        ops: operations(run, damage.as_ref()),
-        spans: spans::of(run).into_iter().map(|span| Span { text: with_short_durations(&span.text), ..span }).collect(),
+        losses: crashes.iter().map(|crash| Caption { event: crash.summary, text: crash.caption() }).collect(),
+        ops: operations(run),
+        spans,
         ..Packed::default()
-    };
-    if let (Some(event), Some(failure)) = (run.failed_at(), run.failure()) {
-        let causes = run.causes_of(event).into_iter().filter(|led| *led).count();
-        packed.failure = Some(FailedAt { event, at: failure.at_ns, causes });
     }
-
-    // Each field of the records is a column. Times and causes are differences, which compress better.
-    let mut last = 0;
-    let mut known = BTreeMap::new();
-    for (event, record) in run.records.iter().enumerate() {
-        packed.at.push(record.at_ns - last);
-        last = record.at_ns;
-        packed.node.push(record.node.as_deref().and_then(|name| run.node(name)).map_or(-1, |node| node as i32));
-        packed.kind.push(Kind::ALL.iter().position(|kind| *kind == record.kind).unwrap_or(0) as u8);
-        packed.causes.push(record.causes.len() as u64);
-        packed.causes.extend(record.causes.iter().map(|cause| event as u64 - cause));
-        packed.text.push(match &record.payload {
-            Payload::Message(message) => message.lost.as_deref().map_or(-1, |why| strings.place(why)),
-            Payload::Poll(task) => strings.place(&task.spawned_at),
-            _ => strings.place(&record.text),
-        });
-        packed.name.push(record.event().map_or(-1, |event| strings.place(&event.name)));
-
-        // The records of one message share its entry. Entries count from 1, and 0 stands for none.
-        packed.message.push(record.message().map_or(0, |message| {
-            *known.entry(message.number).or_insert_with(|| {
-                let Messages { number, from, to, port, name, content, label } = &mut packed.messages;
-                number.push(message.number);
-                from.push(message.from.node.index());
-                to.push(message.to.node.index());
-                port.push(message.to.port);
-                name.push(strings.place(&message.name));
-                content.push(strings.place(&message.content));
-                let words = labels.get(&message.number).unwrap_or(&message.name);
-                label.push(if run.has_programs() && exchange::is_control(message) { -1 } else { strings.place(words) });
-                number.len()
-            })
-        }));
-    }
-    packed.strings = strings.all;
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
-    serde_json::to_writer(&mut gzip, &packed)?;
-    gzip.flush()?;
-    Ok(STANDARD.encode(gzip.finish()?))
 }
 
-fn operations(run: &Recording, damage: Option<&Damage>) -> Vec<Op> {
-    let details = run.failure().and_then(|failure| failure.linearization());
-    let steps = details.map_or(&[][..], |details| &details.operations);
-    let mut invoked = BTreeMap::new();
+fn locate_failure(run: &Recording) -> Option<FailedAt> {
+    let failure = run.failure()?;
+    let event = run.failed_at()?;
+    let causes = run.causes_of(event).into_iter().filter(|is_cause| *is_cause).count();
+    Some(FailedAt { event, at: failure.at_ns, causes })
+}
+
+/// Appends the records of a run to the columns of [`Packed`].
+struct Packer<'a> {
+    run: &'a Recording,
+    /// The labels of TCP segments, by the numbers of their messages.
+    labels: &'a BTreeMap<u64, String>,
+    packed: Packed<'a>,
+    strings: Strings<'a>,
+    /// The value of the column `message` for each message so far, by the number of the message.
+    message_entries: BTreeMap<u64, usize>,
+    /// The time of the previous record.
+    previous_ns: u64,
+}
+
+impl<'a> Packer<'a> {
+    fn add_record(&mut self, event: usize, record: &'a Record) {
+        // Times and causes are stored as differences, which compress better.
+        self.packed.at.push(record.at_ns - self.previous_ns);
+        self.previous_ns = record.at_ns;
+        self.packed.causes.push(record.causes.len() as u64);
+        self.packed.causes.extend(record.causes.iter().map(|cause| event as u64 - cause));
+
+        let node = record.node.as_deref().and_then(|name| self.run.node(name));
+        self.packed.node.push(node.map_or(-1, |node| node as i32));
+        let kind = Kind::ALL.iter().position(|kind| *kind == record.kind).unwrap_or(0);
+        self.packed.kind.push(kind as u8);
+
+        let text: Option<&str> = match &record.payload {
+            Payload::Message(message) => message.lost.as_deref(),
+            Payload::Poll(task) => Some(&task.spawned_at),
+            _ => Some(&record.text),
+        };
+        self.packed.text.push(self.strings.intern_optional(text));
+        let name = record.event().map(|emitted| emitted.name.as_str());
+        self.packed.name.push(self.strings.intern_optional(name));
+
+        let entry = match record.message() {
+            Some(message) => self.intern_message(message),
+            None => 0,
+        };
+        self.packed.message.push(entry);
+    }
+
+    /// Returns the entry of a message, counted from 1. The sending and the arrival of a message share one entry.
+    fn intern_message(&mut self, message: &'a Message) -> usize {
+        if let Some(&entry) = self.message_entries.get(&message.number) {
+            return entry;
+        }
+        let label = self.label(message);
+        let columns = &mut self.packed.messages;
+        columns.number.push(message.number);
+        columns.from.push(message.from.node.index());
+        columns.to.push(message.to.node.index());
+        columns.port.push(message.to.port);
+        columns.name.push(self.strings.intern(&message.name));
+        columns.content.push(self.strings.intern(&message.content));
+        columns.label.push(self.strings.intern_optional(label));
+
+        let entry = columns.number.len();
+        self.message_entries.insert(message.number, entry);
+        entry
+    }
+
+    fn label(&self, message: &'a Message) -> Option<&'a str> {
+        if self.run.has_programs() && exchange::is_control(message) {
+            return None;
+        }
+        Some(self.labels.get(&message.number).unwrap_or(&message.name).as_str())
+    }
+}
+
+/// The operations of the clients, with what the failed check says about each.
+fn operations(run: &Recording) -> Vec<Op> {
+    let damage = Damage::find(run);
+    let placements = placements(run);
+    let cycle = match run.failure().and_then(|failure| failure.cycle()) {
+        Some(cycle) => cycle.transactions.as_slice(),
+        None => &[],
+    };
+    let mut events_by_time_and_node = BTreeMap::new();
     for (event, record) in run.records.iter().enumerate().filter(|(_, record)| record.kind == Kind::Op) {
-        invoked.entry((record.at_ns, record.node.as_deref())).or_insert(event);
+        events_by_time_and_node.entry((record.at_ns, record.node.as_deref())).or_insert(event);
     }
-    let mut points = BTreeMap::new();
-    let mut earliest = 0;
-    for step in steps {
-        // Each operation takes effect as early as possible: after its invocation and after its predecessor.
-        earliest = earliest.max(step.invoked_ns);
-        points.insert((step.process, step.invoked_ns), (step.place, earliest));
-    }
-    let cycle = run.failure().and_then(|failure| failure.cycle()).map_or(&[][..], |cycle| &cycle.transactions);
-    let op = |(op, line): (usize, &Line)| {
-        let node = run.node(&line.node)?;
-        let step = points.get(&(line.process, line.invoked_ns));
-        let is_in_cycle = cycle.iter().any(|txn| (txn.process, txn.invoked_ns) == (line.process, line.invoked_ns));
-        let answer = line.output.as_ref().map_or(String::new(), |output| format!(" → {}", text::clipped(500, output)));
-        Some(Op {
+
+    let mut ops = Vec::new();
+    for (index, line) in run.report.history.iter().flatten().enumerate() {
+        let Some(node) = run.node(&line.node) else { continue };
+        let invocation = events_by_time_and_node.get(&(line.invoked_ns, Some(line.node.as_str())));
+        let text = match &line.output {
+            Some(output) => format!("{} → {}", line.input, text::clipped(MAX_OUTPUT_BYTES, output)),
+            None => line.input.clone(),
+        };
+
+        let placement = placements.get(&(line.process, line.invoked_ns));
+        let is_illegal = placement.is_some_and(|placement| placement.place.is_none());
+        let is_in_cycle = cycle.iter().any(|txn| txn.process == line.process && txn.invoked_ns == line.invoked_ns);
+        let misses_write = damage.as_ref().is_some_and(|damage| damage.missed_by == index);
+        let fate = match &damage {
+            Some(damage) if damage.writes.binary_search(&index).is_ok() => Some(damage.fate()),
+            _ => None,
+        };
+
+        ops.push(Op {
             node,
             from: line.invoked_ns,
             to: line.ended_ns.unwrap_or(run.report.virtual_ns),
-            text: format!("{}{answer}", line.input),
+            text,
             outcome: line.outcome,
-            blamed: is_in_cycle
-                || damage.is_some_and(|damage| damage.by == op)
-                || step.is_some_and(|(place, _)| place.is_none()),
-            fate: damage.filter(|damage| damage.writes.binary_search(&op).is_ok()).map(Damage::fate),
-            place: step.and_then(|(place, _)| *place),
-            point: step.map_or(0, |(_, point)| *point),
-            event: invoked.get(&(line.invoked_ns, Some(&*line.node))).map_or(-1, |event| *event as i64),
-        })
-    };
-    run.report.history.iter().flatten().enumerate().filter_map(op).collect()
+            blamed: is_illegal || is_in_cycle || misses_write,
+            fate,
+            place: placement.and_then(|placement| placement.place),
+            point: placement.map_or(0, |placement| placement.point_ns),
+            event: invocation.map_or(-1, |&event| event as i64),
+        });
+    }
+    ops
+}
+
+/// Where the linearizability checker has put an operation.
+struct Placement {
+    /// Its place in the longest legal order, or `None` if it does not fit.
+    place: Option<usize>,
+    /// Its linearization point.
+    point_ns: u64,
+}
+
+/// The placements of the operations in a violation of linearizability, by process and time of invocation.
+fn placements(run: &Recording) -> BTreeMap<(u32, u64), Placement> {
+    let mut placements = BTreeMap::new();
+    let Some(explanation) = run.failure().and_then(|failure| failure.linearization()) else { return placements };
+    let mut point_ns = 0;
+    for step in &explanation.operations {
+        // Each operation takes effect as early as possible: after its invocation and after its predecessor.
+        point_ns = step.invoked_ns.max(point_ns);
+        placements.insert((step.process, step.invoked_ns), Placement { place: step.place, point_ns });
+    }
+    placements
 }

@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 use seedbed::check::Details;
-use seedbed::{Outcome, Stamp};
+use seedbed::{Outcome, Report, Stamp};
 
 use super::cycle;
 use super::linearization::{self, Clock, escaped, virtual_time};
+use super::narrative::Narrative;
 use super::pack::pack;
-use super::story::Story;
 use super::{losses, output};
 use crate::base::text;
 use crate::exec::recording::Recording;
@@ -37,22 +37,24 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
         (Some(failure), Some(_)) => format!("as declared, with {} at {}", failure.signature, Stamp(failure.at_ns)),
         (None, _) => format!("{} of virtual time", Stamp(report.virtual_ns)),
     };
-    let story = Story::of(run);
-    let (tabs, panes) = panes(run, &story, likelihood);
+
+    let narrative = Narrative::new(run);
+    let tabs = tabs(run, &narrative, likelihood);
     let replay = run.command("replay");
     let title = format!("{verdict} {signature}: {} seed {}", report.scenario, report.seed);
+    let packed_run = pack(run, narrative.opening.as_ref())?;
     let values = [
         ("title", escaped(&title)),
         ("verdict", verdict.to_owned()),
         ("signature", escaped(&signature)),
         ("replay", escaped(&replay)),
-        ("tabs", tabs),
-        ("panes", panes),
+        ("tabs", render_buttons(&tabs)),
+        ("panes", render_panes(&tabs)),
         ("style", STYLE.to_owned()),
         ("script", SCRIPTS.concat()),
-        ("run", pack(run, story.opening.as_ref())?),
+        ("run", packed_run),
     ];
-    Ok(filled(PAGE, &values))
+    Ok(fill_template(PAGE, &values))
 }
 
 /// The page of a failing history in `file`: the picture of its violation, if there is one, and the verdict in words.
@@ -74,13 +76,13 @@ pub(crate) fn of_history(file: &str, check_text: &str, details: Option<&Details>
     let picture = picture.map_or(String::new(), |picture| format!("<div class=\"pane history\">{picture}</div>\n"));
     format!(
         "{}{picture}<div class=\"pane\"><pre>{}</pre></div>\n</body>\n</html>\n",
-        filled(head, &values),
+        fill_template(head, &values),
         escaped(check_text)
     )
 }
 
 /// Replaces each `{{name}}` in a template by its value. The values are not searched again, so they may contain braces.
-fn filled(template: &str, values: &[(&str, String)]) -> String {
+fn fill_template(template: &str, values: &[(&str, String)]) -> String {
     let mut page = String::with_capacity(template.len() + values.iter().map(|(_, value)| value.len()).sum::<usize>());
     let mut rest = template;
     while let Some((before, after)) = rest.split_once("{{") {
@@ -93,85 +95,101 @@ fn filled(template: &str, values: &[(&str, String)]) -> String {
     page + rest
 }
 
-/// The tab buttons and their panes.
-fn panes(run: &Recording, story: &Story, likelihood: Option<String>) -> (String, String) {
+/// A tab of the page, with its content in HTML.
+struct Tab {
+    title: &'static str,
+    content: String,
+}
+
+/// The tabs that have anything to show for a run. The page opens on the first.
+fn tabs(run: &Recording, narrative: &Narrative, likelihood: Option<String>) -> Vec<Tab> {
     let report = &run.report;
-    let mut parts: Vec<(&str, String)> = Vec::new();
+    let mut tabs = Vec::new();
     if run.failure().is_some() {
-        parts.push(("Narrative", story.html()));
+        tabs.push(Tab { title: "Narrative", content: narrative.html() });
     }
-    let mut check_text = String::new();
+    tabs.push(Tab { title: "Check", content: render_violations(report) });
+    if let Some(explanation) = report.violations().find_map(|failure| failure.linearization()) {
+        let picture = linearization::html(explanation, &virtual_time);
+        tabs.push(Tab { title: "Linearization", content: format!("<div class=\"history\">{picture}</div>") });
+    }
+    if let Some(found) = report.violations().find_map(|failure| failure.cycle()) {
+        let picture = cycle::html(found, &virtual_time);
+        tabs.push(Tab { title: "Transactions", content: format!("<div class=\"history\">{picture}</div>") });
+    }
+    if run.failure().is_some() {
+        tabs.push(Tab { title: "Likelihood", content: likelihood.unwrap_or_else(|| render_likelihood_hint(run)) });
+    }
+    tabs.push(Tab { title: "Lost data", content: losses::html(run) });
+    tabs.push(Tab { title: "Output", content: output::html(run) });
+    tabs.push(Tab { title: "Faults and draws", content: render_faults_and_draws(run) });
+
+    tabs.retain(|tab| !tab.content.is_empty());
+    tabs
+}
+
+fn render_buttons(tabs: &[Tab]) -> String {
+    let mut html = String::new();
+    for (index, Tab { title, .. }) in tabs.iter().enumerate() {
+        let is_selected = index == 0;
+        html += &format!(
+            "<button role=\"tab\" aria-selected=\"{is_selected}\" aria-controls=\"pane{index}\">{title}</button>"
+        );
+    }
+    html
+}
+
+fn render_panes(tabs: &[Tab]) -> String {
+    let mut html = String::new();
+    for (index, Tab { content, .. }) in tabs.iter().enumerate() {
+        let hidden = if index == 0 { "" } else { " hidden" };
+        html += &format!("<div class=\"pane\" id=\"pane{index}\" role=\"tabpanel\"{hidden}>{content}</div>\n");
+    }
+    html
+}
+
+/// Renders the explanation of each violation. An invariant also gets a button that filters for its events.
+fn render_violations(report: &Report) -> String {
+    let mut html = String::new();
     for failure in report.violations() {
         let at = Stamp(failure.at_ns);
         let signature = escaped(&failure.signature);
         let explanation = escaped(&failure.explanation);
-        check_text += &format!("<pre><b>{signature}</b> at {at}\n{explanation}</pre>");
+        html += &format!("<pre><b>{signature}</b> at {at}\n{explanation}</pre>");
         if !failure.subscriptions.is_empty() {
             let event_names = failure.subscriptions.join(",");
-            check_text += &format!(
+            html += &format!(
                 "<p><button data-query=\"type:{event_names}\">Show the events that this check observes</button></p>"
             );
         }
     }
-    if !check_text.is_empty() {
-        parts.push(("Check", check_text));
-    }
-    if let Some(explanation) = report.violations().find_map(|failure| failure.linearization()) {
-        parts.push((
-            "Linearization",
-            format!("<div class=\"history\">{}</div>", linearization::html(explanation, &virtual_time)),
-        ));
-    }
-    if let Some(found) = report.violations().find_map(|failure| failure.cycle()) {
-        parts.push(("Transactions", format!("<div class=\"history\">{}</div>", cycle::html(found, &virtual_time))));
-    }
-    if run.failure().is_some() {
-        let hint = || {
-            format!(
-                "<p>This command adds a chart of when the failure became inevitable:</p><pre>{} --likelihood</pre>",
-                escaped(&run.command("explain"))
-            )
-        };
-        parts.push(("Likelihood", likelihood.unwrap_or_else(hint)));
-    }
-    for (title, content) in [("Lost data", losses::html(run)), ("Output", output::html(run))] {
-        if !content.is_empty() {
-            parts.push((title, content));
-        }
-    }
-    parts.push(("Faults and draws", about(run)));
-
-    let mut tabs = String::new();
-    let mut panes = String::new();
-    for (place, (title, content)) in parts.iter().enumerate() {
-        let (selected, hidden) = if place == 0 { ("true", "") } else { ("false", " hidden") };
-        tabs += &format!(
-            "<button role=\"tab\" aria-selected=\"{selected}\" aria-controls=\"pane{place}\">{title}</button>"
-        );
-        panes += &format!("<div class=\"pane\" id=\"pane{place}\" role=\"tabpanel\"{hidden}>{content}</div>\n");
-    }
-    (tabs, panes)
+    html
 }
 
-/// The pane with the draws, the faults and the digests.
-fn about(run: &Recording) -> String {
+fn render_likelihood_hint(run: &Recording) -> String {
+    let command = escaped(&run.command("explain"));
+    format!("<p>This command adds a chart of when the failure became inevitable:</p><pre>{command} --likelihood</pre>")
+}
+
+/// Renders the draws, the faults and the digests.
+fn render_faults_and_draws(run: &Recording) -> String {
     let report = &run.report;
-    let mut about = format!("<pre>scenario {}\nseed     {}\n", escaped(&report.scenario), report.seed);
+    let mut html = format!("<pre>scenario {}\nseed     {}\n", escaped(&report.scenario), report.seed);
     for (path, value) in &report.draws {
-        about += &format!("drawn    {} = {}\n", escaped(path), escaped(value));
+        html += &format!("drawn    {} = {}\n", escaped(path), escaped(value));
     }
-    about += &format!("\n{}:\n", text::count(report.faults.len() as u64, "fault"));
+    html += &format!("\n{}:\n", text::count(report.faults.len() as u64, "fault"));
     for line in report.faults.iter().chain(&report.skipped_faults) {
-        about += &format!("  {}\n", escaped(line));
+        html += &format!("  {}\n", escaped(line));
     }
     if run.dropped > 0 {
         let kept = run.records.len();
         let all = run.dropped + kept;
-        about += &format!(
+        html += &format!(
             "\nThis page contains {kept} of {all} events: the last ones, and the most important earlier ones. "
         );
-        about += "`dst replay --trace` prints all of them.\n";
+        html += "`dst replay --trace` prints all of them.\n";
     }
-    about += &format!("\ndigest {}\nworld  {}\n</pre>", report.digest, report.world);
-    about
+    html += &format!("\ndigest {}\nworld  {}\n</pre>", report.digest, report.world);
+    html
 }

@@ -2,7 +2,7 @@
 //! role.
 
 use check::sort;
-use seedbed::trace::{Data, Down, Event, Fault, FaultClass, Payload};
+use seedbed::trace::{Data, Down, Event, Fault, FaultClass, Payload, Record};
 use serde::Serialize;
 
 use crate::exec::recording::Recording;
@@ -44,6 +44,10 @@ impl Span {
         self.from.saturating_sub(at_ns).max(at_ns.saturating_sub(self.to))
     }
 
+    fn matches(&self, kind: SpanKind, node: Option<usize>) -> bool {
+        self.kind == kind && self.node == node
+    }
+
     /// The fault, if this is a span of [`SpanKind::Fault`].
     pub(crate) fn fault<'a>(&self, run: &'a Recording) -> Option<&'a Fault> {
         match &run.records[self.event].payload {
@@ -54,64 +58,75 @@ impl Span {
 }
 
 /// All spans of a run, ordered by their start.
-pub(crate) fn of(run: &Recording) -> Vec<Span> {
-    let end = run.report.virtual_ns;
-    let mut spans: Vec<Span> = Vec::new();
-    // The indices of the spans that have not ended yet. A span lasts to the end of the run unless it is closed.
-    let mut open: Vec<usize> = Vec::new();
+pub(crate) fn collect(run: &Recording) -> Vec<Span> {
+    let mut builder = SpanBuilder { run, spans: Vec::new(), open: Vec::new() };
     for (event, record) in run.records.iter().enumerate() {
-        let node = record.node.as_deref().and_then(|name| run.node(name));
-        let now = record.at_ns;
-        let mut close = |spans: &mut Vec<Span>, is_it: &dyn Fn(&Span) -> bool| {
-            if let Some(place) = open.iter().position(|&span| is_it(&spans[span])) {
-                spans[open.remove(place)].to = now;
-            }
-        };
-        let is_of = |kind: SpanKind| move |span: &Span| span.kind == kind && span.node == node;
-        let begun = match &record.payload {
-            Payload::Fault(fault) => Some((SpanKind::Fault, None, fault.description.clone())),
-            Payload::Undo(fault) => {
-                close(&mut spans, &|span| span.fault(run) == Some(fault));
-                None
-            }
-            Payload::Boot { .. } => {
-                close(&mut spans, &is_of(SpanKind::Down));
-                None
-            }
-            Payload::Down(down) => {
-                close(&mut spans, &is_of(SpanKind::Down));
-                close(&mut spans, &is_of(SpanKind::Role));
-                let text = if *down == Down::PowerLoss { "crashed".to_owned() } else { record.text.clone() };
-                Some((SpanKind::Down, node, text))
-            }
-            Payload::Event(event) => match role(event) {
-                Some(role) => {
-                    close(&mut spans, &is_of(SpanKind::Role));
-                    Some((SpanKind::Role, node, role))
-                }
-                None => {
-                    let is_over = |span: &Span| run.records[span.event].event().is_some_and(|began| ends(event, began));
-                    close(&mut spans, &|span| is_of(SpanKind::Role)(span) && is_over(span));
-                    None
-                }
-            },
-            _ => None,
-        };
-        if let Some((kind, node, text)) = begun {
-            open.push(spans.len());
-            spans.push(Span { kind, node, from: now, to: end, text, event });
-        }
+        builder.add_record(event, record);
     }
+    let mut spans = builder.spans;
 
     // A fault without a duration is never undone, but does not last to the end either.
     for span in &mut spans {
-        if span.to == end && span.fault(run).is_some_and(|fault| fault.is_instant) {
+        if span.to == run.report.virtual_ns && span.fault(run).is_some_and(|fault| fault.is_instant) {
             span.to = span.from;
         }
     }
     spans.extend(pauses(run, &spans));
     sort::by_key(&mut spans, |span| span.event);
     spans
+}
+
+/// Opens and closes spans while it reads the records of a run in order.
+struct SpanBuilder<'a> {
+    run: &'a Recording,
+    spans: Vec<Span>,
+    /// The indices of the spans that have not ended yet.
+    open: Vec<usize>,
+}
+
+impl SpanBuilder<'_> {
+    fn add_record(&mut self, event: usize, record: &Record) {
+        let run = self.run;
+        let node = record.node.as_deref().and_then(|name| run.node(name));
+        let now = record.at_ns;
+        match &record.payload {
+            Payload::Fault(fault) => self.begin(event, SpanKind::Fault, None, fault.description.clone()),
+            Payload::Undo(fault) => self.end(now, |span| span.fault(run) == Some(fault)),
+            Payload::Boot { .. } => self.end(now, |span| span.matches(SpanKind::Down, node)),
+            Payload::Down(down) => {
+                self.end(now, |span| span.matches(SpanKind::Down, node));
+                self.end(now, |span| span.matches(SpanKind::Role, node));
+                let text = if *down == Down::PowerLoss { "crashed".to_owned() } else { record.text.clone() };
+                self.begin(event, SpanKind::Down, node, text);
+            }
+            Payload::Event(emitted) => match new_role(emitted) {
+                Some(role) => {
+                    self.end(now, |span| span.matches(SpanKind::Role, node));
+                    self.begin(event, SpanKind::Role, node, role);
+                }
+                // A role also ends when its node reports anything with a later term.
+                None => self.end(now, |span| {
+                    span.matches(SpanKind::Role, node) && has_later_term(emitted, &run.records[span.event])
+                }),
+            },
+            _ => {}
+        }
+    }
+
+    /// Begins a span, which lasts to the end of the run unless it is ended earlier.
+    fn begin(&mut self, event: usize, kind: SpanKind, node: Option<usize>, text: String) {
+        let from = self.run.records[event].at_ns;
+        self.open.push(self.spans.len());
+        self.spans.push(Span { kind, node, from, to: self.run.report.virtual_ns, text, event });
+    }
+
+    /// Ends the oldest open span that satisfies a predicate, if there is one.
+    fn end(&mut self, at_ns: u64, predicate: impl Fn(&Span) -> bool) {
+        if let Some(position) = self.open.iter().position(|&index| predicate(&self.spans[index])) {
+            let index = self.open.remove(position);
+            self.spans[index].to = at_ns;
+        }
+    }
 }
 
 /// The pauses of each node. Overlapping faults merge, because a node resumes only after the last one.
@@ -130,9 +145,13 @@ fn pauses(run: &Recording, spans: &[Span]) -> Vec<Span> {
 }
 
 /// The role that an event such as `raft.became_leader` gives its node, with its term: `leader, term 3`.
-fn role(event: &Event) -> Option<String> {
-    let role = event.name.split('.').next_back()?.strip_prefix("became")?.strip_prefix(['_', '-'])?;
-    Some(term(event).map_or(role.to_owned(), |(field, term)| format!("{role}, {field} {term}")))
+fn new_role(event: &Event) -> Option<String> {
+    let last_part = event.name.split('.').next_back()?;
+    let role = last_part.strip_prefix("became")?.strip_prefix(['_', '-'])?;
+    match term(event) {
+        Some((field, term)) => Some(format!("{role}, {field} {term}")),
+        None => Some(role.to_owned()),
+    }
 }
 
 /// The field that numbers the terms of a role, and its value. By convention it is the first field of the role's event.
@@ -143,8 +162,8 @@ fn term(event: &Event) -> Option<(&str, u64)> {
     }
 }
 
-/// Whether `event` names a later term than the event that began a role, so that the role is over.
-fn ends(event: &Event, began: &Event) -> bool {
-    term(began)
-        .is_some_and(|(field, since)| matches!(event.data.field(field), Some(Data::Unsigned(now)) if *now > since))
+/// Whether `event` names a later term than the record that has begun a role.
+fn has_later_term(event: &Event, role_start: &Record) -> bool {
+    let Some((field, role_term)) = role_start.event().and_then(term) else { return false };
+    matches!(event.data.field(field), Some(Data::Unsigned(event_term)) if *event_term > role_term)
 }

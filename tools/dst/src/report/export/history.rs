@@ -22,6 +22,7 @@ const EDN_START: &str = "{:type :info, :process :nemesis, :f :recording, :value 
 const JSON_START: &str = "{\"recording\":";
 const END: &str = "}";
 
+/// The contents of the last line. `R` is a [`Recording`], which is borrowed for writing and owned after reading.
 #[derive(Serialize, Deserialize)]
 struct Appendix<R> {
     /// The [`checksum`] of the operations, which reveals that they were edited and no longer agree with the recording.
@@ -37,6 +38,7 @@ pub(crate) enum Appended {
     Outdated,
 }
 
+/// Hashes the lines of the operations without their line breaks, so that the style of line break does not matter.
 fn checksum(operations: &str) -> String {
     format!("{:016x}", XxHash3_64::oneshot(operations.lines().collect::<String>().as_bytes()))
 }
@@ -45,7 +47,7 @@ fn checksum(operations: &str) -> String {
 ///
 /// # Errors
 ///
-/// If that line begins like a recording, but is none.
+/// If that line begins like a recording, but is malformed.
 pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
     let (operations, last) = text.trim_end().rsplit_once('\n').unwrap_or_default();
     let malformed = |why: String| ParseError {
@@ -53,6 +55,7 @@ pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
         column: 1,
         message: format!("expected the recording that `dst export` wrote: {why}"),
     };
+
     let last = last.strip_suffix(END).unwrap_or(last);
     let appendix = if let Some(edn) = last.strip_prefix(EDN_START) {
         let value: jepsen::Value = edn.parse().map_err(|error: ParseError| malformed(error.message))?;
@@ -63,8 +66,11 @@ pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
         return Ok((text, Appended::Nothing));
     };
     let appendix: Appendix<Box<Recording>> = appendix.map_err(|error| malformed(error.to_string()))?;
-    let is_current = appendix.checksum == checksum(operations);
-    Ok((operations, if is_current { Appended::Recording(appendix.of_clients) } else { Appended::Outdated }))
+
+    if appendix.checksum != checksum(operations) {
+        return Ok((operations, Appended::Outdated));
+    }
+    Ok((operations, Appended::Recording(appendix.of_clients)))
 }
 
 /// Whether a file is a history, by its name.
@@ -82,7 +88,7 @@ pub(crate) fn serialize(lines: &[Line], recording: Option<&Recording>, file: &Pa
     let Some(of_clients) = recording else { return operations };
     let appendix = Appendix { checksum: checksum(&operations), of_clients };
     if is_edn(file) {
-        format!("{operations}{EDN_START}{}{END}\n", jepsen::edn_of(&serde_json::json!(appendix)))
+        format!("{operations}{EDN_START}{}{END}\n", jepsen::to_edn(&serde_json::json!(appendix)))
     } else {
         let json = serde_json::to_string(&appendix).expect("a recording has no map with other keys than strings");
         format!("{operations}{JSON_START}{json}{END}\n")
@@ -99,6 +105,7 @@ pub(crate) fn read(file: &Path) -> Result<(Vec<Line>, Option<Recording>)> {
     let help = "specify a history that `dst export --history` wrote";
     let text =
         files::read_text(file).map_err(|error| BadInput::error(format!("cannot read `{name}`: {error}"), help))?;
+
     let malformed = |error| BadInput::error(format!("{name}:{error}"), help);
     let (text, appended) = split(&text).map_err(malformed)?;
     let lines = if is_edn(file) {
@@ -106,6 +113,7 @@ pub(crate) fn read(file: &Path) -> Result<(Vec<Line>, Option<Recording>)> {
     } else {
         lines::from_json(text)
     };
+    let lines = lines.map_err(malformed)?;
     let recording = if let Appended::Recording(recording) = appended { Some(*recording) } else { None };
-    Ok((lines.map_err(malformed)?, recording))
+    Ok((lines, recording))
 }

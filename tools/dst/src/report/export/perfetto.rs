@@ -78,7 +78,7 @@ pub(crate) fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
     // Slices of one thread must not overlap, so each fault takes the first free row. `rows` has the time at which each
     // row becomes free.
     let mut rows: Vec<u64> = Vec::new();
-    for span in spans::of(run).iter().filter(|span| span.kind == SpanKind::Fault) {
+    for span in spans::collect(run).iter().filter(|span| span.kind == SpanKind::Fault) {
         let row = rows.iter().position(|end| *end <= span.from).unwrap_or(rows.len());
         rows.resize(rows.len().max(row + 1), 0);
         rows[row] = span.to.max(span.from + 1);

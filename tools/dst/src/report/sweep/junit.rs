@@ -56,7 +56,7 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
     let is_cut_or_broken = summary.is_cut() || !summary.errors.is_empty();
     let has_unreported_problem = !has_failed_case || is_cut_or_broken;
     if verdict.exit() != Exit::Passed && has_unreported_problem {
-        let harness = summary.harness.iter().map(|harness| run_error(&harness.error));
+        let harness = summary.harness_examples.iter().map(|harness| run_error(&harness.error));
         let lines = [summary.conclusion()].into_iter().chain(summary.unfinished.clone()).chain(summary.errors.clone());
         // A bug has a case of its own, so this case only adds that the sweep was cut.
         let verdict = if verdict.exit() == Exit::BugFound { SweepVerdict::Incomplete } else { verdict };
@@ -127,7 +127,7 @@ fn scenario_case(row: &ScenarioRow, summary: &Summary) -> TestCase {
     if let Some(vacuous) = &row.vacuous {
         out += &format!("\n{}: {}", vacuous.share_of(row.counts.runs), vacuous.replay);
     }
-    for unmet in summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path) {
+    for unmet in summary.unenforced.iter().filter(|unmet| unmet.scenario == row.path) {
         out += &format!("\n{}", unmet.shortfall.explanation);
     }
     let files = failures.iter().take(MAX_FAILURES).flat_map(|failure| attachments(failure));
@@ -145,7 +145,8 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
     let invalid = summary.bad_scenario.as_ref().filter(|invalid| invalid.scenario == row.path);
     let shown = &failures[..failures.len().min(MAX_FAILURES)];
 
-    let errors = summary.harness.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
+    let errors =
+        summary.harness_examples.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
     let mut texts: Vec<String> = invalid.into_iter().chain(errors).map(run_error).collect();
     texts.extend(findings.iter().map(|finding| format!("{}\n  {}\n", finding.explanation, finding.command)));
     texts.extend(shown.iter().map(|failure| describe_bug(failure, row, summary)));

@@ -1,7 +1,7 @@
 //! The summary as Markdown, for the page of a CI run.
 //!
 //! Any text that may come from the code under test is put in a code span or a code block, so that it cannot inject
-//! markup.
+//! markup. A section or a table without rows is left out of the page.
 
 use super::{at, attachments};
 use crate::base::text::{self, count};
@@ -25,28 +25,28 @@ const MAX_LINES: usize = 40;
 pub(super) fn page(summary: &Summary) -> String {
     let mut page = Page(heading(summary));
     if summary.verdict() == SweepVerdict::Pass {
-        page.section("What was checked", "\n", checked::lines(summary).iter().map(listed));
+        page.section("What was checked", "\n", checked::lines(summary).iter().map(list_item));
     }
-    page.harness_trouble(summary);
-    page.failures(summary);
+    page.add_harness_trouble(summary);
+    page.add_failures(summary);
     page.add_searches("Planted bugs", &summary.planted);
     page.add_searches("Canaries", &summary.canaries);
+
     page.table(
         "Scenarios",
         ["scenario", "runs", "pass", "fail", "unknown"],
         summary.scenarios.iter().map(scenario_cells),
     );
     for row in &summary.scenarios {
-        page.scope(row);
+        page.add_scope(row);
     }
-    page.section("Crash states", "\n", summary.crash_states.iter().map(|states| listed(states.to_string())));
-    page.caveats(summary);
-    let unmatched = summary.scenarios.iter().flat_map(|row| {
-        row.unmatched_replies.shapes.iter().map(|(shape, count)| [code(&row.path), code(shape), count.to_string()])
-    });
-    page.table("Replies that matched no pattern", ["scenario", "shape", "count"], unmatched);
-    page.metrics(summary);
-    let never = summary.never.iter().map(|never| [format!("{}!", never.kind), code(&never.name), code(&never.at)]);
+    page.section("Crash states", "\n", summary.crash_states.iter().map(|states| list_item(states.to_string())));
+    page.add_caveats(summary);
+    page.add_unmatched_replies(summary);
+    page.add_metrics(summary);
+
+    let never =
+        summary.missed_probes.iter().map(|never| [format!("{}!", never.kind), code(&never.name), code(&never.at)]);
     page.table("Probes that never held", ["probe", "name", "where"], never);
     let counters = summary.counters.iter().map(|(name, times)| [code(name), times.to_string()]);
     page.table("Counters", ["counter", "count"], counters);
@@ -75,7 +75,7 @@ pub(super) fn notice(verdict: SweepVerdict, why: &str) -> String {
 
 impl Page {
     /// What the verdict on a scenario covers.
-    fn scope(&mut self, row: &ScenarioRow) {
+    fn add_scope(&mut self, row: &ScenarioRow) {
         if row.tests_a_release() {
             let mut cells = Vec::new();
             for (runs, names) in checked::guarantees(row).into_iter().rev() {
@@ -83,26 +83,31 @@ impl Page {
             }
             let title = format!("Guarantees of {} in {}", code(&checked::releases(row)), code(&row.path));
             self.table(&title, ["guarantee", "runs that checked it"], cells.into_iter());
-            self.section("Faults that were off", "\n", row.scope.faults_off.iter().map(|name| listed(code(name))));
+            self.section("Faults that were off", "\n", row.scope.faults_off.iter().map(list_item));
         }
-        let bugs = checked::known_bugs(row).map(|line| listed(code(&line)));
+        let bugs = checked::known_bugs(row).map(list_item);
         self.section(&format!("Known bugs in {}", code(&row.path)), "\n", bugs);
     }
 
     /// What has kept the sweep from testing all that it was asked to.
-    fn harness_trouble(&mut self, summary: &Summary) {
-        self.section("Not complete", "\n", summary.unfinished.iter().map(listed));
-        self.section("Harness errors", "\n", summary.errors.iter().map(listed));
+    fn add_harness_trouble(&mut self, summary: &Summary) {
+        self.section("Not complete", "\n", summary.unfinished.iter().map(list_item));
+        self.section("Harness errors", "\n", summary.errors.iter().map(list_item));
         self.section("An invalid scenario ended the sweep", "", summary.bad_scenario.iter().map(run_error));
-        let kinds =
-            [(summary.nondeterministic, "ran nondeterministically"), (summary.harness_failures, "could not be run")];
-        let counts = kinds.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{} {what}", count(*n, "seed")));
-        let title = format!("The harness failed: {}", counts.collect::<Vec<_>>().join(", "));
-        self.section(&title, "", summary.harness.iter().map(|harness| run_error(&harness.error)));
+
+        let mut counts = Vec::new();
+        if summary.nondeterministic > 0 {
+            counts.push(format!("{} ran nondeterministically", count(summary.nondeterministic, "seed")));
+        }
+        if summary.harness_failures > 0 {
+            counts.push(format!("{} could not be run", count(summary.harness_failures, "seed")));
+        }
+        let title = format!("The harness failed: {}", counts.join(", "));
+        self.section(&title, "", summary.harness_examples.iter().map(|harness| run_error(&harness.error)));
     }
 
     /// The bugs, and all else that fails a sweep.
-    fn failures(&mut self, summary: &Summary) {
+    fn add_failures(&mut self, summary: &Summary) {
         self.section(
             &counted(&summary.failures, 0),
             "",
@@ -110,24 +115,30 @@ impl Page {
         );
 
         for all in summary.findings().chunk_by(|one, next| one.topic == next.topic) {
-            let rows = all.iter().map(|it| [code(it.scenario), code(&it.explanation), code(&it.command)]);
+            let rows =
+                all.iter().map(|finding| [code(finding.scenario), code(&finding.explanation), code(&finding.command)]);
             self.table(&all[0].topic.heading(all.len()), ["scenario", "finding", "command"], rows);
         }
 
-        self.vacuous(summary);
+        self.add_vacuous(summary);
         if let Some(trends) = &summary.trends {
-            self.trends(trends);
+            self.add_trends(trends);
         }
-        let later = |it: &Secondary| [code(&it.signature), code(&it.system), it.count.to_string()];
+        let later =
+            |violation: &Secondary| [code(&violation.signature), code(&violation.system), violation.count.to_string()];
         let head = ["violation", "system", "runs"];
-        self.table("Seen only after another violation", head, summary.only_later.iter().map(later));
+        self.table("Seen only after another violation", head, summary.secondary_failures.iter().map(later));
     }
 
     /// The findings that do not fail the sweep.
-    fn caveats(&mut self, summary: &Summary) {
-        let judged = summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous);
-        let declared = judged.filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
-        self.table("Counted as passed", ["scenario", "runs"], declared);
+    fn add_caveats(&mut self, summary: &Summary) {
+        let mut declared = Vec::new();
+        for row in summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous) {
+            if let Some(runs) = row.declared() {
+                declared.push([code(&row.path), code(&runs)]);
+            }
+        }
+        self.table("Counted as passed", ["scenario", "runs"], declared.into_iter());
 
         let changed = summary.drifted.iter().filter(|drift| drift.further_seeds == FurtherSeeds::Passed);
         let changed = changed.map(|drift| [code(&drift.scenario), code(&drift.explanation())]);
@@ -135,32 +146,43 @@ impl Page {
         let warnings = summary.warnings.iter().map(|warning| [code(&warning.system), code(&warning.text)]);
         self.table("Warnings", ["system", "warning"], warnings);
 
-        let not_yet = summary.not_yet.iter().map(|unmet| [code(&unmet.scenario), code(&unmet.shortfall.explanation)]);
-        self.table("Expectations that this sweep does not enforce", ["scenario", "expectation"], not_yet);
+        let unenforced =
+            summary.unenforced.iter().map(|unmet| [code(&unmet.scenario), code(&unmet.shortfall.explanation)]);
+        self.table("Expectations that this sweep does not enforce", ["scenario", "expectation"], unenforced);
     }
 
     /// The bugs of earlier commits that this sweep did not show.
-    fn trends(&mut self, trends: &Context) {
+    fn add_trends(&mut self, trends: &Context) {
         for (is_fixed, title) in [(true, "Fixed"), (false, "Not seen, but not yet known to be fixed")] {
             let rows = words::absent(trends, is_fixed).map(|(bug, why)| [code(&bug.signature), code(&bug.system), why]);
             self.table(title, ["bug", "system", "evidence"], rows);
         }
-        self.section("Warnings about the records", "\n", trends.warnings.iter().map(listed));
+        self.section("Warnings about the records", "\n", trends.warnings.iter().map(list_item));
     }
 
-    fn vacuous(&mut self, summary: &Summary) {
-        let rows = summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous).filter_map(|row| {
-            let vacuous = row.vacuous.as_ref()?;
+    /// The scenarios in which some runs have tested nothing, but too few to fail the sweep.
+    fn add_vacuous(&mut self, summary: &Summary) {
+        let mut rows = Vec::new();
+        for row in summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous) {
+            let Some(vacuous) = &row.vacuous else { continue };
             let runs = format!("{} of {}", vacuous.runs, row.counts.runs);
-            Some([code(&row.path), runs, code(&vacuous.explanation), code(&vacuous.replay)])
-        });
-        self.table(
-            "Some runs tested nothing, and do not count",
-            ["scenario", "runs", "the first of them", "replay"],
-            rows,
-        );
+            rows.push([code(&row.path), runs, code(&vacuous.explanation), code(&vacuous.replay)]);
+        }
+        let head = ["scenario", "runs", "the first of them", "replay"];
+        self.table("Some runs tested nothing, and do not count", head, rows.into_iter());
     }
 
+    fn add_unmatched_replies(&mut self, summary: &Summary) {
+        let mut rows = Vec::new();
+        for row in &summary.scenarios {
+            for (shape, count) in &row.unmatched_replies.shapes {
+                rows.push([code(&row.path), code(shape), count.to_string()]);
+            }
+        }
+        self.table("Replies that matched no pattern", ["scenario", "shape", "count"], rows.into_iter());
+    }
+
+    /// Says for each planted bug whether the sweep has found it.
     fn add_searches(&mut self, title: &str, searches: &[Search]) {
         let rows = searches.iter().map(|search| {
             let (found, by) = match (search.after_seeds, &search.first) {
@@ -173,15 +195,16 @@ impl Page {
         self.table(title, ["bug", "found", "by"], rows);
     }
 
-    fn metrics(&mut self, summary: &Summary) {
-        let lines =
-            summary.systems.iter().flat_map(|(name, row)| row.metrics.all_lines().into_iter().map(move |l| (name, l)));
-        let rows = lines.map(|(name, line)| {
-            let [p50, p90, p99, max] = line.cells;
-            [code(name), line.name, p50, p90, p99, max, line.of]
-        });
+    fn add_metrics(&mut self, summary: &Summary) {
+        let mut rows = Vec::new();
+        for (name, system) in &summary.systems {
+            for line in system.metrics.all_lines() {
+                let [p50, p90, p99, max] = line.cells;
+                rows.push([code(name), line.name, p50, p90, p99, max, line.of]);
+            }
+        }
         let [p50, p90, p99, max] = COLUMNS;
-        self.table("Metrics", ["system", "metric", p50, p90, p99, max, "of"], rows);
+        self.table("Metrics", ["system", "metric", p50, p90, p99, max, "of"], rows.into_iter());
     }
 }
 
@@ -192,8 +215,10 @@ fn describe_bug(failure: &Failure, summary: &Summary) -> String {
     let name = code(failure.name_among(&summary.failures));
     let since = summary.trend_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)));
     let mut text = format!("\n### {name} in {}{since}\n\n{place}\n\n", code(system));
-    let commands = std::iter::once(failure.how_to_repeat().to_owned()).chain(failure.next_steps());
-    text += &block("console", &commands.collect::<Vec<_>>().join("\n"));
+
+    let mut commands = vec![failure.how_to_repeat().to_owned()];
+    commands.extend(failure.next_steps());
+    text += &block("console", &commands.join("\n"));
     text += &format!("\n{}", excerpt(&failure.explanation));
     if let Some(found) = &failure.file_systems {
         text += &format!("\n{}", block("text", &file_systems::lines(found).join("\n")));
@@ -205,7 +230,7 @@ fn describe_bug(failure: &Failure, summary: &Summary) -> String {
     text
 }
 
-fn listed(line: impl AsRef<str>) -> String {
+fn list_item(line: impl AsRef<str>) -> String {
     format!("- {}\n", code(line.as_ref()))
 }
 
@@ -216,8 +241,12 @@ fn run_error(RunError { scenario, seed, what, replay }: &RunError) -> String {
 /// The start of a text, as a block.
 fn excerpt(text: &str) -> String {
     let text = text::clipped(text::EXCERPT_BYTES, text);
-    let more = text.lines().nth(MAX_LINES).map(|_| "…");
-    block("text", &text.lines().take(MAX_LINES).chain(more).collect::<Vec<_>>().join("\n"))
+    let mut lines: Vec<&str> = text.lines().collect();
+    if lines.len() > MAX_LINES {
+        lines.truncate(MAX_LINES);
+        lines.push("…");
+    }
+    block("text", &lines.join("\n"))
 }
 
 fn scenario_cells(ScenarioRow { swept, counts, .. }: &ScenarioRow) -> [String; 5] {

@@ -4,8 +4,8 @@ use owo_colors::OwoColorize;
 
 use super::{Counts, Results, Style, describe_bugs, describe_warnings, output};
 use crate::base::text::count;
+use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::Suite;
-use crate::sweep::test::trial::{TestStatus, Tried};
 
 pub(crate) struct GoStyle {
     /// Whether every test has a line, as with `-v`.
@@ -22,7 +22,7 @@ impl Style for GoStyle {
         String::new()
     }
 
-    fn line(&self, test: &Tried) -> String {
+    fn line(&self, test: &TestResult) -> String {
         let (status, details) = match &test.status {
             TestStatus::Passed if !test.warnings.is_empty() => ("WARN".yellow().to_string(), String::new()),
             TestStatus::Passed | TestStatus::Ignored if !self.is_verbose => return String::new(),
@@ -64,6 +64,6 @@ impl Style for GoStyle {
 }
 
 /// The output of a test without Go's own `--- SKIP` line, whose duration is that of a single seed.
-fn without_result(test: &Tried) -> String {
+fn without_result(test: &TestResult) -> String {
     output(test).split_inclusive('\n').filter(|line| !line.starts_with("--- SKIP: ")).collect()
 }

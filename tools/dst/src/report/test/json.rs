@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::{Counts, NO_HARNESS, Results, Style};
 use crate::report::run::failure_object;
-use crate::sweep::test::blame::Failed;
+use crate::sweep::test::blame::TestBug;
+use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::Suite;
-use crate::sweep::test::trial::{TestStatus, Tried};
 use crate::sweep::verdict::SweepVerdict;
 
 /// The output of `--json`. Its failures and its verdict have the fields of those of `dst sweep --json`.
@@ -20,7 +20,7 @@ impl Style for JsonStyle {
 
     fn header(&self, suite: &Suite) -> String {
         let tests = Vec::from_iter(suite.tests.iter().map(|test| &test.name));
-        line(&json!({ "type": "suite", "target": suite.name, "tests": tests }))
+        json_line(&json!({ "type": "suite", "target": suite.name, "tests": tests }))
     }
 
     fn found(&self, test: &str, report: &Report) -> String {
@@ -28,10 +28,10 @@ impl Style for JsonStyle {
         object["type"] = json!("failure");
         object["test"] = json!(test);
         object["seed"] = json!(report.seed);
-        line(&object)
+        json_line(&object)
     }
 
-    fn line(&self, test: &Tried) -> String {
+    fn line(&self, test: &TestResult) -> String {
         let mut object = json!({
             "type": "test",
             "name": test.name,
@@ -39,7 +39,7 @@ impl Style for JsonStyle {
             "virtual_ns": test.virtual_ns,
             "wall_seconds": test.took.as_secs_f64(),
             "failures": [],
-            "warnings": Vec::from_iter(test.warnings.iter().map(bug)),
+            "warnings": Vec::from_iter(test.warnings.iter().map(bug_object)),
             "excuses": test.excuses,
             "output": test.output,
         });
@@ -55,12 +55,12 @@ impl Style for JsonStyle {
                 "unknown"
             }
             TestStatus::Failed { bugs, .. } => {
-                object["failures"] = bugs.iter().map(bug).collect();
+                object["failures"] = bugs.iter().map(bug_object).collect();
                 "fail"
             }
         };
         object["verdict"] = json!(verdict);
-        line(&object)
+        json_line(&object)
     }
 
     fn summary(&self, _: &Results) -> String {
@@ -68,15 +68,15 @@ impl Style for JsonStyle {
     }
 
     fn conclusion(&self, counts: &Counts, verdict: SweepVerdict) -> String {
-        line(&json!({ "type": "summary", "tests": counts, "verdict": verdict, "exit_code": verdict.exit() as u8 }))
+        json_line(&json!({ "type": "summary", "tests": counts, "verdict": verdict, "exit_code": verdict.exit() as u8 }))
     }
 }
 
-fn line(object: &Value) -> String {
+fn json_line(object: &Value) -> String {
     format!("{object}\n")
 }
 
-fn bug(failed: &Failed) -> Value {
+fn bug_object(failed: &TestBug) -> Value {
     let mut object = failure_object(&failed.failure);
     object["count"] = json!(failed.count);
     object["scenario"] = json!(failed.scenario.display().to_string());

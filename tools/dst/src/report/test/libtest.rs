@@ -4,8 +4,8 @@ use owo_colors::OwoColorize;
 
 use super::{Counts, NO_HARNESS, Results, Style, describe_bugs, describe_warnings, output, share};
 use crate::base::text::count;
+use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::{LeftOut, Suite};
-use crate::sweep::test::trial::{TestStatus, Tried};
 
 pub(crate) struct LibtestStyle;
 
@@ -21,7 +21,7 @@ impl Style for LibtestStyle {
         format!("{:>12} {}\n\nrunning {tests}\n", "Running".green().bold(), suite.name)
     }
 
-    fn line(&self, test: &Tried) -> String {
+    fn line(&self, test: &TestResult) -> String {
         let status = match &test.status {
             TestStatus::Passed if !test.warnings.is_empty() => format!("ok, with {}", "warnings".yellow()),
             TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),

@@ -16,13 +16,14 @@ use toolchains::test::is_test_leak;
 use crate::base::exit::BadScenarios;
 use crate::base::text::{self, count};
 use crate::catalog::scenarios;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::report::sweep::bundles::Bundles;
 use crate::report::sweep::junit;
 use crate::sweep::failure::Failure;
-use crate::sweep::test::blame::Failed;
+use crate::sweep::test::blame::TestBug;
+use crate::sweep::test::driver::TestDriver;
+use crate::sweep::test::result::{TestResult, TestStatus, declined};
 use crate::sweep::test::suite::Suite;
-use crate::sweep::test::trial::{TestStatus, Trial, Tried, declined};
 use crate::sweep::verdict::SweepVerdict;
 pub(crate) use go::GoStyle;
 pub(crate) use json::JsonStyle;
@@ -40,7 +41,7 @@ pub(crate) trait Style {
     /// What precedes the tests of a suite.
     fn header(&self, suite: &Suite) -> String;
     /// What is printed as soon as a test has its status.
-    fn line(&self, test: &Tried) -> String;
+    fn line(&self, test: &TestResult) -> String;
     /// What follows the tests of a suite.
     fn summary(&self, results: &Results) -> String;
 
@@ -58,7 +59,7 @@ pub(crate) trait Style {
 /// The tests of one target that the filters have selected.
 pub(crate) struct Results {
     pub target: String,
-    pub tests: Vec<Tried>,
+    pub tests: Vec<TestResult>,
     pub filtered_out: usize,
 }
 
@@ -74,7 +75,7 @@ pub(crate) struct Counts {
 
 impl Counts {
     /// Counts these tests.
-    pub(crate) fn of<'a>(tests: impl IntoIterator<Item = &'a Tried>) -> Counts {
+    pub(crate) fn of<'a>(tests: impl IntoIterator<Item = &'a TestResult>) -> Counts {
         let mut counts = Counts::default();
         for test in tests {
             match test.status {
@@ -102,14 +103,30 @@ impl Counts {
     }
 }
 
-/// `3 of 20 seeds`
-fn share(test: &Tried, seeds: usize) -> String {
+/// Relates a number of seeds to all seeds of a test, as in `3 of 20 seeds`.
+fn share(test: &TestResult, seeds: usize) -> String {
     format!("{seeds} of {}", count(test.runs as u64, "seed"))
 }
 
 /// Describes a failure: its explanation, notes on what it depends on, and the command that replays it.
-fn describe(test: &Tried, failed: &Failed) -> String {
-    let Failed { report, failure, replay, .. } = failed;
+fn describe(test: &TestResult, failed: &TestBug) -> String {
+    let TestBug { report, failure, replay, .. } = failed;
+    let explanation = failure.explanation.trim_start_matches("test-0: ");
+    let mut text = format!("seed {}: {explanation}\n\n", report.seed);
+    text += &notes_on_failure(test, failed);
+
+    let verb = if is_test_leak(&failure.kind) { "leaked" } else { "failed" };
+    text += &format!("{} {verb}; to repeat this one:\n  {replay}\n", share(test, failed.count));
+    text += &format!("to test a fix:\n  {}\n", text::with_subcommand(replay, "retest"));
+    if let Some(bundle) = &failed.bundle {
+        text += &format!("its bundle is {bundle}\n");
+    }
+    text
+}
+
+/// Returns a line for each condition that a failure depends on, and for each hint about its cause.
+fn notes_on_failure(test: &TestResult, failed: &TestBug) -> String {
+    let report = &failed.report;
     let mut notes = String::new();
     if let Some(stall) = failed.shortest_stall {
         let stalled = report.programs.preemptions.iter().find(|preemption| preemption.lasts == stall);
@@ -145,46 +162,48 @@ fn describe(test: &Tried, failed: &Failed) -> String {
         let names = failed.variables.join(", ");
         notes += &format!("note: the values of --env are not saved, so a replay needs {names} in its environment\n");
     }
-
-    let explanation = failure.explanation.trim_start_matches("test-0: ");
-    let retest = format!("to test a fix:\n  {}\n", text::with_subcommand(replay, "retest"));
-    let verb = if is_test_leak(&failure.kind) { "leaked" } else { "failed" };
-    let bundle = failed.bundle.as_ref().map_or(String::new(), |bundle| format!("its bundle is {bundle}\n"));
-    format!(
-        "seed {}: {explanation}\n\n{notes}{} {verb}; to repeat this one:\n  {replay}\n{retest}{bundle}",
-        report.seed,
-        share(test, failed.count)
-    )
+    notes
 }
 
 /// The descriptions of the bugs of a test, which are numbered if there are several.
-fn describe_bugs(test: &Tried, bugs: &[Failed]) -> String {
-    let heading =
-        |index: usize| if bugs.len() > 1 { format!("bug {} of {}, ", index + 1, bugs.len()) } else { String::new() };
-    Vec::from_iter(bugs.iter().enumerate().map(|(index, bug)| heading(index) + &describe(test, bug))).join("\n")
+fn describe_bugs(test: &TestResult, bugs: &[TestBug]) -> String {
+    if let [only] = bugs {
+        return describe(test, only);
+    }
+    let mut descriptions = Vec::new();
+    for (index, bug) in bugs.iter().enumerate() {
+        descriptions.push(format!("bug {} of {}, {}", index + 1, bugs.len(), describe(test, bug)));
+    }
+    descriptions.join("\n")
 }
 
 /// The descriptions of the warnings of a test, with an empty line between two.
-fn describe_warnings(test: &Tried) -> String {
+fn describe_warnings(test: &TestResult) -> String {
     Vec::from_iter(test.warnings.iter().map(|warning| describe(test, warning))).join("\n")
 }
 
-/// The notes on what the tests that have passed were not tried with.
+/// Returns notes on the limits of a pass: the kinds of nondeterminism that the seeds have not varied.
 pub(crate) fn reach(all: &[Results]) -> String {
-    let passed = || all.iter().flat_map(|results| &results.tests).filter(|it| matches!(it.status, TestStatus::Passed));
+    let tests = all.iter().flat_map(|results| &results.tests);
+    let passed = Vec::from_iter(tests.filter(|test| matches!(test.status, TestStatus::Passed)));
     let mut notes = String::new();
-    if let fixed @ 1.. = passed().filter(|test| !test.has_choices).count() {
-        let tests = count(fixed as u64, "test");
+
+    let without_choices = passed.iter().filter(|test| !test.has_choices).count();
+    if without_choices > 0 {
+        let tests = count(without_choices as u64, "test");
         notes += &format!("note: the seeds had nothing to vary in {tests}, such as a thread, a timer or a hash key\n");
     }
-    if let ordered @ 1.. = passed().filter(|test| test.has_fixed_task_order).count() {
-        let tests = count(ordered as u64, "test");
+
+    let with_fixed_order = passed.iter().filter(|test| test.has_fixed_task_order).count();
+    if with_fixed_order > 0 {
+        let tests = count(with_fixed_order as u64, "test");
         notes +=
             &format!("note: {tests} ran on a single-threaded tokio runtime, whose ready tasks have a fixed order\n");
         notes += "      to vary it, use #[tokio::test(flavor = \"multi_thread\", worker_threads = 2)]\n";
     }
-    if passed().any(|test| test.has_schedules) {
-        let is_generated = passed().any(|test| test.has_schedules && test.has_generated_code);
+
+    if passed.iter().any(|test| test.has_schedules) {
+        let is_generated = passed.iter().any(|test| test.has_schedules && test.has_generated_code);
         let generated = if is_generated { ", or preemptions within the code of a just-in-time compiler" } else { "" };
         notes += &format!("note: a pass does not cover weak memory orderings{generated}\n");
     }
@@ -196,19 +215,24 @@ pub(crate) fn reach(all: &[Results]) -> String {
 /// # Errors
 ///
 /// If a bundle cannot be written, or its run does not repeat.
-pub(crate) fn write_bundles(bundles: &Bundles, target: &str, test: &mut Tried, trial: &Trial<'_>) -> Result<()> {
+pub(crate) fn write_bundles(
+    bundles: &Bundles,
+    target: &str,
+    test: &mut TestResult,
+    driver: &TestDriver<'_>,
+) -> Result<()> {
     let bugs = if let TestStatus::Failed { bugs, .. } = &mut test.status { &mut bugs[..] } else { &mut [] };
     for bug in bugs.iter_mut().chain(&mut test.warnings) {
         let system = format!("test, {} of {target}", test.name);
         let mut failure =
             Failure::of_run(system, &bug.report, &bug.failure, bug.replay.clone(), bug.saved.replay.clone());
-        let loaded = scenarios::load_one(&bug.scenario, trial.registry).map_err(BadScenarios::from)?;
-        if let Some(error) = bundles.write_one(
-            &mut failure,
-            &Subject { loaded, planted: Vec::new() },
-            &trial.batch.renewed(),
-            !trial.batch.stop.is_interrupted(),
-        )? {
+        let loaded = scenarios::load_one(&bug.scenario, driver.registry).map_err(BadScenarios::from)?;
+        let subject = RunSubject { loaded, planted: Vec::new() };
+
+        let batch = driver.batch.renewed();
+        let may_shrink = !driver.batch.stop.is_interrupted();
+        let problem = bundles.write_one(&mut failure, &subject, &batch, may_shrink)?;
+        if let Some(error) = problem {
             bail!(error);
         }
         bug.bundle = failure.bundle;
@@ -238,7 +262,7 @@ impl Results {
 }
 
 /// What a test has printed, if that was asked for.
-fn output(test: &Tried) -> String {
+fn output(test: &TestResult) -> String {
     if test.output.is_empty() { String::new() } else { format!("{}\n", test.output) }
 }
 
@@ -249,27 +273,36 @@ fn output(test: &Tried) -> String {
 ///
 /// If the report cannot be serialized.
 pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<String> {
-    let skipped = |why: &str| TestCaseStatus::skipped().set_message(junit::clean(why)).clone();
-    let case = |test: &Tried| {
-        let status = match &test.status {
-            TestStatus::Passed => TestCaseStatus::success(),
-            TestStatus::Ignored => skipped("ignored"),
-            TestStatus::NoHarness => skipped(NO_HARNESS),
-            TestStatus::Unknown(why) => junit::non_success(NonSuccessKind::Error, "unknown", why, ""),
-            TestStatus::Failed { seeds, bugs } => {
-                let signature = &bugs[0].failure.signature;
-                let details = describe_bugs(test, bugs);
-                junit::non_success(NonSuccessKind::Failure, signature, &share(test, *seeds), &details)
-            }
-        };
-        let mut case = TestCase::new(junit::clean(&test.name), status);
-        if !test.warnings.is_empty() {
-            case.set_system_err(junit::clean(&describe_warnings(test)));
+    let mut cases = Vec::new();
+    for results in all {
+        for test in &results.tests {
+            cases.push((results.target.as_str(), junit_case(test)));
         }
-        case.set_time(test.took).clone()
+    }
+    if let Some(error) = error {
+        let status = junit::non_success(NonSuccessKind::Error, "incomplete", &format!("{error:#}"), "");
+        cases.push(("dst", TestCase::new("test", status)));
+    }
+    junit::xml("dst test", cases, all.iter().map(Results::took).sum())
+}
+
+fn junit_case(test: &TestResult) -> TestCase {
+    let skipped = |why: &str| TestCaseStatus::skipped().set_message(junit::clean(why)).clone();
+    let status = match &test.status {
+        TestStatus::Passed => TestCaseStatus::success(),
+        TestStatus::Ignored => skipped("ignored"),
+        TestStatus::NoHarness => skipped(NO_HARNESS),
+        TestStatus::Unknown(why) => junit::non_success(NonSuccessKind::Error, "unknown", why, ""),
+        TestStatus::Failed { seeds, bugs } => {
+            let signature = &bugs[0].failure.signature;
+            let details = describe_bugs(test, bugs);
+            junit::non_success(NonSuccessKind::Failure, signature, &share(test, *seeds), &details)
+        }
     };
-    let cases = all.iter().flat_map(|results| results.tests.iter().map(|test| (&*results.target, case(test))));
-    let error = error.map(|error| junit::non_success(NonSuccessKind::Error, "incomplete", &format!("{error:#}"), ""));
-    let cases = cases.chain(error.map(|status| ("dst", TestCase::new("test", status))));
-    junit::xml("dst test", cases.collect(), all.iter().map(Results::took).sum())
+    let mut case = TestCase::new(junit::clean(&test.name), status);
+    if !test.warnings.is_empty() {
+        case.set_system_err(junit::clean(&describe_warnings(test)));
+    }
+    case.set_time(test.took);
+    case
 }

@@ -1,8 +1,8 @@
 //! The output for one cluster test, which `cargo test` shows within its own.
 
 use super::{Results, Style, describe_bugs};
+use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::Suite;
-use crate::sweep::test::trial::{TestStatus, Tried};
 
 const NEXT_STEPS: &str = "`shrink` in place of `replay` removes needless faults, and `explain` shows what happened\n";
 
@@ -18,7 +18,7 @@ impl Style for NestedStyle {
         String::new()
     }
 
-    fn line(&self, test: &Tried) -> String {
+    fn line(&self, test: &TestResult) -> String {
         match &test.status {
             TestStatus::Failed { bugs, .. } => describe_bugs(test, bugs) + NEXT_STEPS,
             TestStatus::Unknown(why) => format!("the test has no verdict: {why}\n"),

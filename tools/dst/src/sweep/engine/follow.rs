@@ -11,6 +11,7 @@ use crate::base::stop::Stop;
 use crate::base::text;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
+use crate::sweep::bugs::BugKey;
 use crate::sweep::cluster::{Engine, Status};
 use crate::sweep::results::SweepDirectory;
 use crate::sweep::results::shards::State;
@@ -37,7 +38,7 @@ pub(super) fn follow(
     engine: &mut dyn Engine,
     directory: &SweepDirectory,
     shards: &[u64],
-    patience: Duration,
+    timeout: Duration,
     batch: &Batch,
     listener: &dyn Listener,
 ) -> Option<String> {
@@ -45,8 +46,8 @@ pub(super) fn follow(
     let all = (1..=directory.definition.request.shards).map(|index| Seen { index, ..Seen::default() }).collect();
     let gauge = listener.gauge(STEPS as u64);
     let mut follower = Follower { directory, listener, gauge, all, bugs: BTreeSet::new(), began: Instant::now() };
-    let problem = match follower.until_over(engine, patience, stop) {
-        Waited::Over => return follower.until_results(engine, shards, patience.min(LATE_FILES), stop),
+    let problem = match follower.until_over(engine, timeout, stop) {
+        Waited::Over => return follower.until_results(engine, shards, timeout.min(LATE_FILES), stop),
         Waited::Cancel { problem } => problem,
     };
 
@@ -96,13 +97,13 @@ struct Follower<'a> {
     gauge: Box<dyn Gauge + 'a>,
     all: Vec<Seen>,
     /// The bugs that were shown, by system and identity.
-    bugs: BTreeSet<(String, String)>,
+    bugs: BTreeSet<BugKey>,
     began: Instant,
 }
 
 impl Follower<'_> {
     /// Polls until the job is over, or must be cancelled.
-    fn until_over(&mut self, engine: &mut dyn Engine, patience: Duration, stop: &Stop) -> Waited {
+    fn until_over(&mut self, engine: &mut dyn Engine, timeout: Duration, stop: &Stop) -> Waited {
         // When the job was last running or queued, and when a shard last advanced.
         let mut last_unblocked = Instant::now();
         let mut last_progress = Instant::now();
@@ -114,12 +115,12 @@ impl Follower<'_> {
             let note = match status {
                 Status::Over => return Waited::Over,
                 // All shards have ended, so any remaining task is a second attempt, or is on a lost node.
-                _ if self.ended() == self.all.len() && last_progress.elapsed() > patience.min(ENDING) => break,
+                _ if self.ended() == self.all.len() && last_progress.elapsed() > timeout.min(ENDING) => break,
                 Status::Blocked(why) => {
                     let blocked_for = last_unblocked.max(last_progress).elapsed();
-                    if blocked_for > patience && !stop.is_interrupted() {
-                        let patience = humantime::format_duration(patience);
-                        let problem = format!("no progress for {patience} (--patience): {why}");
+                    if blocked_for > timeout && !stop.is_interrupted() {
+                        let timeout = humantime::format_duration(timeout);
+                        let problem = format!("no progress for {timeout} (--scheduler-timeout): {why}");
                         return Waited::Cancel { problem: Some(problem) };
                     }
                     why

@@ -1,7 +1,6 @@
 //! Submits the shards that have not ended to a cluster, and adds up their results.
 //!
-//! The shards run copies of this host's programs. These copies are the sweep's [snapshot](crate::catalog::snapshot),
-//! which has nothing to do with the snapshots that a worker makes by forking.
+//! The shards run copies of this host's programs. See [`ShardInputs`].
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,7 +12,7 @@ use super::listener::Listener;
 use super::programs::Programs;
 use crate::base::exit::BadInput;
 use crate::base::text;
-use crate::catalog::snapshot::Snapshot;
+use crate::catalog::shard_inputs::ShardInputs;
 use crate::exec::pool::shard::Shard;
 use crate::sweep::cluster::kubernetes::Kubernetes;
 use crate::sweep::cluster::slurm::Slurm;
@@ -32,7 +31,7 @@ pub(crate) struct JobOptions {
     /// The CPUs of each task.
     pub cpus: u16,
     /// How long the job may be unable to start, or the scheduler may fail to answer.
-    pub patience: Duration,
+    pub scheduler_timeout: Duration,
     /// The user's arguments for the scheduler's client.
     pub client_arguments: Vec<String>,
 }
@@ -90,7 +89,7 @@ impl JobOptions {
     /// If the directory cannot be prepared, or no shard is left.
     pub(super) fn prepare_file(&self, programs: &Programs<'_>) -> Result<JobFile> {
         let directory = programs.directory;
-        Snapshot::open(&directory.path)?.check_originals()?;
+        ShardInputs::open(&directory.path)?.check_originals()?;
         let shards = prepare_unfinished_shards(directory)?;
         // The console replaces `cargo dst` by the command that starts this program: see `text::with_dst`.
         let merge_command = format!("cargo dst merge {}", directory.quoted());
@@ -112,7 +111,7 @@ impl JobOptions {
     pub(super) fn run(&self, programs: &Programs<'_>, listener: &dyn Listener) -> Result<Summary> {
         let Programs { directory, batch, .. } = *programs;
         loop {
-            Snapshot::open(&directory.path)?.check_originals()?;
+            ShardInputs::open(&directory.path)?.check_originals()?;
             let mut summary = self.run_once(programs, listener)?;
             if batch.stop.is_interrupted() {
                 return Ok(summary);
@@ -120,8 +119,8 @@ impl JobOptions {
 
             // A shard stops if it needs a file that was not copied, and leaves a note. The next round copies that file,
             // and submits the shard again. Each round adds a file, and there are finitely many, so the loop ends.
-            let snapshot = Snapshot::open(&directory.path)?;
-            let missed = directory.missed().into_iter().find(|missed| !snapshot.has_copy(&missed.file));
+            let inputs = ShardInputs::open(&directory.path)?;
+            let missed = directory.missed().into_iter().find(|missed| !inputs.has_copy(&missed.file));
             if let Some(missed) = missed
                 && !summary.unfinished_shards.is_empty()
             {
@@ -153,7 +152,7 @@ impl JobOptions {
         let name = engine.submit()?;
         let submitted = format!("{} of {}", shards.len(), text::count(directory.definition.request.shards, "shard"));
         batch.observer.say(&format!("submitted {submitted} as {name}; results in {}\n", directory.quoted()));
-        let problem = follow(&mut *engine, directory, &shards, self.patience, batch, listener);
+        let problem = follow(&mut *engine, directory, &shards, self.scheduler_timeout, batch, listener);
 
         let mut summary = directory.merge()?;
         if summary.unfinished_shards.is_empty() {

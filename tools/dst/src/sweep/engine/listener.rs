@@ -7,7 +7,7 @@ use seedbed::Report;
 use seedbed::scenario::ScenarioError;
 
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::sweep::summary::Summary;
 
 /// Shows the progress and the bugs of a sweep, and writes its reports and bundles.
@@ -32,13 +32,13 @@ pub(crate) trait Listener {
     fn wants_checkpoints(&self) -> bool;
 
     /// Saves the bugs of a sweep that has not ended, in case it is killed. With a `batch`, their runs are saved too.
-    fn checkpoint(&self, summary: &Summary, subjects: &[Subject<'_>], batch: Option<&Batch>);
+    fn checkpoint(&self, summary: &Summary, subjects: &[RunSubject<'_>], batch: Option<&Batch>);
 
     /// Whether [`Listener::write_bundles`] writes anything.
     fn wants_bundles(&self) -> bool;
 
     /// Writes a bundle for each bug, and adds its path or its error to the summary.
-    fn write_bundles(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch);
+    fn write_bundles(&self, summary: &mut Summary, subjects: &[RunSubject<'_>], batch: &Batch);
 }
 
 /// Whether a run is the first of its sweep to show its bug.

@@ -26,7 +26,7 @@ use crate::exec::pool::schedule::Job;
 use crate::exec::pool::shard::Shard;
 use crate::exec::pool::verify::Pair;
 use crate::exec::pool::{self, Done};
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Side};
@@ -43,7 +43,7 @@ use crate::sweep::{canary, confirm};
 /// A sweep or a shard on this host.
 pub(super) struct Local<'a> {
     pub definition: &'a Definition,
-    pub subjects: &'a [Subject<'a>],
+    pub subjects: &'a [RunSubject<'a>],
     pub registry: &'a Registry<'a>,
     /// Where the totals are saved, if anywhere.
     pub directory: Option<&'a SweepDirectory>,
@@ -61,6 +61,16 @@ struct Attempt {
     errors: Vec<anyhow::Error>,
 }
 
+/// The state of an attempt's runs that its final steps still need.
+struct RunPhase<'a> {
+    tasks: &'a [Task<'a>],
+    runners: &'a Runners<'a>,
+    plan: &'a Plan,
+    meter: &'a Meter,
+    /// The result of reporting the failing runs.
+    reported: Result<()>,
+}
+
 impl Local<'_> {
     /// Makes the runs that the results directory does not have yet, and writes the bundles.
     ///
@@ -72,7 +82,7 @@ impl Local<'_> {
         if self.shard.is_some() && self.directory.is_none() {
             self.say("without --results this shard is not saved, and cannot be merged\n");
         }
-        let Attempt { totals, is_interrupted, errors } = match self.saved()? {
+        let Attempt { totals, is_interrupted, errors } = match self.load_saved()? {
             State::Ended(totals) => Attempt { totals, is_interrupted: false, errors: Vec::new() },
             State::Partial(totals) => self.attempt(totals)?,
             State::Missing | State::Damaged(_) => self.attempt(Totals::new(self.definition))?,
@@ -84,7 +94,9 @@ impl Local<'_> {
         symbols::add_code_coverage(&mut summary, self.definition, self.directory.map_or(Store::None, Store::Shard));
         summary.judge(self.minimums);
         self.listener.write_bundles(&mut summary, self.subjects, &self.batch.renewed());
-        if let (Some(directory), None) = (self.directory, self.shard) {
+        if let Some(directory) = self.directory
+            && self.shard.is_none()
+        {
             directory.add_to_trends(&mut summary);
         }
         Ok(summary)
@@ -100,7 +112,7 @@ impl Local<'_> {
     }
 
     /// Loads the totals of earlier attempts, and removes their file if it is damaged or out of date.
-    fn saved(&self) -> Result<State<Totals>> {
+    fn load_saved(&self) -> Result<State<Totals>> {
         let Some(directory) = self.directory else { return Ok(State::Missing) };
         let mut saved = directory.load(self.part().index)?;
         if let State::Partial(totals) | State::Ended(totals) = &saved
@@ -126,7 +138,6 @@ impl Local<'_> {
     /// Searches for the canaries, and makes the remaining runs.
     fn attempt(&self, mut totals: Totals) -> Result<Attempt> {
         let Local { definition, subjects, batch, listener, .. } = *self;
-        let stop = &batch.stop;
         let meter = Meter::new(totals.cost, batch.jobs);
         let checkpoints = Checkpoints::new(self, &meter);
         checkpoints.save_partial(&totals)?;
@@ -134,7 +145,7 @@ impl Local<'_> {
             search.add(canary::search(&search.name, &definition.request, self.part(), subjects, batch)?);
         }
 
-        let tasks: Vec<Task<'_>> = subjects.iter().map(Subject::task).collect();
+        let tasks: Vec<Task<'_>> = subjects.iter().map(RunSubject::task).collect();
         let runners = batch.runners(&tasks)?;
         let plan = definition.resumed_plan(self.part(), meter.read().wall);
         let mut collector = Collector {
@@ -144,15 +155,28 @@ impl Local<'_> {
             progress: Progress::new(listener, &plan),
             taken: 0,
             missed: None,
-            written: Ok(()),
+            reported: Ok(()),
         };
         self.make_runs(&runners, &plan, &mut collector);
-        let Collector { mut tally, mut checkpoints, written, progress, missed, .. } = collector;
+        let Collector { tally, checkpoints, reported, progress, missed, .. } = collector;
         drop(progress);
-        if let (Some(missed), Some(directory)) = (missed, self.directory) {
+        if let Some(missed) = missed
+            && let Some(directory) = self.directory
+        {
             checkpoints.save_partial(&tally.totals)?;
             return Err(self.request_missed_file(&missed, directory));
         }
+
+        let phase = RunPhase { tasks: &tasks, runners: &runners, plan: &plan, meter: &meter, reported };
+        Ok(self.finish_attempt(phase, tally, checkpoints))
+    }
+
+    /// Confirms and investigates the bugs after the last run, and saves the totals. An error in one of these steps does
+    /// not prevent the others.
+    fn finish_attempt(&self, phase: RunPhase<'_>, mut tally: Tally<'_>, mut checkpoints: Checkpoints<'_>) -> Attempt {
+        let RunPhase { tasks, runners, plan, meter, reported } = phase;
+        let Local { batch, listener, .. } = *self;
+        let stop = &batch.stop;
 
         // If this host could not start a worker, the totals contain that failure of the harness. They are then not
         // saved, so that another attempt does not inherit it.
@@ -163,32 +187,38 @@ impl Local<'_> {
         } else {
             Ok(())
         };
-        confirm::confirm(&mut tally, &runners, &stop.renewed(), &*batch.observer);
+        confirm::confirm(&mut tally, runners, &stop.renewed(), &*batch.observer);
         let searched = self.search_drifted(&mut tally.totals);
 
         // What follows only adds to the verdict, and is not part of the cost of the sweep.
         meter.stop();
         let is_wanted = !stop.is_interrupted() && may_save;
-        let rerun = if is_wanted { self.after_verdict(&mut tally.totals, &tasks, &plan) } else { Ok(()) };
-        if let (Some(error), Some(run)) = (tally.bad_scenario, &tally.totals.bad_scenario) {
+        let rerun = if is_wanted { self.after_verdict(&mut tally.totals, tasks, plan) } else { Ok(()) };
+        if let Some(error) = tally.bad_scenario
+            && let Some(run) = &tally.totals.bad_scenario
+        {
             listener.bad_scenario(*error, run.seed);
         }
 
-        // A signal may have disturbed the confirmation of the bugs, so the next attempt repeats that step. Without bugs
-        // or a next attempt, a signal that came after the last run has interrupted nothing.
-        let is_unconfirmed = self.directory.is_some() && !tally.totals.bugs.by_identity.is_empty();
-        let is_unsearched = tally.totals.drifted.values().any(|drift| drift.further_seeds == FurtherSeeds::NotRun);
-        let is_interrupted =
-            stop.is_interrupted() && (is_unsearched || tally.totals.made() < plan.total() || is_unconfirmed);
+        let is_interrupted = stop.is_interrupted() && self.has_work_left(&tally.totals, plan);
         let saved = if !may_save || is_interrupted {
             saved_before_confirming
-        } else if written.is_ok() {
+        } else if reported.is_ok() {
             checkpoints.save_final(&tally.totals)
         } else {
             checkpoints.save_partial(&tally.totals)
         };
-        let errors = [written, saved, searched, rerun].into_iter().filter_map(Result::err).collect();
-        Ok(Attempt { totals: checkpoints.current(&tally.totals), is_interrupted, errors })
+        let errors = [reported, saved, searched, rerun].into_iter().filter_map(Result::err).collect();
+        Attempt { totals: checkpoints.current(&tally.totals), is_interrupted, errors }
+    }
+
+    /// Whether a signal has left anything for the next attempt. A signal that came after the last run may have
+    /// interrupted nothing.
+    fn has_work_left(&self, totals: &Totals, plan: &Plan) -> bool {
+        // The signal may have disturbed the confirmation of the bugs, so the next attempt repeats that step.
+        let is_unconfirmed = self.directory.is_some() && !totals.bugs.by_identity.is_empty();
+        let is_unsearched = totals.drifted.values().any(|drift| drift.further_seeds == FurtherSeeds::NotRun);
+        is_unconfirmed || is_unsearched || totals.made() < plan.total()
     }
 
     /// Makes the runs of the plan that the collector does not have yet, and repeats all of them or a sample.
@@ -217,7 +247,7 @@ impl Local<'_> {
         Ok(())
     }
 
-    /// Asks for a file that the snapshot lacks, and returns the error with which the shard stops.
+    /// Asks for a file that was not copied for the shards, and returns the error with which the shard stops.
     fn request_missed_file(&self, missed: &Missed, directory: &SweepDirectory) -> anyhow::Error {
         let scenario = &self.definition.scenarios[missed.scenario].path;
         let file = missed.file.display();
@@ -283,7 +313,7 @@ struct Collector<'a> {
     /// The run at which the shard has stopped for lack of a file.
     missed: Option<Missed>,
     /// The result of reporting the last failing run. An error ends the sweep.
-    written: Result<()>,
+    reported: Result<()>,
 }
 
 impl pool::Consumer<RunResult> for Collector<'_> {
@@ -298,11 +328,14 @@ impl pool::Consumer<RunResult> for Collector<'_> {
             return ControlFlow::Break(());
         }
         self.taken += 1;
-        if let (RunResult::Ended(report) | RunResult::Differs { first: report, .. }, Some(_)) =
-            (&done.result, self.local.directory)
+
+        // Saved totals are valid only while the files that their runs have used stay the same.
+        if self.local.directory.is_some()
+            && let RunResult::Ended(report) | RunResult::Differs { first: report, .. } = &done.result
         {
             self.tally.totals.host_files.add_run(report);
         }
+
         let mut failed = None;
         let flow = self.tally.add(done.job.run, done.result, done.took, |report, is_new| {
             failed = Some((report, if is_new { Novelty::New } else { Novelty::Repeated }));
@@ -312,9 +345,9 @@ impl pool::Consumer<RunResult> for Collector<'_> {
             if novelty == Novelty::New {
                 self.checkpoints.found(&self.tally.totals);
             }
-            self.written = self.local.listener.failed(&report, novelty);
+            self.reported = self.local.listener.failed(&report, novelty);
         }
-        if self.written.is_err() { ControlFlow::Break(()) } else { flow }
+        if self.reported.is_err() { ControlFlow::Break(()) } else { flow }
     }
 
     fn abandons(&self, scenario: usize) -> bool {

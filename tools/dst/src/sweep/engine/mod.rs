@@ -29,10 +29,10 @@ use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved;
-use crate::catalog::snapshot::Snapshot;
+use crate::catalog::shard_inputs::ShardInputs;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::sweep::definition::{Definition, Request};
 use crate::sweep::results::SweepDirectory;
 use crate::sweep::summary::{Minimums, Summary};
@@ -75,7 +75,7 @@ pub(crate) struct Sweep<'a> {
     options: Options,
     registry: &'a Registry<'a>,
     definition: Definition,
-    subjects: Vec<Subject<'a>>,
+    subjects: Vec<RunSubject<'a>>,
 }
 
 impl<'a> Sweep<'a> {
@@ -152,7 +152,7 @@ impl<'a> Sweep<'a> {
 }
 
 /// Checks that there are corpus entries, and that their new digests can be recorded.
-fn check_refresh(subjects: &[Subject<'_>]) -> Result<()> {
+fn check_refresh(subjects: &[RunSubject<'_>]) -> Result<()> {
     let mut entries = subjects.iter().filter(|subject| subject.loaded.saved_run().is_some()).peekable();
     if entries.peek().is_none() {
         let help = "specify files that `cargo dst replay --keep` wrote, or their directory";
@@ -181,7 +181,7 @@ pub(crate) fn resume(
         let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
         return Err(BadInput::error(title, "`cargo dst merge` lists the unfinished shards"));
     }
-    let files = if Snapshot::exists(&directory.path) { Files::Snapshot } else { Files::Host };
+    let files = if ShardInputs::exists(&directory.path) { Files::Copies } else { Files::Host };
     let subjects = subjects::of(directory, files, registry, &*batch.observer)?;
     let local = Local {
         definition: &directory.definition,

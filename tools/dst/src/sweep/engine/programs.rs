@@ -1,7 +1,8 @@
 //! Gives the shards on a cluster the programs of this host, and checks that the copies run as the originals do.
 //!
 //! Only a run shows which libraries and commands a program uses. So a few trial runs on this host choose the files of
-//! the [snapshot](crate::catalog::snapshot), and a shard that needs another one leaves a note for the next submission.
+//! the [shard inputs](crate::catalog::shard_inputs), and a shard that needs another one leaves a note for the next
+//! submission.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -13,10 +14,10 @@ use seedbed::host::Executables;
 use seedbed::host::image::{image_named, root_of_image};
 
 use crate::base::exit::BadInput;
-use crate::catalog::snapshot::Snapshot;
+use crate::catalog::shard_inputs::ShardInputs;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
-use crate::exec::subject::Subject;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::capture::Capture;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{self, Run, Runner, death};
@@ -29,7 +30,7 @@ const TRIALS: u64 = 4;
 /// The programs of a sweep, which may have none.
 pub(super) struct Programs<'a> {
     pub directory: &'a SweepDirectory,
-    pub subjects: &'a [Subject<'a>],
+    pub subjects: &'a [RunSubject<'a>],
     pub batch: &'a Batch,
 }
 
@@ -40,14 +41,14 @@ impl Programs<'_> {
     }
 
     fn tasks(&self) -> Vec<Task<'_>> {
-        self.subjects.iter().map(Subject::task).collect()
+        self.subjects.iter().map(RunSubject::task).collect()
     }
 
     fn name(&self, Run { scenario, seed }: Run) -> String {
         format!("seed {seed} of `{}`", self.directory.definition.scenarios[scenario].path)
     }
 
-    /// Writes the snapshot, or adds what shards have missed in it.
+    /// Writes the inputs of the shards, or adds the files that shards have missed.
     ///
     /// # Errors
     ///
@@ -59,33 +60,33 @@ impl Programs<'_> {
         let directory = self.directory;
         self.batch.observer.say("copying the programs for the shards, after trial runs\n");
 
-        let mut snapshot = Snapshot::open(&directory.path)?;
+        let mut inputs = ShardInputs::open(&directory.path)?;
         for (name, built) in &directory.definition.executables {
-            snapshot.add_executable(name, built);
+            inputs.add_executable(name, built);
         }
-        let samples = self.try_scenarios(&mut snapshot)?;
-        self.add_missed(&mut snapshot)?;
-        snapshot.list_neighbours();
+        let samples = self.try_scenarios(&mut inputs)?;
+        self.add_missed(&mut inputs)?;
+        inputs.list_neighbours();
         let mounts = self.scenarios().flat_map(|index| &self.subjects[index].loaded.entry.description.mounts);
         for mount in mounts.collect::<BTreeSet<&PathBuf>>() {
-            snapshot.add_mount(mount);
+            inputs.add_mount(mount);
         }
         for (_, image) in directory.definition.executables.iter().filter(|(name, _)| image_named(name).is_some()) {
-            snapshot.add_mount(&root_of_image(&image.path));
+            inputs.add_mount(&root_of_image(&image.path));
         }
-        snapshot.write()?;
+        inputs.write()?;
         directory.forget_missed();
 
         // Switch this process to the copies for the check, and back again even if the check fails.
         let originals = Executables::provided();
-        snapshot.provide();
+        inputs.provide();
         let checked = self.check_samples(&samples);
         originals.provide();
         checked
     }
 
     /// Makes the trial runs, and adds the files that they use. Returns the first finished run of each scenario.
-    fn try_scenarios(&self, snapshot: &mut Snapshot) -> Result<Vec<(Run, Box<Report>)>> {
+    fn try_scenarios(&self, inputs: &mut ShardInputs) -> Result<Vec<(Run, Box<Report>)>> {
         let plan = self.directory.definition.plan(Shard::WHOLE);
         self.batch.with_runner(&self.tasks(), |runner| {
             let mut samples = Vec::new();
@@ -95,7 +96,7 @@ impl Programs<'_> {
                 for run in (0..TRIALS).filter_map(|nth| plan.run(scenario, nth)) {
                     match with_inputs(runner, run) {
                         Ok(report) => {
-                            snapshot.add_run(&report);
+                            inputs.add_run(&report);
                             sample.get_or_insert((run, report));
                         }
                         Err(why) => problem = format!("{}: {why}", self.name(run)),
@@ -111,19 +112,19 @@ impl Programs<'_> {
 
     /// Adds the files that shards have missed, and all other files that those runs use, such as the libraries of a
     /// command.
-    fn add_missed(&self, snapshot: &mut Snapshot) -> Result<()> {
+    fn add_missed(&self, inputs: &mut ShardInputs) -> Result<()> {
         self.batch.with_runner(&self.tasks(), |runner| {
             for missed in self.directory.missed() {
-                if snapshot.has_copy(&missed.file) {
+                if inputs.has_copy(&missed.file) {
                     continue;
                 }
                 let run = Run { scenario: missed.scenario, seed: missed.seed };
                 // A run that ends its process has no report, and gets its files one at a time.
                 if let Ok(report) = with_inputs(runner, run) {
-                    snapshot.add_run(&report);
+                    inputs.add_run(&report);
                 }
-                snapshot.add_file(&missed.file);
-                if !snapshot.has_copy(&missed.file) {
+                inputs.add_file(&missed.file);
+                if !inputs.has_copy(&missed.file) {
                     let title = format!("{} needs `{}`, which cannot be read", self.name(run), missed.file.display());
                     return Err(BadInput::error(title, "make it readable on this host"));
                 }

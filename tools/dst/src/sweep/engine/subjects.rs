@@ -12,8 +12,8 @@ use crate::base::text;
 use crate::catalog::executables::{self, Built};
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded, Scope};
-use crate::catalog::snapshot::Snapshot;
-use crate::exec::subject::Subject;
+use crate::catalog::shard_inputs::ShardInputs;
+use crate::exec::subject::RunSubject;
 use crate::sweep::canary;
 use crate::sweep::definition::{Definition, Request};
 use crate::sweep::results::SweepDirectory;
@@ -42,7 +42,7 @@ pub(super) fn named<'a>(
     request: &Request,
     registry: &'a Registry<'_>,
     observer: &dyn Observer,
-) -> Result<Vec<Subject<'a>>> {
+) -> Result<Vec<RunSubject<'a>>> {
     let Request { planted, canaries, .. } = request;
     registry.check_planted(planted)?;
     registry.check_planted(canaries)?;
@@ -91,7 +91,7 @@ pub(super) enum Files {
     /// Those of this host.
     Host,
     /// The copies in the directory of the sweep.
-    Snapshot,
+    Copies,
 }
 
 /// The scenarios of a sweep that another process has defined.
@@ -104,7 +104,7 @@ pub(super) fn of<'a>(
     files: Files,
     registry: &'a Registry<'_>,
     observer: &dyn Observer,
-) -> Result<Vec<Subject<'a>>> {
+) -> Result<Vec<RunSubject<'a>>> {
     let Definition { build, executables: expected, request, scenarios: swept } = &directory.definition;
     let sweep = directory.path.display();
     if let Some(difference) = build.difference(&Build::this()) {
@@ -122,10 +122,10 @@ pub(super) fn of<'a>(
         ));
     }
     // This comes first, because loading a scenario looks for its commands.
-    if files == Files::Snapshot {
-        let snapshot = Snapshot::open(&directory.path)?;
-        snapshot.check_copies()?;
-        snapshot.provide();
+    if files == Files::Copies {
+        let inputs = ShardInputs::open(&directory.path)?;
+        inputs.check_copies()?;
+        inputs.provide();
     }
     let subjects = load(&paths, request, registry)?;
     if let Some((swept, subject)) =
@@ -135,7 +135,7 @@ pub(super) fn of<'a>(
         return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
     }
 
-    if files == Files::Snapshot {
+    if files == Files::Copies {
         return Ok(subjects);
     }
     executables::adopt(expected);
@@ -155,13 +155,13 @@ pub(super) fn of<'a>(
 /// # Errors
 ///
 /// If one cannot be built, found or loaded.
-pub(super) fn executables(subjects: &[Subject<'_>], observer: &dyn Observer) -> Result<BTreeMap<String, Built>> {
+pub(super) fn executables(subjects: &[RunSubject<'_>], observer: &dyn Observer) -> Result<BTreeMap<String, Built>> {
     executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), observer)?)
 }
 
 /// Loads scenarios with their planted bugs. A saved run names its own, and any other scenario gets
 /// the requested bugs that its system has.
-fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {
+fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<RunSubject<'a>>> {
     let subject = |loaded: Loaded<'a>| {
         let planted = if let Some(kept) = loaded.saved_run() {
             loaded.entry.check_planted(&kept.planted)?;
@@ -169,7 +169,7 @@ fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) ->
         } else {
             loaded.entry.planted(&request.planted)
         };
-        Ok(Subject { loaded, planted })
+        Ok(RunSubject { loaded, planted })
     };
     scenarios::load(paths, registry)?.into_iter().map(subject).collect()
 }

@@ -1,4 +1,4 @@
-//! The notes of shards that have stopped because the sweep's snapshot lacks a file.
+//! The notes of shards that have stopped because a file was not copied for them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::SweepDirectory;
 use crate::base::files;
 
-/// A run that has read a file of which the snapshot has no copy.
+/// A run that has read a file of which the shards have no copy.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Missed {
     /// The index of the scenario.

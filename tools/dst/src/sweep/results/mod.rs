@@ -8,7 +8,7 @@
 //!     2.part                         the totals so far of a shard that is running, or was interrupted
 //!     code-9f2c….map                 with `--coverage`: the functions and source lines of an executable
 //!     logs/, dst                     on Slurm: the output of the tasks, and the program that they run
-//!     programs.json, root/           on a cluster: the snapshot of the files that the scenarios' programs need
+//!     programs.json, root/           on a cluster: copies of the files that the scenarios' programs need
 //!     3.missed                       the note of a shard that needs a further file there
 //!   records/
 //!     2b74dca8-1f3a9c0e55d2.json     the record of a whole or merged sweep, which outlives its directory

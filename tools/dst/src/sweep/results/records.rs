@@ -75,7 +75,7 @@ impl SweepDirectory {
             planted: request.planted.clone(),
             canaries: summary.canaries.iter().map(|search| (search.name.clone(), search.found)).collect(),
             systems: systems(summary),
-            missed_probes: summary.never.iter().map(|probe| (probe.name.clone(), probe.at.clone())).collect(),
+            missed_probes: summary.missed_probes.iter().map(|probe| (probe.name.clone(), probe.at.clone())).collect(),
             held_probes: summary.sometimes.keys().map(|name| short_hash(name)).collect(),
         })
     }
@@ -90,7 +90,7 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     }
     for (name, system) in &mut systems {
         system.metrics = metrics(&summary.systems[name].metrics);
-        let later = summary.only_later.iter().filter(|later| later.system == *name);
+        let later = summary.secondary_failures.iter().filter(|later| later.system == *name);
         system.secondary_violations = later.map(|later| record::key(&later.signature)).collect();
     }
 

@@ -1,5 +1,8 @@
 //! Turns the failing runs of a test into one report for each bug. It chooses the most convincing run, reduces it,
 //! writes its scenario file so that the user can replay it, and checks that it is reproducible.
+//!
+//! A run is reduced in two ways. If several tests ran together, only those that the failure needs are kept. If the
+//! failure needs a *stall*, a long suspension of one thread, that stall is made as short as possible.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -10,9 +13,9 @@ use seedbed::scenario::Replay;
 use seedbed::{Failure, Report, Time};
 
 use super::culprits;
-use super::findings::{Findings, failure_of, has_bug, has_stall};
+use super::driver::TestDriver;
 use super::suite::{Case, STALL};
-use super::trial::Trial;
+use super::tally::{TestTally, failure_of, has_bug, has_stall};
 use crate::analysis::work::is_presumed_deadlock;
 use crate::base::files;
 use crate::base::observer::Observer;
@@ -33,10 +36,10 @@ const LONGEST_PREEMPTION: Time = Time::from_nanos(8 * MILLISECOND);
 const PRECISION_DIVISOR: u64 = 20;
 
 /// Half of the seeds delay the loopback interface, so fewer failures than these may all do so by chance.
-const FAILURES_FOR_LINK: usize = 4;
+const MIN_FAILURES_TO_BLAME_DELAYS: usize = 4;
 
 /// The report on one bug of a test, or on one of its warnings.
-pub(crate) struct Failed {
+pub(crate) struct TestBug {
     /// The number of seeds that have shown it.
     pub count: usize,
     /// The run of one of these seeds.
@@ -63,7 +66,7 @@ pub(crate) struct Failed {
     pub culprits: Vec<String>,
 }
 
-impl Failed {
+impl TestBug {
     /// Saves the run with its inputs. The test has had this many seeds.
     pub(super) fn save(&mut self, runs: usize, observer: &dyn Observer) {
         let record = &mut self.saved.replay;
@@ -90,6 +93,25 @@ impl<'a> Case<'a> {
     }
 }
 
+/// The properties that make a run a less convincing example of its bug, the most serious first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Drawbacks {
+    /// The commands `replay` and `shrink` go by the first failure of a run.
+    has_earlier_failure: bool,
+    is_presumed_deadlock: bool,
+    has_delayed_loopback: bool,
+}
+
+impl Drawbacks {
+    fn new(report: &Report, identity: &str, task: &Task<'_>) -> Drawbacks {
+        Drawbacks {
+            has_earlier_failure: failure_of(report).identity != identity,
+            is_presumed_deadlock: is_presumed_deadlock(report),
+            has_delayed_loopback: has_delayed_loopback(task, report),
+        }
+    }
+}
+
 /// The runs that have shown one bug.
 struct Group {
     identity: String,
@@ -110,23 +132,25 @@ fn by_bug(reports: &[Report]) -> Vec<Group> {
     groups
 }
 
-/// The extension of the scenario file for the bug with this index, which ends with `last`.
+/// The extension of the scenario file for the bug with this index: `toml` for the first, then `2.toml`, and so on.
 fn extension(index: usize, last: &str) -> String {
     if index == 0 { last.to_owned() } else { format!("{}.{last}", index + 1) }
 }
 
-impl Trial<'_> {
+impl TestDriver<'_> {
     /// The bugs that these runs have shown. A hang that does not repeat is left out.
-    pub(super) fn blame(&self, case: Case<'_>, failed: &[Report]) -> Result<Vec<Failed>> {
+    pub(super) fn blame(&self, case: Case<'_>, failed: &[Report]) -> Result<Vec<TestBug>> {
         let mut bugs = Vec::new();
         for group in by_bug(failed) {
-            bugs.extend(self.blame_bug(Case { extension: &extension(bugs.len(), "toml"), ..case }, group)?);
+            let case = Case { extension: &extension(bugs.len(), "toml"), ..case };
+            let bug = self.blame_bug(case, group)?;
+            bugs.extend(bug);
         }
         Ok(bugs)
     }
 
     /// Reduces a case to the tests that a bug needs, and confirms a failure of these.
-    fn blame_bug(&self, case: Case<'_>, group: Group) -> Result<Option<Failed>> {
+    fn blame_bug(&self, case: Case<'_>, group: Group) -> Result<Option<TestBug>> {
         let Group { identity, reports: mut failed } = group;
         let count = failed.len();
         // A failure without a stall is more convincing than one with a stall.
@@ -137,45 +161,57 @@ impl Trial<'_> {
 
         // Whenever a subset of the tests still has the bug, its failing run replaces `failed`.
         let tests = culprits::find(case.tests, |tests| {
-            let mut findings = Findings::default();
-            let is_found = |findings: &Findings| findings.failed.last().is_some_and(|last| has_bug(last, &identity));
-            let goes_on = |findings: &Findings| !is_found(findings) && self.wants_more(case, findings);
-            self.run_while(&self.task(Case { tests, ..case })?, self.usual_seeds(), &mut findings, goes_on)?;
-            if !is_found(&findings) {
-                return Ok(false);
-            }
-            failed = Vec::from_iter(findings.failed.pop());
+            let report = self.search_for_bug(Case { tests, ..case }, &identity)?;
+            let Some(report) = report else { return Ok(false) };
+            failed = vec![report];
             Ok(true)
         })?;
         let reduced = Case { tests: &tests, ..case };
         let task = self.task(reduced)?;
 
-        // Prefer a run that fails with this bug first, since `replay` and `shrink` go by that. Then prefer a certain
-        // failure to a presumed deadlock, and a run on plain loopback to one with delays.
-        let preference = |report: &Report| {
-            (failure_of(report).identity != identity, is_presumed_deadlock(report), has_delayed_loopback(&task, report))
-        };
         // The search for a subset stops at its first failing seed, so it cannot tell whether other seeds fail without
         // the delays.
         let needs_link = tests == case.tests
-            && failed.len() >= FAILURES_FOR_LINK
+            && failed.len() >= MIN_FAILURES_TO_BLAME_DELAYS
             && failed.iter().all(|report| has_delayed_loopback(&task, report));
-        let report = failed.into_iter().min_by_key(preference).context("a seed has failed")?;
+        let report = failed
+            .into_iter()
+            .min_by_key(|report| Drawbacks::new(report, &identity, &task))
+            .context("a seed has failed")?;
 
         // A deadlock or a data race fails the test even if it needs its stall, but the user should know that it does.
-        let needs_stall =
-            has_stall(&report) && !has_bug(&self.run_once(reduced.without_stall(), report.seed)?, &identity);
+        let needs_stall = self.needs_stall(reduced, &report, &identity)?;
         let confirmed = if needs_stall {
             self.confirm_shortest_stall(reduced, report, STALL, &identity, count)?
         } else {
             self.confirm(reduced, report, &identity, count)?
         };
         let culprits = if case.tests.len() > 1 && !self.batch.stop.is_interrupted() { tests } else { Vec::new() };
-        Ok(confirmed.map(|confirmed| Failed { needs_link, culprits, ..confirmed }))
+        Ok(confirmed.map(|confirmed| TestBug { needs_link, culprits, ..confirmed }))
+    }
+
+    /// Runs the seeds of a case within the usual budget, and returns the first run that shows a bug.
+    fn search_for_bug(&self, case: Case<'_>, identity: &str) -> Result<Option<Report>> {
+        let task = self.task(case)?;
+        let mut tally = TestTally::default();
+        let is_found = |tally: &TestTally| tally.failed.last().is_some_and(|last| has_bug(last, identity));
+        self.run_while(&task, self.usual_seeds(), &mut tally, |tally| {
+            !is_found(tally) && self.wants_more(case, tally)
+        })?;
+        if is_found(&tally) { Ok(tally.failed.pop()) } else { Ok(None) }
+    }
+
+    /// Whether a run had a stall, and its bug disappears when it is repeated without that stall.
+    fn needs_stall(&self, case: Case<'_>, report: &Report, identity: &str) -> Result<bool> {
+        if !has_stall(report) {
+            return Ok(false);
+        }
+        let again = self.run_once(case.without_stall(), report.seed)?;
+        Ok(!has_bug(&again, identity))
     }
 
     /// The warning for the runs that have leaked goroutines, if there are any.
-    pub(super) fn blame_leak(&self, case: Case<'_>, leaked: &[Report]) -> Result<Option<Failed>> {
+    pub(super) fn blame_leak(&self, case: Case<'_>, leaked: &[Report]) -> Result<Option<TestBug>> {
         let Some(report) = leaked.iter().min_by_key(|report| has_stall(report)) else { return Ok(None) };
         let case = Case { extension: "leak.toml", ..case.with_stall_of(report) };
         self.confirm(case, report.clone(), &failure_of(report).identity, leaked.len())
@@ -201,15 +237,15 @@ impl Trial<'_> {
         Ok(failed)
     }
 
-    /// The bugs of the runs that fail only with their stalls, except for those that are `known` to need none. Each has
-    /// the shortest stall with which one of its runs still fails: the first that fails with an ordinary preemption too,
-    /// or else the first of all.
-    pub(super) fn blame_stalls(&self, case: Case<'_>, stalled: &[Report], known: &[Failed]) -> Result<Vec<Failed>> {
+    /// Reports the bugs of the runs that fail only with their stalls, except for the `known` bugs, which need no stall.
+    /// A run that also fails with an ordinary preemption is preferred as the example.
+    pub(super) fn blame_stalls(&self, case: Case<'_>, stalled: &[Report], known: &[TestBug]) -> Result<Vec<TestBug>> {
         let is_new = |group: &Group| known.iter().all(|bug| bug.failure.identity != group.identity);
         let mut bugs = Vec::new();
         for Group { identity, reports } in by_bug(stalled).into_iter().filter(is_new) {
             let case = Case { extension: &extension(bugs.len(), "stall.toml"), ..case };
-            let (report, stall) = match self.fail_with_preemption(case, &reports, |it| has_bug(it, &identity))? {
+            let preempted = self.fail_with_preemption(case, &reports, |report| has_bug(report, &identity))?;
+            let (report, stall) = match preempted {
                 Some(preempted) => (preempted, LONGEST_PREEMPTION),
                 None => (reports[0].clone(), STALL),
             };
@@ -218,7 +254,7 @@ impl Trial<'_> {
         Ok(bugs)
     }
 
-    /// As [`Trial::confirm`], for a run that has the bug with a stall of this length, and not without one.
+    /// As [`TestDriver::confirm`], for a run that has the bug with a stall of this length, and not without one.
     fn confirm_shortest_stall(
         &self,
         case: Case<'_>,
@@ -226,9 +262,8 @@ impl Trial<'_> {
         stall: Time,
         identity: &str,
         count: usize,
-    ) -> Result<Option<Failed>> {
-        let lasting = |milliseconds| Time::from_nanos(milliseconds * MILLISECOND);
-        let with = |milliseconds| Case { stall: Some(lasting(milliseconds)), ..case };
+    ) -> Result<Option<TestBug>> {
+        let with_stall = |milliseconds| Case { stall: Some(Time::from_millis(milliseconds)), ..case };
 
         // Bisect between a length with which the seed passes and one with which it fails, both in milliseconds.
         let mut passing = 0;
@@ -236,7 +271,7 @@ impl Trial<'_> {
         while failing - passing > (failing / PRECISION_DIVISOR).max(1) {
             // The geometric mean finds a short stall in as few runs as a long one.
             let middle = (passing * failing).isqrt().max(passing + 1);
-            let tried = self.run_once(with(middle), report.seed)?;
+            let tried = self.run_once(with_stall(middle), report.seed)?;
             if has_bug(&tried, identity) {
                 failing = middle;
                 report = tried;
@@ -245,36 +280,41 @@ impl Trial<'_> {
             }
         }
 
-        let confirmed = self.confirm(with(failing), report, identity, count)?;
-        Ok(confirmed.map(|failed| Failed { shortest_stall: Some(lasting(failing)), ..failed }))
+        let confirmed = self.confirm(with_stall(failing), report, identity, count)?;
+        Ok(confirmed.map(|failed| TestBug { shortest_stall: Some(Time::from_millis(failing)), ..failed }))
     }
 
     /// Writes the scenario of a failure that `count` seeds have had, and repeats its run in a fresh process. Returns
     /// `None` for a hang that does not repeat.
-    fn confirm(&self, case: Case<'_>, report: Report, identity: &str, count: usize) -> Result<Option<Failed>> {
+    fn confirm(&self, case: Case<'_>, report: Report, identity: &str, count: usize) -> Result<Option<TestBug>> {
         let task = self.task(case)?;
-        save(&task)?;
+        write_scenario(&task)?;
         let mut again = self.batch.observe(&task, report.seed, &Capture::default(), drop)?;
+        // The first signal ends the search, but a bug that was found must still be confirmed.
         if self.batch.stop.is_interrupted() && death::is_cut_short(&again) {
             again = self.run_once(case, report.seed)?;
         }
+
         // A hang may have been only a long computation.
         if failure_of(&report).kind.is_hang() && again.violations().all(|again| !again.kind.is_hang()) {
             return Ok(None);
         }
+
         // Only the world digests can be compared. The whole digest covers the draws, and the first scenario has drawn
         // the stall, whereas this one fixes it. So it is the repetition that gives the run its name.
         let replay = task.named_replay_line(&again);
         let repeats = again.world == report.world || death::is_cut_short(&again);
         let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
         ensure!(repeats, "a test failed, but its run is not reproducible; {help}: {replay}");
-        let failure = bugs_of(&report).find(|it| it.identity == identity).context("the run has the bug")?.clone();
+
+        let failure = bugs_of(&report).find(|bug| bug.identity == identity).context("the run has the bug")?.clone();
         let record = Replay { failure: Some(failure.signature.clone()), ..saved::replay_table(&again, &[]) };
         let mut saved = SavedRun::new(&task.scenario, task.system, record, &again);
         // The file also has a comment with its checksum.
         let written = files::read_text(task.scenario.path().as_ref())?;
         saved.sources.insert(saved::hash_of_text(&seedbed::scenario::Source::new("", &written)));
-        Ok(Some(Failed {
+
+        Ok(Some(TestBug {
             count,
             report,
             saved,
@@ -292,7 +332,7 @@ impl Trial<'_> {
 }
 
 /// Writes the scenario of a task to its file.
-pub(super) fn save(task: &Task<'_>) -> Result<()> {
+pub(super) fn write_scenario(task: &Task<'_>) -> Result<()> {
     let path = Path::new(task.scenario.path());
     output::prepare_directory(files::directory(path))?;
     Destination::check(path, output::Kind::Scenario)?.write(task.scenario.source())

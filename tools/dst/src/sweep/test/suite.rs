@@ -1,4 +1,7 @@
-//! The tests of one executable, their scenarios, and their runs on the host.
+//! Describes the tests that `dst test` runs, and generates their scenarios.
+//!
+//! A [`Framework`] finds one [`Suite`] for each test executable. A [`Case`] selects the tests of a suite that run in
+//! one process, which is usually a single test. It can be turned into a scenario, or be run on the host for comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Seek};
@@ -27,6 +30,9 @@ pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
 /// The number of seeds that share the start of a command, if that is long. They also share what is drawn by then, such
 /// as Python's hash keys, so the default seeds still have ten samples of that.
 pub(super) const SEEDS_PER_START: i64 = 10;
+
+/// The number of characters of a test's name that are kept in the name of a file.
+const MAX_FILE_NAME: usize = 200;
 
 /// The directories of the host that a test sees, beside its own.
 const SYSTEM_DIRECTORIES: [&str; 2] = ["/etc", "/usr"];
@@ -99,6 +105,18 @@ pub(crate) struct Suite {
     pub filtered_out: usize,
 }
 
+/// The outcome of running a case without the simulator.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum HostOutcome {
+    NotRun,
+    Passed,
+    Failed,
+    /// The run has exceeded this much real time, or was interrupted.
+    Unfinished {
+        limit: Duration,
+    },
+}
+
 /// What one run does: it starts the executable of a suite for one test, or for several together.
 #[derive(Clone, Copy)]
 pub(crate) struct Case<'a> {
@@ -162,13 +180,12 @@ impl<'a> Case<'a> {
         env.filter(|(name, _)| !self.settings.secret_env.contains_key(*name)).collect()
     }
 
-    /// Runs the case on the host, and returns whether it passes. Returns `None` if it takes more than `limit` of real
-    /// time, or is interrupted.
+    /// Runs the case on the host, for at most `limit` of real time.
     ///
     /// # Errors
     ///
     /// If it cannot be started.
-    pub(crate) fn passes_on_host(&self, executable: &Path, limit: Duration, stop: &Stop) -> Result<Option<bool>> {
+    pub(super) fn run_on_host(&self, executable: &Path, limit: Duration, stop: &Stop) -> Result<HostOutcome> {
         let mut command = supervisor::command(executable)?;
         command.args(self.framework.args(self.tests)).envs(self.env()).envs(&self.settings.secret_env);
         let mut output = tempfile::tempfile()?;
@@ -186,10 +203,10 @@ impl<'a> Case<'a> {
         output.rewind()?;
         let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
         let lines = lines.map(|line| String::from_utf8_lossy(&line).into_owned());
-        let Some(status) = status else { return Ok(None) };
+        let Some(status) = status else { return Ok(HostOutcome::Unfinished { limit }) };
         // A process that was killed by a signal has no exit code, and has failed.
         let passes = status.code().is_some_and(|code| self.suite.runner.passes(self.tests, lines, code));
-        Ok(Some(passes))
+        Ok(if passes { HostOutcome::Passed } else { HostOutcome::Failed })
     }
 
     /// Generates the scenario of the case. The scenario has a path, but no file is written here.
@@ -207,11 +224,17 @@ impl<'a> Case<'a> {
         if self.settings.varies_loopback {
             network.extend(toml! { delay_loopback = { chance = 0.5 } });
         }
+
         let system = self.system_table()?;
         let run = self.run_table();
-        let start =
-            || WorkloadEntry { name: toolchains::test::START.into(), phase: Phase::Setup, ..Default::default() };
-        let workloads = Vec::from_iter(self.shares_start.then(start));
+        let mut workloads = Vec::new();
+        if self.shares_start {
+            workloads.push(WorkloadEntry {
+                name: toolchains::test::START.into(),
+                phase: Phase::Setup,
+                ..Default::default()
+            });
+        }
         let file = ScenarioFile { system, run, network, disk, workloads, ..ScenarioFile::default() };
         Ok(file.to_scenario(&self.path().display().to_string()).map_err(BadScenarios::from)?)
     }
@@ -244,11 +267,10 @@ impl<'a> Case<'a> {
         if let Some(patience) = self.patience {
             system.insert("patience".to_owned(), toml::Value::try_from(patience)?);
         }
+
+        // The scenario must also work in another checkout, and for another user.
         let places = Places::current();
-        // A workspace, a module or a repository around the project moves with it, unlike a home or a system directory.
-        let moves = |it: &&Path| !SYSTEM_DIRECTORIES.map(Path::new).contains(it) && !places.home.starts_with(it);
-        let root =
-            overlays.into_iter().filter(moves).find(|it| places.project.starts_with(it)).unwrap_or(&places.project);
+        let root = project_root(&overlays, &places);
         for (_, value) in system.iter_mut() {
             abbreviate(value, &places, root);
         }
@@ -298,11 +320,7 @@ impl<'a> Case<'a> {
     /// The path of the scenario file. Punctuation in the test's name is replaced, so that a shell needs no quotes, and
     /// each Rust module in the name becomes a directory.
     fn path(&self) -> PathBuf {
-        let plain = |part: &str| {
-            let words = part.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
-            words.collect::<Vec<_>>().join("-").chars().take(200).collect::<String>()
-        };
-        let name: PathBuf = self.name().split("::").map(plain).collect();
+        let name: PathBuf = self.name().split("::").map(file_name_for).collect();
         let mut path = self.suite.scenarios.join(name).with_extension(self.extension);
         // A scenario that the user has edited must neither be replaced, nor keep a new failure from being reported.
         while path.exists() && !Kind::Scenario.is_unedited(&path).unwrap_or(false) {
@@ -310,6 +328,24 @@ impl<'a> Case<'a> {
         }
         path.strip_prefix(&self.settings.directory).unwrap_or(&path).to_owned()
     }
+}
+
+/// Joins the words in a part of a test's name with hyphens.
+fn file_name_for(part: &str) -> String {
+    let words = part.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
+    Vec::from_iter(words).join("-").chars().take(MAX_FILE_NAME).collect()
+}
+
+/// The outermost of the overlays that moves together with the project, such as its workspace or its repository. A home
+/// directory or a system directory does not.
+fn project_root<'a>(overlays: &BTreeSet<&'a Path>, places: &'a Places) -> &'a Path {
+    for &overlay in overlays {
+        let is_fixed = SYSTEM_DIRECTORIES.map(Path::new).contains(&overlay) || places.home.starts_with(overlay);
+        if !is_fixed && places.project.starts_with(overlay) {
+            return overlay;
+        }
+    }
+    &places.project
 }
 
 /// Replaces the directories of this checkout and this user by placeholders, in all strings of a value.

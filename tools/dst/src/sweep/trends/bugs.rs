@@ -1,8 +1,8 @@
 //! Derives the state of each bug (new, ongoing, fixed or back) from the records of all commits.
 //!
 //! A bug is identified by its system and its signature, since only these stay the same in later commits. Its current
-//! *episode* reaches from its first sighting, or from its last return after a fix, to its last sighting. The seeds of
-//! that episode give the rate of the bug, and those of later commits are the evidence that it is fixed.
+//! *outbreak* reaches from its first sighting, or from its last return after a fix, to its last sighting. The seeds of
+//! that outbreak give the rate of the bug, and those of later commits are the evidence that it is fixed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,7 +11,7 @@ use check::sort;
 use serde::Serialize;
 
 use super::commits::{Commit, CommitId};
-use super::evidence::{self, Sample, Trial};
+use super::evidence::{self, Comparison, Sample};
 use super::record::Sighting;
 
 /// The state of a bug at the last commit, the most urgent first.
@@ -40,13 +40,13 @@ pub(crate) struct Bug {
     pub last_commit: CommitId,
     /// The commit at which it last came back.
     pub back_commit: Option<CommitId>,
-    /// The number of distinct seeds that showed it in its current episode.
+    /// The number of distinct seeds that showed it in its current outbreak.
     pub failed_seeds: u64,
-    /// The number of distinct seeds of `scenarios` that could have shown it in that episode.
+    /// The number of distinct seeds of `scenarios` that could have shown it in that outbreak.
     pub seeds: u64,
     /// `failed_seeds` divided by `seeds`.
     pub rate: f64,
-    /// The scenarios that showed it in that episode.
+    /// The scenarios that showed it in that outbreak.
     pub scenarios: Vec<String>,
     /// As in the last [`Sighting`].
     pub replay: Option<String>,
@@ -122,18 +122,18 @@ fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: 
     let (first, _) = sightings[0];
     let (last, sighting) = sightings[sightings.len() - 1];
 
-    // A new episode begins wherever the commits between two sightings were enough to call the bug fixed.
+    // A new outbreak begins wherever the commits between two sightings were enough to call the bug fixed.
     let mut since = first;
     for pair in sightings.windows(2) {
         let (seen, _) = pair[0];
         let (again, _) = pair[1];
-        if again > seen + 1 && evidence::is_fixed(&Episode::new(&all, since..seen + 1).trials(again)) {
+        if again > seen + 1 && evidence::is_fixed(&Outbreak::new(&all, since..seen + 1).comparisons(again)) {
             since = again;
         }
     }
 
-    let episode = Episode::new(&all, since..last + 1);
-    let absence = (last + 1 < commits.len()).then(|| episode.absence(commits));
+    let outbreak = Outbreak::new(&all, since..last + 1);
+    let absence = (last + 1 < commits.len()).then(|| outbreak.absence(commits));
     let state = match &absence {
         Some(absence) if absence.fixed_commit.is_some() => State::Fixed,
         None if first == last => State::New,
@@ -141,9 +141,9 @@ fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: 
         _ => State::Ongoing,
     };
 
-    let trials = episode.trials(last + 1);
-    let failed_seeds = trials.iter().map(|trial| trial.before.failed).sum();
-    let seeds = trials.iter().map(|trial| trial.before.tried).sum();
+    let comparisons = outbreak.comparisons(last + 1);
+    let failed_seeds = comparisons.iter().map(|comparison| comparison.before.failed).sum();
+    let seeds = comparisons.iter().map(|comparison| comparison.before.tried).sum();
     let mut marks = vec![Mark::Untested; commits.len()];
     for swept in all.iter().flat_map(|track| &track.swept) {
         marks[swept.at] = marks[swept.at].max(swept.mark());
@@ -159,7 +159,7 @@ fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: 
         failed_seeds,
         seeds,
         rate: failed_seeds as f64 / seeds as f64,
-        scenarios: episode.tracks.iter().map(|track| track.path.to_owned()).collect(),
+        scenarios: outbreak.tracks.iter().map(|track| track.path.to_owned()).collect(),
         replay: sighting.replay.clone(),
         explanation: sighting.explanation.clone(),
         absence,
@@ -233,38 +233,38 @@ impl<'a> Track<'a> {
 }
 
 /// The commits from a bug's first sighting, or its return, to a later sighting.
-struct Episode<'a> {
+struct Outbreak<'a> {
     commits: Range<usize>,
     /// The scenarios that showed the bug in these commits.
     tracks: Vec<&'a Track<'a>>,
 }
 
-impl<'a> Episode<'a> {
-    fn new(all: &'a [Track<'a>], commits: Range<usize>) -> Episode<'a> {
+impl<'a> Outbreak<'a> {
+    fn new(all: &'a [Track<'a>], commits: Range<usize>) -> Outbreak<'a> {
         let showed = |track: &&Track<'_>| track.within(commits.clone()).any(|swept| swept.mark() == Mark::Seen);
-        Episode { tracks: all.iter().filter(showed).collect(), commits }
+        Outbreak { tracks: all.iter().filter(showed).collect(), commits }
     }
 
-    /// For each scenario, compares the seeds of the episode with those of the commits from its end to before `end`.
-    fn trials(&self, end: usize) -> Vec<Trial> {
-        let trial = |track: &&Track<'_>| Trial {
+    /// For each scenario, compares the seeds of the outbreak with those of the commits from its end to before `end`.
+    fn comparisons(&self, end: usize) -> Vec<Comparison> {
+        let comparison = |track: &&Track<'_>| Comparison {
             before: track.seeds(self.commits.clone()),
             after: track.seeds(self.commits.end..end).tried,
             is_frozen: track.is_frozen,
         };
-        self.tracks.iter().map(trial).collect()
+        self.tracks.iter().map(comparison).collect()
     }
 
-    /// Evaluates the commits after the episode. There must be at least one.
+    /// Evaluates the commits after the outbreak. There must be at least one.
     fn absence(&self, commits: &[Commit]) -> Absence {
         let later = self.commits.end;
         let end = commits.len();
         // The number of later commits after which the evidence was not yet enough. It is found by binary search.
-        let too_early = Vec::from_iter(later..end).partition_point(|at| !evidence::is_fixed(&self.trials(at + 1)));
+        let too_early = Vec::from_iter(later..end).partition_point(|at| !evidence::is_fixed(&self.comparisons(at + 1)));
         let fixed = commits.get(later + too_early);
 
         // The range `end - 1..end` is the last commit.
-        let seeds = |end| self.trials(end).iter().map(|trial| trial.after).sum::<u64>();
+        let seeds = |end| self.comparisons(end).iter().map(|comparison| comparison.after).sum::<u64>();
         let is_tested = |track: &&Track<'_>| track.tested(end - 1..end).next().is_some();
         let obstacle = if fixed.is_some() || seeds(end) > seeds(end - 1) {
             None
@@ -288,12 +288,12 @@ impl<'a> Episode<'a> {
             track.tested(later..later + too_early + 1).any(|swept| swept.hash != seen.hash)
         };
         let tested = self.tracks.iter().flat_map(|track| track.tested(later..end)).map(|swept| swept.at);
-        let trials = self.trials(end);
+        let comparisons = self.comparisons(end);
         Absence {
             commits: tested.collect::<BTreeSet<_>>().len() as u64,
             seeds: seeds(end),
-            p: evidence::p_value(&trials),
-            missing_seeds: if fixed.is_some() { 0 } else { evidence::missing_seeds(&trials, &gets_seeds) },
+            p: evidence::p_value(&comparisons),
+            missing_seeds: if fixed.is_some() { 0 } else { evidence::missing_seeds(&comparisons, &gets_seeds) },
             fixed_commit: fixed.map(|commit| commit.id.clone()),
             edited: self.tracks.iter().filter(is_edited).map(|track| track.path.to_owned()).collect(),
             obstacle,

@@ -55,7 +55,7 @@ pub(super) fn distinct<'a>(samples: impl Iterator<Item = &'a Sample>) -> Seeds {
 
 /// One scenario that showed the bug.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Trial {
+pub(super) struct Comparison {
     /// The seeds up to the last commit that showed the bug.
     pub before: Seeds,
     /// The seeds of later commits.
@@ -65,27 +65,30 @@ pub(super) struct Trial {
 }
 
 /// The probability that the later seeds all miss a bug whose rate is unchanged.
-pub(super) fn p_value(trials: &[Trial]) -> f64 {
+pub(super) fn p_value(comparisons: &[Comparison]) -> f64 {
     // A frozen scenario has only one run, so a single later run without the bug is conclusive for it.
-    if trials.iter().all(|trial| trial.is_frozen) {
-        return if trials.iter().all(|trial| trial.after > 0) { 0.0 } else { 1.0 };
+    if comparisons.iter().all(|comparison| comparison.is_frozen) {
+        return if comparisons.iter().all(|comparison| comparison.after > 0) { 0.0 } else { 1.0 };
     }
-    let p = |Trial { before, after, .. }: &Trial| {
+    let p = |Comparison { before, after, .. }: &Comparison| {
         (before.tried as f64 / (before.tried as f64 + *after as f64)).powf(before.failed as f64)
     };
-    trials.iter().map(p).product()
+    comparisons.iter().map(p).product()
 }
 
-pub(super) fn is_fixed(trials: &[Trial]) -> bool {
-    p_value(trials) <= f64::from(100 - CONFIDENCE) / 100.0
+pub(super) fn is_fixed(comparisons: &[Comparison]) -> bool {
+    p_value(comparisons) <= f64::from(100 - CONFIDENCE) / 100.0
 }
 
 /// The number of further seeds without the bug after which it would count as fixed. Each scenario whose entry in
 /// `gets_seeds` is true gets that many, and there must be at least one such scenario.
-pub(super) fn missing_seeds(trials: &[Trial], gets_seeds: &[bool]) -> u64 {
+pub(super) fn missing_seeds(comparisons: &[Comparison], gets_seeds: &[bool]) -> u64 {
     let is_enough = |more: u64| {
-        let with = |(trial, gets): (&Trial, &bool)| Trial { after: trial.after + more * u64::from(*gets), ..*trial };
-        is_fixed(&trials.iter().zip(gets_seeds).map(with).collect::<Vec<_>>())
+        let with = |(comparison, gets): (&Comparison, &bool)| Comparison {
+            after: comparison.after + more * u64::from(*gets),
+            ..*comparison
+        };
+        is_fixed(&comparisons.iter().zip(gets_seeds).map(with).collect::<Vec<_>>())
     };
     let mut least = 0;
     let mut enough = u64::MAX / 2;
@@ -100,30 +103,30 @@ pub(super) fn missing_seeds(trials: &[Trial], gets_seeds: &[bool]) -> u64 {
 mod tests {
     use super::*;
 
-    fn trial(failed: u64, tried: u64, after: u64) -> Trial {
-        Trial { before: Seeds { failed, tried }, after, is_frozen: false }
+    fn comparison(failed: u64, tried: u64, after: u64) -> Comparison {
+        Comparison { before: Seeds { failed, tried }, after, is_frozen: false }
     }
 
     #[test]
     fn one_sighting_needs_nineteen_times_its_seeds() {
-        assert!(!is_fixed(&[trial(1, 100, 1899)]) && is_fixed(&[trial(1, 100, 1900)]));
-        assert_eq!([0, 400, 1900].map(|after| missing_seeds(&[trial(1, 100, after)], &[true])), [1900, 1500, 0]);
+        assert!(!is_fixed(&[comparison(1, 100, 1899)]) && is_fixed(&[comparison(1, 100, 1900)]));
+        assert_eq!([0, 400, 1900].map(|after| missing_seeds(&[comparison(1, 100, after)], &[true])), [1900, 1500, 0]);
         // Many sightings approach the rule of three: 3 / rate.
-        assert_eq!(missing_seeds(&[trial(1000, 100_000, 0)], &[true]), 301);
+        assert_eq!(missing_seeds(&[comparison(1000, 100_000, 0)], &[true]), 301);
     }
 
     #[test]
     fn scenarios_multiply() {
-        let trials = [trial(2, 100, 100), trial(1, 10, 30)];
-        assert_eq!(p_value(&trials), 0.25 * 0.25);
-        assert_eq!([[true, true], [false, true]].map(|gets| missing_seeds(&trials, &gets)), [7, 10]);
+        let comparisons = [comparison(2, 100, 100), comparison(1, 10, 30)];
+        assert_eq!(p_value(&comparisons), 0.25 * 0.25);
+        assert_eq!([[true, true], [false, true]].map(|gets| missing_seeds(&comparisons, &gets)), [7, 10]);
     }
 
     #[test]
     fn a_frozen_run_decides_only_alone() {
-        let frozen = |after| Trial { is_frozen: true, ..trial(1, 1, after) };
+        let frozen = |after| Comparison { is_frozen: true, ..comparison(1, 1, after) };
         assert!(is_fixed(&[frozen(1)]) && !is_fixed(&[frozen(1), frozen(0)]));
-        assert!(!is_fixed(&[frozen(1), trial(1, 100, 100)]));
+        assert!(!is_fixed(&[frozen(1), comparison(1, 100, 100)]));
     }
 
     #[test]
@@ -149,7 +152,7 @@ mod tests {
                 let mut wrong = 0.0;
                 for k in 1..=n {
                     of_k *= f64::from(n - k + 1) / f64::from(k) * rate / (1.0 - rate);
-                    if is_fixed(&[trial(k as u64, n as u64, m as u64)]) {
+                    if is_fixed(&[comparison(k as u64, n as u64, m as u64)]) {
                         wrong += of_k * (1.0 - rate).powi(m);
                     }
                 }

@@ -1,5 +1,6 @@
-//! All that keeps the scenarios of a sweep from passing, other than the failures of their runs. The verdict, the
-//! screen, JUnit and Markdown read this one list.
+//! Lists the *findings* of a sweep: the reasons, other than failing runs, for which a scenario does not pass.
+//!
+//! The verdict and the reports for the screen, JUnit and Markdown all read this one list.
 
 use seedbed::tally::Consequence;
 
@@ -8,13 +9,16 @@ use crate::base::text::{self, count};
 use crate::sweep::drift::FurtherSeeds;
 use crate::sweep::summary::Summary;
 
+/// The number of characters to which the explanation of a vacuous run is shortened: four lines.
+const MAX_EXPLANATION: usize = 4 * text::WIDTH;
+
 /// One reason for which a scenario does not pass.
 pub(crate) struct Finding<'a> {
     pub scenario: &'a str,
     pub topic: Topic,
     /// The verdict of a sweep with only this finding.
     pub verdict: SweepVerdict,
-    /// What stands for it among the signatures of failures.
+    /// A short name, such as `expect:crash`, which reports show where a failure has its signature.
     pub name: String,
     pub explanation: String,
     /// The command that shows it again, or that deals with it.
@@ -42,7 +46,7 @@ impl Topic {
 }
 
 impl Summary {
-    /// All findings. Those of one topic are adjacent.
+    /// All findings, grouped by topic.
     pub(crate) fn findings(&self) -> Vec<Finding<'_>> {
         let mut all = Vec::new();
         for unmet in &self.unmet {
@@ -56,8 +60,9 @@ impl Summary {
                 command: unmet.replay.clone(),
             });
         }
+
         for (row, vacuous) in self.mostly_vacuous() {
-            let first = text::one_line(4 * text::WIDTH, &vacuous.explanation);
+            let first = text::one_line(MAX_EXPLANATION, &vacuous.explanation);
             all.push(Finding {
                 scenario: &row.path,
                 topic: Topic::Vacuous,
@@ -67,6 +72,7 @@ impl Summary {
                 command: vacuous.replay.clone(),
             });
         }
+
         for drift in &self.drifted {
             let (verdict, command) = match &drift.further_seeds {
                 FurtherSeeds::Failed { replay, .. } => (SweepVerdict::Bug, replay.clone()),
@@ -74,6 +80,7 @@ impl Summary {
                     SweepVerdict::TooLittleTested,
                     format!("{} replay {} --current-build", text::dst(), text::quoted(&drift.scenario)),
                 ),
+                // The digests of programs differ between builds and hosts, so even --strict tolerates their drift.
                 FurtherSeeds::Passed if self.strict && !drift.has_programs => {
                     (SweepVerdict::Drifted, drift.refresh_line())
                 }

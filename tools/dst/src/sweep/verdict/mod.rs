@@ -203,7 +203,7 @@ impl Summary {
             0 => String::new(),
             shards => format!("partial, {} not finished: ", count(shards, "shard")),
         };
-        let asked = match self.asked {
+        let asked = match self.requested_runs {
             Some(asked) if !self.complete => format!(", of {asked} requested"),
             _ => String::new(),
         };

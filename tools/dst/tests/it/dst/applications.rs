@@ -1,4 +1,7 @@
-//! The narrative for an application, and the commands that look inside it, with the bank of `applications.c`.
+//! Tests of the narrative for an application, and of the commands that look inside its nodes.
+//!
+//! The application is the bank of `applications.c`. Its teller passes each request on to its ledger, and repeats the
+//! request if the reply is missing or late. An account is then credited twice, which the client's test notices.
 
 use std::process::Command;
 use std::sync::LazyLock;
@@ -6,17 +9,21 @@ use std::sync::LazyLock;
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::on;
-use super::stories::{assert_in_order, suggestion};
+use super::program_narratives::{assert_in_order, suggestion};
+use super::programs::dst_on;
+use crate::browser::assert_page_explains;
 
+/// The roles of the bank, as keys of `[system]`. The program is compiled on first use.
 pub(crate) static BANK: LazyLock<String> = LazyLock::new(|| {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/dst/applications.c");
     let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/bank");
     assert!(Command::new("cc").args(["-w", source, "-o", program]).status().unwrap().success());
     format!(
-        "roles.teller = {{ command = '{program}', args = ['teller'], ready.line = 'ready' }}\n\
-         roles.ledger = {{ command = '{program}', args = ['ledger'], ready.line = 'ready' }}\n\
-         roles.client = {{ command = '{program}', args = ['test'], tests.report = '/report' }}\n"
+        "
+        roles.teller = {{ command = '{program}', args = ['teller'], ready.line = 'ready' }}
+        roles.ledger = {{ command = '{program}', args = ['ledger'], ready.line = 'ready' }}
+        roles.client = {{ command = '{program}', args = ['test'], tests.report = '/report' }}
+        "
     )
 });
 
@@ -26,8 +33,8 @@ fn with_lost_reply() -> String {
 
 #[test]
 fn a_value_of_the_assertion_leads_to_the_request_that_did_the_damage() {
-    let story = on(&with_lost_reply(), "explain FILE 1 --text").expect(Exit::Passed).out;
-    let account = story.split_whitespace().find(|word| word.starts_with("account-")).expect(&story);
+    let narrative = dst_on(&with_lost_reply(), "explain FILE 1 --text").expect(Exit::Passed).out;
+    let account = narrative.split_whitespace().find(|word| word.starts_with("account-")).expect(&narrative);
     let parts: [&str; 7] = [
         &format!("wrong balance of {account}"),
         &format!("client-0 asks teller-0 `CREDIT to {account}`"),
@@ -37,34 +44,52 @@ fn a_value_of_the_assertion_leads_to_the_request_that_did_the_damage() {
         "also led to:\n  teller-0 asks ledger-0 `RECEIPT` and gets `printed`",
         "--node ledger-0 -- sh",
     ];
-    assert_in_order(&story, &parts);
-    assert_eq!(story.matches("account-").count(), story.matches(account).count(), "{story}");
+    assert_in_order(&narrative, &parts);
+
+    // No other account is mentioned.
+    assert_eq!(narrative.matches("account-").count(), narrative.matches(account).count(), "{narrative}");
 }
 
 #[test]
 fn a_retry_on_the_same_connection_is_not_taken_for_a_poll() {
     let slow = "[[fault]]\nwhen = { sent = 'CREDIT', node = 'teller' }\ndo.pause = 'ledger'\n";
-    let story = on(&format!("{}{slow}", *BANK), "explain FILE 1 --text").expect(Exit::Passed).out;
-    assert!(!story.contains("also led to"), "{story}");
-    assert_eq!(story.matches("teller-0 asks ledger-0 `CREDIT").count(), 2, "{story}");
+    let narrative = dst_on(&format!("{}{slow}", *BANK), "explain FILE 1 --text").expect(Exit::Passed).out;
+    assert!(!narrative.contains("also led to"), "{narrative}");
+    assert_eq!(narrative.matches("teller-0 asks ledger-0 `CREDIT").count(), 2, "{narrative}");
 }
 
 #[test]
 fn a_failed_connect_is_shown_with_the_former_owner_of_the_address() {
-    let faults = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.readdress = 'ledger'\n\
-                  [[fault]]\nat = '0s'\ndo.dns = { nodes = 'teller', answer = 'stale' }\n";
+    let faults = "
+        [[fault]]
+        at = '0s'
+        for = '1ms'
+        do.readdress = 'ledger'
+
+        [[fault]]
+        at = '0s'
+        do.dns = { nodes = 'teller', answer = 'stale' }
+    ";
     let bank = BANK.replace("tests.report", "tests.tolerant = 'audit', tests.report");
-    let story = on(&(bank + faults), "explain FILE 1 --text").expect(Exit::Passed).out;
-    assert_has(&story, &["teller-0 cannot connect to 10.0.0.1:7000", "10.0.0.1 was ledger-0 until"]);
+    let narrative = dst_on(&(bank + faults), "explain FILE 1 --text").expect(Exit::Passed).out;
+    assert_has(&narrative, &["teller-0 cannot connect to 10.0.0.1:7000", "10.0.0.1 was ledger-0 until"]);
 }
 
 #[test]
-fn the_suggested_shells_open() {
+fn the_suggested_commands_open_a_shell_on_their_node() {
     for (command, node) in [("sweep FILE --seeds 1", "client-0"), ("explain FILE 0 --text", "ledger-0")] {
-        let out = on(&with_lost_reply(), command).out;
+        let out = dst_on(&with_lost_reply(), command).out;
         assert_has(suggestion(&out), &[node]);
         let replay =
-            on(&with_lost_reply(), &format!("replay FILE 0 {} -c true", suggestion(&out))).expect(Exit::BugFound);
+            dst_on(&with_lost_reply(), &format!("replay FILE 0 {} -c true", suggestion(&out))).expect(Exit::BugFound);
         assert_has(&replay.err, &["exited with status 0"]);
     }
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_page_explains_a_test_suite_in_a_browser() {
+    assert_page_explains(&["wrong balance of", "the reply `booked` is lost"], |page| {
+        dst_on(&with_lost_reply(), &format!("explain FILE 1 -o {page}")).expect(Exit::Passed);
+    });
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::assert_has;
 use super::dst;
-use super::programs::{CACHE, REDIS, failure, on};
+use super::programs::{CACHE, REDIS, dst_on, failure};
 
 const RECORDED: &str = include_str!("../../../../../sim/seedbed/tests/it/programs/antithesis-0.4.0.jsonl");
 
@@ -26,11 +26,11 @@ fn a_sweep_and_its_shards_list_what_no_run_has_hit() {
     let lucky = lines(&[r#""Sometimes""#]);
     let unlucky = lines(&[r#"false,"display_type":"Sometimes""#]);
     let scenario = writing(&format!("{{ one_of = [{lucky}, {unlucky}] }}"), "");
-    let whole = on(&scenario, "sweep FILE --seeds 6 --json").expect(Exit::Passed).last();
+    let whole = dst_on(&scenario, "sweep FILE --seeds 6 --json").expect(Exit::Passed).last();
     let missed = |name, kind, line| json!({ "name": name, "kind": kind, "at": format!("src/main.rs:{line}") });
     let never = [missed("antithesis:is reached", "reachable", 12)];
     assert!(whole.to_string().contains("is small"), "a check that was never evaluated is named: {whole}");
-    assert_eq!(whole["never"], json!(never));
+    assert_eq!(whole["missed_probes"], json!(never));
     assert!((1..6).contains(&whole["sometimes"]["antithesis:is lucky"].as_u64().unwrap()), "{whole}");
 
     let directory = tempfile::tempdir().unwrap();
@@ -38,17 +38,17 @@ fn a_sweep_and_its_shards_list_what_no_run_has_hit() {
     std::fs::write(directory.path().join("s.toml"), format!("{}{scenario}", super::programs::HEADER)).unwrap();
     (1..=6).for_each(|shard| _ = dst(&format!("sweep {at}/s.toml --seeds 6 --shard slice:{shard}/6 --results {at}/r")));
     let merged = dst(&format!("merge {at}/r --json")).expect(Exit::Passed).last();
-    assert_eq!((&merged["never"], &merged["sometimes"]), (&whole["never"], &whole["sometimes"]));
+    assert_eq!((&merged["missed_probes"], &merged["sometimes"]), (&whole["missed_probes"], &whole["sometimes"]));
 }
 
 #[test]
 fn a_scenario_can_demand_a_probe_or_take_it_off_the_list() {
-    let sweep = |rest| on(&writing(&lines(&[r#""Reachable""#]), rest), "sweep FILE --seeds 2 --strict --json");
+    let sweep = |rest| dst_on(&writing(&lines(&[r#""Reachable""#]), rest), "sweep FILE --seeds 2 --strict --json");
     sweep("[expect.sweep]\n'antithesis:is lucky' = 1").expect(Exit::Inconclusive);
     let rest = "[expect]\nunreachable = ['antithesis:is s*', 'antithesis:typo']\nsweep.'antithesis:is reached' = 2";
-    on(&writing("''", rest), "check --deny-warnings FILE").expect(Exit::Passed);
+    dst_on(&writing("''", rest), "check --deny-warnings FILE").expect(Exit::Passed);
     let summary = sweep(rest).expect(Exit::Passed).last();
-    let names: Vec<&Value> = summary["never"].as_array().unwrap().iter().map(|probe| &probe["name"]).collect();
+    let names: Vec<&Value> = summary["missed_probes"].as_array().unwrap().iter().map(|probe| &probe["name"]).collect();
     assert_eq!(names, ["antithesis:is lucky"]);
     let [warning] = &summary["warnings"].as_array().unwrap()[..] else { panic!("{summary}") };
     assert_has(&warning.to_string(), &["`antithesis:typo`, which no program of a run has declared"]);
@@ -73,20 +73,20 @@ kill = 1
     let scenario = writing(&lines(&[r#""Sometimes""#, r#""Reachable""#]), rest);
     // The server loses its data in the faults.
     let scenario = scenario.replace(REDIS, "[system.roles.client]\nconnect.port = 6379\n");
-    on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
+    dst_on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
     let events = [
         r#"antithesis.setup_complete { with: '{"port":80}' }"#,
         r#"antithesis.event { name: "elected", with: '{"term":2,"vote":null}' }"#,
         r#"antithesis.passed { message: "is lucky" }"#,
     ];
-    assert_has(&on(&scenario, "replay FILE 1 --kind event").expect(Exit::Passed).out, &events);
+    assert_has(&dst_on(&scenario, "replay FILE 1 --kind event").expect(Exit::Passed).out, &events);
 }
 
 #[test]
 fn a_failure_ends_the_run_unless_it_is_known() {
     let absurd = lines(&["is absurd"]);
     assert_has(&failure(&writing(&absurd, "")), &["always:is absurd: "]);
-    on(&writing(&absurd, "[expect]\nknown = [{ continue_after = 'always:is absurd' }]"), "replay FILE 1")
+    dst_on(&writing(&absurd, "[expect]\nknown = [{ continue_after = 'always:is absurd' }]"), "replay FILE 1")
         .expect(Exit::Passed);
 }
 
@@ -109,13 +109,13 @@ fn a_fault_that_the_report_of_a_panic_triggers_does_not_hide_it() {
     let bad = "[system.events]\noops.line = 'panicked at'\n";
     let kill = "[[fault]]\nwhen.event = 'program.oops'\ndo.kill = 'self'\n";
     let scenario = format!("{CACHE}{bad}{REDIS}{late}{kill}");
-    let trace = on(&scenario, "replay FILE 1 --kind fault").expect(Exit::BugFound).out;
+    let trace = dst_on(&scenario, "replay FILE 1 --kind fault").expect(Exit::BugFound).out;
     assert_has(&trace, &["kill server-0", "FAIL program:subject:panic:"]);
 }
 
 #[test]
 fn an_assertion_that_no_run_evaluates_is_named_and_makes_a_long_sweep_inconclusive() {
-    let sweep = |rest, seeds: u64| on(&writing(&lines(&[]), rest), &format!("sweep FILE --seeds {seeds}"));
+    let sweep = |rest, seeds: u64| dst_on(&writing(&lines(&[]), rest), &format!("sweep FILE --seeds {seeds}"));
     assert_has(&sweep("", 1).expect(Exit::Passed).out, &["`is small` was never evaluated in 1 run"]);
     assert_has(&sweep("", 20).expect(Exit::Inconclusive).out, &["`is small` was never evaluated in 20 runs"]);
     sweep("[expect]\nunreachable = ['antithesis:is small']", 20).expect(Exit::Passed);

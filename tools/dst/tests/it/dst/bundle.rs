@@ -14,7 +14,7 @@ fn files(directory: &Path) -> BTreeSet<String> {
 }
 
 #[test]
-fn a_bundle_has_all_about_the_run() {
+fn a_bundle_has_all_files_of_its_run() {
     let out = tempfile::tempdir().unwrap();
     let dir = out.path().join("made/on/demand");
     let line = format!("sweep tests/scenarios --seeds 20 --bundles {}", dir.display());
@@ -35,7 +35,7 @@ fn a_bundle_has_all_about_the_run() {
     let report: Value = serde_json::from_str(&text("report.json")).unwrap();
     let frozen = format!("replay {}", bundle.join("frozen.toml").display());
     let again = dst(&format!("{frozen} --json")).expect(Exit::BugFound).last();
-    for field in ["world", "signature", "seed", "at_ns", "events"] {
+    for field in ["world_digest", "signature", "seed", "at_ns", "events"] {
         assert_eq!(again[field], report[field], "{field}");
     }
     assert!(text("README.md").contains(&format!("cargo dst replay {}", bundle.display())), "{}", text("README.md"));
@@ -107,7 +107,7 @@ fn an_unmet_expectation_of_the_sweep_has_no_bundle() {
 }
 
 #[test]
-fn a_run_that_does_not_fail_again_is_the_harness_failing() {
+fn a_failure_that_does_not_repeat_is_a_harness_error() {
     let out = tempfile::tempdir().unwrap();
     let line = format!("sweep tests/others/once.toml --seeds 1 --bundles {}", out.path().display());
     let ended = dst(&line).expect(Exit::HarnessFailed);
@@ -118,7 +118,7 @@ fn a_run_that_does_not_fail_again_is_the_harness_failing() {
 }
 
 #[test]
-fn nothing_is_left_where_nothing_failed() {
+fn a_passing_sweep_writes_no_bundle() {
     let out = tempfile::tempdir().unwrap();
     dst(&format!("sweep tests/scenarios/calm.toml --seeds 2 --bundles {}", out.path().display())).expect(Exit::Passed);
     assert_eq!(files(out.path()).len(), 0);

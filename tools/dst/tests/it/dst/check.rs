@@ -5,7 +5,7 @@ use seedbed_tools::Exit;
 use super::{assert_has, column, dst, has_row};
 
 #[test]
-fn what_is_right_is_one_line() {
+fn valid_scenarios_are_reported_in_one_line() {
     let ended = dst("check tests/scenarios").expect(Exit::Passed);
     assert_eq!((ended.out.as_str(), ended.err.as_str()), ("3 scenarios: all right\n", ""));
     let ended = dst("check tests/scenarios/calm.toml --json").expect(Exit::Passed);
@@ -72,7 +72,7 @@ fn a_plan_shows_what_a_seed_will_do() {
 }
 
 #[test]
-fn a_plan_is_about_one_scenario() {
+fn a_plan_needs_exactly_one_scenario() {
     let ended = dst("check --plan tests/scenarios").expect(Exit::BadInput);
     assert!(ended.err.contains("--plan requires exactly one scenario"), "{}", ended.err);
     dst("check tests/scenarios --seed 3").expect(Exit::BadInput);
@@ -92,7 +92,7 @@ fn warnings_fail_only_when_they_are_denied() {
 }
 
 #[test]
-fn as_json_each_is_an_object_and_the_last_sums_up() {
+fn json_has_an_object_for_each_diagnostic_and_a_summary() {
     let ended = dst("check tests/others/broken.toml tests/others/no-effect.toml --json").expect(Exit::BadInput);
     let lines = ended.json();
     assert_eq!(lines.len(), 5 + 2 + 1);
@@ -111,7 +111,7 @@ fn as_json_each_is_an_object_and_the_last_sums_up() {
 }
 
 #[test]
-fn what_cannot_run_is_not_right() {
+fn a_cluster_that_is_too_large_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let text = |clients: &str| format!("[system]\nname = \"forgetful\"\nclients = {clients}\n\n[run]\nmain = \"1s\"\n");
     for clients in ["2000", "65000", "100000000", "100000000000"] {
@@ -136,7 +136,7 @@ fn a_pipe_in_a_directory_is_not_read() {
 }
 
 #[test]
-fn a_time_has_a_unit_that_is_known() {
+fn a_duration_needs_a_known_unit() {
     let ended = dst("sweep tests/scenarios/calm.toml --for 1M").expect(Exit::BadInput);
     assert!(ended.err.contains("found \"1M\": `M` is not a unit"), "{}", ended.err);
 }

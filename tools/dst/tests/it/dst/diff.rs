@@ -17,7 +17,7 @@ fn two_seeds_diverge_where_their_first_draws_differ() {
     let ended = dst("explain tests/scenarios/crash.toml 1 --diff 2").expect(Exit::Passed);
     assert!(ended.out.contains("the traces diverge after "), "{}", ended.out);
     let found = dst("explain tests/scenarios/crash.toml 1 --diff 2 --json").expect(Exit::Passed).last();
-    assert!(found["parting"]["place"].as_str().unwrap().ends_with(", in its main task"), "{found}");
+    assert!(found["divergence"]["place"].as_str().unwrap().ends_with(", in its main task"), "{found}");
     let same = dst("explain tests/scenarios/crash.toml 1 --diff 1").expect(Exit::Passed);
     assert!(same.out.contains("both have the same events"), "{}", same.out);
 }
@@ -28,7 +28,7 @@ fn the_nearest_run_that_passes_lacks_a_fault_or_is_reseeded() {
     let found = dst(&format!("{line} --json")).expect(Exit::Passed).last();
     let second = found["runs"][1].as_str().unwrap();
     assert!(second.contains("without the fault") || second.contains("--reseed-at"), "{found}");
-    assert!(found["parting"]["same"].as_u64().unwrap() > 10, "{found}");
+    assert!(found["divergence"]["same"].as_u64().unwrap() > 10, "{found}");
     assert_eq!(dst(&line).out, dst(&format!("{line} --jobs 1")).out);
     dst("explain tests/scenarios/calm.toml 7 --diff nearest").expect(Exit::BadInput);
 }

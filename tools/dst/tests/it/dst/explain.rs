@@ -1,4 +1,4 @@
-//! `dst explain`
+//! Tests of `dst explain` on a native system: its narrative, its HTML page, and its errors.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ fn crash() -> String {
 }
 
 #[test]
-fn the_story_tells_what_happened_in_few_sentences() {
+fn the_narrative_tells_what_happened_in_few_sentences() {
     let ended = dst(&format!("explain {} --text", crash())).expect(Exit::Passed);
     insta::assert_snapshot!(ended.out);
     assert!(ended.out.lines().count() <= 60);
@@ -54,7 +54,7 @@ fn a_page_is_one_file_and_the_same_each_time() {
 }
 
 #[test]
-fn what_is_no_run_is_bad_input() {
+fn arguments_that_name_no_run_are_bad_input() {
     let directory = tempfile::tempdir().unwrap();
     let cut = directory.path().join("cut.toml");
     fs::write(&cut, "[system]\nname = \"forgetful").unwrap();
@@ -114,7 +114,7 @@ fn the_page_works_in_a_browser() {
         assert!(0 < left && left < all, "{left} of {all}");
         let of_server = "page.timeline.matches.every((i) => page.run.nodes[page.run.node[i]] === 'server-0')";
         assert_eq!(browser.value(of_server), true);
-        // The address has it all.
+        // The URL keeps the filter.
         let hash = browser.value("new Promise((done) => setTimeout(() => done(location.hash), 100))");
         assert!(hash.as_str().unwrap().contains("q=node%3Aserver"), "{hash}");
         browser.open(&format!("{url}{}", hash.as_str().unwrap()), (800, 600), scheme);
@@ -162,51 +162,20 @@ fn a_frame_of_a_long_run_draws_only_what_fits_the_window_of_a_browser() {
 fn the_logic_of_the_page_holds_without_a_browser() {
     let script =
         ["run.js", "timeline.js"].map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
-    let test = r##"
-        const kinds = ["send", "recv", "event", "drop"];
-        // a sends to b, which reports what it got; 1 ms later, a sends to b a message that does not arrive.
-        const run = unpack({
-            nodes: ["a", "b"], kinds, end: 1002000, failure: null, ops: [], spans: [],
-            at: [0, 500, 10, 1000000, 500], node: [0, 1, 1, 0, 0], kind: [0, 1, 2, 0, 3], text: [-1, -1, 2, -1, 3], message: [1, 1, 0, 2, 2],
-            name: [-1, -1, 4, -1, -1], causes: [0, 1, 1, 1, 1, 1, 3, 1, 1],
-            messages: { number: [1, 2], from: [0, 0], to: [1, 1], port: [7, 7], name: [0, 0], content: [1, 1] },
-            strings: ["Put", "Put { key: \"K\" }", "db.stored { key: \"k\" }", "node down", "db.stored"],
-        });
-        const found = (query) => { const test = matcher(run, query); return [0, 1, 2, 3, 4].filter(test); };
-        const inside = (event, direction, order) => [...cone(run, event, direction, order)].join("");
-        const scale = new Scale(run, true), even = new Scale(run, false);
-        console.log(JSON.stringify({
-            texts: [0, 1, 2, 4].map((i) => textOf(run, i)),
-            found: ["", "key k", "node:b", "kind:event stored", "type:put", "type:db.", "#2", "down", "nothing", "kind:event,drop"].map(found),
-            causes: inside(2, "causes", false), effects: inside(0, "effects", false), unrelated: inside(4, "causes", false),
-            ordered: inside(3, "effects", true),
-            arrows: [...run.arrows.from].map((from, k) => [from, run.arrows.to[k]]),
-            squeezed: scale.end < 5000 && even.end === 1002000,
-            back: [0, 3, 500, 700000, 1001010].every((ns) => Math.abs(scale.time(scale.of(ns)) - ns) < 1),
-            stamp: stamp(8225684904), rows: stacked([{ from: 0, to: 5 }, { from: 1, to: 2 }, { from: 3, to: 4 }]).map((of) => of.row),
-        }));
-    "##;
+    let test = include_str!("../page/logic.js");
     let ended = Command::new("node").args(["-e", &(script.concat() + test)]).output().expect("Node.js is installed");
-    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
-    let found: serde_json::Value = serde_json::from_slice(&ended.stdout).unwrap();
-    let expected = json!({
-        "texts": ["#1 -> b:7 Put { key: \"K\" }", "#1 <- a Put { key: \"K\" }", "db.stored { key: \"k\" }", "#2 -> b:7 node down: Put { key: \"K\" }"],
-        "found": [[0, 1, 2, 3, 4], [0, 1, 2, 3, 4], [1, 2], [2], [0, 1, 3, 4], [2], [3, 4], [4], [], [2, 4]],
-        "causes": "11100", "effects": "11111", "unrelated": "10011", "ordered": "00011",
-        "arrows": [[0, 1], [3, 4]],
-        "squeezed": true, "back": true, "stamp": "8.225684904", "rows": [0, 1, 1],
-    });
-    assert_eq!(found, expected);
+    let printed = [ended.stdout, ended.stderr].concat();
+    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&printed));
 }
 
 #[test]
-fn the_story_of_a_frozen_run_ends_with_a_valid_command() {
+fn the_narrative_of_a_frozen_run_ends_with_a_valid_command() {
     let directory = tempfile::tempdir().unwrap();
     let frozen = directory.path().join("frozen.toml");
     dst(&format!("replay {} --freeze --keep {}", crash(), frozen.display())).expect(Exit::BugFound);
-    let story = dst(&format!("explain {} --text", frozen.display())).expect(Exit::Passed).out;
-    let (_, command) = story.rsplit_once("cargo dst ").unwrap();
-    assert_eq!(dst(&format!("{command} --text")).expect(Exit::Passed).out, story);
+    let narrative = dst(&format!("explain {} --text", frozen.display())).expect(Exit::Passed).out;
+    let (_, command) = narrative.rsplit_once("cargo dst ").unwrap();
+    assert_eq!(dst(&format!("{command} --text")).expect(Exit::Passed).out, narrative);
 }
 
 #[test]

@@ -63,7 +63,7 @@ fn packets_are_read_by_tshark() {
 }
 
 #[test]
-fn a_timeline_is_as_perfetto_reads_it() {
+fn a_timeline_has_the_format_of_perfetto() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("run.json");
     dst(&format!("export {} --perfetto {}", crash(), file.display())).expect(Exit::Passed);
@@ -81,7 +81,7 @@ fn a_timeline_is_as_perfetto_reads_it() {
 }
 
 #[test]
-fn a_history_goes_from_one_format_to_the_other() {
+fn a_history_converts_between_the_formats() {
     let directory = tempfile::tempdir().unwrap();
     let name = |file: &str| directory.path().join(file).display().to_string();
     dst(&format!("export {} --history {}", crash(), name("a.jsonl"))).expect(Exit::Passed);

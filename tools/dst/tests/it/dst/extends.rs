@@ -1,4 +1,4 @@
-//! Scenarios that extend another file: what is kept of their runs needs neither that file nor the included ones.
+//! Tests of scenarios that extend another file, their *base*.
 
 use std::fs;
 use std::path::Path;
@@ -10,26 +10,28 @@ use serde_json::json;
 use super::{assert_has, dst};
 
 /// Writes a base, and beside it a directory with a scenario that extends it. Returns the paths of both files.
-fn write(directory: &Path, base: &str, own: &str) -> (String, String) {
-    let paths = ["base.toml", "scenarios/own.toml"].map(|name| directory.join(name).display().to_string());
+fn write_scenarios(directory: &Path, base: &str, own: &str) -> (String, String) {
+    let base_path = directory.join("base.toml");
+    let own_path = directory.join("scenarios/own.toml");
     fs::create_dir_all(directory.join("scenarios")).unwrap();
-    fs::write(&paths[0], base).unwrap();
-    fs::write(&paths[1], format!("extends = '../base.toml'\n{own}")).unwrap();
-    paths.into()
+    fs::write(&base_path, base).unwrap();
+    fs::write(&own_path, format!("extends = '../base.toml'\n{own}")).unwrap();
+    (base_path.display().to_string(), own_path.display().to_string())
 }
 
 const PLAIN: &str = "[system]\nname = 'plain'\nclients = 1\n[run]\nmain = '100ms'\n";
 
 #[test]
-fn the_system_and_the_sweep_point_into_the_base() {
+fn errors_and_unmet_obligations_name_their_line_in_the_base() {
     let directory = tempfile::tempdir().unwrap();
-    let (base, own) = write(directory.path(), &PLAIN.replace("clients", "clinets"), "");
+    let (base, own) = write_scenarios(directory.path(), &PLAIN.replace("clients", "clinets"), "");
     let found = &dst(&format!("check {own} --json")).expect(Exit::BadInput).json()[0];
     let shown = base.replace("base.toml", "scenarios/../base.toml");
     assert_eq!(json!([found["scenario"], found["path"], found["line"]]), json!([own, shown, 3]));
 
+    // Both files get a rule that never fires. Only the location in the base needs the name of its file.
     let never = "[[fault]]\nwhen = { op = 'write', nth = 1000000 }\nfor = '1ms'\ndo.pause = 'server'\n";
-    write(directory.path(), &format!("{PLAIN}{never}"), never);
+    write_scenarios(directory.path(), &format!("{PLAIN}{never}"), never);
     let summary = dst(&format!("sweep {own} --seeds 20 --json")).expect(Exit::Inconclusive).last();
     assert_has(&summary["unmet"].to_string(), &[&format!("`fault-1` (line 6 of {shown})"), "`fault-2` (line 2)"]);
 }
@@ -37,8 +39,10 @@ fn the_system_and_the_sweep_point_into_the_base() {
 #[test]
 fn saved_results_are_not_used_after_the_base_has_changed() {
     let directory = tempfile::tempdir().unwrap();
+
+    // Returns the number of distinct sweeps in the directory of results.
     let sweeps_after = |base: &str| {
-        let (_, own) = write(directory.path(), base, "");
+        let (_, own) = write_scenarios(directory.path(), base, "");
         dst(&format!("sweep {own} --seeds 1 --results {}/results", directory.path().display())).expect(Exit::Passed);
         fs::read_dir(directory.path().join("results/sweeps")).unwrap().count()
     };
@@ -48,16 +52,31 @@ fn saved_results_are_not_used_after_the_base_has_changed() {
 #[test]
 fn a_bundle_has_the_base_and_the_included_files() {
     let directory = tempfile::tempdir().unwrap();
-    let base = "[system]\nname = 'programs'\n[system.roles.server]\ncommand = 'sh'\nargs = ['/script']\n\
-                files.'/script'.include = 'script.sh'\n[system.roles.client]\ncommand = 'echo'\n\
-                history.model = 'none'\n[run]\nmain = '1s'\n";
-    let (base, own) = write(directory.path(), base, "run.main = '2s'");
+    let base = "
+        [system]
+        name = 'programs'
+
+        [system.roles.server]
+        command = 'sh'
+        args = ['/script']
+        files.'/script'.include = 'script.sh'
+
+        [system.roles.client]
+        command = 'echo'
+        history.model = 'none'
+
+        [run]
+        main = '1s'
+    ";
+    let (base, own) = write_scenarios(directory.path(), base, "run.main = '2s'");
     let script = "name=7\nsleep 1\necho \"{name} {{}}\"\nexit ${name}\n";
     fs::write(directory.path().join("script.sh"), script).unwrap();
+
     let line = format!("sweep {own} --seeds 1 --json --bundles {}/bugs", directory.path().display());
     let failure = dst(&line).expect(Exit::BugFound).last()["failures"][0].take();
     assert_has(failure["signature"].as_str().unwrap(), &["exit-7"]);
 
+    // Each scenario of the bundle must replay without the originals.
     for file in [Path::new(&base), &directory.path().join("script.sh")] {
         fs::remove_file(file).unwrap();
     }
@@ -65,7 +84,8 @@ fn a_bundle_has_the_base_and_the_included_files() {
         let file = format!("{}/{file}", failure["bundle"].as_str().unwrap());
         let text = fs::read_to_string(&file).unwrap();
         assert!(text.contains(script) && !text.contains("extends"), "{text}");
-        // The inputs of a bundle replace those of the whole process, which the other tests are using.
+
+        // This needs a new process, because the inputs of a bundle would also apply to the other tests in this one.
         let replayed = Command::new(crate::workers::program()).args(["replay", &file]).args(seed).output().unwrap();
         assert_eq!(replayed.status.code(), Some(1), "{replayed:?}");
         assert_has(&String::from_utf8_lossy(&replayed.stdout), &[failure["signature"].as_str().unwrap()]);
@@ -76,8 +96,10 @@ fn a_bundle_has_the_base_and_the_included_files() {
 fn known_failures_are_added_to_those_of_the_base() {
     let directory = tempfile::tempdir().unwrap();
     let base = format!("{PLAIN}[expect]\nrun.ops_ok.max = 0\nknown = ['*ops_ok']\n");
+
+    // Every run has the failure that the base knows. Only an empty list replaces the entries of the base.
     for (known, exit) in [("['linearizable']", Exit::Passed), ("[]", Exit::BugFound)] {
-        let (_, own) = write(directory.path(), &base, &format!("expect.known = {known}"));
+        let (_, own) = write_scenarios(directory.path(), &base, &format!("expect.known = {known}"));
         dst(&format!("replay {own} 1")).expect(exit);
     }
 }

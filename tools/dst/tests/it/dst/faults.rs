@@ -1,37 +1,47 @@
-//! The faults that applications meet, as the two services of `faults.c` see them.
+//! Tests of the faults for applications: failed system calls, resets, DNS faults, new addresses and disk errors.
+//!
+//! They use the two services of `faults.c`. `db` counts requests, while `api` sends them and writes the files for its
+//! log and its data. Both print each error that they get, as in `rename: ENOSPC`.
 
 use std::process::Command;
 use std::sync::LazyLock;
 
 use seedbed_tools::Exit;
 
-use super::programs::on;
+use super::programs::dst_on;
 use super::{assert_has, dst};
 
+/// The roles of the services, as keys of `[system]`. The program is compiled on first use.
 static SERVICES: LazyLock<String> = LazyLock::new(|| {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/dst/faults.c");
     let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/faults");
     assert!(Command::new("cc").args(["-w", source, "-o", program]).status().unwrap().success());
     format!(
-        "roles.api = {{ command = '{program}', args = ['api', 'db-0'], ready.line = 'ready' }}\n\
-         roles.db = {{ command = '{program}', args = ['db', '{{ip}}'], ready.line = 'ready' }}\n\
-         roles.client = {{ count = 1, command = 'sh', args = ['-c', 'sleep 1; echo done'], history.model = 'none' }}\n"
+        "
+        roles.api = {{ command = '{program}', args = ['api', 'db-0'], ready.line = 'ready' }}
+        roles.db = {{ command = '{program}', args = ['db', '{{ip}}'], ready.line = 'ready' }}
+        roles.client = {{ count = 1, command = 'sh', args = ['-c', 'sleep 1; echo done'], history.model = 'none' }}
+        "
     )
 });
 
-/// The faults and the output of a run from its first fault on. The frozen run must be the same.
-fn after_fault_in(services: &str, fault: &str) -> String {
+/// Runs services with a fault rule, and returns the trace of faults and output from the first fault on. Also asserts
+/// that the frozen run is the same run.
+fn trace_after_fault_in(services: &str, fault: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     let frozen = directory.path().join("frozen.toml").display().to_string();
     let scenario = format!("{services}[[fault]]\n{fault}\n");
-    let original = on(&scenario, &format!("replay FILE 1 --json --freeze --keep {frozen}")).expect(Exit::Passed).last();
+    let original =
+        dst_on(&scenario, &format!("replay FILE 1 --json --freeze --keep {frozen}")).expect(Exit::Passed).last();
+
     let again = dst(&format!("replay {frozen} --kind fault --kind log --verbose")).expect(Exit::Passed).out;
-    assert_has(&again, &[original["world"].as_str().unwrap()]);
-    again.split_once(" fault ").expect(&again).1.to_owned()
+    assert_has(&again, &[original["world_digest"].as_str().unwrap()]);
+    let (_, trace) = again.split_once(" fault ").expect(&again);
+    trace.to_owned()
 }
 
-fn after_fault(fault: &str) -> String {
-    after_fault_in(&SERVICES, fault)
+fn trace_after_fault(fault: &str) -> String {
+    trace_after_fault_in(&SERVICES, fault)
 }
 
 #[track_caller]
@@ -39,23 +49,29 @@ fn assert_lacks(text: &str, part: &str) {
     assert!(!text.contains(part), "expected no `{part}` in:\n{text}");
 }
 
+/// A rule that makes a system call of `api` fail with an error.
 fn errno(call: &str, errno: &str) -> String {
     format!("when = {{ syscall_entry = '{call}', node = 'api' }}\ndo.errno = '{errno}'")
 }
 
 #[test]
 fn a_failed_call_has_only_the_effects_that_it_has_on_linux() {
-    let out = after_fault(&errno("rename", "ENOSPC"));
+    let out = trace_after_fault(&errno("rename", "ENOSPC"));
     assert_has(&out, &["errno ENOSPC from rename on api-0", "not renamed"]);
     assert_eq!(out.matches("rename: ENOSPC").count(), 1);
-    assert_has(&after_fault(&errno("close", "EIO")), &["close: EIO", "second close: EBADF"]);
+
+    // A failed `close` has still closed the descriptor.
+    assert_has(&trace_after_fault(&errno("close", "EIO")), &["close: EIO", "second close: EBADF"]);
 }
 
 #[test]
-fn an_error_waits_for_a_descriptor_that_it_fits() {
-    let out = after_fault(&format!("times = 6\n{}", errno("write", "ENOSPC")));
+fn an_errno_is_injected_only_on_a_descriptor_that_can_return_it() {
+    // Only a write to a file can lack space.
+    let out = trace_after_fault(&format!("times = 6\n{}", errno("write", "ENOSPC")));
     assert_eq!(["log: ENOSPC", "data: ENOSPC", "send: "].map(|line| out.matches(line).count()), [3, 3, 0]);
-    let out = after_fault(&format!("at = '1ms'\n{}", errno("write", "ETIMEDOUT")));
+
+    // Only a write to a socket can time out.
+    let out = trace_after_fault(&format!("at = '1ms'\n{}", errno("write", "ETIMEDOUT")));
     assert_has(&out, &["send: ETIMEDOUT", "request: ECONNRESET"]);
 }
 
@@ -68,7 +84,7 @@ fn an_impossible_fault_is_rejected() {
         (errno("rename", "EIO") + "\ndelay = '1ms'", "remove `delay`"),
         ("at = '0s'\ndo.disk = { nodes = 'db', files = 'a', set.iops = 5 }".to_owned(), "of the whole disk"),
     ] {
-        let ended = on(&format!("{}[[fault]]\n{fault}\n", *SERVICES), "replay FILE 1");
+        let ended = dst_on(&format!("{}[[fault]]\n{fault}\n", *SERVICES), "replay FILE 1");
         assert_has(&ended.expect(Exit::BadInput).err, &[error]);
     }
 }
@@ -77,30 +93,36 @@ const RESET: &str = "at = '70ms'\ndo.reset = { from = 'db', to = 'api' }";
 
 #[test]
 fn a_reset_reaches_both_ends_of_its_connections_and_no_others() {
-    assert_has(&after_fault(RESET), &["send: ECONNRESET", "request: ECONNRESET", "ready with"]);
+    assert_has(&trace_after_fault(RESET), &["send: ECONNRESET", "request: ECONNRESET", "ready with"]);
+
     let elsewhere = format!("{}[[fault]]\n{}", *SERVICES, RESET.replace("api", "client"));
-    assert_has(&on(&elsewhere, "replay FILE 1").out, &["there was no TCP connection"]);
+    assert_has(&dst_on(&elsewhere, "replay FILE 1").out, &["there was no TCP connection"]);
 }
 
 #[test]
 fn a_request_takes_effect_if_its_reply_is_reset_and_not_if_it_is_reset_itself() {
     for (trigger, node, has_effect) in [("sent", "db", true), ("sent", "api", false), ("delivered", "db", false)] {
         let when = format!("when = {{ {trigger} = '.*', node = '{node}', nth = 3 }}");
-        let out = after_fault(&format!("{when}\ndo.message = 'reset'"));
+        let out = trace_after_fault(&format!("{when}\ndo.message = 'reset'"));
         assert_has(&out, &["reply: ECONNRESET", "ready with"]);
         assert_eq!(out.contains("counted twice"), has_effect, "{out}");
     }
 }
 
-fn dns(answer: &str) -> String {
-    format!("at = '0s'\nfor = '250ms'\ndo.dns = {{ nodes = 'api', answer = '{answer}' }}\n[[fault]]\n")
+/// A DNS fault of `api` for the first 250 ms, followed by another rule that makes it look up `db` again.
+fn dns_fault_and(answer: &str, next_rule: &str) -> String {
+    format!("at = '0s'\nfor = '250ms'\ndo.dns = {{ nodes = 'api', answer = '{answer}' }}\n[[fault]]\n{next_rule}")
 }
 
 #[test]
 fn a_lookup_fails_or_stalls() {
-    assert_has(&after_fault(&(dns("fail") + RESET)), &["the lookup of db-0 fails", "lookup: EAI_AGAIN", "ready with"]);
+    assert_has(
+        &trace_after_fault(&dns_fault_and("fail", RESET)),
+        &["the lookup of db-0 fails", "lookup: EAI_AGAIN", "ready with"],
+    );
+
     // The run ends before the resolver repeats its query.
-    let stalled = after_fault(&(dns("stall") + RESET));
+    let stalled = trace_after_fault(&dns_fault_and("stall", RESET));
     assert_has(&stalled, &["the lookup of db-0 gets no answer"]);
     assert_lacks(&stalled, "EAI_AGAIN");
     assert_lacks(&stalled, "ready with");
@@ -109,14 +131,15 @@ fn a_lookup_fails_or_stalls() {
 #[test]
 fn a_node_with_a_new_address_is_reached_only_after_a_fresh_lookup() {
     let readdress = "at = '20ms'\nfor = '1ms'\ndo.readdress = 'db'";
-    let out = after_fault(&(dns("stale") + readdress));
+    let out = trace_after_fault(&dns_fault_and("stale", readdress));
     let (stale, fresh) = out.split_once("undo dns").unwrap();
     assert_has(stale, &["returns an old address", "ECONNREFUSED"]);
     assert_lacks(stale, "ready with 10.0.128.1");
     assert_has(fresh, &["ready with 10.0.128.1"]);
 
+    // An `api` that looks the name up only once never recovers.
     let caching = SERVICES.replace("'db-0'", "'db', 'cache'").replace("{ip}", "0.0.0.0");
-    let out = after_fault_in(&caching, readdress);
+    let out = trace_after_fault_in(&caching, readdress);
     assert_has(&out, &["ECONNREFUSED"]);
     assert_lacks(&out, "ready with");
 }
@@ -125,7 +148,7 @@ fn a_node_with_a_new_address_is_reached_only_after_a_fresh_lookup() {
 fn a_disk_fault_is_limited_to_the_files_that_now_have_matching_names() {
     for (files, hit, spared) in [("*.log", "log: EIO", "data: EIO"), ("/data", "data: EIO", "log: EIO")] {
         let disk = format!("nodes = 'api', files = '{files}', set.write_error = 1.0");
-        let out = after_fault(&format!("at = '0s'\ndo.disk = {{ {disk} }}"));
+        let out = trace_after_fault(&format!("at = '0s'\ndo.disk = {{ {disk} }}"));
         let (during, after) = out.split_once("undo disk").unwrap();
         assert_has(during, &[hit]);
         assert_lacks(during, spared);
@@ -138,7 +161,7 @@ fn only_the_swarm_of_an_application_draws_these_faults_and_its_dependencies_get_
     let plans = |keys: &str| {
         let scenario = format!("{}[swarm]\ntimeout = '50ms'\n{keys}", *SERVICES);
         String::from_iter(
-            (0..6).map(|seed| on(&scenario, &format!("check FILE --plan --seed {seed}")).expect(Exit::Passed).out),
+            (0..6).map(|seed| dst_on(&scenario, &format!("check FILE --plan --seed {seed}")).expect(Exit::Passed).out),
         )
     };
     let usual = plans("");

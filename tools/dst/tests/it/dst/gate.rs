@@ -1,4 +1,5 @@
-//! A scenario as a gate for a server: releases, known bugs, the summary, upgrades, and the user's own files.
+//! Tests of the features with which a scenario checks a user's own server in CI: releases, known bugs, the summary of
+//! guarantees, upgrades, and configuration files.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -7,15 +8,17 @@ use seedbed_tools::Exit;
 use serde_json::{Value, json};
 
 use super::client_programs::{RESTARTS, with_dump};
-use super::programs::{failure, on};
+use super::programs::{dst_on, failure};
 use super::{assert_has, has_row};
 
+/// The keys of `[system]` that find the release of `store` in the output of [`BANNER`].
 const RELEASES: &str = "releases.store = 'this is store (\\S+)'\nsettings.release = '2.4beta1'\n";
 
 /// A role that only prints a release.
 const BANNER: &str =
     "[system.roles.banner]\ncommand = 'sh'\nargs = ['-c', 'echo this is store {release}; sleep 999']\n";
 
+/// A scenario for release 2.4beta1 of the test server `store`, with the defect that `quirk` names.
 fn store(quirk: &str) -> String {
     // A short `timeout` of a swarm also shortens the time for the last requests.
     format!("{RELEASES}{}connect.timeout = '100ms'\n{BANNER}", with_dump(quirk))
@@ -27,22 +30,31 @@ fn with_known(keys: &str) -> String {
     format!("{}{RESTARTS}[[expect.known]]\n{entry}\n{keys}\n", store("recovers-in-reverse"))
 }
 
-/// A client that does nothing, and a server that must get through a shell line.
+/// A scenario whose server runs a shell line once, which must succeed. Further keys of that role may follow.
 fn job(line: &str) -> String {
     format!(
-        "roles.client = {{ command = 'echo', history.model = 'none' }}\n\
-         [[workload]]\nname = 'program'\nphase = 'final'\n\
-         [system.roles.server]\ncommand = 'sh'\nargs = ['-c', '{line}']\nready = 'exit'\n"
+        "
+        roles.client = {{ command = 'echo', history.model = 'none' }}
+
+        [[workload]]
+        name = 'program'
+        phase = 'final'
+
+        [system.roles.server]
+        command = 'sh'
+        args = ['-c', '{line}']
+        ready = 'exit'
+        "
     )
 }
 
 fn log_of(scenario: &str) -> String {
-    on(scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out
+    dst_on(scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out
 }
 
 #[test]
 fn a_known_failure_is_limited_to_its_releases() {
-    on(&with_known("releases.store = ['<1', '>=2.4, <2.4.1']"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&with_known("releases.store = ['<1', '>=2.4, <2.4.1']"), "replay FILE 1").expect(Exit::Passed);
     let fixed = failure(&with_known("releases.store = ['<2.4']"));
     assert_has(&fixed, &["the known one needs store <2.4, but this run has store 2.4beta1"]);
     assert_has(&failure(&with_known("releases.fork = ['*']")), &["needs fork *"]);
@@ -51,24 +63,38 @@ fn a_known_failure_is_limited_to_its_releases() {
 #[test]
 fn all_values_of_a_field_must_match() {
     let fields = "fields = { lines = '.', nodes = '^server-0$', explanation = 'has changed' }";
-    on(&with_known(fields), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&with_known(fields), "replay FILE 1").expect(Exit::Passed);
 
     let explanation = failure(&with_known("fields.keys = '.'"));
     assert_has(&explanation, &["keys that match `.`, but this failure has none"]);
+
+    // The failure has several lines that differ. A pattern for just one of them does not make it known.
     let one_line = explanation.lines().find_map(|line| line.strip_prefix("  - ")).unwrap();
     let partial = with_known(&format!("fields.lines = '^{}$'", regex_lite::escape(one_line)));
     assert_has(&failure(&partial), &["needs lines that match", "but this failure has `"]);
 }
 
 #[test]
+fn a_known_difference_hides_no_later_one() {
+    let first = dst_on(&with_known("fields.keys = '.'"), "replay FILE 1 --json").expect(Exit::BugFound).last();
+    let lines = first["mentions"]["lines"].as_array().unwrap();
+    let patterns: Vec<String> = lines.iter().map(|line| regex_lite::escape(line.as_str().unwrap())).collect();
+
+    let knows_first = with_known(&format!("fields.lines = '^({})$'", patterns.join("|")));
+    let later = dst_on(&knows_first, "replay FILE 1 --json").expect(Exit::BugFound).last();
+    assert_eq!(later["signature"], "restart:differs");
+    assert!(later["at_ns"].as_u64() > first["at_ns"].as_u64(), "{later}");
+}
+
+#[test]
 fn a_sweep_names_a_known_bug_with_its_source() {
-    let screen = on(&with_known(""), "sweep FILE --seeds 1..2").expect(Exit::Passed).out;
+    let screen = dst_on(&with_known(""), "sweep FILE --seeds 1..2").expect(Exit::Passed).out;
     assert_has(&screen, &["1 run, first seed 1: The log is read backwards (BUG-7)"]);
 }
 
 #[test]
-fn a_bug_that_cannot_be_told_apart_fails_with_its_evidence_and_its_setting() {
-    let screen = on(&with_known("avoid = 'kills=false'"), "sweep FILE --seeds 1..2").expect(Exit::BugFound).out;
+fn a_known_bug_with_avoid_fails_the_sweep_and_suggests_its_setting() {
+    let screen = dst_on(&with_known("avoid = 'kills=false'"), "sweep FILE --seeds 1..2").expect(Exit::BugFound).out;
     assert_has(&screen, &["+ \"c1: ", "this may be a known bug", "(BUG-7)", "kills=false"]);
 }
 
@@ -83,7 +109,7 @@ fn a_wrong_key_of_an_entry_is_named() {
         ("[swarm]\nwithout = ['outtage']", "outage"),
         ("[swarm]\nupgrade.settings.release = '3.0'", "`upgrade` has no effect"),
     ] {
-        let ended = on(&with_known(keys), "check FILE").expect(Exit::BadInput);
+        let ended = dst_on(&with_known(keys), "check FILE").expect(Exit::BadInput);
         assert_has(&(ended.out + &ended.err), &[error]);
     }
 }
@@ -91,7 +117,7 @@ fn a_wrong_key_of_an_entry_is_named() {
 #[test]
 fn the_summary_counts_only_the_runs_that_checked_a_guarantee() {
     let swarm = "[swarm]\ntimeout = '50ms'\ncrashes = false\nwithout = ['restart']\n";
-    let screen = on(&(store("") + swarm), "sweep FILE --seeds 3").expect(Exit::Passed).out;
+    let screen = dst_on(&(store("") + swarm), "sweep FILE --seeds 3").expect(Exit::Passed).out;
     for row in ["store 2.4beta1 in", "3 linearizable;", "0 restart", "faults off: clock_offset, corruption, crashes,"] {
         assert!(has_row(&screen, row), "expected `{row}` in:\n{screen}");
     }
@@ -103,7 +129,7 @@ fn calm_swarm(scenario: &str, keys: &str) -> Value {
     let swarm = "[swarm]\ntimeout = '25ms'\ncrashes = false\nkills = false\npartitions = false\nbad_links = false\n";
     // The pauses between bursts would outlast such a short run.
     let workload = "[[workload]]\nname = 'mixed'\nargs.burst = 0\n";
-    on(&format!("{scenario}{workload}{swarm}{keys}"), "sweep FILE --seeds 12 --json").expect(Exit::Passed).last()
+    dst_on(&format!("{scenario}{workload}{swarm}{keys}"), "sweep FILE --seeds 12 --json").expect(Exit::Passed).last()
 }
 
 #[test]
@@ -112,6 +138,8 @@ fn an_upgrade_reaches_each_server_unless_it_is_left_out() {
     let summary = calm_swarm(&store(""), upgrade);
     assert_eq!(summary["scenarios"][0]["releases"][1], json!({ "name": "store", "version": "3.0" }));
     let counters = &summary["counters"];
+
+    // Each upgrade restarts two nodes: the store and the banner.
     assert_eq!(counters["reconfigure"], 2 * counters["rule.swarm-upgrade-1"].as_u64().unwrap(), "{counters}");
 
     let summary = calm_swarm(&store(""), &format!("{upgrade}without = ['upgrade']"));
@@ -121,16 +149,21 @@ fn an_upgrade_reaches_each_server_unless_it_is_left_out() {
 #[test]
 fn busy_maintenance_has_actions_and_stops_no_server() {
     let scenario = format!("actions.tidy.call = 'command'\n{}[swarm]\ntimeout = '50ms'\nactions = ['tidy']", store(""));
-    let mut runs = (0..40).map(|seed| on(&scenario, &format!("replay FILE {seed} --json")).last()["counters"].take());
+
+    // Find a run with that episode, which one of its rules identifies.
+    let mut runs =
+        (0..40).map(|seed| dst_on(&scenario, &format!("replay FILE {seed} --json")).last()["counters"].take());
     let counters = runs.find(|counters| counters["rule.swarm-short-disk-stalls"].is_u64()).unwrap();
-    assert!(counters["action"].is_u64() && counters["kill"].is_null() && counters["crash"].is_null(), "{counters}");
+    assert!(counters["action"].is_u64(), "{counters}");
+    assert!(counters["kill"].is_null(), "{counters}");
+    assert!(counters["crash"].is_null(), "{counters}");
 }
 
 #[test]
 fn a_brief_final_workload_does_less_and_still_finds_a_lost_write() {
     let workload = |brief| format!("[[workload]]\nname = 'read-all'\nphase = 'final'\nargs.brief = {brief}\n");
     let operations = |brief| {
-        let run = on(&(store("") + &workload(brief)), "replay FILE 1 --json").expect(Exit::Passed).last();
+        let run = dst_on(&(store("") + &workload(brief)), "replay FILE 1 --json").expect(Exit::Passed).last();
         run["counters"]["ops_ok"].as_u64().unwrap()
     };
     assert!(operations(true) < operations(false));
@@ -150,10 +183,11 @@ fn a_setting_can_include_a_file_with_braces() {
 
 #[test]
 fn a_writable_file_has_its_mode() {
-    let with = |keys: &str| job("ls -l /cookie; cat /cookie") + &format!("files.'/cookie' = {{ text = 'x', {keys} }}");
-    assert_has(&log_of(&with("writable = true, mode = 0o400")), &["-r-------- "]);
+    let cookie_with =
+        |keys: &str| job("ls -l /cookie; cat /cookie") + &format!("files.'/cookie' = {{ text = 'x', {keys} }}");
+    assert_has(&log_of(&cookie_with("writable = true, mode = 0o400")), &["-r-------- "]);
     for (keys, help) in [("mode = 0o400", "writable = true"), ("writable = true, mode = 600", "octal")] {
-        assert_has(&on(&with(keys), "replay FILE 1").expect(Exit::BadInput).err, &[help]);
+        assert_has(&dst_on(&cookie_with(keys), "replay FILE 1").expect(Exit::BadInput).err, &[help]);
     }
 }
 

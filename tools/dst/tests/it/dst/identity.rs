@@ -175,7 +175,7 @@ fn two_bugs_with_one_signature_are_counted_and_merged_as_two() {
 }
 
 #[test]
-fn the_identity_of_a_history_is_the_kind_of_its_operation() {
+fn the_identity_of_a_bad_history_has_the_kind_of_its_operation() {
     let run =
         Directory::new("fails = \"history\"\nsecond = true").dst("replay @/s.toml 0 --json", Exit::BugFound).last();
     assert_eq!((&run["signature"], &run["identity"]), (&json!("linearizable"), &json!("linearizable:cas")));
@@ -246,7 +246,7 @@ fn a_shrunk_file_holds_any_seed() {
 }
 
 #[test]
-fn no_text_breaks_a_file() {
+fn special_characters_do_not_corrupt_a_written_file() {
     let text = format!(r#""\u0000\u0001\u007f\r\"\"\"'''\\\n[[fault]]\n#\n[replay]\nseed = 0\n{}""#, "ä".repeat(5_000));
     let directory = Directory::of(&format!(
         "description = {text}\n[run]\nmain = \"500ms\"\n[system]\nname = \"twins\"\nfails = \"by chance\"\nabout = {text}\n\
@@ -278,7 +278,7 @@ fn the_nearest_run_does_not_fail_as_declared() {
 }
 
 #[test]
-fn a_story_has_the_faults_of_disks_with_their_files() {
+fn a_narrative_shows_disk_faults_with_their_files() {
     for (at, fault, told) in [
         ("0s", "disk = { nodes = \"client\", set = { read_error = 1.0 } }", "disk: read failed: /log"),
         ("0s", "disk = { nodes = \"client\", set = { write_error = 1.0 } }", "disk: write failed: /log"),
@@ -288,7 +288,7 @@ fn a_story_has_the_faults_of_disks_with_their_files() {
         ("150ms", "bad_sectors = { nodes = \"client\", sectors = 1 }", "disk: read failed at a bad sector: /log"),
     ] {
         let directory = Directory::new(&format!("fails = \"disk\"\n[[fault]]\nat = \"{at}\"\ndo = {{ {fault} }}"));
-        let story = directory.dst("explain @/s.toml 0 --text", Exit::Passed).out;
-        assert!(story.contains(told), "{told}\n{story}");
+        let narrative = directory.dst("explain @/s.toml 0 --text", Exit::Passed).out;
+        assert!(narrative.contains(told), "{told}\n{narrative}");
     }
 }

@@ -121,7 +121,7 @@ fn a_declared_failure_must_occur() {
 #[test]
 fn a_shrunk_scenario_can_be_kept() {
     let kept = Kept::failing("tests/scenarios/calm.toml");
-    kept.0.dst("shrink @/run.toml --shrink-runs 2 -o @/small.toml").expect(Exit::Passed);
+    kept.0.dst("shrink @/run.toml --max-runs 2 -o @/small.toml").expect(Exit::Passed);
     kept.0.dst("replay @/small.toml --keep @/run.toml --force").expect(Exit::BugFound);
     assert_eq!(kept.text().matches("[replay]").count(), 1);
     assert_eq!(kept.0.dst("sweep @/run.toml --json").expect(Exit::BugFound).last()["runs"], 1);

@@ -1,4 +1,4 @@
-//! `dst list`
+//! Tests of `dst list`, which describes systems and scenarios.
 
 use seedbed_tools::Exit;
 
@@ -19,6 +19,7 @@ fn a_name_describes_that_system() {
     assert_eq!(system["ops"], serde_json::json!(["read", "write", "cas"]));
     assert_eq!(column(&system["events"], "name"), ["sim.booted", "sim.crashed", "forgetful.stored"]);
     assert_eq!(column(&system["planted"], "name"), ["forgetful.stale", "forgetful.panics", "forgetful.harmless"]);
+
     let screen = dst("list forgetful").expect(Exit::Passed).out;
     for row in [
         "roles server, client",
@@ -29,9 +30,11 @@ fn a_name_describes_that_system() {
     ] {
         assert!(has_row(&screen, row), "{row}:\n{screen}");
     }
+
     let listing = dst("list plain --json").expect(Exit::Passed).last();
     assert_eq!(listing["systems"].as_array().unwrap().len(), 1);
     assert_eq!(listing["systems"][0]["name"], "plain");
+
     let ended = dst("list forgetfull").expect(Exit::BadInput);
     assert!(ended.err.contains("did you mean `forgetful`?"), "{}", ended.err);
 }
@@ -41,18 +44,18 @@ fn a_path_lists_its_scenarios() {
     let listing = dst("list tests/scenarios --json").expect(Exit::Passed).last();
     let paths = ["calm", "crash", "plain"].map(|name| format!("tests/scenarios/{name}.toml"));
     assert_eq!(column(&listing["scenarios"], "path"), paths.each_ref().map(String::as_str));
+
     let screen = dst("list tests/scenarios").expect(Exit::Passed).out;
-    assert!(
-        screen.lines().count() == 3 && has_row(&screen, "tests/scenarios/calm.toml Nothing goes wrong"),
-        "{screen}"
-    );
+    assert_eq!(screen.lines().count(), 3, "{screen}");
+    assert!(has_row(&screen, "tests/scenarios/calm.toml Nothing goes wrong"), "{screen}");
 }
 
 #[test]
-fn as_json_it_is_one_object() {
+fn the_json_listing_is_one_object() {
     let ended = dst("list tests/scenarios --json").expect(Exit::Passed);
     assert_eq!(ended.json().len(), 1);
     let all = ended.last();
+
     let system = &all["systems"][0];
     assert_eq!(system["name"], "forgetful");
     assert_eq!(system["roles"][0], "server");
@@ -60,6 +63,7 @@ fn as_json_it_is_one_object() {
     assert_eq!(system["checks"][0], "linearizable");
     assert_eq!(system["planted"][0]["name"], "forgetful.stale");
     assert_eq!(system["planted"][0]["breaks"][0], "linearizable");
+
     let scenario = &all["scenarios"][0];
     assert_eq!(scenario["path"], "tests/scenarios/calm.toml");
     assert_eq!(scenario["system"], "forgetful");
@@ -75,18 +79,17 @@ fn parameters_and_arguments_have_types_and_defaults() {
         "name": "clients", "type": "integer", "default": null, "min": 0, "doc": "How many clients there are."
     }]);
     assert_eq!(system["parameters"], clients);
+
     let reads = serde_json::json!([{
         "name": "reads", "type": "number", "default": 0.5, "doc": "The share of operations that only read."
     }]);
     assert_eq!(system["workload_args"]["mixed"], reads);
-    assert_eq!(
-        (&system["workload_args"]["idle"], &system["action_args"]),
-        (&serde_json::json!([]), &serde_json::json!({}))
-    );
+    assert_eq!(system["workload_args"]["idle"], serde_json::json!([]));
+    assert_eq!(system["action_args"], serde_json::json!({}));
 }
 
 #[test]
-fn a_file_that_is_no_scenario_does_not_hide_the_others() {
+fn an_invalid_file_does_not_hide_the_other_scenarios() {
     let ended = dst("list tests/scenarios Cargo.toml").expect(Exit::BadInput);
     assert!(ended.out.contains("tests/scenarios/calm.toml"), "{}", ended.out);
     assert!(ended.err.contains("Cargo.toml"), "{}", ended.err);

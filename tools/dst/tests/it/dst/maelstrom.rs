@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{Ended, assert_has, column, dst};
+use crate::browser::assert_page_explains;
 
 /// A directory for the scenario of a command.
 struct Test(TempDir);
@@ -116,10 +117,10 @@ fn a_partition_loses_messages_and_the_failure_is_shrunk_and_explained() {
     let test = Test::new();
     let swept = test.maelstrom("-w broadcast --topology line --nemesis partition -- central").expect(Exit::BugFound);
     assert_has(&swept.out, &["eventual:lost", "cargo dst shrink /s.toml 0", "msgs-per-op "]);
-    test.dst("shrink FILE 0 -o FILE.toml --shrink-runs 30").expect(Exit::Passed);
-    let story = test.dst("explain FILE.toml --text").out;
+    test.dst("shrink FILE 0 -o FILE.toml --max-runs 30").expect(Exit::Passed);
+    let narrative = test.dst("explain FILE.toml --text").out;
     assert_has(
-        &story,
+        &narrative,
         &["fault: partition", "sends broadcast { message: ", "'s gossip { message: ", "read_ok { messages: ["],
     );
 }
@@ -275,4 +276,14 @@ fn each_invalid_input_is_one_error() {
     fs::write(test.0.path().join("s.toml"), "# Mine.\n").unwrap();
     test.maelstrom("-- lin-kv").expect(Exit::BadInput);
     assert_eq!(test.scenario(), "# Mine.\n");
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_page_explains_a_maelstrom_test_in_a_browser() {
+    let test = Test::new();
+    test.maelstrom("-w broadcast -- alone").expect(Exit::BugFound);
+    assert_page_explains(&["sends broadcast { message: ", "the check `eventual:lost` fails"], |page| {
+        test.dst(&format!("explain FILE 0 -o {page}")).expect(Exit::Passed);
+    });
 }

@@ -56,7 +56,7 @@ impl Results {
 }
 
 #[test]
-fn the_sum_of_the_shards_is_what_one_sweep_says() {
+fn merged_shards_have_the_summary_of_one_sweep() {
     const SHARDS: [u64; 4] = [1, 7, 2, 3];
     let sweeps = [
         "tests/scenarios --seeds 20",
@@ -78,7 +78,7 @@ fn the_sum_of_the_shards_is_what_one_sweep_says() {
             let mut whole = lasting(&whole);
             for summary in [&mut sum, &mut whole] {
                 // What is different between two runs of such a seed is different in every sweep.
-                for harness in summary["harness"].as_array_mut().unwrap() {
+                for harness in summary["harness_examples"].as_array_mut().unwrap() {
                     harness["what"] = Value::Null;
                 }
             }
@@ -88,7 +88,7 @@ fn the_sum_of_the_shards_is_what_one_sweep_says() {
 }
 
 #[test]
-fn the_screen_of_the_sum_is_the_screen_of_one_sweep() {
+fn merged_shards_print_the_same_text_as_one_sweep() {
     let without_speed = |ended: &Ended| {
         let lines = ended.out.lines().filter(|line| !line.contains(" runs/s, "));
         lines.map(str::to_owned).collect::<Vec<_>>()
@@ -113,7 +113,7 @@ fn shards_together_find_a_planted_bug_or_not() {
 }
 
 #[test]
-fn a_shard_makes_every_nth_run_and_judges_no_whole() {
+fn a_shard_makes_every_nth_run_and_does_not_judge_the_whole_sweep() {
     let ended = dst("sweep tests/others/unmet.toml --seeds 5 --shard slice:2/2 --json").expect(Exit::Passed);
     let summary = ended.last();
     assert_eq!((&summary["runs"], &summary["complete"]), (&json!(2), &json!(true)));
@@ -226,7 +226,7 @@ fn the_results_of_a_shard_do_not_grow_with_its_passing_runs() {
 }
 
 #[test]
-fn a_flipped_bit_is_never_another_result() {
+fn a_flipped_bit_never_changes_the_merged_result() {
     let results = Results::of("tests/scenarios/calm.toml --seeds 2", 1);
     let whole = fs::read(results.file("1.done")).unwrap();
     let intact = results.dst("merge @ --json").last();
@@ -282,7 +282,7 @@ fn other_limits_make_another_sweep_but_another_order_of_flags_does_not() {
 }
 
 #[test]
-fn what_is_of_another_sweep_is_refused() {
+fn results_of_another_sweep_are_refused() {
     let flags = "tests/scenarios/calm.toml --seeds 4";
     type Change = fn(&mut Value);
     let another_build: Change = |it| it["definition"]["build"]["executable"] = json!("00");

@@ -1,4 +1,4 @@
-//! The rules that select the events of a story, on a small native system.
+//! The rules that select the events of a narrative, on a small native system.
 
 use std::fs;
 use std::rc::Rc;
@@ -14,7 +14,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::dst_of;
-use super::stories::assert_in_order;
+use super::program_narratives::assert_in_order;
 use crate::browser::Browser;
 
 /// A server that stores each value in a file. Its client stores `a` at 100 ms and then other keys, and seals `a` at
@@ -153,7 +153,7 @@ fn explain(directory: &TempDir, faults: &str, flags: &str) -> String {
     dst_of(&[Box::new(Shelf)], &format!("explain {} 1 {flags}", file.display())).expect(Exit::Passed).out
 }
 
-fn story(faults: &str) -> String {
+fn narrative(faults: &str) -> String {
     explain(&tempfile::tempdir().unwrap(), faults, "--text")
 }
 
@@ -163,69 +163,72 @@ const DELAY: &str =
 
 #[test]
 fn every_fault_is_told_with_readable_arguments() {
-    let story = story(
+    let narrative = narrative(
         "{ at = '1ms', do.clock = { nodes = 'bystander-1', offset = '-2177682923ns' } },
          { at = '2ms', for = '1234567ns', do.isolate = 'bystander-0' },
          { at = '3ms', do.crash_restart = 'bystander-1' }",
     );
     let faults = ["clock bystander-1 -2.18s\n", "isolate bystander-0 for 1.23ms\n", "crash_restart bystander-1\n"];
-    assert_in_order(&story, &faults);
+    assert_in_order(&narrative, &faults);
 }
 
 #[test]
 fn an_action_is_told_with_the_request_that_has_its_arguments() {
-    let story = story("{ at = '50ms', do.action.name = 'shelf.move' }");
-    assert_in_order(&story, &["fault: action shelf.move\n", "operator-0 sends Move { shard: 7 } to server-0\n"]);
+    let narrative = narrative("{ at = '50ms', do.action.name = 'shelf.move' }");
+    assert_in_order(&narrative, &["fault: action shelf.move\n", "operator-0 sends Move { shard: 7 } to server-0\n"]);
 }
 
 #[test]
 fn a_late_message_is_told_with_what_happened_on_its_way() {
-    let story = story(&format!("{DELAY}, {{ at = '200ms', do.crash_restart = 'server' }}"));
+    let narrative = narrative(&format!("{DELAY}, {{ at = '200ms', do.crash_restart = 'server' }}"));
     let late =
         r#"server-0 receives Store { key: "a" } from client-0, 500ms after it was sent, behind 24 later messages"#;
-    assert_in_order(&story, &[late, "; in between, server-0 went down\n"]);
+    assert_in_order(&narrative, &[late, "; in between, server-0 went down\n"]);
 }
 
 #[test]
 fn a_duplicate_is_told_beside_its_original() {
-    let story =
-        story("{ at = '95ms', for = '10ms', do.link = { from = 'client', to = 'server', set.duplicate = 1.0 } }");
+    let narrative =
+        narrative("{ at = '95ms', for = '10ms', do.link = { from = 'client', to = 'server', set.duplicate = 1.0 } }");
     let arrival = r#"server-0 receives Store { key: "a" } from client-0"#;
-    assert_in_order(&story, &[arrival, &format!("{arrival} again")]);
+    assert_in_order(&narrative, &[arrival, &format!("{arrival} again")]);
 }
 
 #[test]
 fn similar_losses_share_the_sentence_of_the_one_with_the_same_key() {
-    let story = story("{ at = '90ms', for = '100ms', do.partition.groups = ['client-0', 'server-0'] }");
-    assert_in_order(&story, &[r#"client-0's Store { key: "a" } to server-0 is lost: partitioned (4 more from 0.12"#]);
-    assert_eq!(story.matches(" is lost").count(), 1, "{story}");
+    let narrative = narrative("{ at = '90ms', for = '100ms', do.partition.groups = ['client-0', 'server-0'] }");
+    assert_in_order(
+        &narrative,
+        &[r#"client-0's Store { key: "a" } to server-0 is lost: partitioned (4 more from 0.12"#],
+    );
+    assert_eq!(narrative.matches(" is lost").count(), 1, "{narrative}");
 }
 
 #[test]
 fn a_message_that_a_fault_on_its_link_has_hit_is_told_although_it_is_no_cause() {
     let link = "from = 'bystander-1', to = 'bystander-0'";
-    let story = story(&format!(
+    let narrative = narrative(&format!(
         "{{ at = '15ms', for = '10ms', do.link = {{ {link}, set.latency.constant = '10ms' }} }},
          {{ at = '25ms', for = '100ms', do.one_way = {{ {link} }} }}"
     ));
-    assert_in_order(&story, &["bystander-1's Ping to bystander-0 is lost: partitioned\n"]);
+    assert_in_order(&narrative, &["bystander-1's Ping to bystander-0 is lost: partitioned\n"]);
     // The later ones on that link are neither causes nor under way when the fault begins.
-    assert_eq!(story.matches(" is lost").count(), 1, "{story}");
+    assert_eq!(narrative.matches(" is lost").count(), 1, "{narrative}");
 }
 
 #[test]
 fn a_rare_event_after_a_fault_is_told_wherever_it_happens() {
-    let story = story("{ at = '30ms', do.crash_restart = 'bystander-1' }");
-    assert_in_order(&story, &["fault: crash_restart", "bystander-1 reports shelf.started\n"]);
+    let narrative = narrative("{ at = '30ms', do.crash_restart = 'bystander-1' }");
+    assert_in_order(&narrative, &["fault: crash_restart", "bystander-1 reports shelf.started\n"]);
 }
 
 #[test]
 fn early_events_of_the_same_key_and_file_are_told() {
-    let story = story("");
+    let narrative = narrative("");
     let parts = [r#"receives Store { key: "a" }"#, "disk: ", "file-a", r#"reports shelf.stored { key: "a" }"#, "fails"];
-    assert_in_order(&story, &parts);
+    assert_in_order(&narrative, &parts);
     for noise in ["b10", "library", "bystander"] {
-        assert!(!story.contains(noise), "{noise}: {story}");
+        assert!(!narrative.contains(noise), "{noise}: {narrative}");
     }
 }
 

@@ -1,4 +1,7 @@
-//! What a scenario declares must take effect in a sweep, excuses are counted, and saved results must be current.
+//! Tests of obligations: each fault, trigger or rate that a scenario declares must take effect in some run of a sweep.
+//! Otherwise the sweep is inconclusive, unless it was too short to tell.
+//!
+//! The last tests check that a sweep counts its excuses, and does not rely on outdated results.
 
 use std::fs;
 
@@ -7,10 +10,13 @@ use serde_json::{Value, json};
 
 use super::{Ended, assert_has, dst};
 
-/// The entries of a test begin on line 6. The only server may not go down.
+/// The first five lines of each scenario.
 const HEAD: &str = "[system]\nname = 'plain'\nclients = 1\n[run]\nmain = '100ms'\n";
+/// A fault that takes effect.
 const PAUSE: &str = "[[fault]]\nat = '1ms'\nfor = '50ms'\ndo.pause = 'server'\n";
+/// A fault that the budget refuses, because the only server may not go down.
 const REFUSED: &str = "[[fault]]\nat = '1ms'\nfor = '1ms'\ndo.crash = 'server'\n";
+/// A fault whose trigger never fires.
 const NEVER: &str = "[[fault]]\nwhen = { op = 'write', nth = 1000000 }\nfor = '1ms'\ndo.pause = 'server'\n";
 
 fn sweep(entries: &str, flags: &str) -> Ended {
@@ -34,6 +40,8 @@ fn a_trigger_that_never_fires_is_a_warning_in_a_short_sweep_and_inconclusive_in_
     assert_has(&screen, &["`fault-1` (line 6) never happened in 19 runs"]);
     assert!(!screen.contains("excused"), "{screen}");
     assert_has(&sweep(NEVER, "--seeds 19 --verbose").out, &["excused: 1 short-sweep"]);
+
+    // Twenty runs are enough, unless the rule is optional or is enabled in only some of them.
     assert_has(&unmet(&format!("{PAUSE}{NEVER}"), 20), &["the trigger `fault-2` (line 10)", "`optional = true`"]);
     sweep(&format!("{NEVER}optional = true"), "--seeds 20").expect(Exit::Passed);
     sweep(&format!("{NEVER}enabled.chance = 0.3"), "--seeds 20").expect(Exit::Passed);
@@ -42,39 +50,56 @@ fn a_trigger_that_never_fires_is_a_warning_in_a_short_sweep_and_inconclusive_in_
 #[test]
 fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
     assert_has(&unmet(&format!("{REFUSED}{PAUSE}"), 5), &["`fault-1` (line 6) never took effect in 5 attempts"]);
+
     // In so few runs, the other fault may have been in the way.
     sweep(&format!("{REFUSED}{PAUSE}"), "--seeds 2").expect(Exit::Passed);
     sweep(&format!("{REFUSED}optional = true"), "--seeds 2").expect(Exit::Passed);
+
+    // The client never uses its disk.
     let idle = "[[fault]]\nat = '1ms'\nfor = '1ms'\ndo.disk_stall = 'client'\n";
     assert_has(&unmet(idle, 5), &["no operation waited"]);
+
+    // Each alternative is an obligation of its own.
     let one_of = "[[fault]]\nat = '1ms'\nfor = '50ms'\ndo.one_of = [{ pause = 'server' }, { crash = 'server' }]\n";
     assert_has(&unmet(one_of, 20), &["the alternative `fault-1.one_of[1]`"]);
 }
 
 #[test]
-fn a_few_futile_attempts_in_many_runs_may_be_bad_luck() {
+fn a_few_attempts_without_effect_are_only_a_warning() {
     let rare = format!("{REFUSED}enabled.chance = 0.1\n{PAUSE}");
     assert_has(&sweep(&rare, "--seeds 40").expect(Exit::Passed).out, &["never took effect", "too short"]);
+
+    // Many attempts within the same few runs prove no more.
     sweep(&rare.replacen("at = '1ms'", "every = '2ms'", 1), "--seeds 40").expect(Exit::Passed);
+
     assert_has(&unmet(&rare, 150), &["`fault-1` (line 6) never took effect"]);
 }
 
 #[test]
-fn a_rate_of_errors_must_cause_one() {
+fn an_error_rate_that_causes_no_error_is_unmet() {
     assert_has(&unmet("[network]\nloss = 1e-12", 20), &["`network.loss` (line 7) never happened"]);
 }
 
 #[test]
-fn a_pass_has_the_counts_of_everything() {
+fn the_summary_counts_the_attempts_and_effects_of_each_obligation() {
     let summary =
         sweep(&format!("{PAUSE}[[workload]]\nname = 'mixed'"), "--seeds 3 --json").expect(Exit::Passed).last();
-    let all = summary["scenarios"][0]["obligations"].as_array().unwrap();
-    let of = |kind: &str| Vec::from_iter(all.iter().filter(|it| it["kind"] == kind));
-    let counts = |it: &Value| json!([it["name"], it["line"], it["optional"], it["attempts"], it["effects"]]);
+    let obligations = summary["scenarios"][0]["obligations"].as_array().unwrap();
+    let with_kind = |kind: &str| Vec::from_iter(obligations.iter().filter(|obligation| obligation["kind"] == kind));
+    let counts = |obligation: &Value| {
+        json!([
+            obligation["name"],
+            obligation["line"],
+            obligation["optional"],
+            obligation["attempts"],
+            obligation["effects"]
+        ])
+    };
+
     let idle = summary["counters"]["fault.idle"].as_u64().unwrap_or(0);
-    assert_eq!(counts(of("fault")[0]), json!(["fault-1", 6, false, 3, 3 - idle]));
-    assert_eq!(counts(of("workload")[0]), json!(["mixed", 11, false, 3, 3]));
-    let operations: u64 = of("operation").iter().map(|it| it["effects"].as_u64().unwrap()).sum();
+    assert_eq!(counts(with_kind("fault")[0]), json!(["fault-1", 6, false, 3, 3 - idle]));
+    assert_eq!(counts(with_kind("workload")[0]), json!(["mixed", 11, false, 3, 3]));
+    let operations: u64 = with_kind("operation").iter().map(|obligation| obligation["effects"].as_u64().unwrap()).sum();
     assert_eq!(summary["counters"]["ops_ok"], operations);
 }
 
@@ -82,6 +107,7 @@ fn a_pass_has_the_counts_of_everything() {
 fn a_sweep_counts_its_excuses() {
     let summary = dst("sweep tests/others/seldom-idle.toml --seeds 40 --json").last();
     assert_eq!(summary["excuses"]["vacuous-run"].as_u64().unwrap(), summary["unknown"]);
+
     let planted = "sweep tests/others/declared.toml --seeds 5 --planted forgetful.stale --json";
     let summary = dst(planted).last();
     assert_eq!(summary["excuses"]["declared-failure"].as_u64().unwrap(), summary["counters"]["declared_failures"]);
@@ -93,6 +119,8 @@ fn saved_results_are_discarded_when_a_file_of_the_host_changes() {
     let path = |name: &str| directory.path().join(name).display().to_string();
     let write = |name: &str, text: &str| fs::write(path(name), text).unwrap();
     fs::create_dir_all(path("app/listed")).unwrap();
+
+    // The script depends on a file that is absent, on a listing, and on its own text.
     let script = "test -e /app/absent; echo /app/listed/*; sleep 1000";
     write("app/start", script);
     let server = format!("{{ command = 'sh', args = ['/app/start'], files.'/app'.host = '{}' }}", path("app"));
@@ -102,6 +130,7 @@ fn saved_results_are_discarded_when_a_file_of_the_host_changes() {
             "[system]\nname = 'programs'\nroles.server = {server}\nroles.client.command = 'true'\n[run]\nmain = '1ms'\n"
         ),
     );
+
     let shard = |index| {
         let results = path("results");
         dst(&format!("sweep {} --seeds 2 --shard slice:{index}/2 --results {results}", path("s.toml"))).err
@@ -113,6 +142,8 @@ fn saved_results_are_discarded_when_a_file_of_the_host_changes() {
         write(file, &script.replace("1000", "2000"));
         assert_has(&shard(1), &[&format!("{file}` has changed")]);
     }
+
+    // The second shard sees another script than the first, so the two cannot be merged.
     write("app/start", script);
     shard(2);
     let merged = dst(&format!("merge {}", path("results"))).expect(Exit::HarnessFailed);

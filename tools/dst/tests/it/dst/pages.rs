@@ -1,4 +1,4 @@
-//! `dst sweep --junit FILE --markdown FILE`
+//! Tests of the two reports for CI that `dst sweep --junit FILE --markdown FILE` writes.
 
 use std::fs;
 use std::path::Path;
@@ -8,8 +8,8 @@ use seedbed_tools::Exit;
 use super::merge::Results;
 use super::{assert_has, dst};
 
-/// Sweeps, and returns both pages.
-fn pages(flags: &str, exit: Exit) -> (String, String) {
+/// Runs a sweep, and returns its JUnit report and its Markdown report.
+fn reports(flags: &str, exit: Exit) -> (String, String) {
     let directory = tempfile::tempdir().unwrap();
     let junit = directory.path().join("report.xml");
     let markdown = directory.path().join("summary.md");
@@ -19,16 +19,18 @@ fn pages(flags: &str, exit: Exit) -> (String, String) {
 }
 
 #[test]
-fn a_sweep_that_found_bugs() {
+fn both_reports_show_bugs_unknown_runs_and_unmet_expectations() {
     let flags = "tests/scenarios tests/others/vacuous.toml tests/others/unmet.toml --seeds 20 --strict";
-    let (junit, markdown) = pages(flags, Exit::BugFound);
+    let (junit, markdown) = reports(flags, Exit::BugFound);
+
+    // Both reports have the replay lines and the explanations of the JSON summary.
     let summary = dst(&format!("sweep {flags} --json")).last();
     let bug = &summary["failures"][0];
     let unmet = &summary["unmet"][0];
     let texts = [&bug["replay"], &unmet["replay"], &unmet["explanation"]].map(|text| text.as_str().unwrap());
-    for page in [&junit, &markdown] {
-        assert_has(page, &texts);
-        assert_has(page, &["are not linearizable", "cargo dst replay tests/others/vacuous.toml 0"]);
+    for report in [&junit, &markdown] {
+        assert_has(report, &texts);
+        assert_has(report, &["are not linearizable", "cargo dst replay tests/others/vacuous.toml 0"]);
     }
     assert_has(
         &junit,
@@ -57,9 +59,9 @@ fn a_sweep_that_found_bugs() {
 }
 
 #[test]
-fn a_sweep_with_planted_bugs() {
+fn both_reports_show_the_planted_bugs_that_were_found() {
     let (junit, markdown) =
-        pages("tests/scenarios --seeds 3 --planted forgetful.harmless --planted forgetful.stale", Exit::BugFound);
+        reports("tests/scenarios --seeds 3 --planted forgetful.harmless --planted forgetful.stale", Exit::BugFound);
     let replay = "cargo dst replay tests/scenarios/calm.toml 0 --planted forgetful.harmless --planted forgetful.stale";
     assert_has(&markdown, &[&format!("| `forgetful.stale` | after 1 seed | `{replay}` |")]);
     // The scenario of the other system is left out, and the bug fails both of the others.
@@ -67,9 +69,9 @@ fn a_sweep_with_planted_bugs() {
 }
 
 #[test]
-fn a_sweep_in_which_the_harness_failed() {
+fn both_reports_show_a_failure_of_the_harness() {
     let (junit, markdown) =
-        pages("tests/others/leaky.toml tests/scenarios/calm.toml --seeds 3 --verify", Exit::HarnessFailed);
+        reports("tests/others/leaky.toml tests/scenarios/calm.toml --seeds 3 --verify", Exit::HarnessFailed);
     assert!(junit.contains("<error message=\"the harness failed in 3 runs\" type=\"harness\">"), "{junit}");
     assert!(junit.contains("errors=\"1\" failures=\"0\""), "{junit}");
     assert!(junit.contains("cargo dst replay tests/others/leaky.toml 0\n"), "{junit}");
@@ -79,19 +81,21 @@ fn a_sweep_in_which_the_harness_failed() {
 
 #[test]
 fn a_scenario_that_turns_out_to_be_wrong_is_an_error() {
-    let (junit, markdown) = pages("tests/others/seldom-wrong.toml --seeds 100", Exit::BadInput);
-    assert!(junit.contains("errors=\"1\" failures=\"0\"") && junit.contains("type=\"bad-scenario\""), "{junit}");
-    assert!(markdown.starts_with("# The input is invalid\n") && markdown.contains("`writes`"), "{markdown}");
+    let (junit, markdown) = reports("tests/others/seldom-wrong.toml --seeds 100", Exit::BadInput);
+    assert!(junit.contains("errors=\"1\" failures=\"0\""), "{junit}");
+    assert!(junit.contains("type=\"bad-scenario\""), "{junit}");
+    assert!(markdown.starts_with("# The input is invalid\n"), "{markdown}");
+    assert!(markdown.contains("`writes`"), "{markdown}");
 }
 
 #[test]
 fn a_scenario_that_had_no_run_is_skipped() {
-    let (junit, _) = pages("tests/others/failing.toml tests/scenarios --seeds 3 --fail-fast", Exit::BugFound);
+    let (junit, _) = reports("tests/others/failing.toml tests/scenarios --seeds 3 --fail-fast", Exit::BugFound);
     assert_eq!(junit.matches("<skipped ").count(), 3, "{junit}");
 }
 
 #[test]
-fn merged_shards_have_the_same_pages() {
+fn merged_shards_have_the_same_markdown_report() {
     let directory = tempfile::tempdir().unwrap();
     let file = |name: &str| directory.path().join(name).display().to_string();
     Results::of("tests/scenarios --seeds 8", 2).dst(&format!("merge @ --markdown {}", file("sum.md")));
@@ -106,10 +110,12 @@ fn a_report_in_a_missing_directory_is_bad_input_before_anything_runs() {
 }
 
 #[test]
-fn both_link_to_the_minimal_scenario_and_the_page_of_a_bundle() {
+fn both_reports_link_to_the_minimal_scenario_and_the_page_of_a_bundle() {
     let out = tempfile::tempdir().unwrap();
     let (junit, markdown) =
-        pages(&format!("tests/scenarios/crash.toml --seeds 20 --bundles {}", out.path().display()), Exit::BugFound);
+        reports(&format!("tests/scenarios/crash.toml --seeds 20 --bundles {}", out.path().display()), Exit::BugFound);
+
+    // Each format has its own delimiters around a link.
     for (text, open, close) in [(junit, "[[ATTACHMENT|", "]]"), (markdown, "](<", ">)")] {
         let links: Vec<&Path> =
             text.split(open).skip(1).map(|rest| Path::new(rest.split(close).next().unwrap())).collect();

@@ -1,4 +1,6 @@
-//! The system `programs`, which is only a scenario.
+//! Tests of the system `programs`, whose roles, events and checks are all declared in the scenario.
+//!
+//! A test concatenates fragments of TOML. Most fragments end inside a table, so that the test can append keys to it.
 
 use std::fs;
 use std::process::Command;
@@ -8,23 +10,25 @@ use serde_json::Value;
 
 use super::{Ended, assert_has, dst};
 
+/// The first five lines of each scenario. It ends inside `[system]`.
 pub(super) const HEADER: &str = "[run]\nmain = \"300ms\"\nmax_down = \"all\"\n[system]\nname = \"programs\"\n";
 
-/// A server that keeps its data in memory, and binds only loopback.
+/// A server that keeps its data in memory and binds only loopback. At each start it prints the file `/etc/banner`.
 pub(super) const CACHE: &str = concat!(
     "[system.roles.server]\nbin = '",
     env!("CARGO_MANIFEST_DIR"),
     "/../../sim/testing/programs/subject'\nargs = [\"cache\"]\npublish = [6379]\n"
 );
 
+/// The built-in client, with templates for the Redis protocol that [`CACHE`] speaks.
 pub(super) const REDIS: &str = r#"[system.roles.client]
 connect = { server = "server-0", port = 6379 }
 operations.get = { send = "*2\r\n$3\r\nGET\r\n$4\r\n{key}\r\n", ok = '^\$(-1|\d+\r\n\w*)\r\n' }
 operations.put = { send = "*3\r\n$3\r\nSET\r\n$4\r\n{key}\r\n$8\r\n{value}\r\n", ok = '^\+OK\r\n' }
 "#;
 
-/// Runs a command on a scenario, which is `FILE` in it.
-pub(super) fn on(scenario: &str, line: &str) -> Ended {
+/// Writes [`HEADER`] and `scenario` to a file, and runs a command line in which `FILE` stands for that file.
+pub(super) fn dst_on(scenario: &str, line: &str) -> Ended {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("s.toml");
     fs::write(&path, format!("{HEADER}{scenario}")).unwrap();
@@ -34,7 +38,7 @@ pub(super) fn on(scenario: &str, line: &str) -> Ended {
 
 /// The first failure of a run, as `signature: explanation`.
 pub(super) fn failure(scenario: &str) -> String {
-    let ended = on(scenario, "replay FILE 1 --json");
+    let ended = dst_on(scenario, "replay FILE 1 --json");
     let failure = ended.last();
     ended.expect(if failure["verdict"] == "unknown" { Exit::Inconclusive } else { Exit::BugFound });
     format!("{}: {}", failure["signature"].as_str().unwrap(), failure["explanation"].as_str().unwrap())
@@ -43,15 +47,16 @@ pub(super) fn failure(scenario: &str) -> String {
 /// The error for a server that does not start. It has the signature and the explanation of the failure.
 #[track_caller]
 pub(super) fn start_error(scenario: &str) -> String {
-    let error = on(scenario, "replay FILE 1").expect(Exit::BadInput).err;
+    let error = dst_on(scenario, "replay FILE 1").expect(Exit::BadInput).err;
     assert_has(&error, &["the server did not start"]);
     error
 }
 
 #[test]
 fn a_published_port_is_reached_and_no_other() {
-    on(&format!("{CACHE}{REDIS}"), "replay FILE 1").expect(Exit::Passed);
-    let unreached = on(&format!("{}{REDIS}", CACHE.replace("6379", "6380")), "replay FILE 1").expect(Exit::BadInput);
+    dst_on(&format!("{CACHE}{REDIS}"), "replay FILE 1").expect(Exit::Passed);
+    let unreached =
+        dst_on(&format!("{}{REDIS}", CACHE.replace("6379", "6380")), "replay FILE 1").expect(Exit::BadInput);
     assert_has(&unreached.err, &["cannot connect to server-0:6379"]);
 }
 
@@ -60,9 +65,10 @@ fn lost_data_is_found_and_shrunk_to_one_client_with_the_same_program() {
     let crash = "[[fault]]\nat = \"290ms\"\nfor = \"5ms\"\ndo = { crash = \"server\" }\n";
     let scenario = format!("{CACHE}env.KEPT = \"1\"\n{REDIS}count = 2\n{crash}");
     assert_has(&failure(&scenario), &["linearizable"]);
+
     let directory = tempfile::tempdir().unwrap();
     let minimal = directory.path().join("minimal.toml");
-    on(&scenario, &format!("shrink FILE 1 -o {}", minimal.display())).expect(Exit::Passed);
+    dst_on(&scenario, &format!("shrink FILE 1 -o {}", minimal.display())).expect(Exit::Passed);
     assert_has(&fs::read_to_string(&minimal).unwrap(), &["count = 1", "KEPT"]);
     assert_has(&dst(&format!("replay {}", minimal.display())).expect(Exit::BugFound).out, &["linearizable"]);
 }
@@ -93,9 +99,10 @@ kill = 1
 "program.hello" = { min = 4, max = 4 }
 "program.bye" = { max = 0 }
 "#;
+
     let scenario = format!("{CACHE}{server}{REDIS}");
-    on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
-    let trace = on(&scenario, "replay FILE 1 --kind event --kind log").expect(Exit::Passed).out;
+    dst_on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
+    let trace = dst_on(&scenario, "replay FILE 1 --kind event --kind log").expect(Exit::Passed).out;
     let line = "up: server-1 at 10.0.0.2 of server-0,server-1,server-2 with server-0:7,server-2:7 {index}";
     assert_has(&trace, &[line, "program.term { term: 1 }", "program.hello { whom: \"server-2\" }"]);
 }
@@ -105,7 +112,7 @@ fn standard_output_is_a_terminal_unless_the_role_asks_for_a_pipe() {
     let client = "[system.roles.client]\ncommand = 'sh'\nhistory.model = 'none'\n\
                   args = ['-c', 'sleep 1; if [ -t 1 ]; then echo to a terminal; else echo to a pipe; fi']\n";
     for (key, expected) in [("", "to a terminal"), ("terminal = false", "to a pipe")] {
-        let log = on(&format!("{client}{key}"), "replay FILE 1 --kind log").expect(Exit::Passed).out;
+        let log = dst_on(&format!("{client}{key}"), "replay FILE 1 --kind log").expect(Exit::Passed).out;
         assert!(log.lines().any(|line| line.ends_with(expected)), "{log}");
     }
 }
@@ -118,7 +125,7 @@ fn an_event_needs_a_pattern_and_one_source_for_each_field() {
         ("line = '(?<id>.)', json = {}, fields.id = 'id'", "both `line` and `fields` define the field `id`"),
     ] {
         let scenario = printing_servers("", &format!("wrong = {{ {event} }}"));
-        assert_has(&on(&scenario, "check FILE").expect(Exit::BadInput).out, &[error]);
+        assert_has(&dst_on(&scenario, "check FILE").expect(Exit::BadInput).out, &[error]);
     }
 }
 
@@ -132,7 +139,7 @@ fn a_bank_may_allow_overdrafts() {
     ];
     let bank = |keys| printing(&format!("history = {{ model = 'bank', initial = 10{keys} }}"), &history);
     assert_has(&failure(&bank("")), &["negative"]);
-    on(&bank(", allow_negative_balances = true"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&bank(", allow_negative_balances = true"), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
@@ -141,13 +148,13 @@ fn a_fault_at_an_event_ends_on_time_although_no_timer_is_pending() {
     let client = printing("history.model = 'none'", &["any line"]);
     let scenario =
         format!("{CACHE}files.'/etc/banner' = \"hello\\n\"\n[system.events]\nhello.line = 'hello'\n{client}{fault}");
-    let trace = on(&scenario, "replay FILE 1 --kind node").expect(Exit::Passed).out;
+    let trace = dst_on(&scenario, "replay FILE 1 --kind node").expect(Exit::Passed).out;
     let reboot = trace.lines().find(|line| line.contains("boot (incarnation 2)")).expect(&trace);
     assert!(reboot.trim_start().starts_with("0.001"), "{trace}");
 }
 
 #[test]
-fn a_line_that_never_comes_is_a_failure() {
+fn a_missing_ready_line_port_or_event_is_a_failure() {
     let unready = start_error(&format!("{CACHE}ready.line = 'up'\nfiles.'/etc/banner' = \"waiting\\n\"\n{REDIS}"));
     assert_has(&unready, &["program:not-ready with seed 1: ", "server-0", "`up`", "    waiting"]);
     assert_has(&start_error(&format!("{CACHE}ready.port = 1\n{REDIS}")), &["program:not-ready", "port 1"]);
@@ -162,28 +169,35 @@ fn printing_servers(text: &str, events: &str) -> String {
 #[test]
 fn a_selector_follows_events_and_crashes() {
     let events = "won.line = 'won (?<term>.)'\nlost.line = 'lost 2'\n[system.selectors]\nleader.event = 'won'";
-    let struck = |keys: &str, before: &str| {
+
+    // Server N wins term N, and server-2 then loses. Returns the nodes that a fault aimed at `leader` hits.
+    let paused_nodes = |keys: &str, before: &str| {
         let fault = "[[fault]]\nat = '100ms'\nfor = '1ms'\ndo.pause = 'leader'";
         let scenario = printing_servers("won {index}\\nlost {index}", &format!("{events}\n{keys}\n{before}\n{fault}"));
-        let trace = on(&scenario, "replay FILE 1 --kind fault").expect(Exit::Passed).out;
+        let trace = dst_on(&scenario, "replay FILE 1 --kind fault").expect(Exit::Passed).out;
         trace.lines().find_map(|line| Some(line.split_once("pause ")?.1.to_owned())).unwrap()
     };
+
     let down = "[[fault]]\nat = '50ms'\nfor = '100ms'\ndo.kill = 'server-2'";
-    assert_has(&struck("", ""), &["server-0 server-1 server-2"]);
-    assert!(struck("leader.highest = 'term'", "").starts_with("server-2"));
-    assert!(struck("leader.highest = 'term'", down).starts_with("server-1"));
+    assert_has(&paused_nodes("", ""), &["server-0 server-1 server-2"]);
+    assert!(paused_nodes("leader.highest = 'term'", "").starts_with("server-2"));
+    assert!(paused_nodes("leader.highest = 'term'", down).starts_with("server-1"));
     let killed = "[[fault]]\nat = '50ms'\ndo.kill_process.nodes = 'server-2'";
-    assert!(struck("leader.highest = 'term'", killed).starts_with("server-1"));
-    assert!(struck("leader.highest = 'term'\nleader.until = 'lost'", "").starts_with("server-1"));
+    assert!(paused_nodes("leader.highest = 'term'", killed).starts_with("server-1"));
+    assert!(paused_nodes("leader.highest = 'term'\nleader.until = 'lost'", "").starts_with("server-1"));
+}
+
+/// Three servers that print `text` at each boot, one of which restarts, and an invariant with this rule. A line `at N`
+/// or `at N of KEY` is the event that the invariant checks.
+fn with_invariant(text: &str, rule: &str) -> String {
+    let event = "at.line = 'at (?<n>[^ ]+)( of (?<key>.))?'";
+    let invariant = format!("[system.invariants]\nit = {{ event = 'at', {rule} }}");
+    let restart = "[[fault]]\nat = '100ms'\ndo.crash_restart = 'server-1'";
+    printing_servers(text, &format!("{event}\n{invariant}\n{restart}"))
 }
 
 #[test]
-fn each_rule_of_an_invariant_rejects_and_accepts() {
-    let restart = "[[fault]]\nat = '100ms'\ndo.crash_restart = 'server-1'";
-    let with = |text: &str, rule: &str| {
-        let invariant = format!("[system.invariants]\nit = {{ event = 'at', {rule} }}");
-        printing_servers(text, &format!("at.line = 'at (?<n>[^ ]+)( of (?<key>.))?'\n{invariant}\n{restart}"))
-    };
+fn each_rule_of_an_invariant_accepts_valid_events() {
     for (text, rule) in [
         ("at {index}", "one_node_per = 'n'"),
         ("at 1\\nat 1", "never_decreases = 'n'"),
@@ -193,8 +207,12 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
         ("at 7 of a\\nat {index} of {index}", "same = 'n', per = 'key'"),
         ("nothing", "never = true"),
     ] {
-        on(&with(text, rule), "replay FILE 1").expect(Exit::Passed);
+        dst_on(&with_invariant(text, rule), "replay FILE 1").expect(Exit::Passed);
     }
+}
+
+#[test]
+fn each_rule_of_an_invariant_rejects_a_violation() {
     for (text, rule, expected) in [
         ("at 7", "one_node_per = 'n'", "`at` with n 7, as on server-"),
         ("at 1\\nat 2", "never_decreases = 'n'", "server-1: `at` with n 1, after 2"),
@@ -206,12 +224,20 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
         ("at noon", "never_decreases = 'n'", "invariant:it:bad-field"),
         ("at all", "never = true", "must never happen, but did with n \"all\""),
     ] {
-        assert_has(&failure(&with(text, rule)), &["invariant:it", expected]);
+        assert_has(&failure(&with_invariant(text, rule)), &["invariant:it", expected]);
     }
-    let volatile = with("at 1\\nat 2", "never_decreases = 'n', volatile = true");
-    on(&volatile.replace("do.crash_restart", "do.kill_process.nodes"), "replay FILE 1").expect(Exit::Passed);
-    let story = on(&with("at 7", "one_node_per = 'n'"), "explain FILE 1 --text").out;
-    assert_has(&story, &["reports program.at { n: 7 }"]);
+}
+
+#[test]
+fn a_volatile_value_may_decrease_when_its_process_is_killed() {
+    let volatile = with_invariant("at 1\\nat 2", "never_decreases = 'n', volatile = true");
+    dst_on(&volatile.replace("do.crash_restart", "do.kill_process.nodes"), "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
+fn the_narrative_shows_the_event_that_violated_an_invariant() {
+    let narrative = dst_on(&with_invariant("at 7", "one_node_per = 'n'"), "explain FILE 1 --text").out;
+    assert_has(&narrative, &["reports program.at { n: 7 }"]);
 }
 
 #[test]
@@ -222,25 +248,26 @@ fn a_client_gets_drawn_numbers_and_the_names_of_the_servers() {
     let events = "[system.events]\nsaid.line = '^7 server-0:80,server-1:80 true$'\n";
     let last = "[[workload]]\nname = 'program'\nphase = 'final'\n";
     let scenario = format!("{server}[system.roles.client]\n{client}{events}{last}");
-    on(&scenario, "replay FILE 1").expect(Exit::Passed);
+    dst_on(&scenario, "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
-fn a_drawn_setting_stands_inside_longer_texts() {
+fn a_drawn_setting_is_substituted_in_arguments_and_files() {
     let settings = "settings = { size = { draw = [7, 7] }, me = 'I am {name}' }\n";
     let server = "[system.roles.server]\ncommand = 'sh'\nargs = ['-c', 'echo -s{size} $(cat /conf); sleep 99']\n";
     let file = "files.'/conf' = '{me}, size={size}k'\n";
     let client = "[system.roles.client]\ncommand = 'echo'\nhistory.model = 'none'\n";
     let events = "[system.events]\nsaid.line = '^-s7 I am server-0, size=7k$'\n";
     let scenario = format!("{settings}{server}{file}{client}{events}[[workload]]\nname = 'program'\nphase = 'final'\n");
-    on(&scenario, "replay FILE 1").expect(Exit::Passed);
+    dst_on(&scenario, "replay FILE 1").expect(Exit::Passed);
+
     for (right, wrong, expected) in [
         ("{size}k", "{siez}k", "did you mean `size`?"),
         ("I am {name}", "{me}", "unknown placeholder `me`"),
         (", me =", ", port = 1, me =", "the placeholder `port` is built in"),
         (", me =", ", Size = 1, me =", "expected a name of lower-case letters"),
     ] {
-        assert_has(&on(&scenario.replace(right, wrong), "check FILE").expect(Exit::BadInput).out, &[expected]);
+        assert_has(&dst_on(&scenario.replace(right, wrong), "check FILE").expect(Exit::BadInput).out, &[expected]);
     }
 }
 
@@ -248,7 +275,7 @@ fn a_drawn_setting_stands_inside_longer_texts() {
 fn shared_memory_is_not_on_the_device_of_the_disk() {
     let line = "touch /f /dev/shm/f; [ $(stat -c %d / /f /dev/shm /dev/shm/f | uniq | wc -l) = 2 ] && echo apart";
     let client = format!("[system.roles.client]\ncommand = 'sh'\nargs = ['-c', '{line}']\nhistory.model = 'none'\n");
-    on(&format!("{client}[[workload]]\nname = 'program'\nphase = 'final'\n"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&format!("{client}[[workload]]\nname = 'program'\nphase = 'final'\n"), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
@@ -260,10 +287,13 @@ fn events_feed_the_metrics() {
         (", 'visible'", "", "expected events for both"),
         ("'visible'", "'visible', 'work'", "found `first` and `has`"),
     ] {
-        let ended = on(&printing_servers("", &events.replace(right, wrong)), "check FILE").expect(Exit::BadInput);
+        let ended = dst_on(&printing_servers("", &events.replace(right, wrong)), "check FILE").expect(Exit::BadInput);
         assert_has(&format!("{}{}", ended.out, ended.err), &[error]);
     }
-    let run = on(&printing_servers("has {index}\\nhas x", events), "replay FILE 1 --json").expect(Exit::Passed).last();
+
+    // All servers report the key `x`, but each of the other three keys is reported by only one.
+    let run =
+        dst_on(&printing_servers("has {index}\\nhas x", events), "replay FILE 1 --json").expect(Exit::Passed).last();
     let Value::Object(metrics) = &run["metrics"] else { panic!("{run}") };
     assert_eq!(metrics["balance"]["work"], "program.first", "{run}");
     assert_eq!(metrics["consistency"]["never_visible"], 3, "{run}");
@@ -271,18 +301,21 @@ fn events_feed_the_metrics() {
 }
 
 #[test]
-fn a_node_restarts_as_another_file_of_the_same_name() {
+fn a_node_can_be_upgraded_to_another_executable_of_the_same_name() {
     let directory = tempfile::tempdir().unwrap();
-    let [old, new] = [("old", "/bin/sleep"), ("new", "/bin/false")].map(|(release, program)| {
+    let install = |release: &str, program: &str| {
         fs::create_dir(directory.path().join(release)).unwrap();
         let file = directory.path().join(release).join("server");
         fs::copy(program, &file).unwrap();
         file.display().to_string()
-    });
+    };
+    let old = install("old", "/bin/sleep");
+    let new = install("new", "/bin/false");
+
     let server = format!("[system.roles.server]\ncommand = '{old}'\nargs = ['99']\nversions.v2 = '{new}'\n");
     let upgrade = "[[fault]]\nat = '100ms'\ndo.reconfigure = { nodes = 'server', with.version = 'v2' }\n";
     let client = printing("history.model = 'none'", &["any line"]);
-    on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&format!("{server}{client}{upgrade}")), &["program:server:exit-1"]);
     assert_has(&start_error(&format!("version = 'v2'\n{server}{client}")), &["program:server:exit-1"]);
 }
@@ -294,7 +327,7 @@ fn a_server_that_does_not_come_back_fails_the_client_that_connects() {
     let change = |with| format!("[[fault]]\nat = '100ms'\ndo.reconfigure = {{ nodes = 'server-1', with = {with} }}\n");
     let upgrade = change("{ version = 'mute', roles.server.args = ['99'] }") + &change("{ roles.server.env.A = 'b' }");
     let server = format!("{CACHE}count = 2\nready.port = 6379\nversions.mute = 'sleep'\n");
-    on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&format!("{server}{client}{upgrade}")), &["liveness:final"]);
 }
 
@@ -306,54 +339,54 @@ pub(super) fn printing(keys: &str, lines: &[&str]) -> String {
 }
 
 #[test]
-fn any_model_judges_a_client_and_its_export() {
-    let pair = |f: &str, asked: &str, got: &str| {
-        format!(
-            "{{:process 0, :type :invoke, :f :{f}, :value {asked}}}\n{{:process 0, :type :ok, :f :{f}, :value {got}}}"
-        )
-    };
-    let cases = [
-        ("model = 'register'", pair("write", "3", "3"), pair("read", "nil", "X"), ["3", "4"], "linearizable"),
-        ("model = 'counter'", pair("add", "3", "3"), pair("read", "nil", "X"), ["3", "0"], "linearizable"),
-        (
-            "model = 'set', level = 'eventual'",
-            pair("add", "3", "3"),
-            pair("read", "nil", "X"),
-            ["[3]", "[]"],
-            "history",
-        ),
-        (
-            "model = 'list-append'",
-            pair("txn", "[[:append :x 1]]", "[[:append :x 1]]"),
-            pair("txn", "[[:r :x nil]]", "[[:r :x X]]"),
-            ["[1]", "[2]"],
-            "isolation:",
-        ),
-    ];
+fn each_model_checks_a_printed_history_and_its_export() {
+    let read = |value: &str| operation("read", "nil", value);
+    let add = operation("add", "3", "3");
+    check_model("model = 'register'", &operation("write", "3", "3"), &read("3"), &read("4"), "linearizable");
+    check_model("model = 'counter'", &add, &read("3"), &read("0"), "linearizable");
+    check_model("model = 'set', level = 'eventual'", &add, &read("[3]"), &read("[]"), "history");
+
+    let append = operation("txn", "[[:append :x 1]]", "[[:append :x 1]]");
+    let read_list = |list: &str| operation("txn", "[[:r :x nil]]", &format!("[[:r :x {list}]]"));
+    check_model("model = 'list-append'", &append, &read_list("[1]"), &read_list("[2]"), "isolation:");
+}
+
+/// The invocation and the completion of an operation, in Jepsen's format.
+fn operation(f: &str, argument: &str, result: &str) -> String {
+    let invocation = format!("{{:process 0, :type :invoke, :f :{f}, :value {argument}}}");
+    format!("{invocation}\n{{:process 0, :type :ok, :f :{f}, :value {result}}}")
+}
+
+/// Asserts that a model accepts one read after a write and rejects another, both in a run and in its exported history.
+fn check_model(settings: &str, write: &str, good_read: &str, bad_read: &str, signature: &str) {
+    let history = format!("history = {{ {settings} }}");
+    let good = printing(&history, &[write, good_read]);
+    let bad = printing(&history, &[write, bad_read]);
+    dst_on(&good, "replay FILE 1").expect(Exit::Passed);
+    assert!(failure(&bad).starts_with(signature), "{}", failure(&bad));
+
     let directory = tempfile::tempdir().unwrap();
-    for (settings, write, read, [good, bad], signature) in cases {
-        let [good, bad] = [good, bad]
-            .map(|value| printing(&format!("history = {{ {settings} }}"), &[&write, &read.replace('X', value)]));
-        on(&good, "replay FILE 1").expect(Exit::Passed);
-        assert!(failure(&bad).starts_with(signature), "{}", failure(&bad));
-        for (scenario, verdict) in [(good, Exit::Passed), (bad, Exit::BugFound)] {
-            let file = directory.path().join("history.edn").display().to_string();
-            on(&scenario, &format!("export FILE 1 --history {file} --force"));
-            dst(&format!("check-history {file}")).expect(verdict);
-        }
+    let file = directory.path().join("history.edn").display().to_string();
+    for (scenario, verdict) in [(good, Exit::Passed), (bad, Exit::BugFound)] {
+        dst_on(&scenario, &format!("export FILE 1 --history {file} --force"));
+        dst(&format!("check-history {file}")).expect(verdict);
     }
 }
 
 #[test]
-fn what_a_client_prints_is_its_history() {
+fn the_output_of_a_client_is_parsed_as_its_history() {
     let get = r#"{"process": 0, "type": "invoke", "f": "get", "key": "k"}"#;
     let put = r#"{:process 1, :type :invoke, :f :put, :key "k", :value "a"}"#;
     let got = r#"{"process": 0, "type": "ok", "f": "get", "value": "a"}"#;
     let put_ends = |how| format!("{{:process 1, :type :{how}, :f :put}}");
+
+    // A put with an unknown outcome may explain a read. Another put succeeds, so that the run is not vacuous.
     let other_put = [put.replace("\"k\"", "\"other\""), put_ends("ok")].join("\n");
-    on(&printing("", &[&other_put, put, &put_ends("info"), get, got]), "replay FILE 1").expect(Exit::Passed);
-    let story = on(&printing("", &[get, got]), "explain FILE 1 --text").out;
-    assert_has(&story, &["client-0 begins get { key: \"k\" }, which cannot be linearized"]);
+    dst_on(&printing("", &[&other_put, put, &put_ends("info"), get, got]), "replay FILE 1").expect(Exit::Passed);
+
+    let narrative = dst_on(&printing("", &[get, got]), "explain FILE 1 --text").out;
+    assert_has(&narrative, &["client-0 begins get { key: \"k\" }, which cannot be linearized"]);
+
     for (lines, expected) in [
         (&[put, &put_ends("fail"), get, got][..], "linearizable"),
         (&[put, get, got, "hello"], "program:bad-history: client-0: expected a history event"),
@@ -378,10 +411,12 @@ fn a_client_begins_when_the_server_is_ready_and_ends_with_its_phase() {
     let client = CACHE.replace("roles.server", "roles.client").replace("cache", "writer");
     let scenario =
         format!("{CACHE}ready.line = 'up'\nfiles.'/etc/banner' = \"up\\n\"\n{client}[expect.run]\nops_ok = 5\n");
-    on(&scenario, "sweep FILE --seeds 2").expect(Exit::Passed);
+    dst_on(&scenario, "sweep FILE --seeds 2").expect(Exit::Passed);
+
+    // The client also starts again after it was killed in an operation.
     let at_once = "[[fault]]\nwhen = { op = 'put', nth = 2 }\nfor = '1ms'\ndo = { kill = 'self' }\n";
     let again = "[[workload]]\nname = 'program'\nrestart = true\n";
-    on(&format!("{scenario}kill = 1\n{at_once}{again}"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&format!("{scenario}kill = 1\n{at_once}{again}"), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
@@ -431,7 +466,7 @@ fn each_invalid_input_is_one_error() {
         (printing("history.model = 'regster'", &[]), 9, "did you mean `register`?"),
         (printing("history.level = 'serializable'", &[]), 9, "has no level `serializable`"),
     ] {
-        let lines = on(&scenario, "check FILE --json").expect(Exit::BadInput).json();
+        let lines = dst_on(&scenario, "check FILE --json").expect(Exit::BadInput).json();
         let [error, _summary] = &lines[..] else { panic!("expected one error, found {lines:?}") };
         assert_eq!(error["line"], line, "{error}");
         assert_has(&format!("{} {}", error["title"], error["help"]), &[text]);
@@ -443,11 +478,11 @@ fn the_example_of_the_reference_is_valid() {
     let example = include_str!("../../../../book/reference/scenarios/programs.md").split("```").nth(1).unwrap();
     let example = example.strip_prefix("toml\n[system]\nname = \"programs\"").unwrap();
     let example = example.replace("releases/1.0/my-server", "cat").replace("every = \"2s\"", "every = \"20ms\"");
-    on(&example.replace("every = \"3s\"", "every = \"30ms\""), "check FILE").expect(Exit::Passed);
+    dst_on(&example.replace("every = \"3s\"", "every = \"30ms\""), "check FILE").expect(Exit::Passed);
 }
 
 #[test]
-fn the_schema_has_its_keys() {
+fn the_schema_has_the_keys_of_a_role() {
     let schema: Value = serde_json::from_str(&dst("schema").expect(Exit::Passed).out).unwrap();
     assert!(schema["definitions"]["Role"]["properties"]["publish"].is_object());
 }
@@ -457,6 +492,7 @@ fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
     let panicking = format!("{}{REDIS}", CACHE.replace("[\"cache\"]", "[\"panics\", \"thread\"]"));
     assert_has(&start_error(&panicking), &[":panic:src/bin/subject/panics.rs with"]);
     let directory = tempfile::tempdir().unwrap();
+
     let allowing = directory.path().join("allowing.toml");
     fs::write(&allowing, HEADER.replace("[run]", "[run]\npanics = 'allow'") + &panicking).unwrap();
     assert_has(&dst(&format!("replay {} 1", allowing.display())).expect(Exit::BadInput).err, &[":exit-0 with"]);
@@ -466,16 +502,17 @@ fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
 fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
     let server = CACHE.replace("\"cache\"", "\"declined\"");
     assert_has(&start_error(&format!("{server}{REDIS}")), &["io_setup", "issued after 2026-01-01, set `date`"]);
-    // As a client, the same program has no start to fail in.
+
+    // As a client, the same program causes an ordinary failure instead of an error about its start.
     let client = server.replace("roles.server", "roles.client");
     let scenario = format!("{client}history.model = 'none'\n");
-    let ended = on(&scenario, "replay FILE 1").expect(Exit::BugFound);
+    let ended = dst_on(&scenario, "replay FILE 1").expect(Exit::BugFound);
     let list = "programs made requests that the simulator declined";
     let hint = "issued after 2026-01-01, set `date`";
     assert_has(&ended.out, &[list, "\n  io_setup\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999", hint]);
     assert!(!ended.out.contains("io_uring"), "libuv tries that for each loop: {}", ended.out);
-    assert_has(&on(&scenario, "explain FILE 1 --text").out, &[list, hint]);
-    assert_eq!(on(&scenario, "replay FILE 1 --json").last()["declined"][0], "io_setup");
+    assert_has(&dst_on(&scenario, "explain FILE 1 --text").out, &[list, hint]);
+    assert_eq!(dst_on(&scenario, "replay FILE 1 --json").last()["declined"][0], "io_setup");
 }
 
 #[test]
@@ -487,9 +524,10 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     fs::create_dir(&app).unwrap();
     let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1234);
     fs::File::create(app.join("settings")).and_then(|file| file.set_modified(modified)).unwrap();
-    let server = format!("{}files.'/app'.host = '{}'\n", CACHE.replace("\"cache\"", "\"furniture\""), app.display());
-    // The program exits at once, which is a failure only after the start: here in place of a healthy server.
-    let server = server.replace("args = [\"furniture\"]", "args = ['cache']");
+
+    // With the argument `furniture`, the program prints the time and that of the file, and exits. That is a failure of
+    // the run only after a successful start, so a fault switches to it.
+    let server = format!("{CACHE}files.'/app'.host = '{}'\n", app.display());
     let upgrade =
         "[[fault]]\nat = '0s'\ndo.reconfigure = { nodes = 'server', with.roles.server.args = ['furniture'] }\n";
     let header = HEADER.replace("[run]", "[run]\ndate = '2030-01-01'");
@@ -498,12 +536,16 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     let sweep = format!("sweep {} --seeds 1 --json --no-shrink --bundles {}", path.display(), bugs.display());
     let bundle = dst(&sweep).expect(Exit::BugFound).last()["failures"][0]["bundle"].take();
     fs::remove_dir_all(app).unwrap();
-    // The programs of a bundle replace those of the whole process, which the other tests are using.
+
+    // This needs a new process, because the inputs of a bundle would also apply to the other tests in this one.
     let frozen = format!("{}/frozen.toml", bundle.as_str().unwrap());
     let replayed = Command::new(crate::workers::program()).args(["replay", &frozen]).output().unwrap();
     assert_has(&String::from_utf8_lossy(&replayed.stdout), &["    1893456000\n", "    Ok(1234)\n"]);
+}
 
-    let relative = on(&format!("{CACHE}files.app.host = 'app'\n{REDIS}"), "check FILE").expect(Exit::BadInput);
+#[test]
+fn the_path_of_a_mount_must_be_absolute() {
+    let relative = dst_on(&format!("{CACHE}files.app.host = 'app'\n{REDIS}"), "check FILE").expect(Exit::BadInput);
     assert_has(&format!("{}{}", relative.out, relative.err), &["expected an absolute path", "found `app`"]);
 }
 
@@ -526,6 +568,6 @@ fn roles_build_one_binary_with_their_own_features_and_profiles() {
     for (role, key) in [("plain", ""), ("bare", "no_default_features = true"), ("fast", "profile = 'release'")] {
         scenario += &format!("[system.roles.{role}]\nbin = {bin:?}\nfeatures = ['server']\n{key}\n");
     }
-    let printed = on(&scenario, "replay FILE 1 --kind log").out;
+    let printed = dst_on(&scenario, "replay FILE 1 --kind log").out;
     assert_has(&printed, &["usual: true, debug: true", "usual: false, debug: true", "usual: true, debug: false"]);
 }

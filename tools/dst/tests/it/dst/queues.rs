@@ -1,13 +1,15 @@
-//! Queues with acknowledgements, which scripts of Redis implement.
+//! Tests of the verdicts on queues with acknowledgements. Lua scripts in Redis implement correct and broken queues.
 
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::{failure, on};
+use super::programs::{dst_on, failure};
 
+// Scripts that enqueue a message. The second one loses the fifth message.
 const PUSH: &str = "redis.call('RPUSH', 'q', ARGV[1])";
 const LOSE_ONE: &str = "if redis.call('INCR', 'n') ~= 5 then redis.call('RPUSH', 'q', ARGV[1]) end";
 
+// Scripts that fetch a message. Only `POP` removes it, before it is acknowledged.
 const FIRST: &str = "return redis.call('LINDEX', 'q', 0)";
 const LAST: &str = "return redis.call('LINDEX', 'q', -1)";
 const POP: &str = "return redis.call('LPOP', 'q')";
@@ -15,7 +17,7 @@ const POP: &str = "return redis.call('LPOP', 'q')";
 const LEASE: &str = "for _, it in ipairs(redis.call('LRANGE', 'q', 0, -1)) do \
                      if redis.call('SET', it, 1, 'NX', 'EX', 8) then return it end end";
 
-/// The forms of a consumer.
+// The operations of a consumer, in which `queue` replaces `FETCH` and `REMOVE` by requests.
 const WITH_ACK: &str = "dequeue = FETCH\nack = REMOVE";
 const AS_LIST: &str = "dequeue = [FETCH, REMOVE]";
 const WITHOUT_ACK: &str = "dequeue = FETCH";
@@ -52,7 +54,7 @@ do.pause = 'server'
 #[ignore = "needs Redis: .ci/run applications"]
 fn a_correct_queue_passes_and_a_loss_is_not_excused() {
     for consumer in [WITH_ACK, AS_LIST] {
-        on(&queue("strict", PUSH, FIRST, consumer), "sweep FILE --seeds 2 --strict").expect(Exit::Passed);
+        dst_on(&queue("strict", PUSH, FIRST, consumer), "sweep FILE --seeds 2 --strict").expect(Exit::Passed);
         assert_has(&failure(&queue("eventual", LOSE_ONE, FIRST, consumer)), &["history:lost", "1 lost in all"]);
     }
 }
@@ -60,22 +62,24 @@ fn a_correct_queue_passes_and_a_loss_is_not_excused() {
 #[test]
 #[ignore = "needs Redis: .ci/run applications"]
 fn a_pass_without_acknowledgements_says_what_it_could_hide() {
-    let sweep = on(&queue("eventual", PUSH, POP, WITHOUT_ACK), "sweep FILE --seeds 2 --verbose").expect(Exit::Passed);
+    let sweep =
+        dst_on(&queue("eventual", PUSH, POP, WITHOUT_ACK), "sweep FILE --seeds 2 --verbose").expect(Exit::Passed);
     assert_has(&sweep.out, &["the unknown outcomes could hide up to", "possible-loss"]);
 }
 
 #[test]
 #[ignore = "needs Redis: .ci/run applications"]
 fn a_message_that_is_not_acknowledged_must_come_back_but_may_take_its_time() {
-    on(&queue("strict", PUSH, LEASE, WITH_ACK), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&queue("strict", PUSH, LEASE, WITH_ACK), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&queue("eventual", PUSH, POP, WITH_ACK)), &["history:lost"]);
 }
 
 #[test]
 #[ignore = "needs Redis: .ci/run applications"]
 fn the_level_decides_whether_the_order_matters() {
-    on(&queue("eventual", PUSH, LAST, WITH_ACK), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&queue("eventual", PUSH, LAST, WITH_ACK), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&queue("ordered", PUSH, LAST, WITH_ACK)), &["history:order"]);
-    let refusal = on(&queue("linearizable", PUSH, FIRST, WITH_ACK), "replay FILE 1").expect(Exit::BadInput);
+
+    let refusal = dst_on(&queue("linearizable", PUSH, FIRST, WITH_ACK), "replay FILE 1").expect(Exit::BadInput);
     assert_has(&refusal.err, &["set `history.level`"]);
 }

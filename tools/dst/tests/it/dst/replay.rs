@@ -1,4 +1,4 @@
-//! `dst replay`
+//! Tests of `dst replay`: its report and trace, frozen runs, and breakpoints.
 
 use std::fs;
 use std::path::Path;
@@ -7,9 +7,10 @@ use std::sync::LazyLock;
 use seedbed_tools::Exit;
 use serde_json::Value;
 
+use super::programs::{CACHE, REDIS, dst_on};
 use super::{assert_has, dst, has_row};
 
-/// The first seed with which the crash in `crash.toml` shows.
+/// The first seed with which `crash.toml` fails.
 pub(crate) fn failing() -> u64 {
     static SEED: LazyLock<u64> = LazyLock::new(|| {
         let ended = dst("sweep tests/scenarios/crash.toml --seeds 100 --fail-fast --json").expect(Exit::BugFound);
@@ -18,13 +19,14 @@ pub(crate) fn failing() -> u64 {
     *SEED
 }
 
+/// The records of the trace that a command prints as JSON.
 fn records(line: &str) -> Vec<Value> {
     let lines = dst(line).json();
     lines.into_iter().filter(|line| line["type"] == "record").collect()
 }
 
 #[test]
-fn it_shows_header_faults_verdict_and_digest() {
+fn the_report_has_the_header_faults_verdict_and_digest() {
     let ended = dst(&format!("replay tests/scenarios/crash.toml {}", failing())).expect(Exit::BugFound);
     let run = dst(&format!("replay tests/scenarios/crash.toml {} --json", failing())).last();
     assert_eq!(run["faults"], serde_json::json!(["1.000000000s forget: crash server-0 for 200ms"]));
@@ -46,7 +48,7 @@ fn it_shows_header_faults_verdict_and_digest() {
 #[test]
 fn verbose_appends_the_world_digest_and_the_draws() {
     let replay = |flags: &str| dst(&format!("replay tests/scenarios/crash.toml {} {flags}", failing()));
-    let world = replay("--json").last()["world"].take();
+    let world = replay("--json").last()["world_digest"].take();
     let added = format!(
         "world  {} (a digest of only what the system could observe)\n\ndrawn     fault[forget].enabled = true\n",
         world.as_str().unwrap()
@@ -66,27 +68,30 @@ fn a_moment_of_the_report_is_found_in_the_trace() {
     let line = format!("replay tests/scenarios/crash.toml {}", failing());
     let report = dst(&line).expect(Exit::BugFound).out;
     let trace = dst(&format!("{line} --trace")).expect(Exit::BugFound).out;
-    let mut found = 0;
-    // `client-1 write(42)  [0.860510527s .. 0.861240464s]`
-    for line in report.lines().filter(|line| line.contains("s .. ")) {
-        let client = line.split_whitespace().next().unwrap();
-        let (from, to) = line.split_once('[').unwrap().1.split_once(" .. ").unwrap();
-        for moment in [from, to.split(']').next().unwrap()] {
-            let is_it = |event: &&str| event.contains(moment) && event.contains(client) && event.contains(" op ");
-            assert!(trace.lines().any(|event| is_it(&event)), "{moment} of {client} is not in the trace:\n{report}");
-            found += 1;
+
+    // The report has lines such as `client-1 write(42)  [0.860510527s .. 0.861240464s]`.
+    let operations: Vec<&str> = report.lines().filter(|line| line.contains("s .. ")).collect();
+    assert!(operations.len() >= 2, "{report}");
+    for operation in operations {
+        let client = operation.split_whitespace().next().unwrap();
+        let interval = operation.split(['[', ']']).nth(1).unwrap();
+        for moment in interval.split(" .. ") {
+            let has_moment = |event: &str| event.contains(moment) && event.contains(client) && event.contains(" op ");
+            assert!(trace.lines().any(has_moment), "{moment} of {client} is not in the trace:\n{report}");
         }
     }
-    assert!(found >= 4, "{report}");
-    // It is a time for --until, too.
+
+    // The time of the failure can be passed to `--until`.
     let at = report.lines().find_map(|line| line.strip_prefix("FAIL linearizable at ")).unwrap();
     let until = dst(&format!("{line} --until {at}")).expect(Exit::BugFound).out;
     let events = |text: &str| text.lines().filter(|line| line.contains(" op ")).count();
-    assert!(events(&until) > 0 && events(&until) <= events(&trace) && until.contains(&format!("{at}  ")), "{until}");
+    assert!(events(&until) > 0, "{until}");
+    assert!(events(&until) <= events(&trace), "{until}");
+    assert!(until.contains(&format!("{at}  ")), "{until}");
 }
 
 #[test]
-fn the_last_line_keeps_its_contract() {
+fn the_json_result_has_its_documented_fields() {
     let ended = dst(&format!("replay tests/scenarios/crash.toml {} --json", failing())).expect(Exit::BugFound);
     assert_eq!(ended.json().len(), 1);
     let run = ended.last();
@@ -95,14 +100,16 @@ fn the_last_line_keeps_its_contract() {
     assert_eq!(run["seed"], failing());
     assert_eq!(run["verdict"], "fail");
     assert_eq!(run["signature"], "linearizable");
-    for digest in ["digest", "world"] {
+    for digest in ["digest", "world_digest"] {
         assert_eq!(run[digest].as_str().unwrap().len(), 32);
     }
     for number in ["at_ns", "virtual_ns", "events"] {
         assert!(run[number].as_u64().unwrap() > 0, "{number}");
     }
+
     let run = dst("replay tests/scenarios/calm.toml 7 --json").expect(Exit::Passed).last();
-    assert_eq!((&run["verdict"], &run["signature"]), (&"pass".into(), &Value::Null));
+    assert_eq!(run["verdict"], "pass");
+    assert_eq!(run["signature"], Value::Null);
 }
 
 #[test]
@@ -122,6 +129,7 @@ fn flags_choose_what_a_trace_shows() {
         assert!(!some.is_empty() && some.len() < all.len());
         some
     };
+
     let early = matching(&|record| record["at_ns"].as_u64().unwrap() <= 500_000_000);
     assert_eq!(records(&format!("{scenario} --until 500ms")), early);
     let server = matching(&|record| record["node"] == "server-0");
@@ -130,6 +138,7 @@ fn flags_choose_what_a_trace_shows() {
     assert_eq!(records(&format!("{scenario} --kind op --kind fault")), kinds);
     let both = matching(&|record| record["kind"] == "recv" && record["node"] == "client-1");
     assert_eq!(records(&format!("{scenario} --kind recv --node client-1")), both);
+
     let ended = dst(&format!("{scenario} --node server-1")).expect(Exit::BadInput);
     assert!(ended.err.contains("did you mean `server-0`?"), "{}", ended.err);
 }
@@ -148,7 +157,8 @@ fn the_largest_seed_is_a_seed() {
     assert_eq!(run["seed"], u64::MAX);
 }
 
-fn frozen(directory: &Path, flags: &str) -> String {
+/// Freezes the failing run of `crash.toml` into a directory, and returns the path of the file.
+fn freeze_failure(directory: &Path, flags: &str) -> String {
     let file = directory.join("bug.toml").display().to_string();
     let line = format!("replay tests/scenarios/crash.toml {} --freeze --keep {file} {flags}", failing());
     dst(&line).expect(Exit::BugFound);
@@ -158,22 +168,23 @@ fn frozen(directory: &Path, flags: &str) -> String {
 #[test]
 fn a_frozen_run_is_the_same_run() {
     let directory = tempfile::tempdir().unwrap();
-    let file = frozen(directory.path(), "--planted forgetful.stale");
+    let file = freeze_failure(directory.path(), "--planted forgetful.stale");
     let line = format!("replay tests/scenarios/crash.toml {} --planted forgetful.stale --json", failing());
     let original = dst(&line).last();
     let again = dst(&format!("replay {file} --json")).expect(Exit::BugFound).last();
-    for field in ["world", "seed", "signature", "at_ns", "events", "planted"] {
+    for field in ["world_digest", "seed", "signature", "at_ns", "events", "planted"] {
         assert_eq!(again[field], original[field], "{field}");
     }
     assert_eq!(again["drift"], Value::Null);
-    // Nothing is left beside it.
+
+    // No temporary file is left.
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
 #[test]
 fn a_frozen_run_takes_no_seed_and_no_planted_bug() {
     let directory = tempfile::tempdir().unwrap();
-    let file = frozen(directory.path(), "");
+    let file = freeze_failure(directory.path(), "");
     let ended = dst(&format!("replay {file} 300")).expect(Exit::BadInput);
     assert!(ended.err.contains("it takes no other seed"), "{}", ended.err);
     let ended = dst(&format!("replay {file} --planted forgetful.stale")).expect(Exit::BadInput);
@@ -183,13 +194,17 @@ fn a_frozen_run_takes_no_seed_and_no_planted_bug() {
 #[test]
 fn a_sweep_makes_a_frozen_run_once_however_it_was_edited() {
     let directory = tempfile::tempdir().unwrap();
-    let file = frozen(directory.path(), "");
+    let file = freeze_failure(directory.path(), "");
     let summary =
         dst(&format!("sweep {file} tests/scenarios/calm.toml --seeds 3 --json")).expect(Exit::BugFound).last();
-    assert_eq!((&summary["runs"], &summary["failed"], &summary["complete"]), (&4.into(), &1.into(), &true.into()));
+    assert_eq!(summary["runs"], 4);
+    assert_eq!(summary["failed"], 1);
+    assert_eq!(summary["complete"], true);
+
     let replay = summary["failures"][0]["replay"].as_str().unwrap();
     assert!(replay.starts_with(&format!("cargo dst replay {file} {}@", failing())), "{replay}");
     dst(replay.strip_prefix("cargo dst ").unwrap()).expect(Exit::BugFound);
+
     // Without its only fault the run passes, but the scenario that it came from still has the bug.
     fs::write(&file, without_faults(&fs::read_to_string(&file).unwrap())).unwrap();
     assert_has(&dst(&format!("sweep {file}")).expect(Exit::BugFound).out, &["1 run, 1 passed", "its run has changed"]);
@@ -205,7 +220,7 @@ fn without_faults(text: &str) -> String {
 #[test]
 fn a_frozen_run_that_has_changed_says_so_and_never_passes() {
     let directory = tempfile::tempdir().unwrap();
-    let file = frozen(directory.path(), "");
+    let file = freeze_failure(directory.path(), "");
     let text = fs::read_to_string(&file).unwrap();
     let line = text.lines().find(|line| line.starts_with("frozen = ")).unwrap();
     fs::write(&file, text.replace(line, "frozen = \"00ff\"")).unwrap();
@@ -213,7 +228,8 @@ fn a_frozen_run_that_has_changed_says_so_and_never_passes() {
     assert!(ended.err.contains("NOT THE SAME RUN: expected the digest 00ff"), "{}", ended.err);
     let ended = dst(&format!("replay {file} --json")).expect(Exit::BugFound);
     assert!(ended.last()["drift"].is_string());
-    // Without its only fault it does not fail: what the original expects of faults is not in the file.
+
+    // Without its only fault the run passes. It is another run, so the command is inconclusive.
     fs::write(&file, without_faults(&text)).unwrap();
     assert_has(&dst(&format!("replay {file}")).expect(Exit::Inconclusive).out, &["PASS"]);
 }
@@ -221,27 +237,33 @@ fn a_frozen_run_that_has_changed_says_so_and_never_passes() {
 #[test]
 fn a_file_is_only_replaced_by_force() {
     let directory = tempfile::tempdir().unwrap();
-    let file = frozen(directory.path(), "");
+    let file = freeze_failure(directory.path(), "");
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, "mine").unwrap();
     let ended =
         dst(&format!("replay tests/scenarios/crash.toml {} --freeze --keep {file}", failing())).expect(Exit::BadInput);
     assert!(ended.err.contains("already exists"), "{}", ended.err);
-    assert_eq!(ended.out, "", "it said so before it ran");
+    assert_eq!(ended.out, "", "the error comes before the run");
     assert_eq!(fs::read_to_string(&file).unwrap(), "mine");
-    frozen(directory.path(), "--force");
+
+    freeze_failure(directory.path(), "--force");
     assert_eq!(fs::read_to_string(&file).unwrap(), text);
+
     let nowhere = directory.path().join("nowhere/bug.toml").display().to_string();
     let ended = dst(&format!("replay tests/scenarios/calm.toml 1 --freeze --keep {nowhere}")).expect(Exit::BadInput);
     assert!(ended.err.contains("there is no directory"), "{}", ended.err);
 }
 
 #[test]
-fn what_is_not_linearizable_is_there_as_data() {
+fn the_json_result_describes_a_linearizability_violation() {
     let run = dst(&format!("replay tests/scenarios/crash.toml {} --json", failing())).expect(Exit::BugFound).last();
     assert_eq!(run["linearization"]["model"], "register");
     let run = dst("replay tests/scenarios/calm.toml 7 --json").expect(Exit::Passed).last();
     assert_eq!(run.get("linearization"), None);
+}
+
+#[test]
+fn force_needs_keep() {
     let ended = dst("replay tests/scenarios/calm.toml 7 --force").expect(Exit::BadInput);
     assert!(ended.err.contains("--keep"), "{}", ended.err);
 }
@@ -255,6 +277,7 @@ fn a_breakpoint_names_the_task_and_its_awaits_and_does_not_change_the_run() {
     let places = parts.map(|part| stopped.err.find(part).unwrap_or_else(|| panic!("{part}: {}", stopped.err)));
     assert!(places.is_sorted(), "{}", stopped.err);
 
+    // An event and its time name the same breakpoint.
     let events = run("--kind event").out;
     let third = events.lines().filter(|line| line.contains("forgetful.stored")).nth(2).unwrap();
     let time = third.split_whitespace().next().unwrap();
@@ -283,8 +306,12 @@ fn the_tasks_of_a_native_node_are_shown_at_an_event_and_at_the_very_end() {
     let run = |flags: &str| dst(&format!("replay tests/scenarios/crash.toml {} {flags}", failing()));
     let events = run("--kind event").out;
     let third = events.lines().filter(|line| line.contains("forgetful.stored")).nth(2).unwrap();
+
+    // The error for a breakpoint after the end of the run states the time of that end.
     let too_late = run("--break-at 1h --node server-0").err;
-    let end = too_late.split_once("it ends at ").unwrap().1.split_once(';').unwrap().0;
+    let (_, rest) = too_late.split_once("it ends at ").unwrap();
+    let (end, _) = rest.split_once(';').unwrap();
+
     let plain = run("--json").last();
     for (at, time) in [("forgetful.stored:3", third.split_whitespace().next().unwrap()), (end, end)] {
         let ended = run(&format!("--break-at {at} --node server-0 --json")).expect(Exit::BugFound);
@@ -294,7 +321,7 @@ fn the_tasks_of_a_native_node_are_shown_at_an_event_and_at_the_very_end() {
 }
 
 #[test]
-fn a_wrong_look_inside_a_node_is_bad_input_and_writes_nothing() {
+fn invalid_flags_for_inspecting_a_node_are_rejected_and_write_nothing() {
     let directory = tempfile::tempdir().unwrap();
     for (flags, why) in [
         ("--break-at 1s --node server-0 -- sh", "is native"),
@@ -317,10 +344,12 @@ fn a_wrong_look_inside_a_node_is_bad_input_and_writes_nothing() {
 fn a_frozen_failure_passes_once_its_cause_is_gone() {
     let directory = tempfile::tempdir().unwrap();
     let [scenario, file] = ["a.toml", "b.toml"].map(|name| directory.path().join(name).display().to_string());
-    // A run that fails is not enforced by its counts, which may be low only because it ends early.
+
+    // The frozen file of a failing run omits minimum counts, which that run may have missed only by ending early.
     let text = fs::read_to_string("tests/scenarios/crash.toml").unwrap();
     fs::write(&scenario, text + "[expect.run]\ncrash = 2\n").unwrap();
     dst(&format!("replay {scenario} {} --freeze --keep {file}", failing())).expect(Exit::BugFound);
+
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, without_faults(&text)).unwrap();
     assert_eq!(dst(&format!("replay {file} --json")).last()["verdict"], "pass");
@@ -329,8 +358,7 @@ fn a_frozen_failure_passes_once_its_cause_is_gone() {
 #[test]
 fn a_long_list_of_faults_is_cut_short_unless_it_is_verbose() {
     let faults = "[[fault]]\nevery = '5ms'\ntimes = 40\nfor = '1ms'\ndo.isolate = 'client-0'";
-    let replay =
-        |line| super::programs::on(&format!("{}{}{faults}", super::programs::CACHE, super::programs::REDIS), line).out;
+    let replay = |line| dst_on(&format!("{CACHE}{REDIS}{faults}"), line).out;
     let short = replay("replay FILE 1");
     let long = replay("replay FILE 1 --verbose");
     assert_eq!([&short, &long].map(|out| out.matches(": isolate client-0").count()), [25, 40]);

@@ -24,7 +24,7 @@ fn many(count: usize, expect: &str) -> TempDir {
 }
 
 #[test]
-fn a_passing_sweep() {
+fn a_passing_sweep_prints_a_short_summary() {
     let ended = dst("sweep tests/scenarios/calm.toml tests/scenarios/plain.toml --seeds 20").expect(Exit::Passed);
     let screen = ended.out;
     assert!(has_row(&screen, "took effect: ") && has_row(&screen, "checked: liveness, linearizable"), "{screen}");
@@ -48,7 +48,7 @@ fn few_features_that_were_never_exercised_are_named() {
 }
 
 #[test]
-fn a_verbose_sweep() {
+fn a_verbose_sweep_shows_scenarios_counters_and_metrics() {
     let summary = dst("sweep tests/scenarios --seeds 20 --json").last();
     let screen = dst("sweep tests/scenarios --seeds 20 --verbose").expect(Exit::BugFound).out;
     for row in [

@@ -1,4 +1,6 @@
-//! The set-up of a cluster of programs: disks, `init`, `setup` and actions.
+//! Tests of how a cluster of programs is set up: files, the steps of `init` and `setup`, actions, and dependencies.
+//!
+//! The servers are shell lines that print what they find, and most tests look for that output in the log of the run.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,20 +8,36 @@ use std::fs;
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::{CACHE, on, start_error};
+use super::programs::{CACHE, dst_on, start_error};
 use super::templates::refusal;
 
 /// Two servers that run a shell line and then sleep, with further keys of `[system]` and of their role.
 fn servers(system: &str, line: &str, role: &str) -> String {
     format!(
-        "{system}\n[system.roles.server]\ncount = 2\ncommand = 'sh'\nargs = ['-c', '''{line}; exec sleep 99''']\n{role}\n\
-         [system.roles.client]\ncommand = 'echo'\nhistory.model = 'none'\n[[workload]]\nname = 'program'\nphase = 'final'\n"
+        "
+        {system}
+
+        [system.roles.server]
+        count = 2
+        command = 'sh'
+        args = ['-c', '''{line}; exec sleep 99''']
+        {role}
+
+        [system.roles.client]
+        command = 'echo'
+        history.model = 'none'
+
+        [[workload]]
+        name = 'program'
+        phase = 'final'
+        "
     )
 }
 
+/// The output of the programs in a run, which must pass.
 #[track_caller]
-fn log(scenario: &str, seed: u64) -> String {
-    on(scenario, &format!("replay FILE {seed} --kind log")).expect(Exit::Passed).out
+fn passing_log(scenario: &str, seed: u64) -> String {
+    dst_on(scenario, &format!("replay FILE {seed} --kind log")).expect(Exit::Passed).out
 }
 
 #[test]
@@ -29,13 +47,18 @@ fn a_disk_begins_with_files_directories_and_copies_that_survive_a_power_loss() {
     fs::write(host.path().join("inner/file"), "copied").unwrap();
     fs::write(host.path().join("bytes"), [0, 0xff]).unwrap();
     let disk = format!(
-        "files.'/a/id' = {{ text = '{{index}} of {{nodes}}', writable = true }}\nfiles.'/b/c' = {{}}\n\
-         files.'/d' = {{ host = '{}', writable = true }}",
+        "
+        files.'/a/id' = {{ text = '{{index}} of {{nodes}}', writable = true }}
+        files.'/b/c' = {{}}
+        files.'/d' = {{ host = '{}', writable = true }}
+        ",
         host.path().display()
     );
+
+    // The server prints all files on one line. If one were not writable, an error would precede the final dot.
     let line = "echo $(cat /a/id /d/inner/file; od -An -tx1 /d/bytes; ls /b; touch /a/id /d/inner/file /d/new 2>&1).";
     let crash = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.crash = 'server-1'\n";
-    let log = log(&(servers("", line, &disk) + crash), 1);
+    let log = passing_log(&(servers("", line, &disk) + crash), 1);
     assert_has(log.lines().rfind(|line| line.contains("copied")).unwrap(), &["1 of server-0,server-1copied 00 ff c."]);
 }
 
@@ -44,34 +67,47 @@ fn files_are_read_only_unless_they_are_writable() {
     let host = tempfile::NamedTempFile::new().unwrap();
     fs::write(&host, "mounted").unwrap();
     let files = format!("files = {{ '/a' = 'short', '/b'.text = 'long', '/d'.host = '{}' }}", host.path().display());
+
+    // The server prints the files, and then `no` for each that it cannot open for writing.
     let line = "echo $(cat /a /b /d; for f in /a /b /d; do true 2>&- >>$f || echo no; done).";
-    assert_has(&log(&servers("", line, &files), 1), &["shortlongmountedno no no."]);
+    assert_has(&passing_log(&servers("", line, &files), 1), &["shortlongmountedno no no."]);
 }
 
 #[test]
 fn init_runs_in_order_before_the_first_start_and_again_only_after_a_wipe() {
-    let init = "files.'/log' = { text = 'disk ', writable = true }\n\
-                init = ['printf \"one \" >>/log', { run = ['sh', '-c', 'echo {name} >>/log'] }]";
+    let init = "
+        files.'/log' = { text = 'disk ', writable = true }
+        init = ['printf \"one \" >>/log', { run = ['sh', '-c', 'echo {name} >>/log'] }]
+    ";
     let scenario = |fault: &str| {
         servers("", "echo $(cat /log) started; echo again >>/log; sync", init)
             + &format!("[[fault]]\nat = '100ms'\nfor = '1ms'\ndo.{fault} = 'server-1'\n")
     };
-    assert_has(&log(&scenario("crash"), 1), &["disk one server-1 started", "disk one server-1 again started"]);
-    assert_eq!(log(&scenario("wipe"), 1).matches("disk one server-1 started").count(), 2);
+    assert_has(&passing_log(&scenario("crash"), 1), &["disk one server-1 started", "disk one server-1 again started"]);
+    assert_eq!(passing_log(&scenario("wipe"), 1).matches("disk one server-1 started").count(), 2);
 }
 
 #[test]
 fn an_init_that_leaves_nothing_on_the_disk_runs_only_once() {
     let crash = "[[fault]]\nat = '10ms'\nfor = '1ms'\ndo.crash = 'server-1'\n";
-    let log = log(&(servers("", "true", "init = 'echo {name} joins >&2'") + crash), 1);
+    let log = passing_log(&(servers("", "true", "init = 'echo {name} joins >&2'") + crash), 1);
     assert_eq!(log.matches("request: echo server-1 joins").count(), 1, "{log}");
 }
 
 #[test]
 fn an_init_that_a_fault_interrupts_begins_again_on_an_empty_disk() {
-    let faults = "[[fault]]\nat = '10ms'\nfor = '1ms'\ndo.wipe = 'server-1'\n\
-                  [[fault]]\nat = '50ms'\nfor = '1ms'\ndo.kill = 'server-1'\n";
-    let log = log(&(servers("", "echo started", "init = ['mkdir /data', 'sleep 0.1']") + faults), 1);
+    let faults = "
+        [[fault]]
+        at = '10ms'
+        for = '1ms'
+        do.wipe = 'server-1'
+
+        [[fault]]
+        at = '50ms'
+        for = '1ms'
+        do.kill = 'server-1'
+    ";
+    let log = passing_log(&(servers("", "echo started", "init = ['mkdir /data', 'sleep 0.1']") + faults), 1);
     assert_eq!(log.lines().filter(|line| line.contains("server-1") && line.ends_with("started")).count(), 2, "{log}");
 }
 
@@ -81,11 +117,17 @@ fn a_cached_step_gives_all_seeds_one_disk_and_each_seed_one_digest() {
         let step = "od -An -N8 -tx8 /dev/urandom >/id; ln -s id /link; chmod 750 /id";
         servers("", "echo id $(cat /link; stat -c %a /id)", &format!("init = {{ run = '{step}', cached = {cached} }}"))
     };
-    let ids = |cached| [1, 2].map(|seed| log(&scenario(cached), seed).rsplit_once(" id ").unwrap().1[..20].to_owned());
-    let [one, other] = ids(true);
-    let [first, second] = ids(false);
-    assert!(one == other && one.ends_with(" 750") && first != second, "{one} {other} {first} {second}");
-    on(&scenario(true), "sweep FILE --seeds 4 --verify").expect(Exit::Passed);
+    let id_and_mode = |cached, seed| {
+        let log = passing_log(&scenario(cached), seed);
+        let (_, rest) = log.rsplit_once(" id ").unwrap();
+        rest.lines().next().unwrap().to_owned()
+    };
+
+    let cached = id_and_mode(true, 1);
+    assert!(cached.ends_with(" 750"), "{cached}");
+    assert_eq!(id_and_mode(true, 2), cached);
+    assert_ne!(id_and_mode(false, 1), id_and_mode(false, 2));
+    dst_on(&scenario(true), "sweep FILE --seeds 4 --verify").expect(Exit::Passed);
 }
 
 #[test]
@@ -97,7 +139,7 @@ fn setup_runs_in_order_on_the_named_nodes_when_the_servers_are_ready() {
   { on = 'server-0', run = 'echo joined $(cat /joined) >&2' },
 ]";
     let line = "sleep 1; echo {name} >/up; echo up; sleep 1; echo token t{index} >/late";
-    assert_has(&log(&servers(setup, line, "ready.line = '^up'"), 1), &["client-0 has t1", "joined server-0"]);
+    assert_has(&passing_log(&servers(setup, line, "ready.line = '^up'"), 1), &["client-0 has t1", "joined server-0"]);
 }
 
 #[test]
@@ -113,10 +155,12 @@ fn a_step_that_fails_is_an_error_in_the_scenario_with_its_output() {
     ] {
         let scenario = servers(&system, "true", &role);
         assert_has(&refusal(&scenario), &["this step failed", place, output, step]);
-        on(&scenario, "sweep FILE --seeds 2").expect(Exit::BadInput);
+        dst_on(&scenario, "sweep FILE --seeds 2").expect(Exit::BadInput);
     }
+
     assert_has(&refusal(&servers("setup = 'echo begun; sleep 99'", "true", "")), &["timed out", "begun"]);
     assert_has(&refusal(&servers("setup = 'kill -SEGV $$'", "true", "")), &["exited with code 139"]);
+
     // The failure of a server is the cause, although a step then fails too.
     assert_has(&start_error(&servers("setup = 'sleep 2; false'", "sleep 1; exit 4", "")), &["program:sh:exit-4"]);
 }
@@ -124,7 +168,7 @@ fn a_step_that_fails_is_an_error_in_the_scenario_with_its_output() {
 #[test]
 fn a_step_that_times_out_with_only_some_seeds_is_a_failure_of_those_runs() {
     let setup = "settings.works = { chance = 0.5 }\nsetup = { run = '{works}', retry = true }";
-    let summary = on(&servers(setup, "true", ""), "sweep FILE --seeds 8 --json").expect(Exit::BugFound).last();
+    let summary = dst_on(&servers(setup, "true", ""), "sweep FILE --seeds 8 --json").expect(Exit::BugFound).last();
     assert_eq!(summary["failures"][0]["signature"], "program:not-ready");
     assert_has(summary["failures"][0]["explanation"].as_str().unwrap(), &["this step failed", "code 1"]);
 }
@@ -143,34 +187,72 @@ fn an_action_runs_its_steps_and_only_a_wrong_answer_leaves_the_run_unknown() {
             + &format!("[expect.run]\n'action.promote' = {{ min = {successes}, max = {successes} }}\n")
     };
     let down = "[[fault]]\nat = '50ms'\nfor = '100ms'\ndo.kill = 'server-1'\n";
-    assert_has(&log(&scenario("run = 'echo {name} is promoted >&2'", "", 1), 1), &["server-1 is promoted"]);
-    log(&scenario("run = 'true'", down, 0), 1);
-    log(&scenario("run = 'true', retry = true", down, 1), 1);
-    log(&scenario("run = 'echo busy; false', fail = 'busy'", "", 0), 1);
-    let wrong = on(&scenario("run = 'echo busy; false'", "", 0), "replay FILE 1").expect(Exit::Inconclusive);
+
+    assert_has(&passing_log(&scenario("run = 'echo {name} is promoted >&2'", "", 1), 1), &["server-1 is promoted"]);
+
+    // The action fails harmlessly while its node is down, unless it is retried.
+    passing_log(&scenario("run = 'true'", down, 0), 1);
+    passing_log(&scenario("run = 'true', retry = true", down, 1), 1);
+
+    // An error that the step declares is harmless too, but any other leaves the run unknown.
+    passing_log(&scenario("run = 'echo busy; false', fail = 'busy'", "", 0), 1);
+    let wrong = dst_on(&scenario("run = 'echo busy; false'", "", 0), "replay FILE 1").expect(Exit::Inconclusive);
     assert_has(&wrong.out, &["unknown:replies", "the action `promote` did not succeed", "busy"]);
+
     // A fault can cause any answer.
-    log(&scenario("run = 'echo busy; false'", &down.replace("server-1", "server-0"), 0), 1);
+    passing_log(&scenario("run = 'echo busy; false'", &down.replace("server-1", "server-0"), 0), 1);
 }
 
 #[test]
-fn what_the_steps_of_the_setup_have_written_survives_a_power_loss() {
+fn files_written_by_setup_steps_survive_a_power_loss() {
     let setup = "setup = { on = 'server', run = 'echo schema >/created' }";
     let scenario =
         servers(setup, "echo found $(cat /created)", "") + "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.crash = 'server-1'\n";
-    (0..5).for_each(|seed| assert_has(&log(&scenario, seed), &["found schema"]));
+    for seed in 0..5 {
+        assert_has(&passing_log(&scenario, seed), &["found schema"]);
+    }
 }
 
 #[test]
 fn steps_run_after_each_start_and_the_setup_waits_for_them() {
     let role = "ready.line = 'up'\nafter_start = ['sleep 0.05', 'test -e /running && echo {name} is unsealed >&2']";
     let kill = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.kill = 'server-1'\n";
-    let log = log(&(servers("", "touch /running; echo up", role) + kill), 1);
+    let log = passing_log(&(servers("", "touch /running; echo up", role) + kill), 1);
     let count = |node: &str| log.matches(&format!("stderr: {node} is unsealed")).count();
     assert_eq!([count("server-0"), count("server-1")], [1, 2], "{log}");
+
     let wrong =
         servers("", "true", "after_start = 'echo sealed; false'") + "[[workload]]\nname = 'ready'\nphase = 'setup'\n";
     assert_has(&refusal(&wrong), &["after_start", "sealed"]);
+}
+
+#[test]
+fn an_action_that_times_out_at_the_end_of_the_final_workload_is_retried() {
+    // The final workload compares the replicas three times, which takes a second each. The first attempt of the action
+    // times out during the last comparison, and the second one begins after that has ended.
+    let scenario = "
+        [system.actions.tidy]
+        on = 'server-0'
+        run = 'test -e /tried || (touch /tried; sleep 99)'
+        timeout = '2500ms'
+        retry = '2s'
+        [system.roles.server]
+        count = 2
+        command = 'sleep'
+        args = ['99']
+        dump = 'sleep 0.5; echo dumped >>/dumps; wc -l </dumps'
+        [system.roles.client]
+        operations.get = { run = 'cat /{key}', empty = 'No such file' }
+        operations.put = 'echo {value} >/{key}'
+        [[workload]]
+        name = 'mixed'
+        [[fault]]
+        at = '290ms'
+        do.action.name = 'tidy'
+        [expect.run]
+        'action.tidy' = 1
+    ";
+    dst_on(scenario, "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
@@ -178,7 +260,7 @@ fn a_step_with_repeat_succeeds_that_many_times_although_its_node_restarts() {
     let action = "actions.load = { on = 'server-1', run = 'echo written >&2', repeat = 40, retry = true }";
     let faults =
         "[[fault]]\nat = '0s'\nfor = '150ms'\ndo.kill = 'server-1'\n[[fault]]\nat = '1ms'\ndo.action.name = 'load'\n";
-    let log = log(&(servers(action, "true", "") + faults + "[expect.run]\n'action.load' = 1\n"), 1);
+    let log = passing_log(&(servers(action, "true", "") + faults + "[expect.run]\n'action.load' = 1\n"), 1);
     assert_eq!(log.matches("stderr: written").count(), 40, "{log}");
 }
 
@@ -186,9 +268,15 @@ fn a_step_with_repeat_succeeds_that_many_times_although_its_node_restarts() {
 fn the_settings_of_a_table_are_drawn_together() {
     let table = "settings.pair.one_of = [{ number = 1, word = 'one' }, { number = 2, word = 'two' }]";
     let scenario = servers(table, "echo pair {pair.number}={pair.word}.", "");
-    let drawn = |seed| log(&scenario, seed).split_once("stdout: pair ").unwrap().1[..5].to_owned();
-    assert_eq!(BTreeSet::from_iter((0..8).map(drawn)), ["1=one", "2=two"].map(str::to_owned).into());
-    let misspelled = on(&scenario.replace("pair.word", "pair.wrod"), "check FILE").expect(Exit::BadInput).out;
+    let drawn = |seed| {
+        let log = passing_log(&scenario, seed);
+        let (_, rest) = log.split_once("stdout: pair ").unwrap();
+        rest.split('.').next().unwrap().to_owned()
+    };
+    let pairs: BTreeSet<String> = (0..8).map(drawn).collect();
+    assert_eq!(Vec::from_iter(pairs), ["1=one", "2=two"]);
+
+    let misspelled = dst_on(&scenario.replace("pair.word", "pair.wrod"), "check FILE").expect(Exit::BadInput).out;
     assert_has(&misspelled, &["unknown placeholder `pair.wrod`", "`pair.word`"]);
 }
 
@@ -197,8 +285,8 @@ fn a_client_that_only_connects_has_no_keys_for_requests_or_programs() {
     for (key, value) in [("connect.fail", "'busy'"), ("connect.handshake.send", "'hello'"), ("env", "{ A = 'b' }")] {
         let roles = "[system.roles.server]\ncommand = 'cat'\n[system.roles.client]\nconnect.port = 80";
         let scenario = format!("{roles}\n{key} = {value}\n");
-        assert_has(&on(&scenario, "check FILE").expect(Exit::BadInput).out, &["has no effect here"]);
-        on(&format!("setup.send = 'join'\n{scenario}"), "check FILE").expect(Exit::Passed);
+        assert_has(&dst_on(&scenario, "check FILE").expect(Exit::BadInput).out, &["has no effect here"]);
+        dst_on(&format!("setup.send = 'join'\n{scenario}"), "check FILE").expect(Exit::Passed);
     }
 }
 
@@ -216,7 +304,7 @@ fn an_error_in_the_setup_is_found_without_a_run() {
         ("", "files.'/x'.hst = '/etc'", "expected a string, `{}` for a directory"),
         ("", "files.'/x' = { host = '/no/such/directory', writable = true }", "/no/such/directory"),
     ] {
-        let error = on(&servers(system, "true", role), "check FILE").expect(Exit::BadInput).out;
+        let error = dst_on(&servers(system, "true", role), "check FILE").expect(Exit::BadInput).out;
         assert_has(&error, &[expected, "1 error in 1"]);
     }
 }
@@ -233,8 +321,11 @@ fn servers_start_after_their_dependencies_and_a_job_runs_once() {
         + &role("job", "sleep 0.1; echo step 3", "ready = 'exit'\ndepends_on.server = 'ready'")
         + &role("api", "echo step 4; exec sleep 99", "depends_on.job = 'ready'")
         + "[[fault]]\nat = '10ms'\nfor = '1ms'\ndo.kill = ['api', 'job']\n";
-    let log = log(&scenario, 1);
-    assert_eq!(String::from_iter(log.split("step ").skip(1).map(|rest| &rest[..1])), "122344", "{log}");
+    let log = passing_log(&scenario, 1);
+
+    // There are two servers. After the kill, `api` starts again, but the finished job does not.
+    let steps: Vec<&str> = log.split("step ").skip(1).map(|rest| &rest[..1]).collect();
+    assert_eq!(steps, ["1", "2", "2", "3", "4", "4"], "{log}");
 }
 
 #[test]
@@ -246,17 +337,21 @@ fn a_health_check_can_be_a_request_with_a_pattern() {
         let events = "events.miss.line = '-1$'\ninvariants.silent = { event = 'miss', never = true }\n";
         format!("{events}{CACHE}{check}\n[system.roles.client]\nconnect.port = 6379\n")
     };
-    log(&scenario("-1"), 1);
+    passing_log(&scenario("-1"), 1);
     assert_has(&start_error(&scenario("healthy")), &["has not passed its health check", "$-1"]);
 }
 
 #[test]
 fn a_duration_in_retry_is_the_pause_between_the_attempts() {
+    // The step prints the current second, and fails only at its first attempt.
     let step = |retry| format!("{{ run = 'date +second-%S; test -e /tried || ! : >/tried', retry = '{retry}' }}");
-    assert_has(&log(&servers(&format!("setup = {}", step("3s")), "true", ""), 1), &["second-00", "second-03"]);
+    assert_has(&passing_log(&servers(&format!("setup = {}", step("3s")), "true", ""), 1), &["second-00", "second-03"]);
     // The last attempt is made before the setup phase ends.
-    assert_has(&log(&servers(&format!("setup = {}", step("1m")), "true", ""), 1), &["second-29"]);
-    assert_has(&log(&servers("", "true", &format!("ready.check = {}", step("3s"))), 1), &["second-03", "second-06"]);
+    assert_has(&passing_log(&servers(&format!("setup = {}", step("1m")), "true", ""), 1), &["second-29"]);
+    assert_has(
+        &passing_log(&servers("", "true", &format!("ready.check = {}", step("3s"))), 1),
+        &["second-03", "second-06"],
+    );
 }
 
 #[test]
@@ -277,7 +372,7 @@ fn dependencies_that_cannot_be_met_are_errors() {
     ] {
         let others = role("api", "", "depends_on.server = 'started'") + &role("db", "", "");
         let scenario = servers("", "true", &format!("depends_on.{key}")) + &others;
-        assert_has(&on(&scenario, "replay FILE 1").expect(Exit::BadInput).err, &[expected]);
+        assert_has(&dst_on(&scenario, "replay FILE 1").expect(Exit::BadInput).err, &[expected]);
     }
 }
 
@@ -285,6 +380,6 @@ fn dependencies_that_cannot_be_met_are_errors() {
 fn aliases_and_host_names_resolve_to_all_nodes_of_their_role() {
     let line = "echo $(uname -n; getent hosts client own | sort); exec sleep 99";
     let api = role("api", line, "hostname = 'own'\ndepends_on.server = 'started'");
-    let log = log(&(servers("", "true", "aliases = ['Client']") + &api), 1);
+    let log = passing_log(&(servers("", "true", "aliases = ['Client']") + &api), 1);
     assert_has(&log, &["own 10.0.0.1 own 10.0.0.2 client 10.0.0.3 client\n"]);
 }

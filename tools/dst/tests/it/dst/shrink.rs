@@ -65,7 +65,7 @@ fn replay(file: &Path) -> String {
 }
 
 #[test]
-fn only_what_the_failure_needs_is_left() {
+fn shrinking_removes_all_that_the_failure_does_not_need() {
     let (directory, scenario) = stormy();
     let small = directory.path().join("small.toml");
     let ended = dst(&format!("shrink {scenario} 5 -o {}", small.display())).expect(Exit::Passed);
@@ -112,9 +112,9 @@ fn the_result_depends_on_nothing_but_the_run() {
 #[test]
 fn the_number_of_candidates_is_limited() {
     let (_directory, scenario) = stormy();
-    let ended = dst(&format!("shrink {scenario} 5 --shrink-runs 3 --json")).expect(Exit::Passed).last();
+    let ended = dst(&format!("shrink {scenario} 5 --max-runs 3 --json")).expect(Exit::Passed).last();
     assert_eq!(ended["candidates"], 3);
-    assert!(ended["unfinished"].as_str().unwrap().contains("--shrink-runs"));
+    assert!(ended["unfinished"].as_str().unwrap().contains("--max-runs"));
     assert!(ended["scenario"].as_str().unwrap().contains("may not be minimal"));
     assert!(ended["before"]["faults"].as_u64() >= ended["after"]["faults"].as_u64());
 }

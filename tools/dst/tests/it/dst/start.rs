@@ -3,7 +3,7 @@
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::on;
+use super::programs::dst_on;
 
 /// A server that runs a shell script, with further keys of `[system]` and of its role.
 fn server(system: &str, script: &str, role: &str) -> String {
@@ -15,7 +15,7 @@ fn server(system: &str, script: &str, role: &str) -> String {
 
 #[track_caller]
 fn error(scenario: &str) -> String {
-    on(scenario, "sweep FILE --seeds 1").expect(Exit::BadInput).err
+    dst_on(scenario, "sweep FILE --seeds 1").expect(Exit::BadInput).err
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn a_server_that_never_starts_is_an_error_with_or_without_a_setup_phase() {
     ] {
         let scenario = server("", script, role);
         assert_has(&error(&scenario), &["the server did not start", expected]);
-        on(&scenario, "replay FILE 77").expect(Exit::BadInput);
+        dst_on(&scenario, "replay FILE 77").expect(Exit::BadInput);
     }
 }
 

@@ -1,9 +1,12 @@
-//! A client that is a test suite. A shell script stands in for the runners, and writes reports of their shapes.
+//! Tests of a client that is a test suite. A shell script stands in for the test runner, and writes JUnit reports.
+//!
+//! A suite has two selections of tests, one for the time of the faults and one for after the heal. Both run once in the
+//! setup too, where they must pass.
 
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::{failure, on};
+use super::programs::{dst_on, failure};
 
 const FAULT: &str = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.kill = 'server'\n";
 const PASS: &str = "<testcase name='a'/>";
@@ -17,14 +20,29 @@ fn report(elements: &str) -> String {
 /// A scenario whose suite is a shell script. Its `$0` is the selection, `during` or `after`.
 fn suite(script: &str) -> String {
     format!(
-        "[system.roles.server]\ncommand = 'sleep'\nargs = ['999']\n\
-         [system.roles.client]\ncommand = 'sh'\nargs = ['-c', '''{script} ''']\n\
-         tests.report = '/report'\ntests.during_faults = ['during']\ntests.after_heal = ['after']\n"
+        "
+        [system.roles.server]
+        command = 'sleep'
+        args = ['999']
+
+        [system.roles.client]
+        command = 'sh'
+        args = ['-c', '''{script} ''']
+        tests.report = '/report'
+        tests.during_faults = ['during']
+        tests.after_heal = ['after']
+        "
     )
+}
+
+/// A suite that runs `in_setup` the first time for each selection, and `later` from then on.
+fn changing_suite(in_setup: &str, later: &str) -> String {
+    suite(&format!("if [ -e /$0 ]; then {later}; else : >/$0; {in_setup}; fi"))
 }
 
 /// A suite that passes in the setup, and later runs `script` for one of the selections.
 fn after_setup(selection: &str, script: &str) -> String {
+    // The file `/during` or `/after` records that the selection has run before.
     suite(&format!("if [ $0 = {selection} -a -e /$0 ]; then {script}; else : >/$0; {}; fi", report(PASS)))
 }
 
@@ -39,6 +57,7 @@ fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
                 <undefined><testcase classname='test' name='f.js'><failure message='hook'/></testcase></undefined>";
     let go = "<testcase classname='p' name='T'><failure message='Failed'>--- FAIL: T</failure></testcase>\
               <testcase classname='p' name='T/x'><failure message='Failed'>=== RUN&#xA; t.go: no</failure></testcase>";
+
     for (elements, name, message) in [
         (pytest, "m.t", "assert 1 < 0"),
         (skipped, "t", "teardown"),
@@ -56,10 +75,12 @@ fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
 
 #[test]
 fn each_message_of_the_tests_that_fail_after_the_heal_is_a_bug_of_its_own() {
-    let other = FAIL.replace("'a'", "'b'").replace('2', "3");
-    let all = report(&format!("{FAIL}{other}{}", FAIL.replace("'a'", "'c'")));
-    let out = on(&(after_setup("after", &all) + FAULT), "sweep FILE --seeds 1 --json").expect(Exit::BugFound).out;
-    let summary: serde_json::Value = serde_json::from_str(out.lines().last().unwrap()).unwrap();
+    let failed =
+        |name: &str, message: &str| format!("<testcase name='{name}'><failure message='{message}'/></testcase>");
+    let all = report(&[failed("a", "1 != 2"), failed("b", "1 != 3"), failed("c", "1 != 2")].concat());
+    let summary =
+        dst_on(&(after_setup("after", &all) + FAULT), "sweep FILE --seeds 1 --json").expect(Exit::BugFound).last();
+
     let expected = [("a", "a and c failed after the heal: 1 != 2"), ("b", "b failed after the heal: 1 != 3")];
     assert_eq!(summary["failures"].as_array().unwrap().len(), 2);
     for (index, (name, explanation)) in expected.into_iter().enumerate() {
@@ -73,22 +94,21 @@ fn each_message_of_the_tests_that_fail_after_the_heal_is_a_bug_of_its_own() {
 #[test]
 fn a_test_that_has_passed_in_the_setup_must_not_disappear() {
     let both = report(&format!("{PASS}<testcase name='b'/>"));
-    let script = format!("if [ -e /$0 ]; then {}; else : >/$0; {both}; fi", report(PASS));
-    assert_has(&failure(&(suite(&script) + FAULT)), &["program:test:b: ", "skipped or is missing"]);
+    let scenario = changing_suite(&both, &report(PASS));
+    assert_has(&failure(&(scenario + FAULT)), &["program:test:b: ", "skipped or is missing"]);
 }
 
 #[test]
 fn a_test_that_a_fault_has_interrupted_is_named_as_a_suspect() {
-    let script =
-        format!("if [ -e /$0 ]; then {}; else : >/$0; {}; fi", report(&FAIL.replace("1 != 2", "$0")), report(PASS));
-    assert_has(&failure(&(suite(&script) + FAULT)), &["failed after the heal", "the test is to blame"]);
+    let scenario = changing_suite(&report(PASS), &report(&FAIL.replace("1 != 2", "$0")));
+    assert_has(&failure(&(scenario + FAULT)), &["failed after the heal", "the test is to blame"]);
 }
 
 #[test]
-fn only_a_fault_excuses_a_test_and_never_a_tolerant_one() {
+fn a_test_may_fail_only_during_faults_and_only_if_it_is_not_tolerant() {
     let failing = after_setup("during", &report(FAIL));
     assert_has(
-        &on(&format!("{failing}{FAULT}"), "sweep FILE --seeds 1 --json").expect(Exit::Passed).out,
+        &dst_on(&format!("{failing}{FAULT}"), "sweep FILE --seeds 1 --json").expect(Exit::Passed).out,
         &["test-during-faults"],
     );
     assert_has(&failure(&failing), &["program:test:a:without-faults"]);
@@ -100,21 +120,21 @@ fn only_a_fault_excuses_a_test_and_never_a_tolerant_one() {
 
 #[test]
 fn a_suite_that_hangs_during_the_faults_leaves_time_for_the_last_execution() {
-    on(&(after_setup("during", "sleep 999") + FAULT), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&(after_setup("during", "sleep 999") + FAULT), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
 fn a_server_that_does_not_stay_up_is_named() {
     let failing = suite(&format!("sleep 3; {}", report(FAIL))).replace("['999']", "['0.5']\nrestart_on_exit = true");
-    assert_has(&on(&failing, "replay FILE 1").out, &["server-0 has restarted during the setup"]);
+    assert_has(&dst_on(&failing, "replay FILE 1").out, &["server-0 has restarted during the setup"]);
 }
 
 #[test]
 fn the_servers_get_the_time_to_recover() {
-    // The run begins at midnight.
+    // The run begins at midnight, so this suite writes no report during the first 50 seconds.
     let slow = after_setup("after", &format!("[ $(date +%S) -ge 50 ] && {}", report(PASS)));
-    on(&format!("{slow}{FAULT}"), "replay FILE 1").expect(Exit::BugFound);
-    on(&format!("{slow}tests.recovery = '50s'\n{FAULT}"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&format!("{slow}{FAULT}"), "replay FILE 1").expect(Exit::BugFound);
+    dst_on(&format!("{slow}tests.recovery = '50s'\n{FAULT}"), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
@@ -145,6 +165,6 @@ fn mistakes_in_the_table_are_errors_of_the_scenario() {
         (format!("{passing}[swarm]\npoints = 1"), "`points` has no effect"),
         (format!("{passing}history.model = 'none'"), "`tests` has no effect"),
     ] {
-        assert_has(&on(&scenario, "replay FILE 1").expect(Exit::BadInput).err, &[error]);
+        assert_has(&dst_on(&scenario, "replay FILE 1").expect(Exit::BadInput).err, &[error]);
     }
 }

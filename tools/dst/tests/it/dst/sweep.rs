@@ -25,13 +25,13 @@ pub(crate) fn lasting(ended: &Ended) -> Value {
 }
 
 #[test]
-fn when_all_holds_the_exit_code_says_so() {
+fn a_passing_sweep_exits_with_zero() {
     let ended = dst("sweep tests/scenarios/calm.toml --seeds 5 --verify").expect(Exit::Passed);
     assert!(ended.out.ends_with("5 runs, 5 passed, 0 failed, 0 unknown\n"), "{}", ended.out);
 }
 
 #[test]
-fn the_replay_line_of_a_failure_shows_it() {
+fn the_replay_line_reproduces_the_failure() {
     let ended = dst("sweep tests/scenarios/crash.toml --seeds 20 --json").expect(Exit::BugFound);
     let failure = &ended.last()["failures"][0];
     let replay = failure["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap();
@@ -45,7 +45,7 @@ fn the_replay_line_of_a_failure_shows_it() {
 }
 
 #[test]
-fn the_summary_keeps_its_contract() {
+fn the_json_summary_has_its_documented_fields() {
     let ended = dst("sweep tests/scenarios --seeds 20 --json").expect(Exit::BugFound);
     let lines = ended.json();
     let summary = lines.last().unwrap();
@@ -58,7 +58,7 @@ fn the_summary_keeps_its_contract() {
     assert!(summary["wall_seconds"].as_f64().unwrap() > 0.0);
     assert!(summary["counters"]["crash"].as_u64().unwrap() > 0);
     assert_eq!(summary["sometimes"]["forgetful.has-value"], 60);
-    assert_eq!(summary["never"][0]["name"], "forgetful.is-negative");
+    assert_eq!(summary["missed_probes"][0]["name"], "forgetful.is-negative");
     assert_eq!(summary["scenarios"].as_array().unwrap().len(), 3);
     assert_eq!(summary["scenarios"][0]["hash"].as_str().unwrap().len(), 32);
     let failure = &summary["failures"][0];
@@ -118,7 +118,7 @@ fn the_result_is_the_same_with_any_number_of_jobs() {
 }
 
 #[test]
-fn it_stops_at_the_first_failure() {
+fn fail_fast_stops_at_the_first_failure() {
     let summary = dst("sweep tests/scenarios/crash.toml --seeds 1000 --json --fail-fast").expect(Exit::BugFound).last();
     assert_eq!(summary["failed"], 1);
     assert_eq!(summary["complete"], false);
@@ -126,7 +126,7 @@ fn it_stops_at_the_first_failure() {
 }
 
 #[test]
-fn a_range_of_seeds_is_that_range() {
+fn a_range_selects_exactly_its_seeds() {
     let ended = dst("sweep tests/others/failing.toml --seeds 40..43 --json").expect(Exit::BugFound);
     let seeds: Vec<_> = ended.json().iter().filter_map(|line| line["seed"].as_u64()).collect();
     assert_eq!(seeds, [40, 41, 42]);
@@ -146,7 +146,7 @@ fn time_limits_a_sweep_after_every_scenario_ran_once() {
 fn a_minimum_is_judged_only_by_a_sweep_that_is_large_enough() {
     for short in ["--seeds 1", "--seeds 1000..1199", "--for 0s", "--seeds 1000000 --for 0s"] {
         let summary = dst(&format!("sweep tests/others/unmet.toml {short} --json")).expect(Exit::Passed).last();
-        assert_eq!((&summary["not_yet"][0]["too_short"], &summary["unmet"]), (&true.into(), &json!([])), "{short}");
+        assert_eq!((&summary["unenforced"][0]["too_short"], &summary["unmet"]), (&true.into(), &json!([])), "{short}");
     }
     let out = dst("sweep tests/others/unmet.toml --seeds 5").expect(Exit::Passed).out;
     assert!(out.contains("`partition` at least 7 times, found 0 in 5 runs; not enforced: it needs 200 runs"), "{out}");
@@ -179,7 +179,7 @@ fn a_minimum_is_not_judged_beside_runs_that_failed() {
 }
 
 #[test]
-fn what_happens_too_often_fails_a_sweep_that_is_not_complete_too() {
+fn an_exceeded_maximum_fails_even_an_incomplete_sweep() {
     for limited in ["--seeds 3", "--seeds 1000000 --for 0s"] {
         let ended = dst(&format!("sweep tests/others/too-often.toml {limited} --json")).expect(Exit::BugFound);
         let said = ended.last()["unmet"][0]["explanation"].to_string();
@@ -189,7 +189,7 @@ fn what_happens_too_often_fails_a_sweep_that_is_not_complete_too() {
 }
 
 #[test]
-fn what_must_never_happen_fails_a_sweep_of_any_length() {
+fn a_maximum_of_zero_applies_to_a_sweep_of_any_length() {
     let ended = dst("sweep tests/others/never.toml --for 0s --json").expect(Exit::BugFound);
     let unmet = &ended.last()["unmet"][0];
     assert_eq!(unmet["replay"], "cargo dst sweep tests/others/never.toml --seeds 0..1");
@@ -253,14 +253,14 @@ fn planted_bugs_whose_declaration_is_wrong_are_refused() {
 }
 
 #[test]
-fn what_depends_on_more_than_the_seed_is_the_harness_failing() {
+fn nondeterminism_is_a_harness_error() {
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify").expect(Exit::HarnessFailed);
     assert!(ended.out.contains("9 seeds ran nondeterministically"), "{}", ended.out);
     assert!(ended.out.contains("cargo dst replay tests/others/leaky.toml 0\n"), "{}", ended.out);
     assert!(ended.out.contains("the traces diverge after "), "{}", ended.out);
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify --json").expect(Exit::HarnessFailed);
     assert_eq!(ended.last()["nondeterministic"], 9);
-    assert_eq!(ended.last()["harness"].as_array().unwrap().len(), 5);
+    assert_eq!(ended.last()["harness_examples"].as_array().unwrap().len(), 5);
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify --json --fail-fast").expect(Exit::HarnessFailed);
     assert_eq!(ended.last()["nondeterministic"], 1);
     dst("sweep tests/others/leaky.toml --seeds 2").expect(Exit::HarnessFailed);
@@ -297,7 +297,7 @@ fn a_scenario_that_is_named_twice_runs_once() {
 }
 
 #[test]
-fn what_only_worker_processes_can_do_is_not_ignored_without_them() {
+fn flags_that_need_worker_processes_are_refused_without_them() {
     for flag in ["--timeout 5s", "--memory 1GiB", "--memory none"] {
         let ended = dst(&format!("sweep tests/scenarios --seeds 1 {flag}")).expect(Exit::BadInput);
         assert!(ended.err.contains("--timeout and --memory are not available"), "{}", ended.err);
@@ -360,7 +360,7 @@ fn a_probe_is_missed_only_by_scenarios_that_can_reach_it() {
         std::fs::write(directory.path().join(file), text).unwrap();
         let summary =
             dst(&format!("sweep {} --seeds 1 --json", directory.path().display())).expect(Exit::Passed).last();
-        summary["never"].to_string().contains("forgetful.is-negative")
+        summary["missed_probes"].to_string().contains("forgetful.is-negative")
     };
     assert!(!misses_it_with("a.toml", "unreachable = ['forgetful.is-*']"));
     assert!(misses_it_with("b.toml", ""));

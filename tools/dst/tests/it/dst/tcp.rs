@@ -1,4 +1,4 @@
-//! Connections in stories and in packet captures.
+//! Connections in narratives and in packet captures.
 
 use std::fs;
 use std::process::Command;
@@ -60,14 +60,16 @@ fn dst(directory: &tempfile::TempDir, line: &str) -> Ended {
 }
 
 #[test]
-fn a_story_names_the_segments_that_begin_a_request_and_a_reply() {
-    let story = dst(&tempfile::tempdir().unwrap(), "explain @/s.toml 1 --text").out;
+fn a_narrative_names_the_segments_that_begin_a_request_and_a_reply() {
+    let narrative = dst(&tempfile::tempdir().unwrap(), "explain @/s.toml 1 --text").out;
     for told in [r#"sends "GET /value HTTP/1.1\r\n\r\n" to server-0"#, r#"answers client-0: "HTTP/1.1 200 OK"#] {
-        assert!(story.contains(told), "{told}: {story}");
+        assert!(narrative.contains(told), "{told}: {narrative}");
     }
     assert!(
-        !story.contains("ACK") && !story.contains("SYN") && story.matches("answers client-0: ").count() == 1,
-        "{story}"
+        !narrative.contains("ACK")
+            && !narrative.contains("SYN")
+            && narrative.matches("answers client-0: ").count() == 1,
+        "{narrative}"
     );
 }
 

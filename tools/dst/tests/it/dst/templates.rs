@@ -1,11 +1,14 @@
-//! The built-in client of the system `programs`, which templates drive.
+//! Tests of the built-in client with templates, which give the request and the expected replies of each operation.
+//!
+//! The server is `store` of `sim/testing/programs`, which keeps a list of values for each key. The *smoke test* is the part
+//! of the setup in which the client tries each operation without faults.
 
 use std::collections::BTreeSet;
 
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::{failure, on};
+use super::programs::{dst_on, failure};
 use super::verdicts::{STORE, STORE_CLIENT};
 
 const GET: &str = r#"{ send = "get {key}\n", ok = 'END\n' }"#;
@@ -16,31 +19,50 @@ const POP: &str = r#"{ send = "pop {key}\n", ok = 'END\n', empty = '^EMPTY\n' }"
 const LOCK: &str = r#"acquire = { send = "lock {key} {value}\n", ok = '^OK\n', fail = '^NO\n' }
 release = { send = "unlock {key} {value}\n", ok = '^OK\n', fail = '^NO\n' }"#;
 
-/// The server loses all its data.
+/// A fault at which the server loses all its data, because [`lists`] gives it the quirk `forgets`.
 const KILL: &str = "[[fault]]\nat = '150ms'\nfor = '1ms'\ndo.kill = 'server'\n";
 
-/// A server of lists with further keys, and three clients with further keys and these operations.
+/// A scenario with further keys for the server and for the client, and with these operations. There are three clients
+/// on port 7000 unless `client` says otherwise. The text ends inside the workload, so a test can append `args`.
 pub(super) fn lists(server: &str, client: &str, operations: &str) -> String {
     let port = if client.contains("connect.port") { "" } else { "connect.port = 7000" };
     let count = if client.contains("count") { "" } else { "count = 3" };
     format!(
-        "{}{server}\n[system.roles.client]\n{count}\n{port}\n{client}\n[system.roles.client.operations]\n{operations}\n\
-         [[workload]]\nname = 'mixed'\nargs.think = '20ms'\n",
-        STORE.to_owned() + "args = ['forgets']\n"
+        "
+        {STORE}args = ['forgets']
+        {server}
+
+        [system.roles.client]
+        {count}
+        {port}
+        {client}
+
+        [system.roles.client.operations]
+        {operations}
+
+        [[workload]]
+        name = 'mixed'
+        args.think = '20ms'
+        "
     )
+}
+
+/// The simplest scenario, with only the operations `get` and `put`.
+fn gets_and_puts() -> String {
+    lists("", "", &format!("get = {GET}\nput = {PUT}"))
 }
 
 #[track_caller]
 fn assert_passes(scenario: &str) {
-    let run = on(scenario, "replay FILE 1 --json").expect(Exit::Passed).last();
+    let run = dst_on(scenario, "replay FILE 1 --json").expect(Exit::Passed).last();
     assert!(run["counters"]["ops_ok"].as_u64().unwrap() >= 10, "{run}");
 }
 
 /// The error of a scenario that only a run shows to be wrong.
 #[track_caller]
 pub(super) fn refusal(scenario: &str) -> String {
-    on(scenario, "check FILE").expect(Exit::Passed);
-    on(scenario, "replay FILE 1").expect(Exit::BadInput).err
+    dst_on(scenario, "check FILE").expect(Exit::Passed);
+    dst_on(scenario, "replay FILE 1").expect(Exit::BadInput).err
 }
 
 #[test]
@@ -58,9 +80,12 @@ fn each_model_accepts_a_correct_server_and_rejects_one_that_forgets() {
         ("model = 'mutex'", LOCK.to_owned(), "linearizable"),
     ] {
         let scenario = lists("", &format!("keys = 1\nhistory = {{ {history} }}"), &operations);
-        on(&scenario, &format!("sweep FILE --seeds {:?} --strict --verify", seeds::sample(1, 4))).expect(Exit::Passed);
-        let found =
-            on(&(scenario + KILL), "sweep FILE --seeds 20 --fail-fast --jobs 1 --json").expect(Exit::BugFound).last();
+        dst_on(&scenario, &format!("sweep FILE --seeds {:?} --strict --verify", seeds::sample(1, 4)))
+            .expect(Exit::Passed);
+
+        let found = dst_on(&(scenario + KILL), "sweep FILE --seeds 20 --fail-fast --jobs 1 --json")
+            .expect(Exit::BugFound)
+            .last();
         assert!(found["failures"][0]["signature"].as_str().unwrap().starts_with(signature), "{history}: {found}");
     }
 }
@@ -73,7 +98,8 @@ fn the_lock_of_a_client_that_has_crashed_may_go_to_another() {
 expire = [{ send = "get k000\n", ok = ' (?<owner>\w*) END' }, { send = "unlock k000 {owner}\n", ok = '\n' }]"#;
     // Client 1 takes the lock, and keeps it. At the end client 0 asks for it.
     let scenario = lists(action, "keys = 1\nhistory.model = 'mutex'", LOCK).replace("'20ms'", "'10s'\non = 'client-1'");
-    on(&format!("{scenario}{crash}{expire}[expect.run]\n'action.expire' = 1"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&format!("{scenario}{crash}{expire}[expect.run]\n'action.expire' = 1"), "replay FILE 1")
+        .expect(Exit::Passed);
 }
 
 #[test]
@@ -83,8 +109,9 @@ fn a_release_that_names_no_owner_never_frees_the_lock_of_another() {
     let pauses = "[[fault]]\nevery = '60ms'\nfor = '30ms'\ndo.pause = 'server'\n";
     let scenario = lists("", "keys = 1\nhistory.model = 'mutex'\nconnect.timeout = '25ms'", &operations) + pauses;
     // A lock whose acquire has timed out stays taken, so many of these runs test nothing after the heal.
-    let summary = on(&scenario, "sweep FILE --seeds 10 --json").last();
-    assert!(summary["failures"][0].is_null() && summary["counters"]["ops_unknown"].as_u64() > Some(5), "{summary}");
+    let summary = dst_on(&scenario, "sweep FILE --seeds 10 --json").last();
+    assert!(summary["failures"][0].is_null(), "{summary}");
+    assert!(summary["counters"]["ops_unknown"].as_u64() > Some(5), "{summary}");
 }
 
 #[test]
@@ -93,11 +120,11 @@ fn a_rejection_of_a_later_request_leaves_the_outcome_unknown() {
     let put = format!("[{PUT}, {{ run = 'test {{key}} != k001 || echo busy' }}]");
     let scenario = lists("", "connect.fail = 'busy'", &format!("get = {GET}\nput = {put}"));
     let expect = "[expect]\nknown = ['liveness:final']\nrun.ops_unknown = 1";
-    on(&(scenario + expect), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&(scenario + expect), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
-fn a_read_that_is_no_state_of_the_model_is_a_failure() {
+fn a_reply_that_the_model_cannot_represent_is_a_failure() {
     let action = r#"[system.actions]
 spoil = { send = "push k000 v9999999\n", ok = 'OK' }
 "#;
@@ -117,11 +144,15 @@ fn long_values_are_sent_whole_and_the_history_has_their_names() {
     ] {
         let scenario = lists("", &format!("value_bytes = 103\nhistory.model = '{model}'"), &operations);
         assert_passes(&scenario);
-        // The greatest length is rounded down, and a key has 4 bytes.
+
+        // The lengths of values are multiples of 4, so the greatest is 100. The shortest word is a key, with 4 bytes.
         let lengths: BTreeSet<_> = requests(&scenario, word).join(" ").split(' ').map(str::len).collect();
         assert!(lengths.len() > 5 && lengths.iter().all(|len| len % 4 == 0), "{model}: {lengths:?}");
-        assert_eq!((lengths.first(), lengths.last()), (Some(&4), Some(&100)), "{model}");
-        let trace = on(&scenario, "replay FILE 1 --trace").out;
+        assert_eq!(lengths.first(), Some(&4), "{model}");
+        assert_eq!(lengths.last(), Some(&100), "{model}");
+
+        // The history has only the first 8 bytes of a value, which identify it.
+        let trace = dst_on(&scenario, "replay FILE 1 --trace").out;
         assert!(trace.split('"').any(|text| text.starts_with("v0") && text.len() == 8), "{trace}");
     }
 }
@@ -131,6 +162,7 @@ fn a_long_value_that_is_cut_short_or_mixed_with_another_is_a_failure() {
     for (spoiled, expected) in
         [("{head}{middle}", "the 40 bytes of"), ("v9999999{middle}{tail}", "after the value v9999999")]
     {
+        // The action reads the value, and writes it back without its tail or with another head.
         let action = format!(
             r#"[system.actions]
 spoil = [
@@ -147,7 +179,7 @@ spoil = [
 
 /// The requests of a run that begin with this word, without it.
 fn requests(scenario: &str, word: &str) -> Vec<String> {
-    let trace = on(scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out;
+    let trace = dst_on(scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out;
     let marker = format!("request to server-0: {word} ");
     trace.lines().filter_map(|line| Some(line.split_once(&marker)?.1.to_owned())).collect()
 }
@@ -158,24 +190,22 @@ fn a_share_of_zero_leaves_an_operation_out_of_the_main_phase() {
     let kv = lists("", "", &format!("get = {GET}\nput = {PUT}\nappend = {PUSH}"));
     for (scenario, word, argument) in [(register, "cas", "cas"), (kv, "push", "appends")] {
         assert!(requests(&scenario, word).len() > 5);
-        // The trial has two, and the final workload repeats what has worked there.
+
+        // Only the two requests of the smoke test remain, and their repetition by the final workload.
         assert!((3..=4).contains(&requests(&format!("{scenario}args.{argument} = 0.0"), word).len()));
     }
 }
 
 #[test]
 fn a_key_is_retired_after_its_writes_and_read_in_the_end() {
-    let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}")) + "args.reads = 0.0\nargs.writes_per_key = 2\n";
-    let keys = |word| {
-        Vec::from_iter(
-            requests(&scenario, word)
-                .iter()
-                .map(|it| it.split(' ').find(|word| word.starts_with('k')).unwrap().to_owned()),
-        )
-    };
+    let scenario = gets_and_puts() + "args.reads = 0.0\nargs.writes_per_key = 2\n";
+    let key_of = |request: &String| request.split(' ').find(|word| word.starts_with('k')).unwrap().to_owned();
+    let keys = |command| Vec::from_iter(requests(&scenario, command).iter().map(key_of));
+
     let written = keys("put");
     let read = keys("get");
-    assert!(BTreeSet::from_iter(&written).len() > 10 && written.iter().all(|key| read.contains(key)));
+    assert!(BTreeSet::from_iter(&written).len() > 10);
+    assert!(written.iter().all(|key| read.contains(key)));
     // The final workload writes each key once more.
     assert_eq!(written.iter().filter(|key| *key == "k010").count(), 3);
 }
@@ -183,20 +213,23 @@ fn a_key_is_retired_after_its_writes_and_read_in_the_end() {
 #[test]
 fn the_clients_are_idle_together_between_their_bursts() {
     let longest_pause = |args: &str| {
-        let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}")) + args;
-        let log = on(&scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out;
+        let scenario = gets_and_puts() + args;
+        let log = dst_on(&scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out;
         let requests = log.lines().filter(|line| line.contains("request to"));
+
+        // Each line begins with its time in seconds.
         let times = Vec::from_iter(requests.map(|line| line.split('s').next().unwrap().trim().parse::<f64>().unwrap()));
         times.windows(2).map(|pair| pair[1] - pair[0]).fold(0.0, f64::max)
     };
-    assert!(longest_pause("") < 0.03 && longest_pause("args.burst = 10\nargs.idle = '200ms'\n") > 0.06);
+    assert!(longest_pause("") < 0.03);
+    assert!(longest_pause("args.burst = 10\nargs.idle = '200ms'\n") > 0.06);
 }
 
 #[test]
-fn a_run_without_its_trial_sends_nothing_during_the_setup() {
-    let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}")) + "args.reads = 1.0\n";
+fn a_run_without_its_smoke_test_sends_nothing_during_the_setup() {
+    let scenario = gets_and_puts() + "args.reads = 1.0\n";
     assert!(!requests(&scenario, "put").is_empty());
-    assert!(requests(&format!("trial = false\n{scenario}"), "put").is_empty());
+    assert!(requests(&format!("smoke_test = false\n{scenario}"), "put").is_empty());
 }
 
 #[test]
@@ -205,9 +238,12 @@ fn the_level_of_the_history_can_be_drawn_with_a_setting() {
     let client = format!("{STORE_CLIENT}args = ['list-append']\noperations = ['txn']\ncount = 3\n{history}");
     let scenario =
         format!("{STORE}args = ['unisolated']\n{client}\n[[workload]]\nname = 'mixed'\nargs.think = '1ms'\n");
-    let at = |level: &str| format!("settings.isolation = {{ level = '{level}' }}\n{scenario}");
-    assert_has(&on(&at("serializable"), "sweep FILE --seeds 5").expect(Exit::BugFound).out, &["not serializable"]);
-    assert_has(&on(&at("serialisable"), "check FILE").expect(Exit::BadInput).out, &["`serialisable`"]);
+    let at_level = |level: &str| format!("settings.isolation = {{ level = '{level}' }}\n{scenario}");
+    assert_has(
+        &dst_on(&at_level("serializable"), "sweep FILE --seeds 5").expect(Exit::BugFound).out,
+        &["not serializable"],
+    );
+    assert_has(&dst_on(&at_level("serialisable"), "check FILE").expect(Exit::BadInput).out, &["`serialisable`"]);
 }
 
 #[test]
@@ -215,33 +251,41 @@ fn a_client_that_restarts_writes_no_value_again() {
     let crashes = "restart = true\n[[fault]]\nevery = '50ms'\nfor = '5ms'\ndo.crash = 'client'\n";
     let scenario = lists("", "keys = 1", &format!("get = {GET}\nappend = {PUSH}")) + crashes;
     let written = requests(&(scenario + "[expect.run]\n'client.restarted' = 10"), "push");
-    assert!(written.len() > 20 && written.len() == BTreeSet::from_iter(&written).len(), "{written:?}");
+    assert!(written.len() > 20, "{written:?}");
+    assert_eq!(written.len(), BTreeSet::from_iter(&written).len(), "{written:?}");
 }
 
 #[test]
 fn a_swarm_draws_the_operations_and_restarts_the_clients() {
     let swarm = "[swarm]\ntimeout = '100ms'\ncrashes = false\nkills = false\n";
     let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}\nappend = {PUSH}")) + swarm;
-    on(&scenario, &format!("sweep FILE --seeds {:?}", seeds::sample(3, 30))).expect(Exit::Passed);
+    dst_on(&scenario, &format!("sweep FILE --seeds {:?}", seeds::sample(3, 30))).expect(Exit::Passed);
+
     seeds::find("client.restarted", 30, |seed| {
-        let run = on(&scenario, &format!("replay FILE {seed} --json")).expect(Exit::Passed).last();
+        let run = dst_on(&scenario, &format!("replay FILE {seed} --json")).expect(Exit::Passed).last();
         run["counters"]["client.restarted"].as_u64()
     });
+
     let extremes = ["args.appends = 0.0", "args.appends = 1.0", "args.reads = 0.0"];
     seeds::reach(&extremes, 20, |seed| {
-        let plan = on(&scenario, &format!("check --plan FILE --seed {seed}")).out;
+        let plan = dst_on(&scenario, &format!("check --plan FILE --seed {seed}")).out;
         extremes.into_iter().filter(move |draw| plan.contains(draw))
     });
 }
 
 #[test]
 fn http_follows_redirects_and_judges_statuses() {
-    let operations = "read.http = 'GET /get/{key}'\nwrite = { http = 'PUT /put/{key}', body = '{value}' }\n\
-                      cas = { http = 'POST /cas/{key}', body = '{old} {value}', fail = '^409' }";
+    let operations = "
+        read.http = 'GET /get/{key}'
+        write = { http = 'PUT /put/{key}', body = '{value}' }
+        cas = { http = 'POST /cas/{key}', body = '{old} {value}', fail = '^409' }
+    ";
     let client = "connect.port = 80\nhistory.model = 'register'";
     assert_passes(&lists("count = 3\nfiles.'/leader' = 'server-1'", client, operations));
+
     // Without a leader, each server has data of its own.
-    on(&lists("count = 3", client, operations), "sweep FILE --seeds 3").expect(Exit::BugFound);
+    dst_on(&lists("count = 3", client, operations), "sweep FILE --seeds 3").expect(Exit::BugFound);
+
     let error = refusal(&lists("", client, &operations.replace("/put/", "/set/")));
     assert_has(&error, &["`write` does not work", "500 Internal Server Error unknown command set"]);
 }
@@ -251,8 +295,11 @@ fn a_redirect_or_a_handshake_leads_to_the_leader() {
     let servers = "count = 3\nfiles.'/leader' = '{server-1.name}'";
     let operations = format!("get = {GET}\nput = {PUT}");
     assert_passes(&lists(servers, r"connect.redirect = '^MOVED (?<host>\S+)\n'", &operations));
+
     let handshake = r#"connect.handshake = { send = "leader\n", ok = 'LEADER (?<host>\S+)\n' }"#;
     assert_passes(&lists(servers, handshake, &operations));
+
+    // With neither, the client does not understand a follower's reply.
     assert_has(
         &refusal(&lists(servers, "connect.server = ['server-0', 'server-2']", &operations)),
         &["MOVED server-1"],
@@ -270,8 +317,9 @@ fn later_requests_use_the_groups_of_the_handshake_and_of_earlier_replies() {
     let operations = format!("get = {}\nappend = {append}", GET.replace("{key}", "{session}{key}"));
     let scenario =
         |count| lists("env.PASSWORD = 'open'", &format!("count = {count}\nkeys = 1\n{handshake}"), &operations);
+
     assert_passes(&scenario(1));
-    assert_has(&on(&scenario(1), "replay FILE 1 --kind log").out, &["request to server-0: get session-7k000"]);
+    assert_has(&dst_on(&scenario(1), "replay FILE 1 --kind log").out, &["request to server-0: get session-7k000"]);
     assert_has(&failure(&scenario(4).replace("20ms", "1ms")), &["linearizable"]);
     assert_has(&refusal(&scenario(1).replace("\"open", "\"shut")), &["in the handshake", "ERROR no password"]);
 }
@@ -288,9 +336,9 @@ fn a_command_takes_the_place_of_a_connection() {
 }
 
 #[test]
-fn a_reply_is_a_line_for_events() {
+fn a_reply_can_match_the_pattern_of_an_event() {
     let fault = "[system.events]\nempty.line = '^VALUES  END$'\n[expect.run]\n'program.empty' = 1\n";
-    assert_passes(&(lists("", "", &format!("get = {GET}\nput = {PUT}")) + fault));
+    assert_passes(&(gets_and_puts() + fault));
 }
 
 #[test]
@@ -302,6 +350,8 @@ fn a_wrong_template_is_an_error_that_shows_the_reply() {
     let mutex = |operations: &str| lists("", "history.model = 'mutex'", operations);
     let kv = |client: &str, get: &str| lists("", client, &format!("get = {get}\nput = {PUT}"));
     let twice = GET.replace("get {key}", r"get {key}\nget {key}").replace("END", "END.*END");
+
+    // Each row has one mistake, the operation at which the smoke test notices it, and a part of the error.
     for (scenario, operation, help) in [
         (register(GET, &PUT.replace("put", "set")), "write", r"found `ERROR unknown command set\n`"),
         (register(GET, &PUT.replace("OK", "STORED")), "write", r"matches `^STORED\n`, found `OK\n`"),
@@ -328,37 +378,37 @@ fn a_wrong_template_is_an_error_that_shows_the_reply() {
 #[test]
 fn the_trace_of_a_wrong_template_is_shown() {
     let scenario = lists("", "", &format!("get = {GET}\nput = {}", PUT.replace("put", "set")));
-    let trace = on(&scenario, "replay FILE 1 --kind log").expect(Exit::BadInput).out;
+    let trace = dst_on(&scenario, "replay FILE 1 --kind log").expect(Exit::BadInput).out;
     assert_has(&trace, &["request to server-0: set k000 v", "reply: ERROR unknown command set"]);
 }
 
 #[test]
 fn an_error_in_a_template_is_found_without_a_run() {
-    let with = |client: &str, put: &str| lists("", client, &format!("get = {GET}\nput = {put}"));
+    let with_put = |client: &str, put: &str| lists("", client, &format!("get = {GET}\nput = {put}"));
     for (scenario, expected) in [
-        (with("", &PUT.replace("{value}", "{valeu}")), "unknown placeholder `valeu`"),
-        (with("", &PUT.replace("{value}", "x")), "expected `{value}` in this operation"),
-        (with("", &PUT.replace("{key}", "x")), "expected `{key}` in this operation"),
-        (with("", &PUT.replace("^OK", "(")), "expected a regular expression"),
-        (with("", &PUT.replace("ok", "empty")), "`empty` has no effect here"),
-        (with("", "{ send = '{key} {value}' }"), "expected a last request with `ok`"),
-        (with("", "{ http = '/{key}/{value}' }"), "expected a method and a path"),
-        (with("", "{ ok = '{key} {value}' }"), "expected `run`, `send`, `http` or `call`"),
-        (with("", "[['echo', '{key} {value}']]"), "expected a request, found a list"),
-        (with("", "{ run = ['no-such-client', '{key} {value}'] }"), "no-such-client"),
-        (with("history.model = 'set'", PUT), "the model set has no operation `get`"),
-        (with("history.model = 'bank'", PUT), "does not support this model"),
-        (with("history.initial = 'x'", PUT), "`history.initial` has no effect here"),
-        (with("value_bytes = 4", PUT), "value_bytes"),
-        (with("connect.redirect = 'MOVED'", PUT), "expected a group `host`"),
-        (with("", PUT).replace("connect.port = 7000", ""), "`send` needs a connection"),
-        (with("", &format!("{PUT}\nwatch = {{ send = 'watch', ok = '.' }}")), "need a client program"),
-        (with("custom = ['scan']", PUT), "`custom` has no effect here"),
-        (with("keys = 2", PUT) + "args.writes_per_key = 4\n", "`writes_per_key` has no effect here"),
-        (with("history.level = '{levle}'", PUT), "unknown placeholder `levle`"),
+        (with_put("", &PUT.replace("{value}", "{valeu}")), "unknown placeholder `valeu`"),
+        (with_put("", &PUT.replace("{value}", "x")), "expected `{value}` in this operation"),
+        (with_put("", &PUT.replace("{key}", "x")), "expected `{key}` in this operation"),
+        (with_put("", &PUT.replace("^OK", "(")), "expected a regular expression"),
+        (with_put("", &PUT.replace("ok", "empty")), "`empty` has no effect here"),
+        (with_put("", "{ send = '{key} {value}' }"), "expected a last request with `ok`"),
+        (with_put("", "{ http = '/{key}/{value}' }"), "expected a method and a path"),
+        (with_put("", "{ ok = '{key} {value}' }"), "expected `run`, `send`, `http` or `call`"),
+        (with_put("", "[['echo', '{key} {value}']]"), "expected a request, found a list"),
+        (with_put("", "{ run = ['no-such-client', '{key} {value}'] }"), "no-such-client"),
+        (with_put("history.model = 'set'", PUT), "the model set has no operation `get`"),
+        (with_put("history.model = 'bank'", PUT), "does not support this model"),
+        (with_put("history.initial = 'x'", PUT), "`history.initial` has no effect here"),
+        (with_put("value_bytes = 4", PUT), "value_bytes"),
+        (with_put("connect.redirect = 'MOVED'", PUT), "expected a group `host`"),
+        (with_put("", PUT).replace("connect.port = 7000", ""), "`send` needs a connection"),
+        (with_put("", &format!("{PUT}\nwatch = {{ send = 'watch', ok = '.' }}")), "need a client program"),
+        (with_put("custom = ['scan']", PUT), "`custom` has no effect here"),
+        (with_put("keys = 2", PUT) + "args.writes_per_key = 4\n", "`writes_per_key` has no effect here"),
+        (with_put("history.level = '{levle}'", PUT), "unknown placeholder `levle`"),
         (lists("", "", &format!("put = {PUT}")), "expected the operation `get`"),
         (lists("", "history.model = 'counter'", &format!("read = {GET}\nadd = {PUSH}")), "expected a group `value`"),
     ] {
-        assert_has(&on(&scenario, "check FILE").expect(Exit::BadInput).out, &[expected, "1 error in 1"]);
+        assert_has(&dst_on(&scenario, "check FILE").expect(Exit::BadInput).out, &[expected, "1 error in 1"]);
     }
 }

@@ -7,7 +7,7 @@ use std::fs;
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::on;
+use super::programs::dst_on;
 use super::{Ended, dst};
 
 const STORE: &str = concat!(
@@ -22,8 +22,9 @@ operations.put = { send = "put {key} {value}\n", ok = '^OK\n' }
 "#
 );
 
+/// Replays the store with one rule. `when` has the keys of its trigger, and `fault` its other keys.
 fn replay(when: &str, fault: &str, options: &str) -> Ended {
-    on(&format!("{STORE}[[fault]]\nwhen = {{ {when} }}\n{fault}\n"), &format!("replay FILE 1 {options}"))
+    dst_on(&format!("{STORE}[[fault]]\nwhen = {{ {when} }}\n{fault}\n"), &format!("replay FILE 1 {options}"))
 }
 
 /// The last system call of the server before a fault has killed it.
@@ -39,9 +40,12 @@ const KILL: &str = "for = '1ms'\ndo.kill = 'self'";
 fn a_fault_comes_before_or_after_a_system_call_on_a_path() {
     assert_has(&last_call("syscall_entry = 'rename', where.path = '/data'", KILL), &["close("]);
     assert_has(&last_call("syscall_exit = 'rename', where.path = '*.new'", KILL), &["rename(", "= 0"]);
+
     // The path is that of the descriptor, and `open` stands for `openat` too.
     assert_has(&last_call("syscall_entry = 'write', where.path = '/data.new'", KILL), &["openat(", "data.new"]);
     assert_has(&last_call("syscall_exit = 'open', where.path = '/data.*'", KILL), &["openat(", "data.new"]);
+
+    // A process that is killed at the entry of a call does not perform it.
     let signal = "do.kill_process = { nodes = 'self' }";
     let trace = replay("syscall_entry = 'rename'", signal, "--kind syscall --kind fault").out;
     let (_, after) = trace.split_once("kill_process server-0\n").expect(&trace);
@@ -60,47 +64,65 @@ fn a_function_of_the_executable_or_of_a_library_is_a_failpoint() {
     assert_has(&error, &["unknown function `Session::execute`", "`store::data::Session::execute`"]);
 }
 
+/// How often the trigger with this `nth` has matched, according to the report of a run in which it never fired.
+/// The report says, for example, `that was only match 3 of 9999`.
+fn match_count(report: &str, nth: usize) -> u32 {
+    let Some((before, _)) = report.split_once(&format!(" of {nth}\n")) else { return 0 };
+    before.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
 #[test]
 fn a_prefix_matches_the_first_call_of_each_function_in_the_run() {
     let matches = |when: &str, faults: &str| {
         let out = replay(&format!("{when}, nth = 9999"), &format!("{KILL}\n{faults}"), "").expect(Exit::Passed).out;
-        let count = out.split_once("that was only match ").map(|(_, rest)| rest.split(' ').next().unwrap().parse());
-        count.map_or(0, Result::<u32, _>::unwrap)
+        match_count(&out, 9999)
     };
     let prefix = "function = 'store::data::Session::exe*'";
     let restart = "[[fault]]\nat = '50ms'\nfor = '1ms'\ndo.kill = 'server'";
-    // The trial has entered it during the setup, and a restart does not make it new again.
+
+    // A full name matches each call. The prefix matches none, even after a restart, because the client's smoke test has
+    // already made the first call during the setup.
     assert!(matches("function = 'store::data::Session::execute'", "") > 1);
     assert_eq!([matches(prefix, ""), matches(prefix, restart)], [0, 0]);
-    let without_trial = |fault: &str| format!("trial = false\n{STORE}[[fault]]\nwhen = {{ {prefix} }}\n{fault}\n");
-    let out = on(&without_trial(&format!("times = 9\n{KILL}")), "replay FILE 1 --json").expect(Exit::Passed).last();
+
+    // Without the smoke test, it matches exactly once.
+    let without_smoke_test =
+        |fault: &str| format!("smoke_test = false\n{STORE}[[fault]]\nwhen = {{ {prefix} }}\n{fault}\n");
+    let out =
+        dst_on(&without_smoke_test(&format!("times = 9\n{KILL}")), "replay FILE 1 --json").expect(Exit::Passed).last();
     assert_eq!(out["counters"]["kill"], 1);
+
     let error = replay("function = 'store::dtaa::*'", KILL, "").expect(Exit::BadInput).err;
     assert_has(&error, &["unknown function `store::dtaa::*`"]);
 }
 
 #[test]
 fn a_preemption_holds_one_thread_while_the_others_go_on() {
+    // Returns the number of client events during a fault of 150 ms, and whether the trace shows a preemption.
     let operations_during = |fault: &str| {
         let scenario = STORE.replace("count = 1", "count = 4");
         let scenario = format!("{scenario}[[fault]]\n{fault}\nfor = '150ms'\n");
-        let trace = on(&scenario, "replay FILE 1 --kind op --kind fault --kind preempt").expect(Exit::Passed).out;
+        let trace = dst_on(&scenario, "replay FILE 1 --kind op --kind fault --kind preempt").expect(Exit::Passed).out;
         let during = trace.split(" fault ").nth(1).expect(&trace);
         (during.matches(" op ").count(), trace.contains("was preempted for 150ms"))
     };
+
     // The server has a thread for each connection, which holds no lock when it replies.
     let at_reply = "when = { syscall_entry = 'sendto', node = 'server' }";
     let (paused, _) = operations_during(&format!("{at_reply}\ndo.pause = 'self'"));
     let (preempted, is_traced) = operations_during(&format!("{at_reply}\ndo.preempt = 'self'"));
     assert!(paused <= 4 && preempted > 20 && is_traced, "{paused} {preempted}");
+
     // Without a trigger, it takes the next thread that completes a system call.
-    let out = on(&format!("{STORE}[[fault]]\nat = '0s'\nfor = '90ms'\ndo.preempt = 'server'"), "replay FILE 1 --json");
+    let out =
+        dst_on(&format!("{STORE}[[fault]]\nat = '0s'\nfor = '90ms'\ndo.preempt = 'server'"), "replay FILE 1 --json");
     assert_eq!(out.expect(Exit::Passed).last()["counters"]["cpu.preempted"], 1);
 }
 
 #[test]
 fn on_a_connection_a_write_can_be_delayed_but_not_dropped() {
-    // The trace line of an operation begins with its time in seconds.
+    // The duration of the slowest operation. The only client has one line for each invocation and one for each
+    // completion, which begin with their time in seconds.
     let slowest_ms = |when: &str, fault: &str| {
         let trace = replay(when, fault, "--kind op").expect(Exit::Passed).out;
         let lines = trace.lines().filter(|line| line.contains(" op "));
@@ -136,7 +158,7 @@ fn a_frozen_run_is_the_same_with_or_without_its_breakpoints() {
             replay(when, fault, &format!("--json --freeze --keep {}", frozen.display())).expect(Exit::Passed).last();
         let again = dst(&format!("replay {} --json", frozen.display())).expect(Exit::Passed).last();
         assert!(fs::read_to_string(&frozen).unwrap().contains("\nat = "), "{when}");
-        assert!(original["world"].is_string() && original["world"] == again["world"], "{when}");
+        assert!(original["world_digest"].is_string() && original["world_digest"] == again["world_digest"], "{when}");
     }
 }
 
@@ -147,18 +169,14 @@ fn go_functions_are_found_in_a_stripped_file_and_entered_once_for_each_call() {
     let subject = directory.path().join("subject");
     let mut build = std::process::Command::new("go");
     build.args(["build", "-buildvcs=false", "-ldflags", "-s -w", "-o"]).arg(&subject).env("CGO_ENABLED", "0");
-    assert!(
-        build
-            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim/testing/programs/go"))
-            .status()
-            .unwrap()
-            .success()
-    );
+    build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim/testing/programs/go"));
+    assert!(build.status().unwrap().success());
+
     // Three goroutines make 50 requests each. Their stacks begin small, so they grow at the entries of functions.
     let fault = "[[fault]]\nwhen = { function = 'http.(*Client).do', nth = 1000 }\ndo.crash = 'self'";
     let scenario =
         format!("[system.roles.client]\ncount = 1\ncommand = '{}'\nargs = ['web']\n{fault}", subject.display());
-    assert_has(&on(&scenario, "replay FILE 1").out, &["that was only match 150 of 1000"]);
+    assert_has(&dst_on(&scenario, "replay FILE 1").out, &["that was only match 150 of 1000"]);
 }
 
 /// A program that makes a link `/data` to `/real`, and then changes the file `log` in it in many ways, once each.
@@ -173,17 +191,31 @@ const SPELLINGS: &str = r#"
     #include <sys/uio.h>
     #include <unistd.h>
     int main() {
-        mkdir("/real", 0777), mkdir("/real/sub", 0777), symlink("real", "/data"), symlink("/real/sub", "/deep");
-        int plain = open("/data/log", O_RDWR | O_CREAT, 0666), directory = open("/deep", O_RDONLY);
+        mkdir("/real", 0777);
+        mkdir("/real/sub", 0777);
+        symlink("real", "/data");
+        symlink("/real/sub", "/deep");
+
+        int plain = open("/data/log", O_RDWR | O_CREAT, 0666);
+        int directory = open("/deep", O_RDONLY);
         long how[3] = {O_RDWR | O_DSYNC};
         int synced = syscall(SYS_openat2, directory, "..//log", how, sizeof how);
         int other = open("/deep/../other", O_RDWR | O_CREAT, 0666);
         open("/proc/self/fd/3", O_RDONLY);
+
         struct iovec byte = {"x", 1};
-        write(plain, "x", 1), pwrite(synced, "x", 1, 0), pwritev2(plain, &byte, 1, 0, RWF_DSYNC);
+        write(plain, "x", 1);
+        pwrite(synced, "x", 1, 0);
+        pwritev2(plain, &byte, 1, 0, RWF_DSYNC);
         sendfile(other, plain, &(off_t){0}, 1);
-        msync(mmap(0, 1, PROT_WRITE, MAP_SHARED, plain, 0), 1, MS_SYNC), fdatasync(other), sync();
-        link("/real/log", "/hard"), rename("/real/log", "/real/old"), write(plain, "x", 1), unlink("/data");
+        msync(mmap(0, 1, PROT_WRITE, MAP_SHARED, plain, 0), 1, MS_SYNC);
+        fdatasync(other);
+        sync();
+
+        link("/real/log", "/hard");
+        rename("/real/log", "/real/old");
+        write(plain, "x", 1);
+        unlink("/data");
     }"#;
 
 #[test]
@@ -193,6 +225,8 @@ fn a_trigger_matches_every_spelling_of_its_call_and_its_path() {
     let program = directory.path().join("spellings");
     fs::write(&source, SPELLINGS).unwrap();
     assert!(std::process::Command::new("cc").arg("-w").arg("-o").args([&program, &source]).status().unwrap().success());
+
+    // Each row has the call and the path of a trigger, and the number of its matches.
     let expected = [
         ("openat", "/real/log", 3),
         ("open", "/deep/..//log", 3),
@@ -206,15 +240,16 @@ fn a_trigger_matches_every_spelling_of_its_call_and_its_path() {
         ("unlink", "/real", 0),
         ("open", "/other", 0),
     ];
+
+    // One run counts them all. Each trigger has its own `nth`, which it never reaches.
     let mut scenario = format!("[system.roles.client]\ncount = 1\ncommand = '{}'\n", program.display());
     for (index, (call, path, _)) in expected.iter().enumerate() {
         let when = format!("syscall_exit = '{call}', where.path = '{path}', nth = {}", 100 + index);
         scenario += &format!("[[fault]]\nwhen = {{ {when} }}\ndo.crash = 'self'\n");
     }
-    let out = on(&scenario, "replay FILE 1").out;
+
+    let out = dst_on(&scenario, "replay FILE 1").out;
     for (index, (call, path, count)) in expected.iter().enumerate() {
-        let matched = out.split_once(&format!(" of {}\n", 100 + index));
-        let found = matched.map_or(0, |(before, _)| before.rsplit(' ').next().unwrap().parse().unwrap());
-        assert_eq!(found, *count, "{call} {path}\n{out}");
+        assert_eq!(match_count(&out, 100 + index), *count, "{call} {path}\n{out}");
     }
 }

@@ -7,7 +7,7 @@ use seedbed_tools::{Console, Exit};
 use super::{assert_has, dst, system};
 
 #[test]
-fn help_teaches_by_example() {
+fn help_shows_examples() {
     for (line, example) in [
         ("--help", "cargo dst sweep "),
         ("list --help", "cargo dst list --json | jq"),
@@ -39,7 +39,7 @@ fn shells_complete_the_names_of_systems_and_of_their_bugs() {
 }
 
 #[test]
-fn what_is_no_command_is_bad_input() {
+fn an_invalid_command_line_is_bad_input() {
     for (line, says) in [
         ("", "Usage"),
         ("swep", "'sweep'"),
@@ -67,7 +67,7 @@ fn what_is_no_command_is_bad_input() {
 }
 
 #[test]
-fn files_that_are_not_there_are_bad_input() {
+fn missing_files_are_bad_input() {
     for (line, says) in [
         ("sweep tests/nowhere", "no such scenario or directory: `tests/nowhere`"),
         ("sweep src", "no scenarios in the directory `src`"),
@@ -99,7 +99,7 @@ fn an_unknown_planted_bug_is_bad_input() {
 }
 
 #[test]
-fn all_that_is_wrong_with_scenarios_is_said_before_anything_runs() {
+fn all_errors_in_scenarios_are_reported_before_any_run() {
     let files = "tests/others/unknown-system.toml tests/others/unknown-target.toml";
     let ended = dst(&format!("sweep tests/scenarios {files} --seeds 1")).expect(Exit::BadInput);
     assert_eq!(ended.out, "");
@@ -108,7 +108,7 @@ fn all_that_is_wrong_with_scenarios_is_said_before_anything_runs() {
 }
 
 #[test]
-fn a_panic_outside_of_runs_is_the_harness_failing() {
+fn a_panic_outside_of_runs_is_a_harness_error() {
     let ended = dst("sweep tests/others/panics.toml --seeds 1").expect(Exit::HarnessFailed);
     assert!(ended.err.contains("harness error: a panic occurred outside of any run"), "{}", ended.err);
 }

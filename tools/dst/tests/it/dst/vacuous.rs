@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::assert_has;
 use super::dst;
-use super::programs::{CACHE, REDIS, failure, on, start_error};
+use super::programs::{CACHE, REDIS, dst_on, failure, start_error};
 
 /// A server with a flaw, and the client that only connects.
 fn flawed(flaw: &str, keys: &str) -> String {
@@ -42,7 +42,7 @@ fn an_occasional_run_that_tested_nothing_is_reported_and_is_no_bug() {
 #[test]
 fn a_server_that_rejects_every_write_does_not_pass() {
     let scenario = format!("{CACHE}env.REPLICA = 'yes'\n{REDIS}");
-    let error = on(&scenario, "sweep FILE --seeds 3").expect(Exit::BadInput).err;
+    let error = dst_on(&scenario, "sweep FILE --seeds 3").expect(Exit::BadInput).err;
     assert_has(&error, &["`put` does not work", "-READONLY"]);
 }
 
@@ -58,7 +58,7 @@ fn a_client_whose_writing_transactions_all_fail_does_not_pass() {
 
 #[test]
 fn a_listening_socket_is_not_a_server() {
-    on(&flawed("none", "ready.port = 80"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&flawed("none", "ready.port = 80"), "replay FILE 1").expect(Exit::Passed);
     let deaf = "server-0 listens on port 80, but does not call accept";
     assert_has(&start_error(&flawed("never-accepts", "ready.port = 80")), &["program:not-ready", deaf]);
     assert_has(&failure(&flawed("never-accepts", "")), &["liveness:final", deaf]);
@@ -66,13 +66,13 @@ fn a_listening_socket_is_not_a_server() {
 
 #[test]
 fn a_server_that_defers_accept_is_ready() {
-    on(&flawed("defers-accept", "ready.port = 80"), "replay FILE 1").expect(Exit::Passed);
+    dst_on(&flawed("defers-accept", "ready.port = 80"), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]
 fn a_known_exit_before_the_first_operation_does_not_pass() {
     let scenario = flawed("exits-always", "ready.port = 80") + "[expect]\nknown = ['program:subject:exit-1']";
-    let known = on(&scenario, "sweep FILE --seeds 3").expect(Exit::Inconclusive).out;
+    let known = dst_on(&scenario, "sweep FILE --seeds 3").expect(Exit::Inconclusive).out;
     assert_has(&known, &["3 of 3 runs tested nothing", "program:subject:exit-1"]);
 }
 
@@ -87,7 +87,7 @@ fn an_invariant_sees_output_that_a_pipe_or_a_missing_line_break_would_hold_back(
 #[test]
 fn a_server_that_keeps_exiting_in_the_setup_is_restarted_slowly() {
     let scenario = flawed("exits-always", "restart_on_exit = true\nready.line = 'never'");
-    let trace = on(&scenario, "replay FILE 1 --kind log").out;
+    let trace = dst_on(&scenario, "replay FILE 1 --kind log").out;
     assert!((6..22).contains(&trace.matches("stderr: cannot read the log").count()), "{trace}");
 }
 
@@ -95,10 +95,10 @@ fn a_server_that_keeps_exiting_in_the_setup_is_restarted_slowly() {
 fn a_restart_after_an_exit_hides_neither_a_panic_nor_a_server_that_stays_down() {
     let supervised = |flaw| flawed(flaw, "restart_on_exit = true");
     assert_has(&start_error(&flawed("exits-once", "")), &["program:subject:exit-1"]);
-    let run = on(&supervised("exits-once"), "replay FILE 1 --json").expect(Exit::Passed).last();
+    let run = dst_on(&supervised("exits-once"), "replay FILE 1 --json").expect(Exit::Passed).last();
     assert_eq!(run["counters"]["exit.restarted"], 1);
     assert_has(&start_error(&supervised("panics-once")), &["program:subject:panic:"]);
     assert_has(&start_error(&supervised("aborts-once")), &["program:subject:SIGABRT"]);
-    let short = on(&supervised("exits-always"), "replay FILE 1").expect(Exit::BugFound).out;
+    let short = dst_on(&supervised("exits-always"), "replay FILE 1").expect(Exit::BugFound).out;
     assert_has(&short, &["FAIL liveness:final", "exited with code 1", "cannot read the log"]);
 }

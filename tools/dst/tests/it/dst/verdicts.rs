@@ -1,4 +1,8 @@
-//! The planted bugs of the built-in client. `tools/dst/tests/verdicts/README.md` describes the two lists.
+//! Tests the verdicts of the built-in client on a server that misbehaves on request, by *quirks*.
+//!
+//! Each row of `defects.toml` describes a broken server that must not pass, and each row of `oddities.toml` an unusual
+//! but correct one that must. A row becomes one scenario for each of its protocols and models. Both files are in
+//! `tools/dst/tests/verdicts`, whose README explains how to add a row.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -57,18 +61,33 @@ const WITH_REVISIONS: [(&str, &[(&str, &str)]); 4] = [
     ("kv-subscription", &[("get", "look"), ("put", "assign"), ("delete", "erase"), ("watch", "subscribe")]),
 ];
 
+/// The list to which a row belongs.
+#[derive(Clone, Copy)]
+enum List {
+    Defects,
+    Oddities,
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Row {
     quirks: Vec<String>,
+    /// When the quirks begin: `start`, `restart`, or a number of milliseconds.
     from: Option<String>,
+    /// A quirk acts on one of this many occasions.
     every: Option<i64>,
     protocols: Option<Vec<String>>,
+    /// A list of names, or the string `all`.
     models: Option<Value>,
+    /// Whether the servers are killed once.
     restart: Option<bool>,
+    /// The number of seeds within which a bug must be found.
     seeds: Option<u64>,
+    /// Keys that replace those of the generated scenario.
     scenario: Table,
+    /// The beginning of the expected signature.
     expect: Option<String>,
+    /// A text that the output of the sweep must contain.
     says: Option<String>,
 }
 
@@ -91,6 +110,7 @@ fn table(json: serde_json::Value) -> Table {
     Table::try_from(json).unwrap()
 }
 
+/// The role of the client for a protocol and a model.
 fn client(protocol: &str, model: &str) -> serde_json::Value {
     static TEMPLATES: LazyLock<BTreeMap<String, Table>> = LazyLock::new(|| read("templates.toml"));
     let (_, operations) = MODELS.iter().chain(&WITH_REVISIONS).find(|(name, _)| *name == model).expect(model);
@@ -99,11 +119,14 @@ fn client(protocol: &str, model: &str) -> serde_json::Value {
         None if model == "list-append" => json!({ "model": model }),
         None => json!({ "model": model.split('-').next() }),
     };
+
+    // Templates cannot express transactions.
     if protocol == "program" || model == "list-append" {
         return client_program(model, operations, history);
     }
     let templates = &TEMPLATES[protocol];
-    let operations: Table = operations.iter().map(|(name, it)| ((*name).to_owned(), templates[*it].clone())).collect();
+    let operations: Table =
+        operations.iter().map(|(name, request)| ((*name).to_owned(), templates[*request].clone())).collect();
     json!({ "connect": templates["connect"], "operations": operations, "history": history })
 }
 
@@ -132,87 +155,113 @@ impl Row {
     fn scenario(&self, protocol: &str, model: &str) -> Table {
         let from = self.from.as_deref().unwrap_or("start");
         let mut scenario: Table = BASE.parse().unwrap();
-        merge(
-            &mut scenario,
-            table(json!({ "system": { "roles": { "client": client(protocol, model), "server": {} } } })),
-        );
+        let roles = json!({ "client": client(protocol, model), "server": {} });
+        merge(&mut scenario, table(json!({ "system": { "roles": roles } })));
         if self.restart.unwrap_or(from == "restart") {
             merge(&mut scenario, RESTART.parse().unwrap());
         }
         merge(&mut scenario, self.scenario.clone());
-        // Every role but the client runs the server.
+
+        // Every role but the client runs the server, and the keys that the row gives it take precedence.
         let mut server = STORE.parse::<Table>().unwrap()["system"]["roles"]["server"].as_table().unwrap().clone();
         let env = json!({ "FROM": from, "EVERY": self.every.unwrap_or(1) });
         merge(&mut server, table(json!({ "args": self.quirks, "env": env })));
         let roles = scenario["system"]["roles"].as_table_mut().unwrap();
         for (_, role) in roles.iter_mut().filter(|(name, _)| *name != "client") {
-            let given = std::mem::replace(role.as_table_mut().unwrap(), server.clone());
-            merge(role.as_table_mut().unwrap(), given);
+            let mut merged = server.clone();
+            merge(&mut merged, role.as_table().unwrap().clone());
+            *role = Value::Table(merged);
         }
         scenario
     }
 
+    fn expected_exit(&self, list: List) -> Exit {
+        match (list, &self.expect) {
+            (List::Oddities, _) => Exit::Passed,
+            (List::Defects, Some(signature)) if signature.starts_with("unknown:") => Exit::Inconclusive,
+            (List::Defects, Some(_)) => Exit::BugFound,
+            (List::Defects, None) => Exit::BadInput,
+        }
+    }
+
     /// Runs a scenario of this row. An error says what is wrong with the verdict.
-    fn check(&self, scenario: &Table, is_defect: bool) -> Result<(), String> {
+    fn check(&self, scenario: &Table, list: List) -> Result<(), String> {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("row.toml");
         fs::write(&path, scenario.to_string()).unwrap();
+
         let count = self.seeds.unwrap_or(3);
-        match self.expect.as_ref().filter(|signature| is_defect && !signature.starts_with("unknown:")) {
-            // One run proves that a bug is found. A sweep makes it three times, and is needed only for its screen.
-            Some(bug) if self.says.is_none() && (0..count).any(|seed| self.finds(bug, &path, seed)) => Ok(()),
-            Some(_) => self.check_sweep(&path, is_defect, 0..count),
-            None => self.check_sweep(&path, is_defect, seeds::sample(1, count)),
+        let expected = self.expected_exit(list);
+        if expected != Exit::BugFound {
+            return self.check_sweep(&path, expected, seeds::sample(1, count));
         }
+
+        // One run proves that a bug is found. A sweep makes that run three times, so it is used only for its output.
+        if self.says.is_none() && (0..count).any(|seed| self.finds_bug(&path, seed)) {
+            return Ok(());
+        }
+        self.check_sweep(&path, expected, 0..count)
     }
 
-    /// Whether a run fails with a signature that begins with `bug`.
-    fn finds(&self, bug: &str, path: &Path, seed: u64) -> bool {
+    /// Whether the run with this seed has the expected failure.
+    fn finds_bug(&self, path: &Path, seed: u64) -> bool {
         let ended = dst(&format!("replay {} {seed} --json", path.display()));
-        ended.exit == Exit::BugFound && {
-            let run = ended.last();
-            let signature = run["signature"].as_str().unwrap();
-            if ["watch:", "version:", "replicas:", "restart:"].iter().any(|check| signature.starts_with(check)) {
-                assert_has(&check_export(path, seed, "history.edn").expect(Exit::BugFound).out, &[signature]);
-            }
-            signature.starts_with(bug) && self.has_acted(&run["counters"])
+        if ended.exit != Exit::BugFound {
+            return false;
         }
+        let run = ended.last();
+
+        // These checks need more than the operations, and an exported history must contain that too.
+        let signature = run["signature"].as_str().unwrap();
+        if ["watch:", "version:", "replicas:", "restart:"].iter().any(|check| signature.starts_with(check)) {
+            assert_has(&check_export(path, seed, "history.edn").expect(Exit::BugFound).out, &[signature]);
+        }
+        self.is_expected(&run) && self.quirk_has_acted(&run["counters"])
     }
 
-    fn has_acted(&self, counters: &serde_json::Value) -> bool {
+    fn is_expected(&self, failure: &serde_json::Value) -> bool {
+        let signature = failure["signature"].as_str().unwrap();
+        self.expect.as_ref().is_some_and(|expected| signature.starts_with(expected))
+    }
+
+    /// Whether the server has reported a quirk, if the row has any. Otherwise the verdict would prove nothing.
+    fn quirk_has_acted(&self, counters: &serde_json::Value) -> bool {
         self.quirks.is_empty() || !counters["program.quirk"].is_null()
     }
 
-    fn check_sweep(&self, path: &Path, is_defect: bool, seeds: Range<u64>) -> Result<(), String> {
+    fn check_sweep(&self, path: &Path, expected: Exit, seeds: Range<u64>) -> Result<(), String> {
         let sweep = format!("sweep {} --seeds {seeds:?} --jobs 1", path.display());
         let ended = dst(&format!("{sweep} --json"));
-        let expected = match &self.expect {
-            _ if !is_defect => Exit::Passed,
-            Some(signature) if signature.starts_with("unknown:") => Exit::Inconclusive,
-            Some(_) => Exit::BugFound,
-            None => Exit::BadInput,
-        };
+
+        // The output without `--json` costs another sweep, so it is made only when it is needed.
         let screen = || {
             let Ended { out, err, .. } = dst(&sweep);
             out + &err
         };
-        let wrong = |what: String| Err(format!("{what}\n{}", screen()));
         if ended.exit != expected {
-            return wrong(format!("expected {expected:?}, found {:?}", ended.exit));
+            return Err(format!("expected {expected:?}, found {:?}\n{}", ended.exit, screen()));
         }
-        if let Some(text) = self.says.as_ref().filter(|text| !ended.err.contains(*text) && !screen().contains(*text)) {
-            return wrong(format!("expected the text `{text}`"));
+        if let Some(text) = &self.says
+            && !ended.err.contains(text)
+            && !screen().contains(text)
+        {
+            return Err(format!("expected the text `{text}`\n{}", screen()));
         }
         if expected == Exit::BadInput {
             return Ok(());
         }
+
         let summary = ended.last();
-        let mut signatures = summary["failures"].as_array().unwrap().iter().map(|it| it["signature"].as_str().unwrap());
-        match &self.expect {
-            Some(expected) if !signatures.any(|it| it.starts_with(expected)) => wrong(format!("expected {expected}")),
-            _ if !self.has_acted(&summary["counters"]) => wrong("no quirk has acted".to_owned()),
-            _ => Ok(()),
+        let failures = summary["failures"].as_array().unwrap();
+        if let Some(signature) = &self.expect
+            && !failures.iter().any(|failure| self.is_expected(failure))
+        {
+            return Err(format!("expected {signature}\n{}", screen()));
         }
+        if !self.quirk_has_acted(&summary["counters"]) {
+            return Err(format!("no quirk has acted\n{}", screen()));
+        }
+        Ok(())
     }
 }
 
@@ -237,21 +286,29 @@ fn an_exported_history_has_the_verdict_of_its_run() {
     }
 }
 
+/// One combination of a row with a protocol and a model.
+struct Case<'a> {
+    name: &'a str,
+    row: &'a Row,
+    protocol: String,
+    model: &'a str,
+}
+
 /// Checks the rows of a list, so that one run of the test shows all that are wrong.
-fn check_list(file: &str, is_defect: bool) {
+fn check_list(file: &str, list: List) {
     let wanted = env::var("ROW").unwrap_or_default();
     let rows: BTreeMap<String, Row> = read(file);
     let mut cases = Vec::new();
     for (name, row) in rows.iter().filter(|(name, _)| name.contains(&wanted)) {
         for protocol in row.protocols.clone().unwrap_or(["redis", "lines", "http"].map(str::to_owned).into()) {
-            cases.extend(row.models().into_iter().map(|model| (name, row, protocol.clone(), model)));
+            cases.extend(row.models().into_iter().map(|model| Case { name, row, protocol: protocol.clone(), model }));
         }
     }
 
     let mut wrong = Vec::new();
     // The stride has no factor in common with the numbers of protocols and models, so the sample varies both.
-    for (name, row, protocol, model) in seeds::rows(cases, 13) {
-        if let Err(why) = row.check(&row.scenario(&protocol, model), is_defect) {
+    for Case { name, row, protocol, model } in seeds::rows(cases, 13) {
+        if let Err(why) = row.check(&row.scenario(&protocol, model), list) {
             println!("--- {name}, {protocol}, {model}: {why}");
             wrong.push(format!("{name} ({protocol}, {model})"));
         }
@@ -261,10 +318,10 @@ fn check_list(file: &str, is_defect: bool) {
 
 #[test]
 fn the_defect_is_noticed_in_each_row() {
-    check_list("defects.toml", true);
+    check_list("defects.toml", List::Defects);
 }
 
 #[test]
 fn the_oddity_passes_in_each_row() {
-    check_list("oddities.toml", false);
+    check_list("oddities.toml", List::Oddities);
 }

@@ -9,7 +9,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use super::{Ended, Sweep, children, dst, launch, program, scenarios};
+use super::{BAD_INPUT, BUG_FOUND, Ended, HARNESS_FAILED, PASSED, Running, children, dst, launch, program, scenarios};
 
 const SLURM: &str = "sweep a.toml --seeds 12 --on slurm --tasks 3 --results results";
 const KUBERNETES: &str = "sweep a.toml --seeds 12 --on kubernetes --image dst:1 --tasks 3 --results results";
@@ -24,7 +24,7 @@ fn directory() -> TempDir {
 }
 
 /// Starts `dst` with these clients, each a name and a script.
-pub(super) fn with(directory: &TempDir, line: &str, clients: &[(&str, &str)]) -> Sweep {
+pub(super) fn with(directory: &TempDir, line: &str, clients: &[(&str, &str)]) -> Running {
     let bin = tempfile::tempdir_in(directory).unwrap().keep();
     for (name, script) in clients {
         // Another thread's child could inherit a file that this process writes, which then could not be executed.
@@ -53,14 +53,14 @@ pub(super) fn says_once(ended: &Ended, text: &str) {
 }
 
 #[test]
-fn the_job_files() {
+fn the_printed_job_files_match_their_snapshots() {
     for (name, flags) in [
         ("slurm", r"--on slurm --tasks 2500 --for 1h --jobs 4 -- --partition batch --comment=it's\"),
         ("kubernetes", "--on kubernetes --image dst:1 --tasks 200 --for 1h --jobs 4 --volume dst/nightly"),
         ("kubernetes_with_a_path", "--on kubernetes --image dst:1 --tasks 2 --seeds 2"),
     ] {
         let directory = directory();
-        let ended = dst(&directory, &format!("sweep a.toml --results results --print {flags}")).end().expect(0);
+        let ended = dst(&directory, &format!("sweep a.toml --results results --print {flags}")).end().expect(PASSED);
         let sweep = sweep_directory(&directory);
         let place = directory.path().canonicalize().unwrap();
         let file = ended.out.replace(sweep.file_name().unwrap().to_str().unwrap(), "NAME");
@@ -81,7 +81,10 @@ fn bad_flags_write_nothing() {
         ("--on slurm --tasks 2 --print --json", "cannot be used with"),
         ("--tasks 2", "required arguments were not provided"),
     ] {
-        says_once(&dst(&directory, &format!("sweep . --seeds 12 --results results {flags}")).end().expect(2), error);
+        says_once(
+            &dst(&directory, &format!("sweep . --seeds 12 --results results {flags}")).end().expect(BAD_INPUT),
+            error,
+        );
         assert!(!directory.path().join("results").exists());
     }
 }
@@ -90,9 +93,9 @@ fn bad_flags_write_nothing() {
 fn a_missing_client_and_a_refused_job_are_one_error() {
     for (line, client) in [(SLURM, "sbatch"), (KUBERNETES, "kubectl")] {
         let directory = directory();
-        let missing = with(&directory, line, &[]).end().expect(2);
+        let missing = with(&directory, line, &[]).end().expect(BAD_INPUT);
         assert_eq!(missing.err[0], format!("error: expected the program `{client}` in PATH, found none"));
-        let refused = with(&directory, line, &[(client, "echo over quota >&2; exit 1")]).end().expect(2);
+        let refused = with(&directory, line, &[(client, "echo over quota >&2; exit 1")]).end().expect(BAD_INPUT);
         says_once(&refused, "over quota");
         assert_eq!((missing.err.len(), refused.err.len()), (2, 2));
     }
@@ -103,7 +106,7 @@ fn a_refused_array_cancels_the_earlier_ones() {
     let directory = directory();
     let sbatch = r#"echo "$2 $4" >>submitted; [ "$4" != 2000 ] && echo "1$4;far""#;
     let line = "sweep a.toml --on slurm --tasks 2500 --results results";
-    with(&directory, line, &[("sbatch", sbatch), ("scancel", r#"echo "$@" >cancelled"#)]).end().expect(2);
+    with(&directory, line, &[("sbatch", sbatch), ("scancel", r#"echo "$@" >cancelled"#)]).end().expect(BAD_INPUT);
     assert_eq!(read(&directory, "submitted"), "--array=0-999 0\n--array=0-999 1000\n--array=0-499 2000\n");
     assert_eq!(read(&directory, "cancelled"), "--clusters=far 10 11000\n");
 }
@@ -112,16 +115,16 @@ fn a_refused_array_cancels_the_earlier_ones() {
 fn the_same_command_submits_the_shards_that_have_not_ended() {
     let directory = directory();
     let first = [("sbatch", &*format!("TASKS=1\n{SBATCH}")), ("squeue", "echo '7|0|TIMEOUT|n1|None'")];
-    let partial = with(&directory, &format!("{SLURM} --json"), &first).end().expect(1);
+    let partial = with(&directory, &format!("{SLURM} --json"), &first).end().expect(BUG_FOUND);
     assert_eq!(partial.summary()["unfinished_shards"], serde_json::json!([1, 3]));
     says_once(&partial, "its task ended as TIMEOUT");
     says_once(&partial, "found panic");
     let whole = with(&directory, &format!("{SLURM} --json --bundles bugs"), &[("sbatch", SBATCH), ("squeue", "")]);
-    let whole = whole.end().expect(1).summary();
+    let whole = whole.end().expect(BUG_FOUND).summary();
     assert_eq!((&whole["runs"], &whole["complete"]), (&12.into(), &true.into()));
     assert!(directory.path().join(whole["failures"][0]["bundle"].as_str().unwrap()).is_dir());
     assert_eq!(read(&directory, "submitted"), "--array=0-2 0\n--array=0-1 0\n");
-    says_once(&with(&directory, SLURM, &[]).end().expect(1), "all shards have already finished");
+    says_once(&with(&directory, SLURM, &[]).end().expect(BUG_FOUND), "all shards have already finished");
     // The copy of the program is gone.
     let mut files: Vec<_> =
         fs::read_dir(sweep_directory(&directory)).unwrap().map(|it| it.unwrap().file_name()).collect();
@@ -130,12 +133,13 @@ fn the_same_command_submits_the_shards_that_have_not_ended() {
 }
 
 #[test]
-fn a_passing_failure_of_the_client_and_late_files_do_no_harm() {
+fn transient_client_errors_and_late_files_are_tolerated() {
     let directory = directory();
     let sbatch = format!("{SBATCH}; mv results/sweeps/*/3.done .");
     let squeue = "[ -e failed ] || { touch failed; exit 1; }; (sleep 1; mv 3.done results/sweeps/*/) &";
-    let ended =
-        with(&directory, &format!("{SLURM} --json"), &[("sbatch", &sbatch), ("squeue", squeue)]).end().expect(1);
+    let ended = with(&directory, &format!("{SLURM} --json"), &[("sbatch", &sbatch), ("squeue", squeue)])
+        .end()
+        .expect(BUG_FOUND);
     assert_eq!(ended.summary()["complete"], true);
 }
 
@@ -149,7 +153,7 @@ fn no_job_is_waited_for_forever() {
         let directory = directory();
         let scancel = "echo '#!/bin/sh' >\"${0%/*}/squeue\"; echo \"$@\" >cancelled";
         let clients = [("sbatch", "echo 7"), ("squeue", squeue), ("scancel", scancel)];
-        let ended = with(&directory, &format!("{SLURM} --patience 100ms"), &clients).end().expect(2);
+        let ended = with(&directory, &format!("{SLURM} --scheduler-timeout 100ms"), &clients).end().expect(BAD_INPUT);
         assert!(ended.err.iter().any(|line| line.starts_with("error:") && line.contains(error)), "{:?}", ended.err);
         assert_eq!(directory.path().join("cancelled").exists(), is_cancelled);
     }
@@ -163,18 +167,18 @@ fn a_task_is_retried_only_if_its_shard_has_not_ended() {
         "sweep a.toml --seeds 8 --verify --on kubernetes --image dst:1 --tasks 8 --results results --print",
     )
     .end()
-    .expect(0);
+    .expect(PASSED);
     let resume = format!("resume {}", sweep_directory(&directory).display());
     for (task, verdict) in [(0, 1), (1, 3)] {
-        let ended = dst(&directory, &format!("{resume} 1-2,7 --json --index {task}")).end().expect(0);
+        let ended = dst(&directory, &format!("{resume} 1-2,7 --json --index {task}")).end().expect(PASSED);
         assert_eq!(ended.summary()["exit_code"], verdict);
     }
-    says_once(&dst(&directory, "resume nowhere 1 --index 0").end().expect(0), "error:");
+    says_once(&dst(&directory, "resume nowhere 1 --index 0").end().expect(PASSED), "error:");
     let mut cut = dst(&directory, &format!("{resume} 1-2,7 --index 2"));
     cut.wait_for("about to misbehave");
     cut.signal(Signal::SIGTERM);
-    cut.end().expect(3);
-    says_once(&dst(&directory, &format!("{resume} 1-2")).end().expect(2), "do not select exactly one shard");
+    cut.end().expect(HARNESS_FAILED);
+    says_once(&dst(&directory, &format!("{resume} 1-2")).end().expect(BAD_INPUT), "do not select exactly one shard");
 }
 
 /// Slurm signals each process of a task, and a machine that shuts down does so again.
@@ -190,9 +194,9 @@ fn signals_to_the_workers_of_a_cut_shard_are_no_bug() {
             let _ = kill(Pid::from_raw(worker), Signal::SIGTERM);
         }
     }
-    task.end().expect(3);
-    let summary = dst(&directory, "merge results --json").end().expect(1).summary();
-    assert_eq!((&summary["runs"], &summary["harness"]), (&1.into(), &serde_json::json!([])));
+    task.end().expect(HARNESS_FAILED);
+    let summary = dst(&directory, "merge results --json").end().expect(BUG_FOUND).summary();
+    assert_eq!((&summary["runs"], &summary["harness_examples"]), (&1.into(), &serde_json::json!([])));
 }
 
 /// Slurm may suspend a task for as long as another job needs the node.
@@ -205,5 +209,5 @@ fn a_suspended_run_does_not_hang() {
     std::thread::sleep(std::time::Duration::from_secs(4));
     kill(worker, Signal::SIGCONT).unwrap();
     sweep.signal(Signal::SIGCONT);
-    sweep.end().expect(0);
+    sweep.end().expect(PASSED);
 }

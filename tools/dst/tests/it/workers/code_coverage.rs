@@ -8,7 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::test::run;
-use super::{Ended, dst, scenarios};
+use super::{BAD_INPUT, Ended, PASSED, dst, scenarios};
 use crate::dst::assert_has;
 
 const C: &str = include_str!("../../code_coverage/subject.c");
@@ -150,7 +150,7 @@ fn a_program_that_sees_the_breakpoints_is_noticed() {
     project.scenario("'./subject'\nargs = ['introspect']", "");
     project.dst("sweep s.toml --seeds 1", 0);
     let summary = project.dst("sweep s.toml --seeds 1 --coverage --json", 3).summary();
-    assert_has(summary["harness"][0]["what"].as_str().unwrap(), &["reads its own machine code"]);
+    assert_has(summary["harness_examples"][0]["what"].as_str().unwrap(), &["reads its own machine code"]);
 }
 
 #[test]
@@ -195,10 +195,10 @@ fn a_child_of_a_shell_is_measured_and_its_script_is_not() {
 #[test]
 fn it_is_an_error_if_there_is_nothing_to_measure() {
     let native = scenarios(&[("a", "seeds = {}")]);
-    let error = dst(&native, "sweep . --seeds 1 --coverage").end().expect(2).err.join("\n");
+    let error = dst(&native, "sweep . --seeds 1 --coverage").end().expect(BAD_INPUT).err.join("\n");
     assert_has(&error, &["expected a scenario that runs an executable"]);
-    dst(&native, "sweep . --seeds 1 --results results").end().expect(0);
-    assert_has(&dst(&native, "merge results --coverage").end().expect(2).err.join("\n"), &["has not measured"]);
+    dst(&native, "sweep . --seeds 1 --results results").end().expect(PASSED);
+    assert_has(&dst(&native, "merge results --coverage").end().expect(BAD_INPUT).err.join("\n"), &["has not measured"]);
 }
 
 #[test]

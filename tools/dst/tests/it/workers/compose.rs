@@ -1,4 +1,6 @@
-//! The import of Compose files.
+//! Tests of `dst new scenario` with a Compose file.
+//!
+//! A YAML file needs Docker Compose, so most tests import the normalised JSON that Compose would print for it.
 
 use std::fs;
 
@@ -6,14 +8,15 @@ use serde_json::json;
 use toml::{Table, toml};
 
 use super::images::Project;
+use super::{BAD_INPUT, PASSED};
 use crate::dst::assert_has;
 
 const SCENARIO: &str = "scenarios/programs/app.toml";
 
-/// Returns the text of the scenario, which must be valid, and its roles.
+/// Imports a file and checks the resulting scenario. Returns its text and its table of roles.
 fn import(project: &Project, file: &str) -> (String, Table) {
-    project.dst(&format!("new scenario {file} app")).expect(0);
-    project.dst("check scenarios --deny-warnings").expect(0);
+    project.dst(&format!("new scenario {file} app")).expect(PASSED);
+    project.dst("check scenarios --deny-warnings").expect(PASSED);
     let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
     let roles = text.parse::<Table>().unwrap()["system"]["roles"].as_table().unwrap().clone();
     (text, roles)
@@ -26,6 +29,8 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
     project.image(json!({ "Entrypoint": ["sh", "-c"], "Healthcheck": check }), &[]);
     project.write("sleep", fs::read("/bin/sleep").unwrap());
     let sleep = json!({ "type": "bind", "source": project.path("sleep"), "target": "/sleep", "read_only": true });
+
+    // Compose escapes `$` as `$$`. The braces in the client's command must not be taken for placeholders.
     let services = json!({
         "db": {
             "image": "./layout",
@@ -43,12 +48,14 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
         },
     });
     project.write("c.json", json!({ "services": services }).to_string());
-    assert_has(
-        &import(&project, "c.json").0,
-        &["#     services.db.mem_limit", "placeholder", "any new file", "seeds_per_setup"],
-    );
+
+    // Comments in the scenario name the ignored keys, and give advice.
+    let (text, _) = import(&project, "c.json");
+    assert_has(&text, &["#     services.db.mem_limit", "placeholder", "any new file", "seeds_per_setup"]);
+
     let log = project.dst(&format!("replay {SCENARIO} 1 --kind log")).out;
-    assert_has(log.split_once("checked").expect(&log).1, &["{ip} {name} {{x}} $$"]);
+    let (_, after_health_check) = log.split_once("checked").expect(&log);
+    assert_has(after_health_check, &["{ip} {name} {{x}} $$"]);
 }
 
 #[test]
@@ -58,7 +65,7 @@ fn the_first_version_of_compose_is_refused() {
     project.write("old", "#!/bin/sh\necho 1.29.2");
     project.shell("install -D old bin/docker && install old bin/docker-compose");
     assert_has(
-        &project.dst("new scenario compose.yaml app").expect(2).err.concat(),
+        &project.dst("new scenario compose.yaml app").expect(BAD_INPUT).err.concat(),
         &["in version 2 or later, found neither"],
     );
 }
@@ -73,6 +80,7 @@ fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
         "d": { "depends_on": { "c": { "condition": "service_healthy" } } },
     });
     project.write("c.json", json!({ "services": services }).to_string());
+
     let keys =
         ["a.volumes (/data)", "daemons", "b.network_mode", "b.future", "b.networks.ipv4_address", "c.healthcheck"];
     assert_has(&project.error("new scenario c.json app"), &keys);
@@ -114,6 +122,7 @@ fn each_service_becomes_a_role() {
     project.write("compose.yaml", APPLICATION);
     project.write("compose.override.yaml", "services: { api: { user: app } }");
     project.write("api.env", "A=1");
+
     let expected = toml! {
         [db]
         image = "./layout"
@@ -144,6 +153,7 @@ fn each_service_becomes_a_role() {
         args = ["pytest", "--junitxml", "out.xml"]
         tests.report = "/app/out.xml"
     };
+
     let (text, roles) = import(&project, "compose.yaml");
     assert_eq!(roles, expected, "{text}");
     assert_has(&text, &[r#"application = ["api", "db", "migrate"]"#, "#     services.debug"]);
@@ -159,7 +169,8 @@ fn variables_profiles_and_cycles_are_treated_as_by_compose() {
 
     project.write(".env", "COMPOSE_PROFILES=web");
     project.write("compose.yaml", "services: { web: { image: './layout${NO_SUCH_TAG}', profiles: [web] } }");
-    assert_has(&import(&project, "compose.yaml").0, &["web = { image", "#     $NO_SUCH_TAG"]);
+    let (text, _) = import(&project, "compose.yaml");
+    assert_has(&text, &["web = { image", "#     $NO_SUCH_TAG"]);
 }
 
 #[test]
@@ -175,10 +186,11 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
         "browser": { "image": "app", "ipc": "host", "depends_on": on_db },
     });
     project.write("c.json", json!({ "services": services }).to_string());
+
     assert_has(&project.error("new scenario c.json app --service apl -- pytest"), &["did you mean `api`"]);
     assert_has(&project.error("new scenario c.json app --service api -- make test"), &["JUNIT_REPORT"]);
 
-    project.dst("new scenario c.json app --exec api -- python -m pytest tests").expect(0);
+    project.dst("new scenario c.json app --exec api -- python -m pytest tests").expect(PASSED);
     let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
     let scenario: Table = text.parse().unwrap();
     let roles = scenario["system"]["roles"].as_table().unwrap();
@@ -206,6 +218,7 @@ fn a_run_says_when_a_node_misses_a_file_of_a_shared_volume() {
     });
     project.write("c.json", json!({ "services": services }).to_string());
     import(&project, "c.json");
+
     let ended = project.dst(&format!("replay {SCENARIO} 1"));
     assert_has(&(ended.out + &ended.err.concat()), &["reader-0 has asked for a file in /in that only writer-0 has"]);
 }

@@ -3,7 +3,7 @@
 use nix::sys::signal::{Signal, kill};
 use serde_json::Value;
 
-use super::{Ended, dst, scenarios, sweep, sweep_with};
+use super::{BAD_INPUT, BUG_FOUND, Ended, HARNESS_FAILED, INCONCLUSIVE, PASSED, dst, scenarios, sweep, sweep_with};
 
 fn exit_code(signature: &str) -> i32 {
     if signature.starts_with("unknown:") { 4 } else { 1 }
@@ -13,7 +13,7 @@ fn exit_code(signature: &str) -> i32 {
 fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
     let bad = scenarios(&[("s", params)]);
     let good = scenarios(&[("s", "seeds = {}")]);
-    let reference = sweep(&good, "--seeds 10 --json").end().expect(0).summary();
+    let reference = sweep(&good, "--seeds 10 --json").end().expect(PASSED).summary();
     assert_eq!(reference["passed"], 10);
     let begin = |jobs| sweep(&bad, &format!("--seeds 10 --json --jobs {jobs} {flags}"));
     // At the same time, since some wait for a run that hangs.
@@ -53,7 +53,7 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
 }
 
 #[test]
-fn an_abort() {
+fn an_abort_fails_one_seed_and_shows_its_last_output() {
     let failure = costs_one_seed("seeds = { abort = [3] }", "", "process:abort");
     // What the run said last is in the explanation, and nothing of any other run.
     let explanation = failure["explanation"].as_str().unwrap();
@@ -61,7 +61,7 @@ fn an_abort() {
 }
 
 #[test]
-fn a_panic_in_a_destructor_while_another_unwinds() {
+fn a_panic_during_unwinding_reports_both_panics() {
     let failure = costs_one_seed("seeds = { panic-twice = [3] }", "", "process:abort");
     // The process aborts, and says of both where they were.
     let explanation = failure["explanation"].as_str().unwrap();
@@ -93,24 +93,24 @@ fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
         assert_eq!((run.len(), &run[0]["signature"]), (1, &signature.into()));
     }
     // Its trace goes on to the end of the process.
-    let traced = dst(&directory, "replay s.toml 2 --kind op").end().expect(1);
+    let traced = dst(&directory, "replay s.toml 2 --kind op").end().expect(BUG_FOUND);
     assert!(traced.out.matches("invoke Write").count() == 8, "{}", traced.out);
     assert!(traced.out.contains("FAIL process:abort\n"), "{}", traced.out);
-    dst(&directory, "replay s.toml 6").end().expect(0);
+    dst(&directory, "replay s.toml 6").end().expect(PASSED);
 }
 
 #[test]
-fn an_overflow_of_the_stack() {
+fn a_stack_overflow_fails_one_seed() {
     costs_one_seed("seeds = { overflow = [3] }", "", "process:stack-overflow");
 }
 
 #[test]
-fn more_memory_than_allowed() {
+fn exceeding_the_memory_limit_makes_one_seed_unknown() {
     costs_one_seed("seeds = { allocate = [3] }", "--memory 256MiB", "unknown:out-of-memory");
 }
 
 #[test]
-fn an_exit() {
+fn an_exit_fails_one_seed_and_names_its_caller() {
     let failure = costs_one_seed("seeds = { exit = [3] }", "", "process:exit-7");
     let text = failure["explanation"].as_str().unwrap();
     assert!(text.starts_with("client-0, in the task spawned at "), "{text}");
@@ -118,13 +118,13 @@ fn an_exit() {
 }
 
 #[test]
-fn an_exit_with_success() {
+fn an_exit_with_code_zero_is_a_failure_too() {
     let failure = costs_one_seed("seeds = { succeed = [3] }", "", "process:exit-0");
     assert!(failure["explanation"].as_str().unwrap().contains(" called exit(0) at "), "{failure}");
 }
 
 #[test]
-fn a_hang() {
+fn a_hang_fails_one_seed() {
     let failure = costs_one_seed("seeds = { hang = [3] }", "--timeout 200ms", "process:hang");
     assert!(failure["explanation"].as_str().unwrap().contains("no progress for 200ms of CPU time"), "{failure}");
     names_the_place(&failure);
@@ -139,60 +139,60 @@ fn names_the_place(failure: &Value) {
 #[test]
 fn a_known_death_is_counted() {
     let directory = scenarios(&[("s", "seeds = { abort = [1] }\n[expect]\nknown = ['process:abort']")]);
-    let ended = sweep(&directory, "--seeds 3").end().expect(0);
+    let ended = sweep(&directory, "--seeds 3").end().expect(PASSED);
     assert!(ended.out.contains("1 run with the known process:abort"), "{}", ended.out);
 }
 
 #[test]
-fn a_time_that_never_ends() {
+fn a_huge_timeout_is_accepted_unless_it_overflows() {
     let directory = scenarios(&[("s", "seeds = {}")]);
-    sweep(&directory, "--seeds 2 --json --verify --timeout 5000000h").end().expect(0);
-    sweep(&directory, "--seeds 2 --json --timeout 18446744073709551615s").end().expect(2);
+    sweep(&directory, "--seeds 2 --json --verify --timeout 5000000h").end().expect(PASSED);
+    sweep(&directory, "--seeds 2 --json --timeout 18446744073709551615s").end().expect(BAD_INPUT);
 }
 
 #[test]
-fn a_flood_of_output() {
+fn a_flood_of_output_is_truncated_in_the_explanation() {
     let failure = costs_one_seed("seeds = { flood = [3] }", "--timeout 200ms", "process:hang");
     assert!(failure["explanation"].as_str().unwrap().len() < 10_000, "{failure}");
 }
 
 #[test]
-fn output_that_is_no_text() {
+fn binary_output_does_not_corrupt_the_reports() {
     let failure = costs_one_seed("seeds = { garbage = [3] }", "", "process:abort");
     assert!(failure["explanation"].as_str().unwrap().contains('\u{fffd}'), "{failure}");
     let directory = scenarios(&[("s", "seeds = { garbage = [3] }")]);
-    sweep(&directory, "--seeds 4 --junit page.xml --markdown page.md").end().expect(1);
+    sweep(&directory, "--seeds 4 --junit page.xml --markdown page.md").end().expect(BUG_FOUND);
     let junit = std::fs::read_to_string(directory.path().join("page.xml")).unwrap();
     let is_allowed = |c: char| c == '\n' || c == '\t' || !c.is_control();
     assert!(junit.contains("process:abort") && junit.chars().all(is_allowed), "XML has no place for it: {junit:?}");
 }
 
 #[test]
-fn a_destructor_that_blocks() {
+fn a_destructor_that_blocks_is_reported_as_a_hang() {
     let failure = costs_one_seed("seeds = { block-in-drop = [3] }", "--timeout 200ms", "process:hang");
     names_the_place(&failure);
 }
 
 #[test]
-fn a_destructor_that_waits_for_the_lock_of_another_task() {
+fn a_destructor_that_waits_for_a_lock_is_reported_as_a_hang() {
     let failure = costs_one_seed("seeds = { lock-in-drop = [3] }", "--timeout 200ms", "process:hang");
     names_the_place(&failure);
 }
 
 #[test]
-fn a_worker_that_is_killed_from_outside_again_and_again() {
+fn a_worker_that_is_killed_repeatedly_is_a_harness_error() {
     let directory = scenarios(&[("s", "seeds = { stop = [3] }")]);
     let mut running = sweep(&directory, "--seeds 10 --json --jobs 1");
     for _ in 0..2 {
         running.wait_for("about to misbehave with seed 3");
         kill(running.wait_for_stop(), Signal::SIGKILL).unwrap();
     }
-    let summary = running.end().expect(3).summary();
+    let summary = running.end().expect(HARNESS_FAILED).summary();
     assert_eq!(
-        (&summary["passed"], &summary["failed"], &summary["harness"][0]["seed"]),
+        (&summary["passed"], &summary["failed"], &summary["harness_examples"][0]["seed"]),
         (&9.into(), &0.into(), &3.into())
     );
-    assert!(summary["harness"][0]["what"].as_str().unwrap().contains("killed by SIGKILL"), "{summary}");
+    assert!(summary["harness_examples"][0]["what"].as_str().unwrap().contains("killed by SIGKILL"), "{summary}");
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_run_that_was_killed_from_outside_once_is_no_bug() {
         let _ = kill(first, Signal::SIGCONT);
         running.wait_for("about to misbehave with seed 3");
         kill(running.wait_for_stop(), Signal::SIGCONT).unwrap();
-        let summary = running.end().expect(0).summary();
+        let summary = running.end().expect(PASSED).summary();
         assert_eq!((&summary["passed"], &summary["harness_failures"]), (&10.into(), &0.into()), "{signal}");
     }
 }
@@ -216,7 +216,7 @@ fn a_run_that_was_killed_from_outside_once_is_no_bug() {
 fn memory_that_other_runs_took_is_no_bug_of_a_run() {
     let leaks = "seeds = { leak = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19] }";
     let directory = scenarios(&[("s", leaks)]);
-    let summary = sweep(&directory, "--seeds 20 --json --jobs 1 --memory 256MiB").end().expect(0).summary();
+    let summary = sweep(&directory, "--seeds 20 --json --jobs 1 --memory 256MiB").end().expect(PASSED).summary();
     assert_eq!((&summary["passed"], &summary["nondeterministic"]), (&20.into(), &0.into()));
 }
 
@@ -227,7 +227,7 @@ fn a_death_may_be_declared() {
     let text = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, text + "[expect]\nfails = [\"process:abort\"]\n").unwrap();
     for flags in ["", "--verify"] {
-        let summary = sweep(&directory, &format!("--seeds 4 --json {flags}")).end().expect(1).summary();
+        let summary = sweep(&directory, &format!("--seeds 4 --json {flags}")).end().expect(BUG_FOUND).summary();
         assert_eq!((&summary["passed"], &summary["counters"]["declared_failures"]), (&3.into(), &2.into()));
         assert_eq!(summary["failures"][0]["signature"], "process:exit-7");
         assert_eq!(summary["nondeterministic"], 0);
@@ -235,9 +235,9 @@ fn a_death_may_be_declared() {
 }
 
 #[test]
-fn every_run_may_die() {
+fn a_sweep_completes_although_every_run_dies() {
     let directory = scenarios(&[("s", "seeds = { abort = [0, 1, 2, 3, 4], exit = [5, 6], panic = [7] }")]);
-    let summary = sweep(&directory, "--seeds 8 --json --jobs 2").end().expect(1).summary();
+    let summary = sweep(&directory, "--seeds 8 --json --jobs 2").end().expect(BUG_FOUND).summary();
     assert_eq!((&summary["runs"], &summary["failed"]), (&8.into(), &8.into()));
     let found = summary["failures"].as_array().unwrap().iter();
     let found: Vec<_> = found.map(|failure| (failure["signature"].as_str().unwrap(), &failure["count"])).collect();
@@ -246,51 +246,53 @@ fn every_run_may_die() {
 }
 
 #[test]
-fn after_enough_failures_nobody_waits_for_a_run_that_hangs() {
+fn a_sweep_with_enough_failures_does_not_wait_for_a_hanging_run() {
     let directory = scenarios(&[("s", "seeds = { abort = [0], hang = [1] }")]);
-    let summary = sweep(&directory, "--seeds 8 --json --jobs 2 --fail-fast --timeout 1h").end().expect(1).summary();
+    let summary =
+        sweep(&directory, "--seeds 8 --json --jobs 2 --fail-fast --timeout 1h").end().expect(BUG_FOUND).summary();
     assert_eq!((&summary["runs"], &summary["failed"]), (&1.into(), &1.into()));
 }
 
 #[test]
-fn what_a_run_prints_is_not_between_the_lines_of_a_replay() {
+fn the_output_of_a_run_is_kept_apart_from_that_of_a_replay() {
     let directory = scenarios(&[("s", "seeds = { print = [3] }")]);
     for line in ["replay s.toml 3 --json", "replay s.toml 3 --json --trace"] {
-        let ended = dst(&directory, line).end().expect(0);
+        let ended = dst(&directory, line).end().expect(PASSED);
         assert_eq!(ended.json().last().unwrap()["verdict"], "pass");
         assert!(ended.err.iter().any(|line| line == "{\"type\":\"summary\",\"runs\":1000000}"), "{:?}", ended.err);
     }
 }
 
 #[test]
-fn what_a_run_prints_is_no_answer() {
+fn the_output_of_a_run_is_not_taken_for_a_reply_of_its_worker() {
     let directory = scenarios(&[("s", "seeds = { print = [0, 3, 4] }")]);
-    let ended = sweep(&directory, "--seeds 10 --json --jobs 2").end().expect(0);
+    let ended = sweep(&directory, "--seeds 10 --json --jobs 2").end().expect(PASSED);
     assert_eq!(ended.json().len(), 1);
     assert_eq!(ended.summary()["passed"], 10);
     assert_eq!(ended.err.iter().filter(|line| line.contains("1000000")).count(), 3, "{:?}", ended.err);
 }
 
 #[test]
-fn without_a_worker_the_sweep_ends_as_the_harness_failing() {
+fn a_sweep_whose_workers_do_not_start_is_a_harness_error() {
     let directory = scenarios(&[("s", "seeds = {}")]);
     for (workers, why) in [("absent", "exit status: 4"), ("senseless", "117901063 bytes")] {
-        let ended = sweep_with(&directory, "--seeds 1000000 --json --jobs 2", workers).end().expect(3);
+        let ended = sweep_with(&directory, "--seeds 1000000 --json --jobs 2", workers).end().expect(HARNESS_FAILED);
         let summary = ended.summary();
         assert_eq!((&summary["runs"], &summary["harness_failures"]), (&0.into(), &1.into()), "{workers}");
-        let what = summary["harness"][0]["what"].as_str().unwrap();
+        let what = summary["harness_examples"][0]["what"].as_str().unwrap();
         assert!(what.contains("a worker process failed to start") && what.contains(why), "{what}");
     }
 }
 
 #[test]
-fn a_check_that_history_is_too_much_for_leaves_it_in_the_bundle() {
+fn a_history_that_overwhelms_its_check_is_kept_in_the_bundle() {
     for (how, flags, signature) in [
         ("hang-check", "--timeout 200ms", "unknown:timeout"),
         ("allocate-check", "--memory 256MiB", "unknown:out-of-memory"),
     ] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [1] }}"))]);
-        let summary = sweep(&directory, &format!("--seeds 2 --json --bundles bugs {flags}")).end().expect(4).summary();
+        let summary =
+            sweep(&directory, &format!("--seeds 2 --json --bundles bugs {flags}")).end().expect(INCONCLUSIVE).summary();
         let failure = &summary["failures"][0];
         assert_eq!(failure["signature"], signature);
         let file = |name: &str| {

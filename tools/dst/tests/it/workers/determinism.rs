@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{dst, scenarios, sweep};
+use super::{BUG_FOUND, HARNESS_FAILED, PASSED, dst, scenarios, sweep};
 
 #[test]
 fn the_result_is_the_same_with_any_number_of_workers() {
@@ -10,7 +10,7 @@ fn the_result_is_the_same_with_any_number_of_workers() {
     // `--fail-fast` leaves one failure and the summary.
     for (flags, min_lines) in [("--seeds 20", 4), ("--seeds 20 --fail-fast", 2), ("--seeds 20 --verify", 4)] {
         let lasting = |jobs| {
-            let mut lines = sweep(&directory, &format!("{flags} --json --jobs {jobs}")).end().expect(1).json();
+            let mut lines = sweep(&directory, &format!("{flags} --json --jobs {jobs}")).end().expect(BUG_FOUND).json();
             let summary = lines.last_mut().unwrap().as_object_mut().unwrap();
             for field in ["wall_seconds", "cpu_seconds", "jobs"] {
                 assert!(summary.remove(field).is_some());
@@ -28,12 +28,12 @@ fn the_result_is_the_same_with_any_number_of_workers() {
 }
 
 #[test]
-fn what_depends_on_the_process_is_found_and_named() {
+fn a_dependency_on_the_process_is_found_and_named() {
     let directory = scenarios(&[("s", "seeds = { differ = [3] }")]);
-    let ended = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(3);
+    let ended = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED);
     let summary = ended.summary();
     assert_eq!((&summary["runs"], &summary["nondeterministic"]), (&5.into(), &1.into()));
-    let harness: &Value = &summary["harness"][0];
+    let harness: &Value = &summary["harness_examples"][0];
     assert_eq!(harness["seed"], 3);
     assert_eq!(harness["replay"], "cargo dst replay ./s.toml 3");
     let what: Vec<&str> = harness["what"].as_str().unwrap().lines().collect();
@@ -51,8 +51,8 @@ fn what_depends_on_the_process_is_found_and_named() {
 fn a_sweep_without_verify_repeats_at_least_one_run() {
     for (how, flags) in [("differ", "--seeds 1"), ("environment", "--for 0s"), ("count", "--seeds 3 --jobs 1")] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2] }}"))]);
-        let summary = sweep(&directory, &format!("{flags} --json")).end().expect(3).summary();
-        let what = summary["harness"][0]["what"].as_str().unwrap();
+        let summary = sweep(&directory, &format!("{flags} --json")).end().expect(HARNESS_FAILED).summary();
+        let what = summary["harness_examples"][0]["what"].as_str().unwrap();
         assert!(what.contains("the traces diverge"), "{how}: {what}");
     }
 }
@@ -63,53 +63,53 @@ fn the_same_sample_is_repeated_with_any_jobs_and_shards() {
     let directory = scenarios(&[("s", &format!("seeds = {{ differ = {:?} }}", Vec::from_iter(0..106)))]);
     let found = |summary: Value| {
         assert_eq!((&summary["runs"], &summary["nondeterministic"]), (&107.into(), &2.into()));
-        [0, 1].map(|index| summary["harness"][index]["seed"].as_u64().unwrap())
+        [0, 1].map(|index| summary["harness_examples"][index]["seed"].as_u64().unwrap())
     };
-    let alone = found(sweep(&directory, "--seeds 107 --jobs 1 --json").end().expect(3).summary());
-    assert_eq!(found(sweep(&directory, "--seeds 107 --jobs 3 --json").end().expect(3).summary()), alone);
+    let alone = found(sweep(&directory, "--seeds 107 --jobs 1 --json").end().expect(HARNESS_FAILED).summary());
+    assert_eq!(found(sweep(&directory, "--seeds 107 --jobs 3 --json").end().expect(HARNESS_FAILED).summary()), alone);
     for shard in 1..=3 {
         sweep(&directory, &format!("--seeds 107 --shard slice:{shard}/3 --results results")).end();
     }
-    assert_eq!(found(dst(&directory, "merge results --json").end().expect(3).summary()), alone);
+    assert_eq!(found(dst(&directory, "merge results --json").end().expect(HARNESS_FAILED).summary()), alone);
 }
 
 #[test]
 fn a_repeated_run_shows_its_output_once() {
     let directory = scenarios(&[("s", "seeds = { print = [0] }")]);
-    let err = sweep(&directory, "--seeds 1").end().expect(0).err;
+    let err = sweep(&directory, "--seeds 1").end().expect(PASSED).err;
     assert_eq!(err.iter().filter(|line| line.contains("about to misbehave")).count(), 1, "{err:#?}");
 }
 
 #[test]
-fn what_a_run_leaves_behind_is_found() {
+fn state_that_leaks_between_runs_is_found() {
     for (how, jobs) in [("count", 1), ("count", 2), ("environment", 1)] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2, 3, 4] }}"))]);
         for seeds in 1..=5 {
             let flags = format!("--seeds {seeds} --verify --json --jobs {jobs}");
-            let summary = sweep(&directory, &flags).end().expect(3).summary();
+            let summary = sweep(&directory, &flags).end().expect(HARNESS_FAILED).summary();
             assert_eq!(summary["nondeterministic"], seeds, "{how} {flags}");
-            let what = summary["harness"][0]["what"].as_str().unwrap();
+            let what = summary["harness_examples"][0]["what"].as_str().unwrap();
             assert!(what.contains("the traces diverge") && what.contains("value: "), "{what}");
         }
     }
 }
 
 #[test]
-fn what_differs_in_its_polls_alone_is_found_and_named() {
+fn a_difference_in_polls_alone_is_found_and_named() {
     let directory = scenarios(&[("s", "seeds = { poll = [3] }")]);
-    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(3).summary();
+    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED).summary();
     assert_eq!(summary["nondeterministic"], 1);
-    let what = summary["harness"][0]["what"].as_str().unwrap();
+    let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.contains("the traces diverge") && what.contains("  first   "), "{what}");
     assert!(what.lines().last().unwrap().contains(" poll "), "{what}");
 }
 
 #[test]
-fn what_differs_in_its_timers_alone_is_found_and_named() {
+fn a_difference_in_timers_alone_is_found_and_named() {
     let directory = scenarios(&[("s", "seeds = { timer = [3] }")]);
-    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(3).summary();
+    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED).summary();
     assert_eq!(summary["nondeterministic"], 1);
-    let what = summary["harness"][0]["what"].as_str().unwrap();
+    let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.contains("the traces diverge") && what.contains("  first   "), "{what}");
     assert!(what.lines().any(|line| line.contains(" timer ") && !line.contains("  both    ")), "{what}");
 }
@@ -117,33 +117,33 @@ fn what_differs_in_its_timers_alone_is_found_and_named() {
 #[test]
 fn a_failing_seed_that_does_not_repeat_in_a_fresh_process_has_no_replay_line() {
     let directory = scenarios(&[("s", "seeds = { panic = [1], panic-later = [3] }")]);
-    let ended = sweep(&directory, "--seeds 5 --jobs 1 --json").end().expect(3);
+    let ended = sweep(&directory, "--seeds 5 --jobs 1 --json").end().expect(HARNESS_FAILED);
     let summary = ended.summary();
     assert_eq!((&summary["failed"], &summary["nondeterministic"]), (&2.into(), &1.into()));
     let repeats: Vec<_> = summary["failures"].as_array().unwrap().iter().map(|failure| &failure["repeats"]).collect();
     assert_eq!(repeats, [true, false]);
-    let what = summary["harness"][0]["what"].as_str().unwrap();
+    let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.starts_with("it is not reproducible: in the sweep it failed with panic:"), "{what}");
     assert!(what.contains("in a fresh process it passed\nthe traces diverge"), "{what}");
 
-    let screen = sweep(&directory, "--seeds 5 --jobs 1").end().expect(3).out;
+    let screen = sweep(&directory, "--seeds 5 --jobs 1").end().expect(HARNESS_FAILED).out;
     assert!(screen.contains("dst replay ./s.toml 1"), "{screen}");
     assert!(screen.contains("    it is not reproducible in a fresh process"), "{screen}");
 }
 
 #[test]
-fn what_differs_only_sometimes_is_said_to() {
+fn an_intermittent_difference_is_reported_as_such() {
     let directory = scenarios(&[("s", "seeds = { differ-once = [3] }")]);
-    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(3).summary();
+    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED).summary();
     assert_eq!(summary["nondeterministic"], 1);
-    let what = summary["harness"][0]["what"].as_str().unwrap();
+    let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.contains("the difference is intermittent"), "{what}");
 }
 
 #[test]
-fn who_dies_twice_in_the_same_way_is_no_difference() {
+fn a_run_that_dies_twice_in_the_same_way_is_deterministic() {
     let directory = scenarios(&[("s", "seeds = { abort = [1] }")]);
-    let summary = sweep(&directory, "--seeds 3 --verify --json").end().expect(1).summary();
+    let summary = sweep(&directory, "--seeds 3 --verify --json").end().expect(BUG_FOUND).summary();
     assert_eq!(summary["failures"][0]["signature"], "process:abort");
     assert_eq!(summary["nondeterministic"], 0);
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use super::{Ended, dst, scenarios, start};
+use super::{BAD_INPUT, BUG_FOUND, Ended, INCONCLUSIVE, PASSED, dst, scenarios, start};
 
 const FILES: &str = "--junit r.xml --markdown r.md";
 
@@ -74,7 +74,7 @@ fn agree(directory: &TempDir, what: &str, verdict: Ending, run: impl Fn(&str) ->
 }
 
 #[test]
-fn a_sweep_that_ends_by_itself() {
+fn all_reports_agree_on_the_verdict_of_a_finished_sweep() {
     let directory = directory();
     for (line, verdict) in [
         ("calm.toml --seeds 4", PASS),
@@ -117,7 +117,7 @@ fn signalled(directory: &TempDir, line: &str, signal: Signal) -> Ended {
 }
 
 #[test]
-fn a_sweep_that_is_interrupted() {
+fn all_reports_agree_on_the_verdict_of_an_interrupted_sweep() {
     let directory = directory();
     for (line, signal, verdict) in
         [("stops.toml", Signal::SIGTERM, INCOMPLETE), ("panics-and-stops.toml", Signal::SIGINT, BUG)]
@@ -128,7 +128,7 @@ fn a_sweep_that_is_interrupted() {
 }
 
 #[test]
-fn a_merge() {
+fn all_reports_agree_on_the_verdict_of_a_merge() {
     let directory = directory();
     let merge = |line: &str, flags: &str| dst(&directory, &format!("merge results {line} {flags}")).end();
     for (sweep, line, verdict) in [
@@ -150,7 +150,7 @@ fn a_merge() {
     signalled(&directory, "stops.toml --results results", Signal::SIGTERM);
     agree(&directory, "a cut shard", INCOMPLETE, |flags| merge("", flags));
     fs::remove_dir_all(directory.path().join("results")).unwrap();
-    dst(&directory, "sweep undecided.toml --seeds 2 --shard slice:1/2 --results results").end().expect(4);
+    dst(&directory, "sweep undecided.toml --seeds 2 --shard slice:1/2 --results results").end().expect(INCONCLUSIVE);
     agree(&directory, "a missing shard beside an unknown run", INCOMPLETE, |flags| merge("", flags));
 }
 
@@ -165,15 +165,15 @@ fn bad_input_replaces_the_reports_of_an_earlier_sweep() {
         ("merge .", "expected a sweep"),
         ("resume . 1", "expected the directory of a sweep"),
     ] {
-        dst(&directory, &format!("{line} {FILES}")).end().expect(2);
+        dst(&directory, &format!("{line} {FILES}")).end().expect(BAD_INPUT);
         let junit = read(&directory, "r.xml");
         let markdown = read(&directory, "r.md");
         assert!(is_red(&junit) && junit.contains(says), "{junit}");
         assert!(markdown.starts_with("# The input is invalid") && markdown.contains(says), "{markdown}");
     }
-    dst(&directory, "sweep calm.toml --junit r.xml --markdown nowhere/r.md").end().expect(2);
+    dst(&directory, "sweep calm.toml --junit r.xml --markdown nowhere/r.md").end().expect(BAD_INPUT);
     assert!(read(&directory, "r.xml").contains("there is no directory"));
-    dst(&directory, "sweep calm.toml --junit r.xml --markdown r.xml").end().expect(2);
+    dst(&directory, "sweep calm.toml --junit r.xml --markdown r.xml").end().expect(BAD_INPUT);
 }
 
 fn bundles(directory: &TempDir) -> Vec<PathBuf> {
@@ -184,7 +184,7 @@ fn bundles(directory: &TempDir) -> Vec<PathBuf> {
 fn a_bundle_that_cannot_be_written_fails_all_reports() {
     let directory = directory();
     let line = "sweep calm.toml --seeds 4 --planted misbehaving.forgets --bundles bugs --no-shrink";
-    dst(&directory, line).end().expect(1);
+    dst(&directory, line).end().expect(BUG_FOUND);
     fs::remove_file(bundles(&directory)[0].join(".dst-bundle")).unwrap();
     agree(&directory, line, BROKEN, |flags| dst(&directory, &format!("{line} {flags}")).end());
 }
@@ -192,7 +192,7 @@ fn a_bundle_that_cannot_be_written_fails_all_reports() {
 #[test]
 fn a_sweep_that_is_killed_keeps_its_bugs_and_no_earlier_pass() {
     let directory = directory();
-    dst(&directory, &format!("sweep calm.toml --seeds 1 {FILES}")).end().expect(0);
+    dst(&directory, &format!("sweep calm.toml --seeds 1 {FILES}")).end().expect(PASSED);
     signalled(&directory, &format!("stops.toml {FILES}"), Signal::SIGKILL);
     assert!(is_red(&read(&directory, "r.xml")) && read(&directory, "r.md").starts_with(INCOMPLETE.3));
 
@@ -208,13 +208,13 @@ fn a_sweep_that_is_killed_keeps_its_bugs_and_no_earlier_pass() {
         );
     }
     let [bundle] = &bundles(&directory)[..] else { panic!("expected one bundle") };
-    dst(&directory, &format!("replay {}/frozen.toml", bundle.display())).end().expect(1);
+    dst(&directory, &format!("replay {}/frozen.toml", bundle.display())).end().expect(BUG_FOUND);
 }
 
 #[test]
 fn text_from_code_under_test_breaks_no_report() {
     let directory = scenarios(&[("s", &format!("seeds = {{ markup = {:?} }}", Vec::from_iter(0..40)))]);
-    let ended = dst(&directory, &format!("sweep s.toml --seeds 40 --verbose {FILES}")).end().expect(1);
+    let ended = dst(&directory, &format!("sweep s.toml --seeds 40 --verbose {FILES}")).end().expect(BUG_FOUND);
     assert!(ended.out.lines().last().unwrap().starts_with("FAIL, 40 distinct bugs"));
     let junit = read(&directory, "r.xml");
     let markdown = read(&directory, "r.md");

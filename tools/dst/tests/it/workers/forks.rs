@@ -11,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::test::run;
-use super::{Ended, Sweep, children, dst, is_alive, with_enough_time};
+use super::{BAD_INPUT, BUG_FOUND, Ended, PASSED, Running, children, dst, is_alive, with_enough_time};
 
 const STORE: &str = include_str!("store.c");
 
@@ -48,7 +48,7 @@ fn store(mode: &str, rest: &str) -> TempDir {
 }
 
 /// The processes below a command, by generation: its workers, their snapshots, and the children of those.
-fn generations(command: &Sweep) -> [BTreeSet<i32>; 3] {
+fn generations(command: &Running) -> [BTreeSet<i32>; 3] {
     let below = |parents: &BTreeSet<i32>| parents.iter().flat_map(|parent| children(*parent)).collect();
     let workers = children(command.pid().as_raw());
     let snapshots = below(&workers);
@@ -57,7 +57,7 @@ fn generations(command: &Sweep) -> [BTreeSet<i32>; 3] {
 }
 
 /// Shows the processes of a command to `look` until it has ended, and then requires that none is left.
-fn watch(mut command: Sweep, mut look: impl FnMut(&Sweep, &[BTreeSet<i32>; 3])) -> Ended {
+fn watch(mut command: Running, mut look: impl FnMut(&Running, &[BTreeSet<i32>; 3])) -> Ended {
     while is_alive(command.pid().as_raw()) {
         let all = generations(&command);
         look(&command, &all);
@@ -84,7 +84,7 @@ fn without_snapshots(directory: &TempDir, line: &str) -> String {
 fn seeds_that_share_a_setup_boot_once_and_equal_their_runs_from_the_start() {
     let directory = store("sync", &format!("{SHARED}[swarm]\ndisk_errors = false\nfull_disks = false\n"));
     let (ended, [_, snapshots, continuations]) = count_processes(&directory, "sweep . --seeds 16 --jobs 1 --verify");
-    ended.expect(0);
+    ended.expect(PASSED);
     assert!((2..=4).contains(&snapshots) && continuations > 0, "{snapshots} {continuations}");
 }
 
@@ -92,7 +92,8 @@ fn seeds_that_share_a_setup_boot_once_and_equal_their_runs_from_the_start() {
 fn seeds_that_share_a_setup_differ_from_the_main_phase_on() {
     let directory = store("sync", &format!("{SHARED}{CRASH}"));
     let replay = |seed| {
-        let lines = dst(&directory, &format!("replay store.toml {seed} --json --kind phase")).end().expect(0).json();
+        let lines =
+            dst(&directory, &format!("replay store.toml {seed} --json --kind phase")).end().expect(PASSED).json();
         let main = lines.iter().find(|line| line["text"] == "main").expect("a main phase")["at_ns"].clone();
         let report = lines.last().unwrap();
         ((main, report["draws"]["system.roles.client.count"].clone()), report["faults"].clone())
@@ -134,14 +135,14 @@ fn a_run_whose_snapshot_is_killed_is_made_from_its_start() {
     let directory = store("lazy", &format!("{SHARED}{CRASH}"));
     let line = "sweep . --seeds 8 --jobs 1 --json";
     let results = |ended: Ended| (ended.summary()["counters"].clone(), ended.json().split_last().unwrap().1.to_vec());
-    let expected = results(dst(&directory, line).end().expect(1));
+    let expected = results(dst(&directory, line).end().expect(BUG_FOUND));
     for generation in [1, 2] {
         let mut killed = 0;
         let ended = watch(dst(&directory, line), |_, all| {
             killed += all[generation].iter().filter(|pid| kill(Pid::from_raw(**pid), Signal::SIGKILL).is_ok()).count();
         });
         assert!(killed > 0);
-        assert_eq!(results(ended.expect(1)), expected);
+        assert_eq!(results(ended.expect(BUG_FOUND)), expected);
     }
 }
 
@@ -180,7 +181,7 @@ fn no_child_outlives_a_sweep_that_is_killed() {
 }
 
 #[test]
-fn crash_images_from_forks_equal_those_from_the_start() {
+fn crash_states_from_forks_equal_those_from_the_start() {
     for (mode, code) in [("sync", 0), ("lazy", 1)] {
         let directory = store(mode, "main = '300ms'\n[crash_states]\nof = 'server'\ncount = 0\nenumerate = 12\n");
         let (ended, [_, forks, _]) = count_processes(&directory, "sweep . --seeds 3 --jobs 1 --verify --json");
@@ -192,12 +193,13 @@ fn crash_images_from_forks_equal_those_from_the_start() {
 #[test]
 fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
     let directory = store("lazy", CRASH);
-    let seed = dst(&directory, "sweep . --seeds 8 --json").end().expect(1).summary()["failures"][0]["seed"].clone();
+    let seed =
+        dst(&directory, "sweep . --seeds 8 --json").end().expect(BUG_FOUND).summary()["failures"][0]["seed"].clone();
     let path = directory.path().join("store.toml");
     let small = directory.path().join("small.toml");
     for line in [
         format!("explain {} {seed} --likelihood --tries 2 --text --jobs 1", path.display()),
-        format!("shrink {} {seed} --shrink-runs 20 --jobs 1 --output {}", path.display(), small.display()),
+        format!("shrink {} {seed} --max-runs 20 --jobs 1 --output {}", path.display(), small.display()),
     ] {
         let (ended, [workers, _, continuations]) = count_processes(&directory, &line);
         assert!(workers <= 6 && continuations > 0, "{line}: {workers} {continuations}");
@@ -213,7 +215,7 @@ fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
 
 /// The counters of the run of seed 0.
 fn counters(directory: &TempDir) -> Value {
-    dst(directory, "replay store.toml 0 --json").end().expect(0).json().last().unwrap()["counters"].clone()
+    dst(directory, "replay store.toml 0 --json").end().expect(PASSED).json().last().unwrap()["counters"].clone()
 }
 
 #[test]
@@ -237,5 +239,5 @@ fn clients_keep_to_their_maximum_rate() {
 #[test]
 fn the_number_of_seeds_that_share_a_setup_cannot_be_drawn() {
     let directory = store("sync", "seeds_per_setup = { draw = [1, 8] }\n");
-    assert!(dst(&directory, "check store.toml").end().expect(2).out.contains("it cannot be drawn"));
+    assert!(dst(&directory, "check store.toml").end().expect(BAD_INPUT).out.contains("it cannot be drawn"));
 }

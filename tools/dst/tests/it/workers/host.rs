@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::libc;
 use tempfile::TempDir;
 
-use super::{Ended, children, dst, launch, program};
+use super::{BUG_FOUND, Ended, HARNESS_FAILED, PASSED, children, dst, launch, program};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/host");
 
@@ -64,14 +64,14 @@ fn a_difference_between_two_runs_of_a_program_names_the_instructions_that_cannot
         r#"int printf(const char *, ...); int main() { long n; asm("rdrand %0" : "=r"(n)); printf("%lx\n", n); }"#;
     fs::write(directory.path().join("client.c"), source).unwrap();
     shell(&directory, "cc -fPIE -pie -fno-asynchronous-unwind-tables -s client.c -o client");
-    let summary = dst(&directory, "sweep s.toml --seeds 1 --verify --json").end().expect(3).summary();
-    assert!(summary["harness"][0]["what"].as_str().unwrap().contains("`rdrand` or `rdseed`"), "{summary}");
+    let summary = dst(&directory, "sweep s.toml --seeds 1 --verify --json").end().expect(HARNESS_FAILED).summary();
+    assert!(summary["harness_examples"][0]["what"].as_str().unwrap().contains("`rdrand` or `rdseed`"), "{summary}");
 }
 
 #[test]
 fn a_denied_call_is_named() {
     let directory = project();
-    dst(&directory, "sweep s.toml --seeds 2").end().expect(0);
+    dst(&directory, "sweep s.toml --seeds 2").end().expect(PASSED);
     let denied = libc::SECCOMP_RET_ERRNO | libc::EPERM as u32;
     let any = (-1, 0);
     for (action, call, (index, value), cause) in [
@@ -150,10 +150,10 @@ fn a_bundle_that_cannot_be_written_has_no_replay_line() {
     let directory = project();
     shell(&directory, "mv bad.so lib/libcode.so");
     let sweep = || dst(&directory, "sweep s.toml --seeds 1 --json --bundles out").end();
-    let written = sweep().expect(1).summary()["failures"][0].take();
+    let written = sweep().expect(BUG_FOUND).summary()["failures"][0].take();
     assert!(written["minimal"].is_string(), "{written}");
     // A directory without the mark of a bundle is never replaced.
     shell(&directory, "rm out/*/.dst-bundle out/*/minimal.toml");
-    let failure = sweep().expect(3).summary()["failures"][0].take();
+    let failure = sweep().expect(HARNESS_FAILED).summary()["failures"][0].take();
     assert!(failure["minimal"].is_null() && failure["bundle"].is_null(), "{failure}");
 }

@@ -1,4 +1,6 @@
-//! Container images: their layers, their configuration, their sources, and their errors.
+//! Tests of container images: their layers, their configuration, their sources, and their errors.
+//!
+//! Each test writes a small image to the directory `layout`, in the OCI image layout, and runs it as the only client.
 
 use std::fs;
 use std::io::Write;
@@ -14,7 +16,8 @@ use sha2::{Digest, Sha256};
 use tar::EntryType;
 use tempfile::TempDir;
 
-use super::{Ended, launch, program};
+use self::Entry::{Directory, File, HardLink, Symlink};
+use super::{BAD_INPUT, BUG_FOUND, Ended, PASSED, launch, program};
 use crate::dst::assert_has;
 
 /// A layer with a few of the host's commands and their libraries.
@@ -25,17 +28,30 @@ static BASE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     Command::new("sh").args(["-c", line]).current_dir(&root).output().unwrap().stdout
 });
 
-/// A layer whose entries belong to 70:71. The text `->PATH` is a symbolic link, `=>PATH` a hard link, `/` a directory.
-fn layer(entries: &[(&str, &str)]) -> Vec<u8> {
+/// An entry of a layer, with its contents or its target.
+#[derive(Clone, Copy)]
+enum Entry<'a> {
+    File(&'a str),
+    Symlink(&'a str),
+    HardLink(&'a str),
+    Directory,
+}
+
+/// A tar archive whose entries all have the owner 70:71, the mode 750 and the time 1234.
+fn layer(entries: &[(&str, Entry)]) -> Vec<u8> {
     let mut archive = tar::Builder::new(Vec::new());
-    for (path, text) in entries {
-        let mut header = tar::Header::new_gnu();
-        let (kind, target, contents) = match text.split_at_checked(2) {
-            Some(("->", target)) => (EntryType::Symlink, target, ""),
-            Some(("=>", target)) => (EntryType::Link, target, ""),
-            _ if *text == "/" => (EntryType::Directory, "", ""),
-            _ => (EntryType::Regular, "", *text),
+    for &(path, entry) in entries {
+        let kind = match entry {
+            File(_) => EntryType::Regular,
+            Symlink(_) => EntryType::Symlink,
+            HardLink(_) => EntryType::Link,
+            Directory => EntryType::Directory,
         };
+        let contents = if let File(contents) = entry { contents } else { "" };
+        let target = if let Symlink(target) | HardLink(target) = entry { target } else { "" };
+
+        // The path is copied directly, because `set_path` refuses `..`.
+        let mut header = tar::Header::new_gnu();
         header.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
         header.set_link_name_literal(target).unwrap();
         header.set_entry_type(kind);
@@ -89,6 +105,7 @@ impl Project {
         launch(command, &self.0, line, "").end()
     }
 
+    /// Writes a configuration or a compressed layer to the layout, and returns its descriptor.
     fn blob(&self, bytes: impl AsRef<[u8]>) -> Value {
         let digest = digest(bytes.as_ref());
         self.write(&blob_path(&digest), &bytes);
@@ -99,21 +116,28 @@ impl Project {
 
     /// Writes `layout` with one image of [`BASE`] and further layers, and returns its manifest.
     pub(super) fn image(&self, config: Value, layers: &[Vec<u8>]) -> Value {
-        let layers = || [&*BASE].into_iter().chain(layers);
-        let rootfs = json!({ "type": "layers", "diff_ids": Vec::from_iter(layers().map(|layer| digest(layer))) });
+        let mut diff_ids = Vec::new();
+        let mut descriptors = Vec::new();
+        for layer in [&*BASE].into_iter().chain(layers) {
+            diff_ids.push(digest(layer));
+            descriptors.push(self.blob(gzip(layer)));
+        }
+
+        let rootfs = json!({ "type": "layers", "diff_ids": diff_ids });
         let config = json!({ "os": "linux", "architecture": "amd64", "config": config, "rootfs": rootfs });
-        let layers = Vec::from_iter(layers().map(|layer| self.blob(gzip(layer))));
-        let manifest = json!({ "schemaVersion": 2, "config": self.blob(config.to_string()), "layers": layers });
+        let config = self.blob(config.to_string());
+        let manifest = json!({ "schemaVersion": 2, "config": config, "layers": descriptors });
+
         let mut entry = self.blob(manifest.to_string());
         entry["mediaType"] = "application/vnd.oci.image.manifest.v1+json".into();
         entry["annotations"] = json!({ "org.opencontainers.image.ref.name": "one" });
-        let other = json!({ "digest": digest(b""), "platform": { "os": "linux", "architecture": "arm64" } });
-        let variant = json!({ "os": "linux", "architecture": "amd64", "variant": "v4" });
-        let variant = json!({ "digest": digest(b""), "platform": variant, "annotations": entry["annotations"] });
-        self.write(
-            "layout/index.json",
-            json!({ "schemaVersion": 2, "manifests": [other, entry, variant] }).to_string(),
-        );
+
+        // The index also lists images for two other platforms, which must not be chosen.
+        let arm = json!({ "digest": digest(b""), "platform": { "os": "linux", "architecture": "arm64" } });
+        let v4_platform = json!({ "os": "linux", "architecture": "amd64", "variant": "v4" });
+        let v4 = json!({ "digest": digest(b""), "platform": v4_platform, "annotations": entry["annotations"] });
+        let index = json!({ "schemaVersion": 2, "manifests": [arm, entry, v4] });
+        self.write("layout/index.json", index.to_string());
         self.write("layout/oci-layout", r#"{"imageLayoutVersion":"1.0.0"}"#);
         manifest
     }
@@ -128,14 +152,16 @@ impl Project {
         self
     }
 
+    /// Asserts that a run of `s.toml` passes, and that its programs print this text.
     #[track_caller]
     fn prints(&self, text: &str) {
-        assert_has(&self.dst("replay s.toml 1 --kind log").expect(0).out, &[text]);
+        assert_has(&self.dst("replay s.toml 1 --kind log").expect(PASSED).out, &[text]);
     }
 
+    /// Asserts that a command ends with exactly one error, and returns that error on one line.
     #[track_caller]
     pub(super) fn error(&self, line: &str) -> String {
-        let error = self.dst(line).expect(2).err.join("\n");
+        let error = self.dst(line).expect(BAD_INPUT).err.join("\n");
         assert_eq!(error.lines().filter(|line| line.starts_with("error")).count(), 1, "{error}");
         Vec::from_iter(error.split_whitespace()).join(" ")
     }
@@ -147,30 +173,42 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-fn shell(line: &str) -> Value {
+/// The configuration of an image whose command is this shell line.
+fn shell_config(line: &str) -> Value {
     json!({ "Cmd": ["sh", "-c", line], "Entrypoint": null })
 }
 
 #[test]
 fn layers_add_replace_and_remove_files() {
-    let lower = layer(&[("d/a/old", ""), ("d/b/gone/x", ""), ("d/b/kept", "1"), ("d/c/x", ""), ("link", "->d/b")]);
-    let upper = layer(&[
-        ("./d/a/new", ""),
-        ("./d/a/.wh..wh..opq", ""),
-        ("d/b/.wh.gone", ""),
-        ("d/c", "=>d/b/kept"),
-        ("link/kept", "2"),
+    let lower = layer(&[
+        ("d/a/old", File("")),
+        ("d/b/gone/x", File("")),
+        ("d/b/kept", File("1")),
+        ("d/c/x", File("")),
+        ("link", Symlink("d/b")),
     ]);
+
+    // The whiteout `.wh.NAME` removes NAME from the lower layers, and `.wh..wh..opq` all entries of its directory.
+    let upper = layer(&[
+        ("./d/a/new", File("")),
+        ("./d/a/.wh..wh..opq", File("")),
+        ("d/b/.wh.gone", File("")),
+        ("d/c", HardLink("d/b/kept")),
+        ("link/kept", File("2")),
+    ]);
+
     let project = Project::new();
-    project.image(shell("echo d/*/* $(cat d/c d/b/kept) $(stat -c '%u:%g %a %Y' d/c)"), &[lower, upper]);
+    project.image(shell_config("echo d/*/* $(cat d/c d/b/kept) $(stat -c '%u:%g %a %Y' d/c)"), &[lower, upper]);
     project.scenario("./layout", "").prints("d/a/new d/b/kept 12 70:71 750 1234");
 }
 
 #[test]
 fn a_layer_may_end_with_the_last_byte_of_a_file() {
     let project = Project::new();
-    let unpadded = layer(&[("a", "runs")])[..512 + "runs".len()].to_vec();
-    project.image(shell("echo it $(cat a)"), &[unpadded]);
+
+    // A tar header has 512 bytes.
+    let unpadded = layer(&[("a", File("runs"))])[..512 + "runs".len()].to_vec();
+    project.image(shell_config("echo it $(cat a)"), &[unpadded]);
     project.scenario("./layout", "").prints("it runs");
 }
 
@@ -179,12 +217,17 @@ fn all_paths_of_a_layer_are_resolved_within_the_image() {
     let project = Project::new();
     project.write("outside/kept", "");
     let outside = project.path("outside").display().to_string();
-    let first = layer(&[("link", &format!("->{outside}")), ("link/a", "1"), ("../b", "2")]);
-    project.image(shell(&format!("echo got $(cat {outside}/a /b)")), &[first, layer(&[("link/.wh.kept", "")])]);
+
+    // These entries try to write and to remove files outside of the image.
+    let first = layer(&[("link", Symlink(&outside)), ("link/a", File("1")), ("../b", File("2"))]);
+    project.image(
+        shell_config(&format!("echo got $(cat {outside}/a /b)")),
+        &[first, layer(&[("link/.wh.kept", File(""))])],
+    );
     project.scenario("./layout", "").prints("got 12");
     project.shell("test $(ls outside) = kept");
 
-    project.image(shell(""), &[layer(&[("a", &format!("=>{outside}/kept"))])]);
+    project.image(shell_config(""), &[layer(&[("a", HardLink(&format!("{outside}/kept")))])]);
     assert_has(&project.error("replay s.toml 1"), &["which the image lacks"]);
 }
 
@@ -192,10 +235,15 @@ fn all_paths_of_a_layer_are_resolved_within_the_image() {
 fn the_keys_of_a_role_replace_the_configuration_of_its_image() {
     let project = Project::new();
     let script = "#!/bin/sh\n: >/tmp/own; echo $0 $* $A $PWD $(stat -c %u /tmp/own) $HOSTNAME";
-    let files = [("opt/script", script), ("opt/start", "->script"), ("etc/passwd", "app:x:70:71::/:/bin/sh\n")];
+    let files = [
+        ("opt/script", File(script)),
+        ("opt/start", Symlink("script")),
+        ("etc/passwd", File("app:x:70:71::/:/bin/sh\n")),
+    ];
     let env = ["PATH=/opt:/bin", "A=a"];
     let config = json!({ "Entrypoint": ["start", "e"], "Cmd": ["c"], "Env": env, "WorkingDir": "/opt", "User": "app" });
     project.image(config, &[layer(&files)]);
+
     project.scenario("./layout", "").prints("/opt/start e c a /opt 70 client-0");
     let keys = "args = ['x']\nenv.A = 'b'\nworking_dir = '/new/dir'\nuser = '0'";
     project.scenario("./layout", keys).prints("/opt/start e x b /new/dir 0");
@@ -207,7 +255,10 @@ fn the_files_of_the_host_hide_those_of_the_image_except_in_a_volume() {
     let project = Project::new();
     let script = "#!/bin/sh -e\n: >/app/new; : >/var/data/new; : >>$0; echo /app/* /app/modules/* /var/*/*";
     project.write("src/start", script);
-    project.image(json!({ "Cmd": ["/app/start"], "User": "70" }), &[layer(&[("app/old", ""), ("app/modules/m", "")])]);
+    project.image(
+        json!({ "Cmd": ["/app/start"], "User": "70" }),
+        &[layer(&[("app/old", File("")), ("app/modules/m", File(""))])],
+    );
     let keys = "files = { '/app' = { host = 'src', writable = true }, '/app/modules' = {}, '/var/data' = {} }";
     project.scenario("./layout", keys).prints("/app/modules /app/new /app/start /app/modules/m /var/data/new");
     assert!(!project.path("src/new").exists());
@@ -216,7 +267,7 @@ fn the_files_of_the_host_hide_those_of_the_image_except_in_a_volume() {
 #[test]
 fn an_image_can_be_a_tag_an_archive_or_a_directory() {
     let project = Project::new();
-    project.image(shell("echo it runs"), &[]);
+    project.image(shell_config("echo it runs"), &[]);
     project.write("base.tar", &*BASE);
     project.shell("tar cf oci.tar -C layout .; mkdir root; tar xf base.tar -C root");
     project.scenario("./oci.tar:one", "").prints("it runs");
@@ -230,7 +281,7 @@ fn an_image_can_be_a_tag_an_archive_or_a_directory() {
 fn the_archives_that_skopeo_writes_can_be_run() {
     for format in ["docker-archive", "oci-archive"] {
         let project = Project::new();
-        project.image(shell("echo it $(cat a)"), &[layer(&[("a", "runs")])]);
+        project.image(shell_config("echo it $(cat a)"), &[layer(&[("a", File("runs"))])]);
         project.shell(&format!("skopeo --insecure-policy copy --quiet oci:layout:one {format}:saved.tar"));
         project.scenario("./saved.tar", "").prints("it runs");
     }
@@ -239,13 +290,16 @@ fn the_archives_that_skopeo_writes_can_be_run() {
 #[test]
 fn a_reference_is_saved_again_only_after_a_rebuild() {
     let project = Project::new();
+
+    // This fake Docker takes the image's id from the file `id`, and logs each id that it saves in the file `saved`.
     let docker = "#!/bin/sh\ncase $1 in image) cat id;; save) echo $4 >>saved; tar cf $3 -C layout .;; *) false; esac";
     project.shell(&format!("mkdir bin; echo '{docker}' >bin/docker; chmod +x bin/docker"));
     project.shell("ln -s /bin/false bin/podman; ln -s /bin/false bin/skopeo");
     assert_has(&project.scenario("app:1", "").error("sweep s.toml"), &["cannot use the image `app:1`", "podman:"]);
+
     for id in ["old", "old", "new"] {
         project.write("id", id);
-        project.image(shell(&format!("echo build {id}")), &[]);
+        project.image(shell_config(&format!("echo build {id}")), &[]);
         project.prints(&format!("build {id}"));
     }
     assert_eq!(fs::read_to_string(project.path("saved")).unwrap(), "old\nnew\n");
@@ -255,8 +309,10 @@ fn a_reference_is_saved_again_only_after_a_rebuild() {
 fn a_missing_or_damaged_image_is_one_error_and_leaves_nothing_in_the_cache() {
     let project = Project::new();
     assert_has(&project.scenario("./layout", "").error("sweep s.toml"), &["cannot use the image `./layout`"]);
-    let manifest = project.image(shell(""), &[layer(&[("a", "1")])]);
-    let other = gzip(&layer(&[("a", "2")]));
+
+    // Replace a layer by another, truncate it, and replace the configuration.
+    let manifest = project.image(shell_config(""), &[layer(&[("a", File("1"))])]);
+    let other = gzip(&layer(&[("a", File("2"))]));
     for (part, contents) in [("/layers/1", &other[..]), ("/layers/1", &other[..99]), ("/config", b"{}")] {
         let path = blob_path(manifest.pointer(part).unwrap()["digest"].as_str().unwrap());
         project.write(&path, contents);
@@ -268,35 +324,41 @@ fn a_missing_or_damaged_image_is_one_error_and_leaves_nothing_in_the_cache() {
 #[test]
 fn a_server_whose_image_lacks_its_command_is_an_error_and_not_a_bug() {
     let project = Project::new();
-    project.image(shell("echo"), &[]);
+    project.image(shell_config("echo"), &[]);
     project.scenario("./layout", "[system.roles.server]\nimage = './layout'\ncommand = 'absent'");
     assert_has(&project.error("replay s.toml 1"), &["has no command `absent`"]);
 }
 
 #[test]
 fn a_failure_names_its_image_and_replays_without_it_or_with_another_cache() {
-    let [project, other] = [Project::new(), Project::new()];
-    let [manifest, _] = [&project, &other].map(|project| {
-        project.scenario("./layout", "").image(shell("stat / /a; cat /proc/self/maps; exit 3"), &[layer(&[("a", "/")])])
-    });
-    let summary = project.dst("sweep s.toml --seeds 1 --json --bundles out").expect(1).summary();
+    let config = shell_config("stat / /a; cat /proc/self/maps; exit 3");
+    let layers = [layer(&[("a", Directory)])];
+    let project = Project::new();
+    let manifest = project.scenario("./layout", "").image(config.clone(), &layers);
+    let other = Project::new();
+    other.scenario("./layout", "").image(config, &layers);
+
+    let summary = project.dst("sweep s.toml --seeds 1 --json --bundles out").expect(BUG_FOUND).summary();
     let bundle = summary["failures"][0]["bundle"].as_str().unwrap();
     assert_eq!(summary["images"]["./layout"], manifest["config"]["digest"]);
 
+    // The bundle needs no image, and its run equals that of a project with another cache.
     project.shell("rm -r cache layout");
-    let world =
-        |project: &Project, run| project.dst(&format!("replay {run} --json")).expect(1).json()[0]["world"].take();
+    let world = |project: &Project, run| {
+        project.dst(&format!("replay {run} --json")).expect(BUG_FOUND).json()[0]["world_digest"].take()
+    };
     assert_eq!(world(&project, format!("{bundle}/frozen.toml")), world(&other, "s.toml 0".to_owned()));
 
+    // Without the bundle, the frozen file notices that the image has changed.
     other.write("frozen.toml", fs::read(project.path(bundle).join("frozen.toml")).unwrap());
-    other.image(shell("exit 3"), &[]);
-    other.dst("replay frozen.toml").expect(1).says("`image ./layout` was sha256:");
+    other.image(shell_config("exit 3"), &[]);
+    other.dst("replay frozen.toml").expect(BUG_FOUND).says("`image ./layout` was sha256:");
 }
 
 #[test]
 fn a_damaged_image_in_the_cache_is_unpacked_again() {
     let project = Project::new();
-    project.image(shell("echo it $(cat a)"), &[layer(&[("a", "runs")])]);
+    project.image(shell_config("echo it $(cat a)"), &[layer(&[("a", File("runs"))])]);
     project.scenario("./layout", "").prints("it runs");
     for damage in ["rm -f a; printf ruin >a", "rm -f a"] {
         project.shell(&format!("cd cache/seedbed/images/*/rootfs; {damage}"));

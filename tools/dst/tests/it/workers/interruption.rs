@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 
-use super::{Sweep, launch, program, scenarios, sweep};
+use super::{BUG_FOUND, HARNESS_FAILED, Running, launch, program, scenarios, sweep};
 
 const ENDLESS: &str = "--seeds 1000 --jobs 1 --timeout 1h";
 
 /// A sweep that never gets past seed 5.
-fn stuck(others: &str, flags: &str) -> (tempfile::TempDir, Sweep) {
+fn stuck(others: &str, flags: &str) -> (tempfile::TempDir, Running) {
     let directory = scenarios(&[("s", &format!("seeds = {{ stop = [5], {others} }}"))]);
     let mut running = sweep(&directory, &format!("{ENDLESS} {flags}"));
     running.wait_for("about to misbehave with seed 5");
@@ -20,11 +20,11 @@ fn stuck(others: &str, flags: &str) -> (tempfile::TempDir, Sweep) {
 }
 
 #[test]
-fn an_interrupted_sweep_says_what_was_done() {
+fn an_interrupted_sweep_reports_its_finished_runs() {
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
         let (_directory, running) = stuck("", "--json");
         running.signal(signal);
-        let summary = running.end().expect(3).summary();
+        let summary = running.end().expect(HARNESS_FAILED).summary();
         assert_eq!((&summary["runs"], &summary["passed"]), (&5.into(), &5.into()));
         assert_eq!((&summary["interrupted"], &summary["complete"]), (&true.into(), &false.into()));
         assert_eq!(summary["harness_failures"], 0);
@@ -32,7 +32,7 @@ fn an_interrupted_sweep_says_what_was_done() {
 }
 
 #[test]
-fn a_hangup_that_is_ignored_counts_for_nothing() {
+fn an_ignored_sighup_does_not_interrupt_a_sweep() {
     let directory = scenarios(&[("s", "seeds = { stop = [5] }")]);
     let mut nohup = Command::new("sh");
     nohup.args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]).arg(program());
@@ -41,14 +41,14 @@ fn a_hangup_that_is_ignored_counts_for_nothing() {
     running.signal(Signal::SIGHUP);
     // Were it the second signal, it would kill.
     running.signal(Signal::SIGINT);
-    running.end().expect(3);
+    running.end().expect(HARNESS_FAILED);
 }
 
 #[test]
-fn an_interrupted_sweep_is_no_failure_of_the_harness_to_a_reader() {
+fn an_interruption_is_not_reported_as_a_harness_error() {
     let (directory, running) = stuck("", "--markdown page.md --junit page.xml");
     running.signal(Signal::SIGINT);
-    let ended = running.end().expect(3);
+    let ended = running.end().expect(HARNESS_FAILED);
     let verdict = "NO VERDICT: interrupted: 5 runs, 5 passed, 0 failed, 0 unknown, of 1000 requested";
     assert!(ended.out.contains(verdict), "{}", ended.out);
     let page = std::fs::read_to_string(directory.path().join("page.md")).unwrap();
@@ -56,17 +56,17 @@ fn an_interrupted_sweep_is_no_failure_of_the_harness_to_a_reader() {
 }
 
 #[test]
-fn a_bug_that_was_found_before_is_still_found() {
+fn a_bug_found_before_an_interruption_is_still_reported() {
     let (_directory, running) = stuck("abort = [2]", "");
     running.signal(Signal::SIGINT);
-    let ended = running.end().expect(1);
+    let ended = running.end().expect(BUG_FOUND);
     assert!(ended.out.contains("process:abort"), "{}", ended.out);
     let verdict = "FAIL, 1 distinct bug: interrupted: 5 runs, 4 passed, 1 failed, 0 unknown, of";
     assert!(ended.out.contains(verdict), "{}", ended.out);
 }
 
 #[test]
-fn the_second_signal_ends_it_at_once() {
+fn a_second_signal_ends_the_sweep_at_once() {
     // The output is a full pipe, so the sweep cannot end by itself, however late the second signal comes.
     let directory = scenarios(&[("s", "seeds = { stop = [5] }")]);
     let fill = "mkfifo out; exec 3<>out; dd if=/dev/zero of=out oflag=nonblock 2>/dev/null";

@@ -1,4 +1,4 @@
-//! A limit of the harness or of the host is never a bug of the system.
+//! Tests that a run which reaches a limit of the harness or of the host is never reported as a bug of the system.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,9 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use seedbed_programs::program::Executable;
 
-use super::{dst, launch, program, scenarios, sweep, with_enough_time};
+use super::{
+    BAD_INPUT, HARNESS_FAILED, INCONCLUSIVE, PASSED, dst, launch, program, scenarios, sweep, with_enough_time,
+};
 
 /// These runs never end, so no host is fast enough for them.
 const SLOW: &str = "seeds = { crawl = [0, 1, 2, 3, 4] }";
@@ -17,14 +19,16 @@ const SLOW: &str = "seeds = { crawl = [0, 1, 2, 3, 4] }";
 fn a_run_that_is_still_making_progress_is_unknown() {
     let directory = scenarios(&[("s", SLOW)]);
     for flags in ["", "--verify", "--bundles bugs"] {
-        let summary = sweep(&directory, &format!("--seeds 5 --json --timeout 5ms {flags}")).end().expect(4).summary();
-        assert_eq!(
-            (&summary["verdict"], &summary["failed"], &summary["unknown"]),
-            (&"unknown".into(), &0.into(), &3.into())
-        );
+        // The sweep abandons the scenario after three such runs.
+        let summary =
+            sweep(&directory, &format!("--seeds 5 --json --timeout 5ms {flags}")).end().expect(INCONCLUSIVE).summary();
+        assert_eq!(summary["verdict"], "unknown");
+        assert_eq!(summary["failed"], 0);
+        assert_eq!(summary["unknown"], 3);
         assert_eq!(summary["failures"][0]["signature"], "unknown:timeout");
         assert!(summary["failures"][0]["explanation"].as_str().unwrap().contains("raise --timeout"), "{summary}");
-        assert_eq!((&summary["scenarios"][0]["abandoned"], &summary["complete"]), (&true.into(), &false.into()));
+        assert_eq!(summary["scenarios"][0]["abandoned"], true);
+        assert_eq!(summary["complete"], false);
     }
 }
 
@@ -34,17 +38,19 @@ fn the_run_up_to_a_moment_has_the_same_limits_and_leaves_nothing_behind() {
     let entries = || fs::read_dir(&directory).unwrap().count();
     let before = entries();
     let line = "replay s.toml 0 --timeout 50ms --break-at 1h --node client-0 --copy-files copy";
-    let error = dst(&directory, line).end().expect(2).err.concat();
+    let error = dst(&directory, line).end().expect(BAD_INPUT).err.concat();
     assert!(error.contains("exceeded --timeout"), "{error}");
     assert_eq!(entries(), before);
 }
 
 #[test]
-fn an_unknown_run_says_how_far_it_got_and_who_used_the_time() {
+fn an_unknown_run_reports_its_progress_and_its_use_of_cpu_time() {
     let directory = scenarios(&[("s", SLOW), ("check", "seeds = { hang-check = [0] }")]);
-    let slow = dst(&directory, "replay s.toml 0 --timeout 200ms").end().expect(4).out;
-    assert!(slow.contains("of virtual time, in the main phase") && slow.contains("% client-0"), "{slow}");
-    let check = dst(&directory, "replay check.toml 0 --timeout 200ms").end().expect(4).out;
+    let slow = dst(&directory, "replay s.toml 0 --timeout 200ms").end().expect(INCONCLUSIVE).out;
+    assert!(slow.contains("of virtual time, in the main phase"), "{slow}");
+    assert!(slow.contains("% client-0"), "{slow}");
+
+    let check = dst(&directory, "replay check.toml 0 --timeout 200ms").end().expect(INCONCLUSIVE).out;
     assert!(check.contains("it had reached 2.") && check.contains("% the checks"), "{check}");
 }
 
@@ -55,12 +61,13 @@ fn an_unknown_run_names_the_nodes_of_an_endless_exchange() {
     let flags = "-w broadcast --node-count 2 --time-limit 3600 --rate 1 --seeds 1";
     let screen = with_enough_time(|limit| {
         let line = format!("maelstrom test {flags} --timeout {limit} --bin {} -- maelstrom storm", subject.display());
-        let screen = dst(&scenarios(&[]), &line).end().expect(4).out;
+        let screen = dst(&scenarios(&[]), &line).end().expect(INCONCLUSIVE).out;
         let screen = Vec::from_iter(screen.split_whitespace()).join(" ");
         // The exchange begins with the first broadcast.
         screen.contains("node-1 -> node-0 (").then_some(screen)
     });
-    // Who gets which share of the CPU time depends on where the few samples fall.
+
+    // The shares of the CPU time are not checked, since they come from only a few samples.
     for part in ["of virtual time, in the main phase", "CPU time: ", "node-0 -> node-1 ("] {
         assert!(screen.contains(part), "expected `{part}` in: {screen}");
     }
@@ -74,8 +81,10 @@ fn an_unknown_run_names_the_system_call_that_used_the_time() {
         "#include <sys/random.h>\nchar bytes[4 << 20]; int main() { for (;;) getrandom(bytes, sizeof bytes, 0); }";
     fs::write(directory.path().join("draws.c"), source).unwrap();
     assert!(Command::new("cc").args(["draws.c", "-o", "draws"]).current_dir(&directory).status().unwrap().success());
+
     let screen = with_enough_time(|limit| {
-        let screen = dst(&directory, &format!("test --seeds 1 --timeout {limit} -- ./draws")).end().expect(4).out;
+        let screen =
+            dst(&directory, &format!("test --seeds 1 --timeout {limit} -- ./draws")).end().expect(INCONCLUSIVE).out;
         screen.contains("% in getrandom").then_some(screen)
     });
     assert!(screen.contains("% the simulator ("), "{screen}");
@@ -87,11 +96,11 @@ fn no_command_takes_a_slow_run_for_a_bug() {
     let kept = fs::read_to_string(directory.path().join("s.toml")).unwrap() + "[replay]\nseed = 1\ndigest = ''\n";
     fs::write(directory.path().join("kept.toml"), kept).unwrap();
     for (line, code, text) in [
-        ("replay s.toml 1", 4, "UNKNOWN unknown:timeout"),
-        ("replay s.toml 1 --trace", 4, "UNKNOWN unknown:timeout"),
-        ("sweep kept.toml --refresh", 4, "INCONCLUSIVE, the time limit was reached: 1 run"),
-        ("shrink s.toml 1", 2, "--timeout"),
-        ("explain s.toml 1 --text", 0, "UNKNOWN unknown:timeout"),
+        ("replay s.toml 1", INCONCLUSIVE, "UNKNOWN unknown:timeout"),
+        ("replay s.toml 1 --trace", INCONCLUSIVE, "UNKNOWN unknown:timeout"),
+        ("sweep kept.toml --refresh", INCONCLUSIVE, "INCONCLUSIVE, the time limit was reached: 1 run"),
+        ("shrink s.toml 1", BAD_INPUT, "--timeout"),
+        ("explain s.toml 1 --text", PASSED, "UNKNOWN unknown:timeout"),
     ] {
         let ended = dst(&directory, &format!("{line} --timeout 5ms")).end().expect(code);
         let printed = ended.out + &ended.err.join("\n");
@@ -102,11 +111,10 @@ fn no_command_takes_a_slow_run_for_a_bug() {
 #[test]
 fn a_hang_that_does_not_repeat_is_unknown() {
     let directory = scenarios(&[("s", "seeds = { hang-later = [1] }")]);
-    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 200ms").end().expect(4).summary();
-    assert_eq!(
-        (&summary["verdict"], &summary["failed"], &summary["unknown"]),
-        (&"unknown".into(), &0.into(), &1.into())
-    );
+    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 200ms").end().expect(INCONCLUSIVE).summary();
+    assert_eq!(summary["verdict"], "unknown");
+    assert_eq!(summary["failed"], 0);
+    assert_eq!(summary["unknown"], 1);
 }
 
 /// A worker that is stopped gets as little CPU time as one on a very busy host.
@@ -117,18 +125,17 @@ fn time_without_a_processor_does_not_count() {
     let worker = running.wait_for_stop();
     std::thread::sleep(Duration::from_secs(4));
     kill(worker, Signal::SIGCONT).unwrap();
-    running.end().expect(0);
+    running.end().expect(PASSED);
 }
 
 #[test]
 fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
     let directory = scenarios(&[("s", "seeds = { stop = [0] }")]);
-    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 6s").end().expect(3).summary();
-    assert_eq!(
-        (&summary["passed"], &summary["failed"], &summary["nondeterministic"]),
-        (&1.into(), &0.into(), &0.into())
-    );
-    assert!(summary["harness"][0]["what"].as_str().unwrap().contains("no CPU time for 30s"), "{summary}");
+    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 6s").end().expect(HARNESS_FAILED).summary();
+    assert_eq!(summary["passed"], 1);
+    assert_eq!(summary["failed"], 0);
+    assert_eq!(summary["nondeterministic"], 0);
+    assert!(summary["harness_examples"][0]["what"].as_str().unwrap().contains("no CPU time for 30s"), "{summary}");
 }
 
 #[test]
@@ -137,8 +144,9 @@ fn a_limit_of_the_host_is_named() {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0] }}"))]);
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("ulimit {limit} && exec \"$0\" \"$@\"")]).arg(program());
-        let summary = launch(shell, &directory, "sweep s.toml --seeds 1 --json", "").end().expect(3).summary();
+        let summary =
+            launch(shell, &directory, "sweep s.toml --seeds 1 --json", "").end().expect(HARNESS_FAILED).summary();
         assert_eq!(summary["failed"], 0);
-        assert!(summary["harness"][0]["what"].as_str().unwrap().contains(cause), "{summary}");
+        assert!(summary["harness_examples"][0]["what"].as_str().unwrap().contains(cause), "{summary}");
     }
 }

@@ -1,5 +1,7 @@
-//! Sweeps in real processes, over a system that does what no system should (`examples/misbehaving.rs`): whatever one
-//! seed does, every other seed's result is there, the bad one is named, and no process is left over.
+//! Tests that run `dst` as a real process with worker processes, and their shared helpers.
+//!
+//! Most use the system of `examples/misbehaving.rs`, which hangs, aborts or leaks with chosen seeds. Whatever one seed
+//! does, the sweep must name it, report the results of all other seeds, and leave no process behind.
 
 #![cfg(target_os = "linux")]
 
@@ -15,6 +17,7 @@ mod deaths;
 mod determinism;
 mod endings;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod explain;
 mod forks;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod host;
@@ -67,7 +70,14 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// The store of the tests that need none of their own, in place of the user's.
+// The exit codes of `dst`.
+const PASSED: i32 = 0;
+const BUG_FOUND: i32 = 1;
+const BAD_INPUT: i32 = 2;
+const HARNESS_FAILED: i32 = 3;
+const INCONCLUSIVE: i32 = 4;
+
+/// The default directory in which the commands save their failing runs, so that the user's own store is left alone.
 const STORE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/store");
 
 /// The copy of a file with this name in a bundle, a store or the directory of a sweep.
@@ -88,42 +98,46 @@ fn scenarios(all: &[(&str, &str)]) -> TempDir {
     directory
 }
 
-/// A running `dst sweep`, or another command.
-struct Sweep {
+/// A command that is still running.
+struct Running {
     child: Child,
+    /// The thread that collects its standard output.
     out: JoinHandle<String>,
+    /// The lines of its standard error, as they arrive.
     err: Receiver<String>,
-    said: Vec<String>,
+    /// The lines that have already been taken from `err`.
+    received: Vec<String>,
+    /// The process ids of its workers, at the end of the last wait.
     workers: BTreeSet<i32>,
 }
 
-/// What came of it.
+/// The exit status and the output of a command.
 struct Ended {
     status: ExitStatus,
     out: String,
     err: Vec<String>,
 }
 
-/// `sweep(&directory, "--seeds 7")`
-fn sweep(directory: &TempDir, flags: &str) -> Sweep {
+/// Starts a sweep of all scenarios in a directory, with flags such as `--seeds 7`.
+fn sweep(directory: &TempDir, flags: &str) -> Running {
     sweep_with(directory, flags, "")
 }
 
-/// `dst(&directory, "sweep seeds")`
-fn dst(directory: &TempDir, line: &str) -> Sweep {
+/// Starts any command in a directory, such as `replay s.toml 1`.
+fn dst(directory: &TempDir, line: &str) -> Running {
     start(directory, line, "")
 }
 
-/// The same, with workers that are none.
-fn sweep_with(directory: &TempDir, flags: &str, workers: &str) -> Sweep {
-    start(directory, &format!("sweep . {flags}"), workers)
+/// Like [`sweep`], with a mode in which the workers themselves misbehave. `misbehaving.rs` lists the modes.
+fn sweep_with(directory: &TempDir, flags: &str, worker_mode: &str) -> Running {
+    start(directory, &format!("sweep . {flags}"), worker_mode)
 }
 
-fn start(directory: &TempDir, line: &str, workers: &str) -> Sweep {
-    launch(Command::new(program()), directory, line, workers)
+fn start(directory: &TempDir, line: &str, worker_mode: &str) -> Running {
+    launch(Command::new(program()), directory, line, worker_mode)
 }
 
-/// What `misbehaving.rs` was built to.
+/// The path of the `dst` that has the misbehaving system.
 pub(crate) fn program() -> PathBuf {
     example("misbehaving")
 }
@@ -146,15 +160,16 @@ fn reset_signals_of_children() {
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
         let ignored = u64::from_str_radix(mask.trim(), 16).unwrap();
         for signal in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGXCPU] {
-            if ignored >> (signal as i32 - 1) & 1 == 1 {
+            let bit = 1u64 << (signal as i32 - 1);
+            if ignored & bit != 0 {
                 signal_hook::flag::register(signal as i32, Arc::default()).unwrap();
             }
         }
     });
 }
 
-/// Starts the program of `command` with these arguments after those that it has.
-fn launch(mut command: Command, directory: &TempDir, line: &str, workers: &str) -> Sweep {
+/// Appends the words of `line` to the arguments of `command`, and starts it in a directory.
+fn launch(mut command: Command, directory: &TempDir, line: &str, worker_mode: &str) -> Running {
     reset_signals_of_children();
     if command.get_envs().all(|(name, _)| name != "DST_STORE") {
         command.env("DST_STORE", STORE);
@@ -162,11 +177,13 @@ fn launch(mut command: Command, directory: &TempDir, line: &str, workers: &str) 
     let mut child = command
         .args(line.split_whitespace())
         .current_dir(directory.path())
-        .env("MISBEHAVING_WORKER", workers)
+        .env("MISBEHAVING_WORKER", worker_mode)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
+
+    // A thread drains each pipe, so that the command never blocks on its output.
     let mut stdout = child.stdout.take().unwrap();
     let stderr = child.stderr.take().unwrap();
     let out = thread::spawn(move || {
@@ -176,7 +193,7 @@ fn launch(mut command: Command, directory: &TempDir, line: &str, workers: &str) 
     });
     let (lines, err) = mpsc::channel();
     thread::spawn(move || BufReader::new(stderr).lines().map_while(Result::ok).try_for_each(|line| lines.send(line)));
-    Sweep { child, out, err, said: Vec::new(), workers: BTreeSet::new() }
+    Running { child, out, err, received: Vec::new(), workers: BTreeSet::new() }
 }
 
 /// Calls `attempt` with longer and longer values for `--timeout`, until it returns a value.
@@ -188,7 +205,7 @@ fn with_enough_time<T>(attempt: impl FnMut(&str) -> Option<T>) -> T {
     ["200ms", "1s", "5s", "25s"].into_iter().find_map(attempt).expect("no limit was long enough")
 }
 
-impl Sweep {
+impl Running {
     fn pid(&self) -> Pid {
         Pid::from_raw(self.child.id() as i32)
     }
@@ -196,9 +213,9 @@ impl Sweep {
     /// Waits for a line on stderr, and notes which workers there are then.
     fn wait_for(&mut self, text: &str) {
         loop {
-            let line = self.err.recv().unwrap_or_else(|_| panic!("`{text}` was not said, but {:?}", self.said));
+            let line = self.err.recv().unwrap_or_else(|_| panic!("expected `{text}` in {:?}", self.received));
             let found = line.contains(text);
-            self.said.push(line);
+            self.received.push(line);
             if found {
                 break;
             }
@@ -223,16 +240,18 @@ impl Sweep {
         kill(self.pid(), signal).unwrap();
     }
 
+    /// Waits for the command to exit, and asserts that its workers do not outlive it.
     fn end(mut self) -> Ended {
         let status = self.child.wait().unwrap();
-        self.said.extend(self.err.iter());
-        // They end with their parent, but nobody waits for them if it was killed.
-        let patience = Instant::now() + Duration::from_secs(60);
+        self.received.extend(self.err.iter());
+
+        // Workers end with their parent, but a parent that was killed has not waited for them.
+        let deadline = Instant::now() + Duration::from_secs(60);
         while self.workers.iter().any(|worker| is_alive(*worker)) {
-            assert!(Instant::now() < patience, "workers are left over");
+            assert!(Instant::now() < deadline, "workers are left over");
             thread::sleep(Duration::from_millis(10));
         }
-        Ended { status, out: self.out.join().unwrap(), err: self.said }
+        Ended { status, out: self.out.join().unwrap(), err: self.received }
     }
 }
 
@@ -245,10 +264,10 @@ impl Ended {
 
     /// `None` if the command was inconclusive, as it is if a run reaches a limit.
     fn if_conclusive(self) -> Option<Ended> {
-        (self.status.code() != Some(4)).then_some(self)
+        (self.status.code() != Some(INCONCLUSIVE)).then_some(self)
     }
 
-    /// The lines of stdout as JSON: every one of them is.
+    /// Parses each line of the standard output as JSON.
     fn json(&self) -> Vec<Value> {
         self.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
     }
@@ -267,12 +286,14 @@ fn children(parent: i32) -> BTreeSet<i32> {
     lists.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
 }
 
-/// Whether a process is there and no zombie.
+/// Whether a process exists and is not a zombie.
 fn is_alive(pid: i32) -> bool {
     state(pid).is_some_and(|state| state != 'Z')
 }
 
 /// The state of a process, according to proc_pid_stat(5).
 fn state(pid: i32) -> Option<char> {
-    fs::read_to_string(format!("/proc/{pid}/stat")).ok()?.rsplit_once(") ")?.1.chars().next()
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let (_, after_name) = stat.rsplit_once(") ")?;
+    after_name.chars().next()
 }

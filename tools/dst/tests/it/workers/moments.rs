@@ -1,4 +1,5 @@
-//! `dst replay --break-at --node` on programs. A command gets the standard streams of the process.
+//! Tests of `dst replay --break-at TIME --node NODE`, which shows the stacks of a node's programs, copies its files, or
+//! runs a command on it. Such a command runs on a *branch* of the run, and uses the standard streams of `dst`.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -10,9 +11,10 @@ use nix::sys::termios::{LocalFlags, tcgetattr};
 use tempfile::TempDir;
 
 use super::test::{command, run};
+use super::{BAD_INPUT, INCONCLUSIVE};
 use crate::dst::assert_has;
 
-/// The server counts the seconds, and never syncs them.
+/// The server appends a line to `/log` every second, and never syncs those lines.
 const SCENARIO: &str = r#"
 [system]
 name = "programs"
@@ -40,8 +42,9 @@ do.pause = "server"
 "#;
 
 /// The exit code of the run, which is unknown because its client performs no operations.
-const VERDICT: i32 = 4;
+const VERDICT: i32 = INCONCLUSIVE;
 
+/// A directory with the scenario.
 struct Case(TempDir);
 
 impl Case {
@@ -90,6 +93,8 @@ fn time_stands_still_at_the_prompt_of_a_terminal_which_is_restored_afterwards() 
     let case = Case::new();
     let pty = openpty(None, None).unwrap();
     let echoes = || tcgetattr(&pty.slave).unwrap().local_flags.contains(LocalFlags::ECHO);
+
+    // The command turns the echo off and prompts for a name, which it then prints with the virtual time.
     let mut command = case.replay("--break-at 1500ms --node server-0 -- sh -c");
     command.arg("stty -echo; printf '?'; read name; date +$name:%S.%1N");
     command.stdin(pty.slave.try_clone().unwrap()).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -97,7 +102,7 @@ fn time_stands_still_at_the_prompt_of_a_terminal_which_is_restored_afterwards() 
     child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     assert!(!echoes());
 
-    // Virtual time would race ahead during any real work.
+    // Let some real time pass at the prompt, by making another run.
     run(&mut case.replay(""), VERDICT);
     let mut keyboard = File::from(pty.master);
     keyboard.write_all(b"now\r").unwrap();
@@ -112,10 +117,12 @@ fn the_stacks_of_all_processes_are_shown_even_in_a_pause() {
 }
 
 #[test]
-fn a_copy_has_links_as_links_and_the_losses_of_the_run() {
+fn copied_files_keep_links_and_show_what_a_power_loss_would_lose() {
     let case = Case::new();
     run(&mut case.replay("--break-at 3500ms --node server-0 --copy-files before"), VERDICT);
     run(&mut case.replay("--break-at 3700ms --node server-0 --copy-files down"), VERDICT);
+
+    // Each copy has the files as the node sees them in `live`, and as a power loss would leave them in `power-loss`.
     let log = |copy: &str| fs::read(case.0.path().join(copy).join("log")).unwrap();
     assert_eq!(log("before/live"), b"tick\ntick\ntick\n");
     assert_eq!(log("before/live/d"), log("before/live"));
@@ -135,6 +142,6 @@ fn a_command_that_cannot_start_or_end_is_bad_input() {
         ("5200ms --node server-0 -- true", "is paused"),
         ("3700ms --node client-0 -- sleep 1d", "did not end within"),
     ] {
-        assert_has(&run(&mut case.replay(&format!("--break-at {flags}")), 2), &[why]);
+        assert_has(&run(&mut case.replay(&format!("--break-at {flags}")), BAD_INPUT), &[why]);
     }
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::{dst, launch, program, scenarios};
+use super::{BAD_INPUT, PASSED, dst, launch, program, scenarios};
 
 /// What a command does if the file that it wrote before is still there.
 #[derive(Clone, Copy, PartialEq)]
@@ -34,7 +34,7 @@ const FILES: [(&str, Again); 20] = [
     ("maelstrom test -w echo --bin /bin/true --time-limit 1 --seeds 1 -o OUT", Replaces),
     ("maelstrom test -w echo --bin /bin/true --time-limit 1 --seeds 1 --junit OUT", Replaces),
     ("test --seeds 1 --junit OUT -- /bin/true", Replaces),
-    ("shrink panics.toml 1 --shrink-runs 1 -o OUT", Refuses),
+    ("shrink panics.toml 1 --max-runs 1 -o OUT", Refuses),
     ("replay calm.toml 0 --keep OUT", Refuses),
     ("replay calm.toml 0 --freeze --keep OUT", Refuses),
     ("export calm.toml 0 --pcap OUT", Refuses),
@@ -63,7 +63,7 @@ const IMPLIED: [(&str, &str); 3] = [
 fn project() -> TempDir {
     let project = scenarios(&[("calm", "seeds = {}"), ("panics", "seeds = { panic = [1] }")]);
     let at = |name| project.path().join(name);
-    dst(&project, "sweep calm.toml --seeds 1 --results results").end().expect(0);
+    dst(&project, "sweep calm.toml --seeds 1 --results results").end().expect(PASSED);
     let read = "{:process 0, :type :invoke, :f :read, :value nil}\n{:process 0, :type :ok, :f :read, :value 1}\n";
     fs::write(at("stale.edn"), read).unwrap();
     fs::create_dir(at("directory")).unwrap();
@@ -115,7 +115,7 @@ fn refuses(project: &TempDir, command: &str, out: &str) {
 }
 
 #[test]
-fn no_command_writes_to_a_bad_place() {
+fn each_command_refuses_an_invalid_output_path() {
     let project = project();
     // Not even root can create a file in /proc.
     let places = ["directory", "link", "dangling", "fifo", "new/", "calm.toml/out", "/proc/out", &"x".repeat(300)];
@@ -158,7 +158,7 @@ fn a_command_replaces_only_its_own_unedited_output() {
             refuses(&project, command, "out");
         }
     }
-    dst(&project, "explain calm.toml 0 -o page").end().expect(0);
+    dst(&project, "explain calm.toml 0 -o page").end().expect(PASSED);
     refuses(&project, "sweep calm.toml --seeds 1 --junit OUT", "page");
 }
 
@@ -189,7 +189,7 @@ fn two_outputs_cannot_be_one_file() {
 fn a_directory_without_write_permission_is_refused() {
     const NOBODY: u32 = 65534;
     let project = project();
-    dst(&project, "replay calm.toml 0 --keep kept.toml").end().expect(0);
+    dst(&project, "replay calm.toml 0 --keep kept.toml").end().expect(PASSED);
     // Root may write anywhere, so another user runs the commands, from a place that it can reach.
     let is_root = project.path().metadata().unwrap().uid() == 0;
     let copy = tempfile::tempdir().unwrap();
@@ -224,7 +224,7 @@ fn an_input_without_an_end_is_refused() {
         "explain calm.toml 0 --diff /dev/zero",
         "check-history /dev/zero --model register",
     ] {
-        let ended = dst(&project, command).end().expect(2);
+        let ended = dst(&project, command).end().expect(BAD_INPUT);
         assert!((ended.out + &ended.err.concat()).contains("expected at most"), "{command}");
     }
 }

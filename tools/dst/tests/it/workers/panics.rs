@@ -1,13 +1,13 @@
 //! Panics count as bugs by their places, whatever the code under test does with its hook and its payload.
 
-use super::{scenarios, sweep};
+use super::{BUG_FOUND, scenarios, sweep};
 
 const FILE: &str = "panic:dst/examples/misbehaving.rs";
 
 /// The signature and the count of each bug of a sweep, in the order of their seeds. One worker makes all runs.
 fn bugs(seeds: &str) -> Vec<(String, u64)> {
     let directory = scenarios(&[("s", &format!("seeds = {{ {seeds} }}"))]);
-    let summary = sweep(&directory, "--seeds 6 --json --jobs 1").end().expect(1).summary();
+    let summary = sweep(&directory, "--seeds 6 --json --jobs 1").end().expect(BUG_FOUND).summary();
     assert_eq!(summary["runs"], 6);
     let bugs = summary["failures"].as_array().unwrap().iter();
     bugs.map(|bug| (bug["signature"].as_str().unwrap().to_owned(), bug["count"].as_u64().unwrap())).collect()
@@ -18,7 +18,7 @@ fn unwrap(count: u64) -> (String, u64) {
 }
 
 #[test]
-fn two_lines_are_two_bugs_and_two_keys_are_one() {
+fn panics_are_grouped_by_location_and_not_by_the_values_in_their_messages() {
     let found = bugs("unwrap = [0, 1], unwrap-elsewhere = [2], panic-with-key = [3, 4, 5]");
     assert_eq!(found, [unwrap(2), unwrap(1), (format!("{FILE}:_"), 3)]);
     let abort = |count| ("process:abort".to_owned(), count);

@@ -1,37 +1,68 @@
-//! Attempts at the points of a test suite, with the application of `clients/orders.py`.
+//! Tests of the attempts at the points of a test suite. A *point* is one fault at one call between services, and an
+//! *attempt* is a run that tries one point and compares the result with that of the suite without faults.
+//!
+//! Most tests use the application of `clients/orders.py`, which describes its variants, such as `retry`.
 
 use serde_json::Value;
 
 use super::images::Project;
+use super::{BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED};
 use crate::dst::applications::BANK;
 use crate::dst::assert_has;
 
+/// The keys with which the data of a Redis server can be listed, so that the effects of requests are compared.
 const DUMP: &str = "files.'/dump'.include = '<presets>/dumps/redis.sh'\ndump = 'sh /dump'";
 
-/// Writes `a.toml`, with further keys for the roles of Redis and for the client.
-fn write_orders(project: &Project, case: &str, of_stores: &str, of_client: &str) {
+/// Writes `a.toml` for these variants of the application, with further keys for both Redis servers and for the client.
+fn write_orders(project: &Project, variants: &str, store_keys: &str, client_keys: &str) {
     let redis = format!(
-        "command = 'redis-server'\nargs = ['--protected-mode', 'no', '--hz', '1']\nready.port = 6379\n{of_stores}"
+        "command = 'redis-server'\nargs = ['--protected-mode', 'no', '--hz', '1']\nready.port = 6379\n{store_keys}"
     );
     let python =
-        format!("command = '/usr/bin/python3'\nenv.CASE = '{case}'\nfiles.'/app/orders.py'.include = 'orders.py'");
+        format!("command = '/usr/bin/python3'\nenv.CASE = '{variants}'\nfiles.'/app/orders.py'.include = 'orders.py'");
     let scenario = format!(
-        "[system]\nname = 'programs'\n[system.roles.db]\n{redis}\n[system.roles.index]\n{redis}\n\
-         [system.roles.api]\n{python}\nargs = ['/app/orders.py']\nready.port = 80\n\
-         [system.roles.client]\n{python}\nworking_dir = '/app'\ntests.report = '/tmp/report'\n\
-         args = ['-m', 'pytest', 'orders.py', '--tb=line', '--junitxml=/tmp/report']\n{of_client}\n\
-         [swarm]\napplication = ['api']\npoints = 99\n[run]\nsetup_timeout = '200s'\nseeds_per_setup = 100\n"
+        "
+        [system]
+        name = 'programs'
+
+        [system.roles.db]
+        {redis}
+
+        [system.roles.index]
+        {redis}
+
+        [system.roles.api]
+        {python}
+        args = ['/app/orders.py']
+        ready.port = 80
+
+        [system.roles.client]
+        {python}
+        working_dir = '/app'
+        tests.report = '/tmp/report'
+        args = ['-m', 'pytest', 'orders.py', '--tb=line', '--junitxml=/tmp/report']
+        {client_keys}
+
+        [swarm]
+        application = ['api']
+        points = 99
+
+        [run]
+        setup_timeout = '200s'
+        seeds_per_setup = 100
+        "
     );
     project.write("orders.py", include_str!("../../clients/orders.py"));
     project.write("a.toml", scenario);
 }
 
-fn orders(case: &str, of_stores: &str, of_client: &str) -> Project {
+fn orders(variants: &str, store_keys: &str, client_keys: &str) -> Project {
     let project = Project::new();
-    write_orders(&project, case, of_stores, of_client);
+    write_orders(&project, variants, store_keys, client_keys);
     project
 }
 
+/// Sweeps `a.toml`, asserts the exit code, and returns the summary.
 #[track_caller]
 fn sweep(project: &Project, seeds: &str, code: i32) -> Value {
     project.dst(&format!("sweep a.toml --seeds {seeds} --jobs 1 --json")).expect(code).summary()
@@ -40,18 +71,19 @@ fn sweep(project: &Project, seeds: &str, code: i32) -> Value {
 /// The signature and the explanation of the only bug.
 #[track_caller]
 fn only_bug(project: &Project, seeds: &str) -> String {
-    let summary = sweep(project, seeds, 1);
+    let summary = sweep(project, seeds, BUG_FOUND);
     let [bug] = summary["failures"].as_array().unwrap().as_slice() else { panic!("{summary}") };
     assert_eq!(bug["repeats"], true);
     format!("{}: {}", bug["signature"].as_str().unwrap(), bug["explanation"].as_str().unwrap())
 }
 
 #[test]
-fn attempts_from_snapshots_are_those_from_the_start_and_shards_add_up() {
+fn attempts_from_snapshots_equal_those_from_the_start_and_shards_add_up() {
     let project = Project::new();
     let swarm = "[swarm]\napplication = ['teller']\npoints = 99\n[run]\nseeds_per_setup = 100";
     project.write("a.toml", format!("[system]\nname = 'programs'\n{}{swarm}", *BANK));
-    let whole = sweep(&project, "40 --verify", 1);
+
+    let whole = sweep(&project, "40 --verify", BUG_FOUND);
     assert_has(&whole["failures"].to_string(), &["program:wrong-result:CREDIT to", "wrong balance"]);
     let points = &whole["scenarios"][0]["points"];
     assert!(points["total"].as_u64() > Some(10) && points["tried"] == points["total"], "{points}");
@@ -59,7 +91,7 @@ fn attempts_from_snapshots_are_those_from_the_start_and_shards_add_up() {
     for shard in 1..=2 {
         project.dst(&format!("sweep a.toml --seeds 40 --shard slice:{shard}/2 --results results"));
     }
-    assert_eq!(project.dst("merge results --json").expect(1).summary()["scenarios"][0]["points"], *points);
+    assert_eq!(project.dst("merge results --json").expect(BUG_FOUND).summary()["scenarios"][0]["points"], *points);
 }
 
 #[test]
@@ -69,17 +101,25 @@ fn a_duplicate_is_one_bug_that_is_explained_shrunk_and_retested() {
     let bug = only_bug(&project, "6");
     assert_has(&bug, &["program:wrong-effect:POST /*:cart:*", "200 as usual when", "gains 2 rows instead of 1"]);
 
-    project.dst("shrink a.toml 1 -o small.toml").expect(0);
-    let story = project.dst("explain small.toml --text").expect(0).out;
-    assert_has(&story, &["client-0 asks api-0 `POST /cart:", "the reply `:1` is lost", "and gets `:2`"]);
-    let moment = story.split_once("--break-at").unwrap().1.split_once(" -- ").unwrap().0;
+    project.dst("shrink a.toml 1 -o small.toml").expect(PASSED);
+    let narrative = project.dst("explain small.toml --text").expect(PASSED).out;
+    assert_has(&narrative, &["client-0 asks api-0 `POST /cart:", "the reply `:1` is lost", "and gets `:2`"]);
+
+    // The narrative suggests a command that looks at the store. Run the dump at that moment.
+    let (_, suggestion) = narrative.split_once("--break-at").unwrap();
+    let (moment, _) = suggestion.split_once(" -- ").unwrap();
     assert_has(&project.dst(&format!("replay small.toml --break-at{moment} -- sh /dump")).out, &["cart:*\t"]);
 
-    // This edit gives the number of the point to another.
+    // The further calls of this variant renumber the points, but the bug must still be found.
     write_orders(&project, "retry noise", DUMP, "");
-    assert_has(&project.dst("retest small.toml --jobs 1").expect(1).out, &["STILL FAILS"]);
+    assert_has(&project.dst("retest small.toml --jobs 1").expect(BUG_FOUND).out, &["STILL FAILS"]);
+
+    // Without the dump the bug could not be seen, so this does not count as a fix.
     write_orders(&project, "", "", "");
-    assert_has(&project.dst("retest small.toml --jobs 1").expect(4).out, &["no run has checked `POST /*` as before"]);
+    assert_has(
+        &project.dst("retest small.toml --jobs 1").expect(INCONCLUSIVE).out,
+        &["no run has checked `POST /*` as before"],
+    );
 }
 
 #[test]
@@ -87,7 +127,8 @@ fn a_duplicate_is_one_bug_that_is_explained_shrunk_and_retested() {
 fn without_a_dump_a_test_must_pass_if_the_request_has_its_usual_status() {
     let project = orders("retry loopback", "", "tests.forward.api = [80]");
     assert_has(&only_bug(&project, "4"), &["program:wrong-result:POST /*", "orders.test_order[0] failed: "]);
-    let points = &sweep(&project, "1", 0)["scenarios"][0]["points"];
+
+    let points = &sweep(&project, "1", PASSED)["scenarios"][0]["points"];
     assert_has(&points["undisturbed"].to_string(), &["test_order[3]"]);
     assert_eq!(points["without_points"][0], "orders.test_nothing");
 }
@@ -99,14 +140,14 @@ fn keys_that_expire_vary_or_are_exempt_are_not_compared() {
         &only_bug(&orders("audit noise", DUMP, ""), "6"),
         &["`audit` gains 0 rows", "tests.exempt = ['^audit$']"],
     );
-    sweep(&orders("audit noise", DUMP, "tests.exempt = ['^audit$']"), "8", 0);
+    sweep(&orders("audit noise", DUMP, "tests.exempt = ['^audit$']"), "8", PASSED);
 }
 
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn a_partial_effect_is_a_failure_within_one_store_and_a_warning_across_two() {
     assert_has(&only_bug(&orders("two-steps", DUMP, ""), "3"), &["gets no reply", "neither its usual effect nor none"]);
-    assert_has(&sweep(&orders("two-stores", DUMP, ""), "3", 0)["warnings"].to_string(), &["partial effect"]);
+    assert_has(&sweep(&orders("two-stores", DUMP, ""), "3", PASSED)["warnings"].to_string(), &["partial effect"]);
     assert_has(&only_bug(&orders("two-stores", DUMP, "tests.atomic = true"), "3"), &["`carts` gains 0 rows"]);
 }
 
@@ -122,13 +163,16 @@ fn a_service_that_stays_broken_is_one_bug() {
 fn a_request_in_the_process_of_the_suite_needs_a_mark() {
     assert_has(&only_bug(&orders("retry in-process", DUMP, ""), "2"), &["wrong-effect:POST /*", "client-0's `RPUSH"]);
     assert_has(&only_bug(&orders("retry direct marked", DUMP, ""), "2"), &["wrong-effect:TEST test_order"]);
-    assert_has(&sweep(&orders("retry direct", DUMP, ""), "1", 4).to_string(), &["nothing has talked to api-0"]);
+    assert_has(
+        &sweep(&orders("retry direct", DUMP, ""), "1", INCONCLUSIVE).to_string(),
+        &["nothing has talked to api-0"],
+    );
 }
 
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn a_malformed_dump_is_an_error_of_the_scenario() {
-    let error = orders("", "dump = 'echo word'", "").dst("replay a.toml 0").expect(2).err.concat();
+    let error = orders("", "dump = 'echo word'", "").dst("replay a.toml 0").expect(BAD_INPUT).err.concat();
     assert_has(&error, &["the dump has failed", "expected a table and a row"]);
 }
 
@@ -161,5 +205,5 @@ fn the_writer_on_s3_fails_until_it_recognizes_its_own_entry() {
     project.write("a.toml", format!("{example}system.settings.planted = 'own-conflict'"));
     assert_has(&only_bug(&project, "2"), &["reply to writer-0's `PUT /logs/*/*`", "first,first,second"]);
     project.write("a.toml", example);
-    sweep(&project, "6", 0);
+    sweep(&project, "6", PASSED);
 }

@@ -1,5 +1,9 @@
-//! A system whose nodes run a program (`examples/ticking.rs`): its build, its bundles, its corpus entries, and gdb.
+//! Tests of a system whose nodes run a program: its build, its bundles, its corpus entries, and gdb.
+//!
+//! The system is `examples/ticking.rs`. Its program prints numbered ticks, and has one bug: it leaves its lock file
+//! behind when it is terminated, and then exits with code 3 at its next start.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -8,13 +12,13 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{Ended, copy_in, example, launch, with_enough_time};
+use super::{BAD_INPUT, BUG_FOUND, Ended, INCONCLUSIVE, PASSED, copy_in, example, launch, with_enough_time};
 use crate::browser::Browser;
 
 const SOURCE: &str = include_str!("../../program/ticker.rs");
 const BUILDING: &str = "building ticker";
 
-/// Of its faults, only `terminate` matters.
+/// The end of a scenario that shows the bug. It needs only `terminate`, so shrinking must remove the rest.
 const STOPPED: &str = r#"
 schedule = "pct"
 max_down = 1
@@ -81,35 +85,39 @@ impl Project {
     /// Sweeps the failing scenario, and returns its bundle.
     fn bundle(&self, flags: &str) -> String {
         let summary =
-            self.dst(&format!("sweep stopped.toml --seeds 1 --json --bundles out {flags}")).expect(1).summary();
+            self.dst(&format!("sweep stopped.toml --seeds 1 --json --bundles out {flags}")).expect(BUG_FOUND).summary();
         assert_eq!(summary["failures"][0]["signature"], "program:ticker:exit-3", "{summary}");
         summary["failures"][0]["bundle"].as_str().unwrap().to_owned()
     }
 }
 
 impl Ended {
+    /// The number of lines on standard error that contain this text.
     pub(super) fn times_said(&self, text: &str) -> usize {
         self.err.iter().filter(|line| line.contains(text)).count()
     }
 
+    /// Asserts that the standard error contains this text.
     #[track_caller]
     pub(super) fn says(self, text: &str) -> Ended {
         assert!(self.times_said(text) > 0, "expected `{text}` in:\n{}", self.err.join("\n"));
         self
     }
 
+    /// Asserts that the standard output contains this text.
     #[track_caller]
     pub(super) fn prints(self, text: &str) -> Ended {
         assert!(self.out.contains(text), "expected `{text}` in:\n{}\n{}", self.out, self.err.join("\n"));
         self
     }
 
+    /// The world digest of a replay with `--json`.
     fn world(&self) -> Value {
-        self.json().pop().unwrap()["world"].take()
+        self.json().pop().unwrap()["world_digest"].take()
     }
 }
 
-/// The place of a line of the program.
+/// The location `main.rs:LINE` of the first line of the program that contains this code.
 fn place(code: &str) -> String {
     format!("main.rs:{}", SOURCE.lines().position(|line| line.contains(code)).unwrap() + 1)
 }
@@ -117,7 +125,7 @@ fn place(code: &str) -> String {
 #[test]
 fn a_program_is_built_once_for_all_processes_and_may_reserve_more_than_the_memory_limit() {
     let swept =
-        Project::new().dst("sweep calm.toml reserve.toml --seeds 4 --jobs 2 --verify --memory 512MiB").expect(0);
+        Project::new().dst("sweep calm.toml reserve.toml --seeds 4 --jobs 2 --verify --memory 512MiB").expect(PASSED);
     assert_eq!(swept.times_said(BUILDING), 1);
 }
 
@@ -129,22 +137,28 @@ fn a_replay_has_the_same_result_in_a_worker_as_with_a_trace_and_loses_no_output(
 
     project.write("loud.toml", &project.read("calm.toml").replace("args = []", "prints = true"));
     // The client reads in the main phase and in the final one.
-    assert_eq!(project.dst("replay loud.toml 0").expect(0).times_said("the client reads"), 2);
+    assert_eq!(project.dst("replay loud.toml 0").expect(PASSED).times_said("the client reads"), 2);
 }
 
 #[test]
 fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
     let project = Project::new();
     project.write("program/src/main.rs", "fn main() { missing() }");
-    let of_a_run =
-        ["replay", "shrink", "explain", "explain --likelihood --text"].map(|name| format!("{name} calm.toml 1"));
-    let others = ["sweep calm.toml", "explain calm.toml 1 --diff 2"];
-    for line in of_a_run.iter().map(String::as_str).chain(others) {
-        let ended = project.dst(line).expect(2).says("cannot find function `missing`");
+    for line in [
+        "replay calm.toml 1",
+        "shrink calm.toml 1",
+        "explain calm.toml 1",
+        "explain --likelihood --text calm.toml 1",
+        "sweep calm.toml",
+        "explain calm.toml 1 --diff 2",
+    ] {
+        let ended = project.dst(line).expect(BAD_INPUT).says("cannot find function `missing`");
         assert_eq!(ended.times_said("cannot build `ticker`"), 1, "{line}");
     }
-    project.dst("check calm.toml").expect(0);
-    project.dst("list ticking").expect(0).prints("executables ticker");
+
+    // These commands do not build it.
+    project.dst("check calm.toml").expect(PASSED);
+    project.dst("list ticking").expect(PASSED).prints("executables ticker");
 }
 
 #[test]
@@ -152,33 +166,40 @@ fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
     let project = Project::new();
     let bundle = project.bundle("");
     let kept: Value = serde_json::from_str(&project.read(&format!("{bundle}/report.json"))).unwrap();
+
     // The program has listed this file, and has read only its neighbour.
     let listed = format!("{}/tests/program/ticker.rs", env!("CARGO_MANIFEST_DIR"));
-    assert!(copy_in(&project.path(&bundle), "ticker.rs").is_none() && kept["host_files"][&listed].is_null());
+    assert!(copy_in(&project.path(&bundle), "ticker.rs").is_none());
+    assert!(kept["host_files"][&listed].is_null());
     assert!(project.read(&format!("{bundle}/trace.txt")).contains("stdout: 2 files"));
+
+    // With `--current-build`, a replay uses the changed program, and names only that as the difference.
     project.change_program();
-    let current = project.dst(&format!("replay {bundle}/frozen.toml --json --current-build")).expect(1);
-    assert_ne!(current.world(), kept["world"]);
+    let current = project.dst(&format!("replay {bundle}/frozen.toml --json --current-build")).expect(BUG_FOUND);
+    assert_ne!(current.world(), kept["world_digest"]);
     let current = current.says("NOT THE SAME RUN").says("debug/ticker");
     assert_eq!(current.times_said("libc.so"), 0);
-    project.dst(&format!("explain {bundle} --text --current-build")).expect(0).prints("tock 4");
+    project.dst(&format!("explain {bundle} --text --current-build")).expect(PASSED).prints("tock 4");
 
+    // Otherwise the bundle needs nothing outside of itself, and can be moved.
     for directory in ["program", "target", "store"] {
         fs::remove_dir_all(project.path(directory)).unwrap();
     }
     fs::rename(project.path(bundle), project.path("moved")).unwrap();
-    let again = project.dst("replay moved/frozen.toml --json").expect(1);
-    assert_eq!((again.world(), again.times_said("NOT THE SAME RUN")), (kept["world"].clone(), 0));
-    project.dst("replay moved").expect(1).prints(kept["digest"].as_str().unwrap());
-    project.dst("replay moved/minimal.toml").expect(1).prints("program:ticker:exit-3");
-    project.dst("shrink moved --shrink-runs 3").expect(0);
-    project.dst("explain moved --text").expect(0).prints("tick 4");
+    let again = project.dst("replay moved/frozen.toml --json").expect(BUG_FOUND);
+    assert_eq!(again.world(), kept["world_digest"]);
+    assert_eq!(again.times_said("NOT THE SAME RUN"), 0);
+    project.dst("replay moved").expect(BUG_FOUND).prints(kept["digest"].as_str().unwrap());
+    project.dst("replay moved/minimal.toml").expect(BUG_FOUND).prints("program:ticker:exit-3");
+    project.dst("shrink moved --max-runs 3").expect(PASSED);
+    project.dst("explain moved --text").expect(PASSED).prints("tick 4");
 
+    // A changed or missing copy is an error.
     let greeting = copy_in(&project.path("moved"), "greeting").unwrap();
     fs::write(&greeting, "good day\n").unwrap();
-    project.dst("replay moved").expect(2).says("greeting`: expected the hash");
+    project.dst("replay moved").expect(BAD_INPUT).says("greeting`: expected the hash");
     fs::remove_file(&greeting).unwrap();
-    project.dst("replay moved/frozen.toml").expect(2).says("is damaged");
+    project.dst("replay moved/frozen.toml").expect(BAD_INPUT).says("is damaged");
 }
 
 #[test]
@@ -198,37 +219,46 @@ fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
 #[test]
 fn a_kept_run_of_a_program_must_keep_its_verdict_but_not_its_digest() {
     let project = Project::new();
-    project.dst("replay stopped.toml 1 --keep kept.toml").expect(1);
+    project.dst("replay stopped.toml 1 --keep kept.toml").expect(BUG_FOUND);
     let kept = project.read("kept.toml").replace("digest = \"", "digest = \"0");
     project.write("kept.toml", &format!("{kept}[expect]\nfails = ['program:ticker:exit-3']\n"));
-    project.dst("sweep kept.toml").expect(0).prints("PASS: 1 run");
+    project.dst("sweep kept.toml").expect(PASSED).prints("PASS: 1 run");
+
+    // After a fix, the expected failure is missing.
     project.write("program/src/main.rs", &SOURCE.replace("create_new", "create"));
-    project.dst("sweep kept.toml").expect(1).prints("expected a run that fails with program:ticker:exit-3");
+    project.dst("sweep kept.toml").expect(BUG_FOUND).prints("expected a run that fails with program:ticker:exit-3");
 }
 
 #[test]
 fn shards_need_no_build_and_are_not_mixed_with_those_of_another_program() {
     let project = Project::new();
     let shard = |index| project.dst(&format!("sweep calm.toml --seeds 3 --shard slice:{index}/3 --results results"));
-    shard(1).expect(0);
+    shard(1).expect(PASSED);
     let sweep = fs::read_dir(project.path("results/sweeps")).unwrap().next().unwrap().unwrap().path();
     let resume = |index| project.dst(&format!("resume {} {index}", sweep.display()));
+
+    // A resumed shard uses the sweep's copy of the old program.
     project.change_program();
-    assert_eq!(resume(2).expect(0).times_said(BUILDING), 0);
-    shard(3).expect(0);
-    project.dst("merge results").expect(2).says("differ in the executable `ticker`");
-    resume(3).expect(2).says("is not the executable of");
+    assert_eq!(resume(2).expect(PASSED).times_said(BUILDING), 0);
+
+    // A new shard builds the new program.
+    shard(3).expect(PASSED);
+    project.dst("merge results").expect(BAD_INPUT).says("differ in the executable `ticker`");
+    resume(3).expect(BAD_INPUT).says("is not the executable of");
 }
 
 #[test]
-fn the_trace_and_the_story_show_output_and_terminate() {
+fn the_trace_and_the_narrative_show_output_and_the_fault_terminate() {
     let project = Project::new();
-    let trace = project.dst("replay stopped.toml 1 --trace").expect(1).prints("server-1  log      stdout: tick 1");
+    let trace =
+        project.dst("replay stopped.toml 1 --trace").expect(BUG_FOUND).prints("server-1  log      stdout: tick 1");
     assert!(!trace.out.contains("syscall"));
-    project.dst("replay stopped.toml 1 --kind syscall").expect(1).prints(" write(2, \"the lock is taken");
-    let story = project.dst("explain stopped.toml 1 --text").expect(0).prints("terminate server-0 for 100ms");
-    story.prints("server-0 prints to stderr: the lock is taken").prints("server-1 prints to stdout: tick");
-    let small = project.dst("shrink stopped.toml 1").expect(0).prints("do = { terminate = ");
+    project.dst("replay stopped.toml 1 --kind syscall").expect(BUG_FOUND).prints(" write(2, \"the lock is taken");
+
+    let narrative = project.dst("explain stopped.toml 1 --text").expect(PASSED).prints("terminate server-0 for 100ms");
+    narrative.prints("server-0 prints to stderr: the lock is taken").prints("server-1 prints to stdout: tick");
+
+    let small = project.dst("shrink stopped.toml 1").expect(PASSED).prints("do = { terminate = ");
     assert!(!small.out.contains("pause") && !small.out.contains("pct"), "{}", small.out);
 }
 
@@ -236,7 +266,7 @@ fn the_trace_and_the_story_show_output_and_terminate() {
 #[ignore = "needs Chromium: .ci/run browser"]
 fn the_page_shows_output_in_a_browser() {
     let project = Project::new();
-    project.dst("explain stopped.toml 1").expect(0);
+    project.dst("explain stopped.toml 1").expect(PASSED);
     let mut browser = Browser::start();
     browser.open(&format!("file://{}", project.path("run.html").display()), (1280, 800), "light");
     browser.value("[...document.querySelectorAll('nav button')].find((tab) => tab.textContent == 'Output').click()");
@@ -250,25 +280,25 @@ fn the_page_shows_output_in_a_browser() {
 fn the_error_for_an_omitted_system_says_how_to_build_it() {
     let project = Project::new();
     project.write("omitted.toml", "[system]\nname = \"tocking\"\n");
-    project.dst("sweep omitted.toml").expect(2).says("built without `tocking`; build it with `make tocking`");
+    project.dst("sweep omitted.toml").expect(BAD_INPUT).says("built without `tocking`; build it with `make tocking`");
     project.write("misspelt.toml", "[system]\nname = \"tickng\"\n");
-    project.dst("sweep misspelt.toml").expect(2).says("did you mean `ticking`?");
+    project.dst("sweep misspelt.toml").expect(BAD_INPUT).says("did you mean `ticking`?");
 }
 
 #[test]
 fn a_loop_that_never_yields_is_named_by_its_place() {
     let project = Project::new();
-    let summary = project.dst_until_hang("sweep spin.toml --seeds 1 --json").expect(1).summary();
+    let summary = project.dst_until_hang("sweep spin.toml --seeds 1 --json").expect(BUG_FOUND).summary();
     let failure = &summary["failures"][0];
     assert_eq!(failure["signature"], "process:hang");
     assert!(failure["explanation"].as_str().unwrap().contains(&place("loop { rounds")), "{failure}");
-    let traced = project.dst_until_hang("replay spin.toml 1 --trace").expect(1).prints("stdout: hello");
+    let traced = project.dst_until_hang("replay spin.toml 1 --trace").expect(BUG_FOUND).prints("stdout: hello");
     assert_eq!(traced.times_said(BUILDING), 1);
 }
 
 #[test]
 fn a_breakpoint_shows_the_frames_of_the_program() {
-    let stopped = Project::new().dst("replay calm.toml 1 --break-at 250ms").expect(0);
+    let stopped = Project::new().dst("replay calm.toml 1 --break-at 250ms").expect(PASSED);
     stopped.says("stdout: tick 3").says(&place("tick {number}"));
 }
 
@@ -277,12 +307,13 @@ fn a_breakpoint_shows_the_frames_of_the_program() {
 fn gdb_stops_at_a_breakpoint_in_the_program() {
     let project = Project::new();
     let printing = place("tick {number}");
-    let stopped = project.dst("replay calm.toml 1 --break-at 250ms").expect(0);
+    let stopped = project.dst("replay calm.toml 1 --break-at 250ms").expect(PASSED);
     let command = stopped.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
+
     let more = "-batch -nx -ex bt -ex 'break ticker::tick' -ex continue -ex delete -ex continue --args";
     let mut shell = Command::new("sh");
     shell.args(["-c", &command.replace("--args", more)]);
-    let debugged = project.run(shell, "").expect(0).prints("ticker::tick (number=3)").prints(&printing);
+    let debugged = project.run(shell, "").expect(PASSED).prints("ticker::tick (number=3)").prints(&printing);
     debugged.prints("ticker::tick (number=4)").prints("PASS").prints("exited normally");
 }
 
@@ -312,7 +343,7 @@ impl Project {
     fn with_forks(mib: u32) -> Project {
         let project = Project::new();
         project.write("forks.c", FORKING);
-        project.run(Command::new("cc"), "-g -no-pie -fno-builtin forks.c -o program/forks").expect(0);
+        project.run(Command::new("cc"), "-g -no-pie -fno-builtin forks.c -o program/forks").expect(PASSED);
         std::os::unix::fs::symlink("forks", project.path("program/link")).unwrap();
         project.write("start", &format!("#!/bin/sh\nsleep 0.1 && exec /app/link {mib}\n"));
         let roles = format!(
@@ -329,19 +360,20 @@ impl Project {
 #[test]
 fn a_bundle_keeps_what_a_script_starts_and_names_another_dst() {
     let project = Project::with_forks(0);
-    let summary = project.dst("sweep forks.toml --seeds 1 --json --verify --bundles out").expect(1).summary();
+    let summary = project.dst("sweep forks.toml --seeds 1 --json --verify --bundles out").expect(BUG_FOUND).summary();
     assert_eq!(summary["failures"][0]["signature"], "program:link:exit-3", "{summary}");
     let bundle = summary["failures"][0]["bundle"].as_str().unwrap();
     fs::remove_dir_all(project.path("program")).unwrap();
-    project.dst(&format!("explain {bundle} --text")).expect(0).prints("working");
-    project.dst(&format!("replay {bundle}/minimal.toml")).expect(1).prints("program:link:exit-3");
+    project.dst(&format!("explain {bundle} --text")).expect(PASSED).prints("working");
+    project.dst(&format!("replay {bundle}/minimal.toml")).expect(BUG_FOUND).prints("program:link:exit-3");
 
+    // Pretend that another build of `dst` has made the run. That is mentioned only if the digest differs too.
     let frozen = format!("{bundle}/frozen.toml");
     project.write(&frozen, &project.read(&frozen).replace("\ndst = \"", "\ndst = \"other "));
-    assert_eq!(project.dst(&format!("replay {frozen}")).expect(1).times_said("NOT THE SAME RUN"), 0);
+    assert_eq!(project.dst(&format!("replay {frozen}")).expect(BUG_FOUND).times_said("NOT THE SAME RUN"), 0);
     project.write(&frozen, &project.read(&frozen).replace("frozen = \"", "frozen = \"0"));
-    project.dst(&format!("replay {frozen}")).expect(1).says("`dst` is another build");
-    project.dst(&format!("explain {frozen} --text")).expect(4).says("(was other ");
+    project.dst(&format!("replay {frozen}")).expect(BUG_FOUND).says("`dst` is another build");
+    project.dst(&format!("explain {frozen} --text")).expect(INCONCLUSIVE).says("(was other ");
 }
 
 #[test]
@@ -357,22 +389,25 @@ fn a_replay_that_diverges_names_the_first_input_that_differs() {
     for name in ["a", "b", "z"] {
         write(name, "old\n");
     }
-    project.dst("replay s.toml 1 --freeze --keep frozen.toml").expect(1);
-    project.dst("replay s.toml 1 --keep kept.toml").expect(1);
+    project.dst("replay s.toml 1 --freeze --keep frozen.toml").expect(BUG_FOUND);
+    project.dst("replay s.toml 1 --keep kept.toml").expect(BUG_FOUND);
+
+    // The client reads `b` before `a`.
     write("a", "longer\n");
     write("b", "longer\n");
-    project.dst("replay frozen.toml --current-build").expect(1).says("program/b` has other contents");
+    project.dst("replay frozen.toml --current-build").expect(BUG_FOUND).says("program/b` has other contents");
+
     for name in ["a", "b"] {
         write(name, "old\n");
     }
     fs::remove_file(project.path("program/z")).unwrap();
-    project.dst("replay kept.toml --current-build --keep again.toml").expect(1).says("program/z` is missing");
+    project.dst("replay kept.toml --current-build --keep again.toml").expect(BUG_FOUND).says("program/z` is missing");
     write("z", "back\n");
-    project.dst("replay again.toml --current-build").expect(1).says("program/z` is new");
+    project.dst("replay again.toml --current-build").expect(BUG_FOUND).says("program/z` is new");
 
     // On another host, only the hashes in the file are known.
     fs::remove_dir_all(project.path("store")).unwrap();
-    project.dst("replay kept.toml").expect(1).says("NOT THE SAME RUN").says("`./program/z` has other contents");
+    project.dst("replay kept.toml").expect(BUG_FOUND).says("NOT THE SAME RUN").says("`./program/z` has other contents");
 }
 
 #[test]
@@ -400,13 +435,18 @@ fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped()
         main = "1s"
     "#;
     project.write("kill.toml", scenario);
-    let victims = [0, 1, 2, 3].map(|seed| {
-        let run = project.dst(&format!("replay kill.toml {seed} --json --freeze --keep {seed}.toml")).expect(1);
+
+    // The server prints the number of the child whose `sleep` was killed.
+    let mut victims = BTreeSet::new();
+    for seed in 0..4 {
+        let run = project.dst(&format!("replay kill.toml {seed} --json --freeze --keep {seed}.toml")).expect(BUG_FOUND);
         assert_eq!(project.dst(&format!("replay {seed}.toml --json")).world(), run.world());
         let log = project.dst(&format!("replay {seed}.toml --kind log")).out;
-        log.split_once("stdout: ").unwrap().1.chars().next()
-    });
-    assert!(victims.iter().any(|victim| *victim != victims[0]), "{victims:?}");
+        let (_, printed) = log.split_once("stdout: ").unwrap();
+        victims.insert(printed.chars().next());
+    }
+    assert!(victims.len() > 1, "{victims:?}");
+
     project.write("kill.toml", &scenario.replace("sleep 9", "nobody"));
     project.dst("replay kill.toml 1").prints("no process had `nobody` in its command line");
 }
@@ -414,7 +454,7 @@ fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped()
 #[test]
 fn the_limits_of_a_run_hold_for_child_processes() {
     let sweep = "sweep forks.toml --seeds 1 --json";
-    Project::with_forks(1).dst_until_hang(sweep).expect(1).prints("process:hang").prints("forks.c:11");
+    Project::with_forks(1).dst_until_hang(sweep).expect(BUG_FOUND).prints("process:hang").prints("forks.c:11");
     Project::with_forks(200).dst(&format!("{sweep} --memory 300MiB")).prints("unknown:out-of-memory");
 }
 
@@ -422,7 +462,7 @@ fn the_limits_of_a_run_hold_for_child_processes() {
 #[ignore = "needs gdb: .ci/run gdb"]
 fn gdb_stops_in_a_child_with_fixed_addresses() {
     let project = Project::with_forks(0);
-    let stopped = project.dst("replay forks.toml 1 --break-at 150ms").expect(1);
+    let stopped = project.dst("replay forks.toml 1 --break-at 150ms").expect(BUG_FOUND);
     let command = stopped.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
     let mut shell = Command::new("sh");
     shell.args(["-c", &command.replace("--args", "-batch -nx -ex bt -ex continue --args")]);

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{Sweep, dst, scenarios, start};
+use super::{BUG_FOUND, HARNESS_FAILED, Running, dst, scenarios, start};
 
 const SWEEP: &str = "sweep . --seeds 40";
 
@@ -17,20 +17,20 @@ fn directory() -> TempDir {
 }
 
 /// An attempt that has found the first bug, and cannot reach the second one.
-fn stopped_attempt(directory: &TempDir, line: &str) -> Sweep {
+fn stopped_attempt(directory: &TempDir, line: &str) -> Running {
     let mut attempt = dst(directory, line);
     attempt.wait_for("found panic");
     attempt
 }
 
 /// An attempt that does not stop.
-fn attempt(directory: &TempDir, line: &str) -> Sweep {
+fn attempt(directory: &TempDir, line: &str) -> Running {
     start(directory, line, "restless")
 }
 
 /// The summary without what depends on the host, or on a results directory.
 fn lasting(directory: &TempDir, line: &str) -> Value {
-    let mut summary = attempt(directory, &format!("{line} --json")).end().expect(1).summary();
+    let mut summary = attempt(directory, &format!("{line} --json")).end().expect(BUG_FOUND).summary();
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
         summary[field].take();
     }
@@ -53,7 +53,7 @@ fn a_sweep_that_was_cut_resumes() {
         first.end();
         let partial = lasting(&directory, "merge results");
         assert_eq!(partial["failures"][0]["seed"], 7);
-        let second = attempt(&directory, &format!("{SWEEP} --results results --json")).end().expect(1);
+        let second = attempt(&directory, &format!("{SWEEP} --results results --json")).end().expect(BUG_FOUND);
         assert!(second.err.concat().contains(&format!("resuming after {} runs", partial["runs"])), "{:?}", second.err);
         assert!(second.json().iter().all(|line| line["seed"] != 7), "a saved run is not made again");
         assert_eq!(lasting(&directory, "merge results"), whole);
@@ -66,8 +66,8 @@ fn runs_after_an_unfinished_one_are_not_saved() {
     let mut first = dst(&directory, "sweep . --seeds 100 --jobs 3 --results results");
     first.wait_for("waiting for ./a.toml seed 2");
     first.signal(Signal::SIGTERM);
-    first.end().expect(3);
-    assert_eq!(dst(&directory, "merge results --json").end().expect(3).summary()["runs"], 2);
+    first.end().expect(HARNESS_FAILED);
+    assert_eq!(dst(&directory, "merge results --json").end().expect(HARNESS_FAILED).summary()["runs"], 2);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn two_attempts_at_once_do_no_harm() {
     let line = format!("{SWEEP} --jobs 1 --results results");
     let slow = stopped_attempt(&directory, &line);
     slow.signal(Signal::SIGSTOP);
-    attempt(&directory, &line).end().expect(1);
+    attempt(&directory, &line).end().expect(BUG_FOUND);
     let done = fs::read(file(&directory, "1.done")).unwrap();
     slow.signal(Signal::SIGTERM);
     slow.signal(Signal::SIGCONT);

@@ -1,4 +1,7 @@
-//! Saved runs on changing code: the printed line, the store, the corpus, and `dst retest`.
+//! Tests of saved runs when the code changes: the printed replay line, the store, the corpus, and `dst retest`.
+//!
+//! A replay line names a run as `SCENARIO SEED@DIGEST`. The *store* keeps the files that this run has read, so that the
+//! line still works after they have changed.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -8,7 +11,7 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use super::{Ended, Sweep, copy_in, launch, program, scenarios};
+use super::{BAD_INPUT, BUG_FOUND, Ended, INCONCLUSIVE, PASSED, Running, copy_in, launch, program, scenarios};
 
 /// The bug is that the server does not start again after a kill, since its lock is left.
 const SERVER: &str = "ls -l /app; mkdir /lock || exit 3; while sleep 0.1; do echo tick >>/log; done";
@@ -36,16 +39,17 @@ const OTHER_RUN: &str = "NOT THE SAME RUN";
 struct Project {
     files: TempDir,
     cache: TempDir,
+    /// The value of `DST_STORE_LIMIT`.
     limit: &'static str,
 }
 
 impl Project {
-    fn of(files: TempDir) -> Project {
+    fn in_directory(files: TempDir) -> Project {
         Project { files, cache: tempfile::tempdir().unwrap(), limit: "1GiB" }
     }
 
     fn new() -> Project {
-        let project = Project::of(tempfile::tempdir().unwrap());
+        let project = Project::in_directory(tempfile::tempdir().unwrap());
         for (name, text) in [("serve", SERVER), ("app.toml", SCENARIO), ("flaky", FLAKY)] {
             project.write(name, text);
         }
@@ -73,7 +77,7 @@ impl Project {
         self.cache.path().join("store")
     }
 
-    fn start(&self, line: &str) -> Sweep {
+    fn start(&self, line: &str) -> Running {
         let mut command = Command::new(program());
         command.env("DST_STORE", self.store()).env("DST_STORE_LIMIT", self.limit);
         launch(command, &self.files, line, "")
@@ -86,30 +90,34 @@ impl Project {
     /// The arguments of the replay line that a failing command prints.
     #[track_caller]
     fn failure_of(&self, line: &str) -> String {
-        let out = self.dst(line).expect(1).out;
-        out.split_once("dst replay ").unwrap().1.lines().next().unwrap().to_owned()
+        let out = self.dst(line).expect(BUG_FOUND).out;
+        let (_, arguments) = out.split_once("dst replay ").unwrap();
+        arguments.lines().next().unwrap().to_owned()
     }
 
+    /// Finds the bug of the server, and returns the name of its run.
     #[track_caller]
-    fn find(&self) -> String {
+    fn find_bug(&self) -> String {
         self.failure_of(SWEEP)
     }
 
     /// Replays a run, which must have the digest in its name.
     #[track_caller]
     fn replay_same(&self, run: &str) -> Ended {
-        let digest = &run.split_once('@').unwrap().1[..8];
-        self.dst(&format!("replay {run}")).expect(1).prints(&format!("digest {digest}"))
+        let (_, digest_and_flags) = run.split_once('@').unwrap();
+        let digest = &digest_and_flags[..8];
+        self.dst(&format!("replay {run}")).expect(BUG_FOUND).prints(&format!("digest {digest}"))
     }
 }
 
 const SWEEP: &str = "sweep app.toml --seeds 20 --fail-fast --jobs 1";
 
 #[test]
-fn the_printed_line_replays_after_any_change_and_names_it() {
+fn the_printed_line_replays_after_any_change_and_names_the_change() {
     let project = Project::new();
-    let run = project.find();
+    let run = project.find_bug();
     assert_eq!(project.replay_same(&run).times_said("since then"), 0);
+
     project.write("notes", "");
     project.replay_same(&run).says("notes` is new");
     project.fix();
@@ -117,8 +125,11 @@ fn the_printed_line_replays_after_any_change_and_names_it() {
     project.edit("app.toml", "300ms", "400ms");
     project.replay_same(&run).says("`app.toml` has other contents");
 
+    // Without the digest, the seed runs on the current files.
     let (with_bare_seed, _) = run.split_once('@').unwrap();
-    project.dst(&format!("replay {with_bare_seed}")).expect(0);
+    project.dst(&format!("replay {with_bare_seed}")).expect(PASSED);
+
+    // The store is enough, even if the project is gone.
     let elsewhere = Project { files: tempfile::tempdir().unwrap(), ..project };
     drop(project.files);
     elsewhere.replay_same(&run).says("is missing");
@@ -127,65 +138,74 @@ fn the_printed_line_replays_after_any_change_and_names_it() {
 #[test]
 fn without_its_inputs_a_run_is_compared_by_its_digest() {
     let project = Project { limit: "0", ..Project::new() };
-    let run = project.find();
+    let run = project.find_bug();
     assert!(!project.store().exists());
     project.replay_same(&run);
     project.fix();
     for command in ["replay", "explain --text", "export --perfetto run.json"] {
-        project.dst(&format!("{command} {run}")).expect(4).says(OTHER_RUN);
+        project.dst(&format!("{command} {run}")).expect(INCONCLUSIVE).says(OTHER_RUN);
     }
-    project.dst(&format!("retest {run} --for 1ms")).expect(4).prints("the old rate of the bug is unknown");
+    project.dst(&format!("retest {run} --for 1ms")).expect(INCONCLUSIVE).prints("the old rate of the bug is unknown");
 }
 
 #[test]
 fn the_store_is_private_and_notices_damage() {
     let project = Project::new();
-    let run = project.find();
+    let run = project.find_bug();
     assert_eq!(project.store().metadata().unwrap().permissions().mode() & 0o077, 0);
+
+    // A damaged copy can be restored only as long as the original is unchanged.
     let copy = copy_in(&project.store(), "serve").unwrap();
     fs::write(&copy, "").unwrap();
     project.replay_same(&run).says("restored from the original");
 
     fs::write(&copy, "").unwrap();
     project.fix();
-    project.dst(&format!("replay {run}")).expect(4).says("is damaged").says("serve` has other contents");
+    project.dst(&format!("replay {run}")).expect(INCONCLUSIVE).says("is damaged").says("serve` has other contents");
 
     let entry = fs::read_dir(project.store().join("runs")).unwrap().next().unwrap().unwrap().path();
     fs::write(&entry, &fs::read(&entry).unwrap()[..100]).unwrap();
-    project.dst(&format!("replay {run}")).expect(4).says(".json.gz` is damaged");
+    project.dst(&format!("replay {run}")).expect(INCONCLUSIVE).says(".json.gz` is damaged");
 }
 
 #[test]
 fn a_sweep_goes_on_if_it_cannot_save_a_run() {
     let project = Project::new();
     fs::write(project.store(), "not a directory").unwrap();
-    project.dst(SWEEP).expect(1).says("cannot save a run");
-    Project { limit: "1KiB", ..Project::new() }.dst(SWEEP).expect(1).says("more than DST_STORE_LIMIT allows");
-    Project { limit: "much", ..Project::new() }.dst(SWEEP).expect(2).says("expected a size in DST_STORE_LIMIT");
+    project.dst(SWEEP).expect(BUG_FOUND).says("cannot save a run");
+    Project { limit: "1KiB", ..Project::new() }.dst(SWEEP).expect(BUG_FOUND).says("more than DST_STORE_LIMIT allows");
+    Project { limit: "much", ..Project::new() }.dst(SWEEP).expect(BAD_INPUT).says("expected a size in DST_STORE_LIMIT");
 }
 
 #[test]
 fn only_a_fix_counts_as_fixed() {
     let project = Project::new();
-    let run = project.find();
+    let run = project.find_bug();
     let retest = |flags: &str| project.dst(&format!("retest {run} --jobs 1 {flags}"));
+
+    // An unrelated edit leaves the bug, and the retest prints a new replay line.
     project.edit("serve", "ls -l", "echo starting; ls -l");
-    retest("").expect(1).prints("STILL FAILS");
+    retest("").expect(BUG_FOUND).prints("STILL FAILS");
     project.replay_same(&project.failure_of(&format!("retest {run}")));
+
+    // Another failure is no fix, even if the scenario expects it.
     project.edit("serve", "exit 3", "exit 4");
-    retest("").expect(1).prints("FAILS IN ANOTHER WAY");
+    retest("").expect(BUG_FOUND).prints("FAILS IN ANOTHER WAY");
     project.write("app.toml", &format!("expect.fails = ['program:sh:exit-4']\n{SCENARIO}"));
-    retest("").expect(4);
+    retest("").expect(INCONCLUSIVE);
+
+    // Nor is a weaker fault, or a change with which the fault no longer fires.
     project.write("app.toml", &SCENARIO.replace("do.kill", "do.pause"));
-    retest("").expect(4).prints("`fault` is not what it was");
+    retest("").expect(INCONCLUSIVE).prints("`fault` is not what it was");
     project.write("app.toml", SCENARIO);
     project.edit("serve", "/log", "/journal");
-    retest("").expect(4).prints("`at-write` took effect in none");
+    retest("").expect(INCONCLUSIVE).prints("`at-write` took effect in none");
 
+    // The real fix counts, if there is time for enough seeds.
     project.write("serve", SERVER);
     project.fix();
-    retest("--for 1ms").expect(4).prints("raise --for");
-    let answer = retest("--json").expect(0).says("measured with the saved inputs").json().remove(0);
+    retest("--for 1ms").expect(INCONCLUSIVE).prints("raise --for");
+    let answer = retest("--json").expect(PASSED).says("measured with the saved inputs").json().remove(0);
     assert_eq!(answer["verdict"], "fixed");
     assert_eq!(answer["before"]["failed"], 5);
     assert!(answer["passed"].as_u64() >= answer["needed"].as_u64());
@@ -197,77 +217,89 @@ fn only_a_fix_counts_as_fixed() {
 fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
     let ci = Project::new();
     fs::set_permissions(ci.files.path().join("serve"), fs::Permissions::from_mode(0o600)).unwrap();
-    let summary = ci.dst(&format!("{SWEEP} --json --bundles bugs --no-shrink")).expect(1).summary();
+    let summary = ci.dst(&format!("{SWEEP} --json --bundles bugs --no-shrink")).expect(BUG_FOUND).summary();
     let bundle = ci.files.path().join(summary["failures"][0]["bundle"].as_str().unwrap());
     assert_eq!(copy_in(&bundle, "serve").unwrap().metadata().unwrap().permissions().mode() & 0o077, 0);
+
     let laptop = Project::new();
     let dst = |command: &str| laptop.dst(&format!("{command} {}", bundle.display()));
-    dst("retest").expect(1);
+    dst("retest").expect(BUG_FOUND);
     laptop.fix();
-    assert_eq!(dst("replay").expect(1).times_said(OTHER_RUN), 0);
-    dst("retest").expect(0).prints("FIXED");
+    assert_eq!(dst("replay").expect(BUG_FOUND).times_said(OTHER_RUN), 0);
+    dst("retest").expect(PASSED).prints("FIXED");
 }
 
 #[test]
 fn a_corpus_entry_whose_run_has_changed_gets_further_seeds() {
     let project = Project::new();
-    project.dst(&format!("replay {} --keep kept.toml", project.find())).expect(1);
+    project.dst(&format!("replay {} --keep kept.toml", project.find_bug())).expect(BUG_FOUND);
     project.fix();
-    project.dst("sweep kept.toml").expect(0).prints("so do 20 further seeds");
+    project.dst("sweep kept.toml").expect(PASSED).prints("so do 20 further seeds");
+
+    // The further seeds prove nothing if the fault no longer fires.
     project.edit("serve", "/log", "/journal");
-    project.dst("sweep kept.toml --refresh").expect(4).prints("`at-write`");
+    project.dst("sweep kept.toml --refresh").expect(INCONCLUSIVE).prints("`at-write`");
 }
 
 #[test]
 fn a_search_finds_a_bug_that_has_moved_to_other_seeds() {
     let project = Project::new();
     let run = project.failure_of("test --seeds 20 -- sh flaky");
-    project.dst(&format!("replay {run} --keep kept.toml")).expect(1);
+    project.dst(&format!("replay {run} --keep kept.toml")).expect(BUG_FOUND);
+
+    // Now exactly the other half of the seeds fails.
     project.edit("flaky", "-lt", "-ge");
-    project.dst("replay kept.toml --current-build").expect(4).prints("PASS");
-    project.dst("retest kept.toml").expect(1).prints("STILL FAILS");
-    project.dst("sweep kept.toml").expect(1).prints("its run has changed");
+    project.dst("replay kept.toml --current-build").expect(INCONCLUSIVE).prints("PASS");
+    project.dst("retest kept.toml").expect(BUG_FOUND).prints("STILL FAILS");
+    project.dst("sweep kept.toml").expect(BUG_FOUND).prints("its run has changed");
 }
 
 #[test]
 fn a_corpus_entry_of_a_test_tests_the_checkout_that_it_is_in() {
     let first = Project::new();
-    first.dst(&format!("replay {} --keep kept.toml", first.failure_of("test --seeds 20 -- sh flaky"))).expect(1);
+    first
+        .dst(&format!("replay {} --keep kept.toml", first.failure_of("test --seeds 20 -- sh flaky")))
+        .expect(BUG_FOUND);
     let entry = first.read("kept.toml");
     assert!(!entry.contains(first.files.path().to_str().unwrap()), "{entry}");
+
     first.write("flaky", "true");
-    first.dst("sweep kept.toml").expect(0);
+    first.dst("sweep kept.toml").expect(PASSED);
+
     let second = Project::new();
     second.write("kept.toml", &entry);
-    second.dst("sweep kept.toml").expect(1);
+    second.dst("sweep kept.toml").expect(BUG_FOUND);
 }
 
 #[test]
 fn a_native_run_is_named_compared_and_retested() {
-    let project = Project::of(scenarios(&[("s", "seeds = {}")]));
+    let project = Project::in_directory(scenarios(&[("s", "seeds = {}")]));
     let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
     project.replay_same(&run);
-    project.dst(&format!("retest {run}")).expect(1);
+    project.dst(&format!("retest {run}")).expect(BUG_FOUND);
+
+    // Leaving out the planted bug stands for a fix.
     let (fixed, _) = run.split_once(" --planted").unwrap();
-    project.dst(&format!("replay {fixed}")).expect(4).says(OTHER_RUN).says("the planted bugs were");
-    project.dst(&format!("retest {fixed}")).expect(0);
-    project.dst(&format!("replay {run} --keep kept.toml")).expect(1);
-    project.dst("retest kept.toml").expect(1);
-    project.dst("retest kept.toml --no-planted").expect(0);
+    project.dst(&format!("replay {fixed}")).expect(INCONCLUSIVE).says(OTHER_RUN).says("the planted bugs were");
+    project.dst(&format!("retest {fixed}")).expect(PASSED);
+
+    project.dst(&format!("replay {run} --keep kept.toml")).expect(BUG_FOUND);
+    project.dst("retest kept.toml").expect(BUG_FOUND);
+    project.dst("retest kept.toml --no-planted").expect(PASSED);
 }
 
 #[test]
 fn the_shards_of_a_test_have_the_failures_of_the_whole() {
     let project = Project::new();
     let failures = |shard: &str| {
-        let ended = project.dst(&format!("test --seeds 20 --json {shard} -- sh flaky")).expect(1);
+        let ended = project.dst(&format!("test --seeds 20 --json {shard} -- sh flaky")).expect(BUG_FOUND);
         let lines = ended.json();
-        assert_eq!(Vec::from_iter(lines.iter().map(|it| &it["type"])), ["suite", "failure", "test", "summary"]);
+        assert_eq!(Vec::from_iter(lines.iter().map(|line| &line["type"])), ["suite", "failure", "test", "summary"]);
         assert_eq!(ended.summary()["verdict"], "bug");
         lines[2]["failures"][0]["count"].as_u64().unwrap()
     };
     assert_eq!(failures(""), failures("--shard slice:1/2") + failures("--shard slice:2/2"));
-    project.dst("test --shard slice:2/2 -- sh flaky").expect(2).says("one for each shard");
+    project.dst("test --shard slice:2/2 -- sh flaky").expect(BAD_INPUT).says("one for each shard");
 }
 
 #[test]
@@ -276,5 +308,5 @@ fn a_test_announces_a_bug_at_once_and_reports_it_after_an_interruption() {
     let mut running = project.start("test --seeds 100000 -- sh flaky");
     running.wait_for("found ");
     running.signal(Signal::SIGINT);
-    running.end().expect(1).prints("dst replay ").says("interrupted");
+    running.end().expect(BUG_FOUND).prints("dst replay ").says("interrupted");
 }

@@ -5,7 +5,7 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::clusters::{SBATCH, says_once, sweep_directory, with};
-use super::{Ended, copy_in, dst};
+use super::{BAD_INPUT, BUG_FOUND, Ended, HARNESS_FAILED, PASSED, copy_in, dst};
 
 const SLURM: &str = "sweep . --seeds 12 --on slurm --tasks 2 --results results --json";
 
@@ -58,7 +58,7 @@ fn submissions(directory: &TempDir) -> usize {
 fn a_shard_uses_neither_the_executable_nor_the_mount_of_its_node() {
     for node in ["rm -r server app", "cp /bin/false server; echo bad >app/word"] {
         let directory = project(GREPS, "app");
-        let summary = on_slurm(&directory, SLURM, node, "").expect(0).summary();
+        let summary = on_slurm(&directory, SLURM, node, "").expect(PASSED).summary();
         assert_eq!((&summary["passed"], submissions(&directory)), (&12.into(), 1));
     }
 }
@@ -66,8 +66,8 @@ fn a_shard_uses_neither_the_executable_nor_the_mount_of_its_node() {
 #[test]
 fn the_code_coverage_of_copies_is_that_of_their_originals() {
     let directory = project(GREPS, "app");
-    let here = dst(&directory, "sweep . --seeds 12 --coverage --json").end().expect(0).summary();
-    let there = on_slurm(&directory, &format!("{SLURM} --coverage"), "rm -r server app", "").expect(0).summary();
+    let here = dst(&directory, "sweep . --seeds 12 --coverage --json").end().expect(PASSED).summary();
+    let there = on_slurm(&directory, &format!("{SLURM} --coverage"), "rm -r server app", "").expect(PASSED).summary();
     assert!(here["code_coverage"][0]["blocks"]["reached"].as_u64() > Some(0));
     assert_eq!(here["code_coverage"], there["code_coverage"]);
 }
@@ -76,14 +76,14 @@ fn the_code_coverage_of_copies_is_that_of_their_originals() {
 fn a_printed_job_has_the_libraries_and_a_shard_refuses_a_changed_one() {
     let directory = project(GREPS, "app");
     let print = "sweep a.toml --seeds 2 --on kubernetes --image dst:1 --tasks 2 --results results --print";
-    dst(&directory, print).end().expect(0);
+    dst(&directory, print).end().expect(PASSED);
     let sweep = sweep_directory(&directory);
     let resume = |shard| dst(&directory, &format!("resume {} {shard}", sweep.display())).end();
-    resume(1).expect(0);
+    resume(1).expect(PASSED);
     fs::write(copy_in(&sweep, "libc.so.6").unwrap(), "another").unwrap();
-    says_once(&resume(2).expect(2), "libc.so.6`: expected the hash");
-    dst(&directory, print).end().expect(0);
-    resume(2).expect(0);
+    says_once(&resume(2).expect(BAD_INPUT), "libc.so.6`: expected the hash");
+    dst(&directory, print).end().expect(PASSED);
+    resume(2).expect(PASSED);
 }
 
 /// With the seeds 0 to 3, which are the trial runs, `N` is never 3.
@@ -92,7 +92,7 @@ fn a_command_that_no_trial_run_has_used_is_copied_when_a_shard_needs_it() {
     let directory = project("[ $N != 3 ] || tac /app/word && exec sleep 99", "app");
     // The second submission must not take the copy of this file for a scenario.
     fs::rename(directory.path().join("a.toml"), directory.path().join("app/a.toml")).unwrap();
-    let ended = on_slurm(&directory, SLURM, "", "").expect(0);
+    let ended = on_slurm(&directory, SLURM, "", "").expect(PASSED);
     says_once(&ended, "bin/tac`");
     assert_eq!((&ended.summary()["passed"], submissions(&directory)), (&12.into(), 2));
 }
@@ -105,7 +105,7 @@ fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
     let deep = directory.path().join("app").join(format!("{}/", "d".repeat(250)).repeat(14));
     fs::create_dir_all(&deep).unwrap();
     (0..3000).for_each(|name| fs::write(deep.join(name.to_string()), "").unwrap());
-    assert_eq!(on_slurm(&directory, SLURM, "rm -r app", "").expect(0).summary()["passed"], 12);
+    assert_eq!(on_slurm(&directory, SLURM, "rm -r app", "").expect(PASSED).summary()["passed"], 12);
     let copies = sweep_directory(&directory);
     assert_eq!(["word", "large"].map(|name| copy_in(&copies, name).is_some()), [true, false]);
 }
@@ -113,13 +113,13 @@ fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
 #[test]
 fn a_bug_of_a_shard_must_repeat_on_this_host() {
     let directory = project("grep -q good /app/word && sleep 0.5 && exit 3; exec sleep 99", "app");
-    let summary = on_slurm(&directory, &format!("{SLURM} --bundles bugs"), "", "").expect(1).summary();
+    let summary = on_slurm(&directory, &format!("{SLURM} --bundles bugs"), "", "").expect(BUG_FOUND).summary();
     assert_eq!(summary["failures"][0]["repeats"], true);
     let bundle = directory.path().join(summary["failures"][0]["bundle"].as_str().unwrap());
     assert!(copy_in(&bundle, "word").is_some());
 
     let directory = project("sleep 0.5; [ -e /app/late ] || exit 3; exec sleep 99", "app");
-    let summary = on_slurm(&directory, SLURM, "", "touch app/late").expect(3).summary();
+    let summary = on_slurm(&directory, SLURM, "", "touch app/late").expect(HARNESS_FAILED).summary();
     assert_eq!(summary["failures"][0]["repeats"], false);
     assert!(summary["errors"][0].as_str().unwrap().contains("runs differently on this host"), "{summary}");
 }
@@ -127,16 +127,17 @@ fn a_bug_of_a_shard_must_repeat_on_this_host() {
 #[test]
 fn a_sweep_does_not_go_on_with_other_files() {
     let directory = project(GREPS, "app");
-    on_slurm(&directory, SLURM, "TASKS=0; echo \"echo '7|1|TIMEOUT|n1|None'\" >>\"${0%/*}/squeue\"", "").expect(3);
+    on_slurm(&directory, SLURM, "TASKS=0; echo \"echo '7|1|TIMEOUT|n1|None'\" >>\"${0%/*}/squeue\"", "")
+        .expect(HARNESS_FAILED);
     fs::write(directory.path().join("app/word"), "good, too").unwrap();
-    says_once(&on_slurm(&directory, SLURM, "", "").expect(2), "`app/word` has changed since the sweep");
+    says_once(&on_slurm(&directory, SLURM, "", "").expect(BAD_INPUT), "`app/word` has changed since the sweep");
     assert_eq!(submissions(&directory), 1);
 }
 
 #[test]
 fn nothing_is_submitted_if_the_programs_cannot_reach_the_shards() {
     let directory = project(GREPS, "none");
-    says_once(&on_slurm(&directory, SLURM, "", "").expect(2), "cannot mount `none`");
+    says_once(&on_slurm(&directory, SLURM, "", "").expect(BAD_INPUT), "cannot mount `none`");
     assert_eq!(submissions(&directory), 0);
 }
 
@@ -144,5 +145,5 @@ fn nothing_is_submitted_if_the_programs_cannot_reach_the_shards() {
 fn a_relative_mount_is_kept_apart_from_the_directory_of_the_host_with_its_name() {
     let directory = project("ls /app; exec sleep 99", "lib");
     fs::create_dir(directory.path().join("lib")).unwrap();
-    on_slurm(&directory, SLURM, "", "").expect(0);
+    on_slurm(&directory, SLURM, "", "").expect(PASSED);
 }

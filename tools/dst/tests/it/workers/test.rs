@@ -1,4 +1,5 @@
-//! `dst test`, on the package `tests/suite`.
+//! Tests of `dst test`, which runs existing tests in the simulator. Most use the Rust package `tests/suite`, whose
+//! modules have tests that are `good`, `bad`, `flaky` or `slow`.
 
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -9,7 +10,10 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{STORE, copy_in, is_alive, program, reset_signals_of_children, with_enough_time};
+use super::{
+    BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED, STORE, copy_in, is_alive, program, reset_signals_of_children,
+    with_enough_time,
+};
 use crate::dst::assert_has;
 
 const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
@@ -20,6 +24,7 @@ fn dst(line: &str, code: i32) -> String {
     run(&mut command(line), code)
 }
 
+/// A command in the package. Its environment has the variable `SECRET`, which must not be copied into a scenario.
 pub(super) fn command(line: &str) -> Command {
     reset_signals_of_children();
     let mut command = Command::new(program());
@@ -28,6 +33,7 @@ pub(super) fn command(line: &str) -> Command {
     command
 }
 
+/// Runs a command, asserts its exit code, and returns all that it has printed.
 #[track_caller]
 pub(super) fn run(command: &mut Command, code: i32) -> String {
     let (found, printed) = outcome(command);
@@ -54,11 +60,12 @@ pub(super) fn run_until_hang(directory: impl AsRef<Path>, line: &str, code: i32)
 
 #[test]
 fn good_tests_pass_in_virtual_time_and_change_only_copies() {
-    let printed = dst("test good --seeds 2 -- --nocapture", 0);
+    let printed = dst("test good --seeds 2 -- --nocapture", PASSED);
     let result = "test result: ok. 6 passed; 0 failed; 1 ignored; 0 skipped; ";
     assert_has(&printed, &["running 7 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(12 runs, "]);
     assert_has(&printed, &["doctests were not run", "`harness = false`"]);
-    assert!(fs::exists(format!("{SUITE}/data/greeting")).unwrap() && !fs::exists(format!("{SUITE}/moved")).unwrap());
+    assert!(fs::exists(format!("{SUITE}/data/greeting")).unwrap());
+    assert!(!fs::exists(format!("{SUITE}/moved")).unwrap());
 }
 
 /// Runs the command that the guide shows for a directory of `tests`, and checks its output.
@@ -67,19 +74,27 @@ pub(super) fn run_block_of_guide(directory: &str, run: impl Fn(&str) -> String) 
     let (_, block) = guide.split_once(&format!("$ cd tools/dst/tests/{directory} && dst ")).unwrap();
     let mut shown = block.split("```").next().unwrap().lines();
     let printed = run(shown.next().unwrap());
-    shown.filter(|line| *line != "...").for_each(|line| assert_has(&printed, &[line.trim_end_matches('…')]));
+    for line in shown.filter(|line| *line != "...") {
+        assert_has(&printed, &[line.trim_end_matches('…')]);
+    }
     printed
 }
 
 #[test]
 fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
-    let printed = run_block_of_guide("suite", |line| dst(line, 1));
-    let run = printed.split("dst replay ").nth(1).unwrap().lines().next().unwrap();
-    let [first, second] = [(); 2].map(|()| dst(&format!("replay {run}"), 1));
+    let printed = run_block_of_guide("suite", |line| dst(line, BUG_FOUND));
+    let (scenario, seed) = failed_run(&printed);
+    let run = format!("{scenario} {seed}");
+
+    let first = dst(&format!("replay {run}"), BUG_FOUND);
+    let second = dst(&format!("replay {run}"), BUG_FOUND);
     assert_has(&first, &["an update was lost", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
-    assert_has(&dst(&format!("explain {run} --text"), 0), &["was preempted for", "s  the test prints: left: "]);
-    assert_has(&dst(&format!("shrink {run}"), 0), &["preemptions = [\n  { on = "]);
-    let scenario = fs::read_to_string(format!("{SUITE}/{}", run.split(' ').next().unwrap())).unwrap();
+
+    assert_has(&dst(&format!("explain {run} --text"), PASSED), &["was preempted for", "s  the test prints: left: "]);
+    assert_has(&dst(&format!("shrink {run}"), PASSED), &["preemptions = [\n  { on = "]);
+
+    // The scenario has the variables that Cargo sets, but no others of the host.
+    let scenario = fs::read_to_string(format!("{SUITE}/{scenario}")).unwrap();
     assert!(scenario.contains("CARGO_PKG_NAME") && !scenario.contains("SECRET"), "{scenario}");
 }
 
@@ -87,7 +102,7 @@ fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
 fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let junit = tempfile::NamedTempFile::new().unwrap();
     let line = format!("test bad proc --seeds 2 --timeout 5s --junit {}", junit.path().display());
-    let printed = dst(&line, 1);
+    let printed = dst(&line, BUG_FOUND);
     for part in [
         "bad::aborts ... FAILED, 2 of 2 seeds",
         "did not panic as expected",
@@ -100,6 +115,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
         assert_has(&printed, &[part]);
     }
     assert!(!printed.contains("the simulator may be the cause"), "{printed}");
+
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
@@ -109,18 +125,18 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 
 #[test]
 fn a_loop_that_never_yields_costs_one_run() {
-    assert_has(&run_until_hang(SUITE, "test spins --jobs 1", 1), &["slow::spins ... FAILED, 1 of 1 seed"]);
+    assert_has(&run_until_hang(SUITE, "test spins --jobs 1", BUG_FOUND), &["slow::spins ... FAILED, 1 of 1 seed"]);
 }
 
 #[test]
 fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
-    assert_has(&run_until_hang(SUITE, "test tallies_while_it_waits --seeds 2 --jobs 1", 0), &["1 passed"]);
+    assert_has(&run_until_hang(SUITE, "test tallies_while_it_waits --seeds 2 --jobs 1", PASSED), &["1 passed"]);
 }
 
 #[test]
 fn a_test_that_is_only_slow_has_not_failed() {
     let printed = with_enough_time(|limit| {
-        let printed = dst(&format!("test works_for_long --timeout {limit} --jobs 1"), 4);
+        let printed = dst(&format!("test works_for_long --timeout {limit} --jobs 1"), INCONCLUSIVE);
         // Loading the executable is a single step.
         (!printed.contains("on one step")).then_some(printed)
     });
@@ -133,19 +149,20 @@ pub(super) fn find_failure(directory: &Path, arguments: &str, text: &str, within
     seeds::find(text, within, |seed| {
         let line = format!("test --seeds {seed}..{} {arguments}", seed + 1);
         let (code, printed) = outcome(command(&line).current_dir(directory));
-        (code == Some(1) && printed.contains(text)).then_some(printed)
+        (code == Some(BUG_FOUND) && printed.contains(text)).then_some(printed)
     })
 }
 
 /// The replay line of the one failure in this output: a scenario and a seed.
 pub(super) fn failed_run(printed: &str) -> (&str, &str) {
-    printed.split("dst replay ").nth(1).unwrap().lines().next().unwrap().split_once(' ').unwrap()
+    let (_, arguments) = printed.split_once("dst replay ").unwrap();
+    arguments.lines().next().unwrap().split_once(' ').unwrap()
 }
 
 /// Whether a file below this path has the text.
-fn is_written(text: &str, path: &Path) -> bool {
+fn any_file_contains(text: &str, path: &Path) -> bool {
     match fs::read_dir(path) {
-        Ok(mut entries) => entries.any(|entry| is_written(text, &entry.unwrap().path())),
+        Ok(mut entries) => entries.any(|entry| any_file_contains(text, &entry.unwrap().path())),
         Err(_) => String::from_utf8_lossy(&fs::read(path).unwrap()).contains(text),
     }
 }
@@ -153,105 +170,130 @@ fn is_written(text: &str, path: &Path) -> bool {
 #[test]
 fn a_bundle_has_no_file_that_was_only_listed() {
     let out = tempfile::tempdir().unwrap();
-    let printed = dst("test lists_its_package --seeds 1 -- --ignored", 1);
-    dst(&format!("sweep {} --seeds 1 --no-shrink --bundles {}", failed_run(&printed).0, out.path().display()), 1);
+    let printed = dst("test lists_its_package --seeds 1 -- --ignored", BUG_FOUND);
+    dst(
+        &format!("sweep {} --seeds 1 --no-shrink --bundles {}", failed_run(&printed).0, out.path().display()),
+        BUG_FOUND,
+    );
+
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
     let kept = |name: &str| copy_in(&bundle, name).is_some();
     assert_eq!((kept("greeting"), kept("Cargo.toml")), (true, false));
+
     let report: serde_json::Value = serde_json::from_slice(&fs::read(bundle.join("report.json")).unwrap()).unwrap();
-    let replayed = dst(&format!("replay {}/frozen.toml --verbose", bundle.display()), 1);
-    assert_has(&replayed, &["bytes, and hello", report["world"].as_str().unwrap()]);
+    let replayed = dst(&format!("replay {}/frozen.toml --verbose", bundle.display()), BUG_FOUND);
+    assert_has(&replayed, &["bytes, and hello", report["world_digest"].as_str().unwrap()]);
 }
 
 #[test]
-fn the_value_of_a_variable_is_in_no_file() {
+fn the_value_of_a_passed_variable_is_written_to_no_file() {
     const TOKEN: &str = "t0ps3cr3t";
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().display();
-    let printed = dst(&format!("test its_token --seeds 1 --env TOKEN={TOKEN} --junit {out}/1.xml -- --ignored"), 1);
+    let printed =
+        dst(&format!("test its_token --seeds 1 --env TOKEN={TOKEN} --junit {out}/1.xml -- --ignored"), BUG_FOUND);
     assert_has(&printed, &["of 9 bytes", "left: \"${TOKEN}\"", "a replay needs TOKEN in its environment"]);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&format!("replay {scenario} {seed}"), 2), &["`TOKEN`, which is not set"]);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), BAD_INPUT), &["`TOKEN`, which is not set"]);
+
+    // Write every kind of output. They have the failure, but with the name of the variable in place of its value.
     let files = format!("--bundles {out}/bugs --results {out}/results --junit {out}/2.xml --markdown {out}/2.md");
-    run(command(&format!("sweep {scenario} --seeds 2 --verify --no-shrink {files}")).env("TOKEN", TOKEN), 1);
-    assert!(is_written("of 9 bytes", &directory.path().join("2.xml")));
-    assert!(is_written("${TOKEN}", &directory.path().join("bugs")));
-    assert!(!is_written(TOKEN, directory.path()) && !is_written(TOKEN, &Path::new(SUITE).join(scenario)));
+    run(command(&format!("sweep {scenario} --seeds 2 --verify --no-shrink {files}")).env("TOKEN", TOKEN), BUG_FOUND);
+    assert!(any_file_contains("of 9 bytes", &directory.path().join("2.xml")));
+    assert!(any_file_contains("${TOKEN}", &directory.path().join("bugs")));
+    assert!(!any_file_contains(TOKEN, directory.path()));
+    assert!(!any_file_contains(TOKEN, &Path::new(SUITE).join(scenario)));
 }
 
+/// Polls a condition, and panics with `problem` if it does not come true.
+fn wait_until(problem: &str, condition: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < Duration::from_secs(600), "{problem}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Reads a process id from a file, and removes the file.
+fn take_pid(file: &Path) -> i32 {
+    let pid = fs::read_to_string(file).unwrap().trim().parse().unwrap();
+    fs::remove_file(file).unwrap();
+    pid
+}
+
+/// The test `leaves_a_daemon` fails in the simulator, so `dst` repeats it on the host. There it starts a daemon, whose
+/// process id goes to the file `DAEMON`, and then waits for `LINGER` seconds.
 #[test]
 fn no_process_of_a_run_on_the_host_survives() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("daemon");
     let line = |flags| format!("test a_daemon --seeds 1 --env DAEMON={} {flags} -- --ignored", file.display());
-    let wait_until = |what: &str, holds: &dyn Fn() -> bool| {
-        let began = Instant::now();
-        while !holds() {
-            assert!(began.elapsed() < Duration::from_secs(600), "{what}");
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    };
-    let take_daemon = || {
-        let id = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
-        fs::remove_file(&file).map(|()| id).unwrap()
-    };
-    assert_has(&dst(&line("--env LINGER=0"), 4), &["not simulated: /proc/self/sched", "on the host passed"]);
-    assert!(!is_alive(take_daemon()));
-    assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), 4), &["UNKNOWN", "did not finish within 5s"]);
-    assert!(!is_alive(take_daemon()));
-    // A negative id stands for the process group, to which a terminal sends Ctrl-C.
+
+    // The test ends by itself, or at the timeout.
+    assert_has(&dst(&line("--env LINGER=0"), INCONCLUSIVE), &["not simulated: /proc/self/sched", "on the host passed"]);
+    assert!(!is_alive(take_pid(&file)));
+    assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), INCONCLUSIVE), &["UNKNOWN", "did not finish within 5s"]);
+    assert!(!is_alive(take_pid(&file)));
+
+    // `dst` gets a signal. A negative id stands for its process group, to which a terminal sends Ctrl-C.
     for (signal, sign) in [(Signal::SIGINT, -1), (Signal::SIGTERM, 1), (Signal::SIGKILL, 1), (Signal::SIGKILL, -1)] {
         let mut command = command(&line("--env LINGER=1000 --timeout 1h"));
         let mut child = command.process_group(0).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        wait_until("the test has not started its daemon", &|| file.exists());
-        let daemon = take_daemon();
+        wait_until("the test has not started its daemon", || file.exists());
+        let daemon = take_pid(&file);
         assert!(is_alive(daemon));
+
+        // `dst` ends the daemon before it exits. Only after SIGKILL may the daemon end later.
         kill(Pid::from_raw(sign * child.id() as i32), signal).unwrap();
         let status = child.wait().unwrap();
         assert!(!status.success());
         assert_eq!(status.signal().is_some(), signal == Signal::SIGKILL);
         assert!(signal == Signal::SIGKILL || !is_alive(daemon), "{signal}");
-        wait_until("the daemon has survived", &|| !is_alive(daemon));
+        wait_until("the daemon has survived", || !is_alive(daemon));
     }
 }
 
 #[test]
 fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
-    let printed = dst("test flaky --seeds 30 -- --skip counts", 1);
+    let printed = dst("test flaky --seeds 30 -- --skip counts", BUG_FOUND);
     assert_has(&printed, &["is deadlocked", "a short read", "WouldBlock", "--plain-loopback", "0 passed; 5 failed"]);
-    dst("test reads_once does_not_wait --seeds 10 --plain-loopback", 0);
+    dst("test reads_once does_not_wait --seeds 10 --plain-loopback", PASSED);
 }
 
 #[test]
-fn what_is_not_simulated_is_unknown_and_nothing_is_no_pass() {
-    let printed = dst("test watches_files --seeds 2", 4);
+fn neither_an_unsimulated_call_nor_an_empty_selection_passes() {
+    let printed = dst("test watches_files --seeds 2", INCONCLUSIVE);
     assert_has(&printed, &["UNKNOWN, 20 seeds failed after requests that are not simulated: io_setup"]);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["io_setup() >= 0"]);
-    assert_has(&dst("test good -- --exact", 2), &["expected a test to run, found none"]);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["io_setup() >= 0"]);
+
+    assert_has(&dst("test good -- --exact", BAD_INPUT), &["expected a test to run, found none"]);
 }
 
 #[test]
 fn flags_select_as_those_of_cargo_do() {
-    let listed = dst("test -p suite --lib -F extra good::s extra -- --list --skip sees", 0);
-    assert!(
-        listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests in suite/lib/suite\n")
-            && !listed.contains("note:"),
-        "{listed}"
-    );
-    assert_has(&dst("test good --seeds 1 --env GIVEN=1 -- --ignored", 0), &["1 passed; 0 failed; 0 ignored"]);
-    assert_has(&dst("test --test missing", 2), &["no test target named `missing`"]);
+    let listed = dst("test -p suite --lib -F extra good::s extra -- --list --skip sees", PASSED);
+    assert!(listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests in suite/lib/suite\n"), "{listed}");
+    assert!(!listed.contains("note:"), "{listed}");
+
+    assert_has(&dst("test good --seeds 1 --env GIVEN=1 -- --ignored", PASSED), &["1 passed; 0 failed; 0 ignored"]);
+    assert_has(&dst("test --test missing", BAD_INPUT), &["no test target named `missing`"]);
 }
 
 #[test]
 fn tests_that_disturb_each_other_are_found_together_and_named() {
-    assert_has(&dst("test sharing --seeds 5", 0), &["3 passed"]);
-    let printed = dst("test sharing --seeds 5 --together", 1);
+    assert_has(&dst("test sharing --seeds 5", PASSED), &["3 passed"]);
+
+    let printed = dst("test sharing --seeds 5 --together", BUG_FOUND);
     assert_has(&printed, &["3 tests together ... FAILED", "no seed fails: sharing::sets_one, sharing::sets_two\n"]);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["the mode has changed"]);
-    assert_has(&dst("test sharing --seeds 5 --together -- --skip two", 0), &["2 tests together ... ok"]);
-    assert_has(&dst("test sets_one an_order --together --seeds 20", 1), &["expects_an_order also fails without"]);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["the mode has changed"]);
+
+    assert_has(&dst("test sharing --seeds 5 --together -- --skip two", PASSED), &["2 tests together ... ok"]);
+    assert_has(
+        &dst("test sets_one an_order --together --seeds 20", BUG_FOUND),
+        &["expects_an_order also fails without"],
+    );
 }
 
 #[test]
@@ -259,37 +301,44 @@ fn a_command_is_judged_by_its_exit_code() {
     let directory = tempfile::tempdir().unwrap();
     let dst = |line: &str, code| run(command(line).current_dir(&directory), code);
     let write = |name: &str, script: &str| fs::write(directory.path().join(name), script).unwrap();
+
     write("good.sh", "sleep 600; rm good.sh && echo removed a copy");
-    assert_has(&dst("test --seeds 3 -- sh good.sh", 0), &["removed a copy\ntest sh good.sh ... ok", "(3 runs, "]);
+    assert_has(&dst("test --seeds 3 -- sh good.sh", PASSED), &["removed a copy\ntest sh good.sh ... ok", "(3 runs, "]);
     assert!(directory.path().join("good.sh").exists());
 
     write("flaky.sh", "byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ] || exit 7");
-    let printed = dst("test --seeds 20 -- sh flaky.sh", 1);
+    let printed = dst("test --seeds 20 -- sh flaky.sh", BUG_FOUND);
     assert!(!printed.contains("on the host"), "{printed}");
     let (scenario, seed) = failed_run(&printed);
     let drawn = printed.lines().find(|line| line.starts_with("drew ")).unwrap();
-    assert_has(&dst(&format!("replay {scenario} {seed}"), 1), &["exited with code 7", drawn]);
+    assert_has(&dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["exited with code 7", drawn]);
 
+    // This script fails only in the simulator, where the host name is `test-0`.
     write("host.sh", "[ $(uname -n) != test-0 ]");
-    assert_has(&dst("test --seeds 2 -- bash host.sh", 1), &["2 of 2 seeds", "the simulator may be the cause"]);
-    assert_has(&dst("test -- no-such-command", 2), &["expected a command after `--`"]);
-    assert_has(&dst("test", 2), &["expected a Cargo.toml or a go.mod"]);
+    assert_has(&dst("test --seeds 2 -- bash host.sh", BUG_FOUND), &["2 of 2 seeds", "the simulator may be the cause"]);
+
+    assert_has(&dst("test -- no-such-command", BAD_INPUT), &["expected a command after `--`"]);
+    assert_has(&dst("test", BAD_INPUT), &["expected a Cargo.toml or a go.mod"]);
 }
 
 #[test]
-fn a_single_seed_cannot_excuse_a_failure() {
+fn an_unsimulated_request_does_not_excuse_a_failure_of_only_some_seeds() {
     let directory = tempfile::tempdir().unwrap();
+
+    // The script always reads a file that is not simulated, but hangs with only half of the seeds. So that file is not
+    // the cause, and must not make the verdict unknown.
     let script =
         "cat /proc/self/sched; [ $(uname -n) != test-0 ] || [ $(od -An -N1 -tu1 /dev/urandom) -lt 128 ] || sleep 1d";
     fs::write(directory.path().join("hangs.sh"), script).unwrap();
     let verdict = |seed: u64| {
         let line = format!("test --seeds {seed}..{} -- sh hangs.sh", seed + 1);
         match command(&line).current_dir(&directory).output().unwrap().status.code() {
-            Some(0) => "passes",
-            Some(1) => "fails",
+            Some(PASSED) => "passes",
+            Some(BUG_FOUND) => "fails",
             code => panic!("seed {seed}: {code:?}"),
         }
     };
+
     seeds::reach(&["passes", "fails"], 8, |seed| [verdict(seed)]);
     for seed in seeds::sample(0, 8) {
         verdict(seed);
@@ -299,7 +348,7 @@ fn a_single_seed_cannot_excuse_a_failure() {
 #[test]
 fn the_default_number_of_seeds_depends_only_on_the_work() {
     let result = |jobs| {
-        let printed = dst(&format!("test sleeps_often --jobs {jobs}"), 0);
+        let printed = dst(&format!("test sleeps_often --jobs {jobs}"), PASSED);
         printed.lines().find(|line| line.starts_with("test slow::")).unwrap().to_owned()
     };
     let alone = result(1);
@@ -310,25 +359,30 @@ fn the_default_number_of_seeds_depends_only_on_the_work() {
 #[test]
 fn an_edited_scenario_of_a_failure_is_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
-    let fail = || failed_run(&run(command("test --seeds 1 -- false").current_dir(&directory), 1)).0.to_owned();
-    let first = fail();
-    assert_eq!(fail(), first);
+    let failing_scenario = || {
+        let printed = run(command("test --seeds 1 -- false").current_dir(&directory), BUG_FOUND);
+        let (scenario, _) = failed_run(&printed);
+        scenario.to_owned()
+    };
+    let first = failing_scenario();
+    assert_eq!(failing_scenario(), first);
+
     fs::write(directory.path().join(&first), "mine").unwrap();
-    assert_eq!(fail(), first.replace(".toml", ".new.toml"));
+    assert_eq!(failing_scenario(), first.replace(".toml", ".new.toml"));
     assert_eq!(fs::read_to_string(directory.path().join(first)).unwrap(), "mine");
 }
 
 #[test]
 fn in_a_cargo_workspace_a_command_needs_a_path() {
-    assert_has(&dst("test --seeds 1 -- true", 2), &["found none", "a command after `--` needs a path"]);
-    assert_has(&dst("test --seeds 1 -- /bin/true", 0), &["test /bin/true ... ok"]);
+    assert_has(&dst("test --seeds 1 -- true", BAD_INPUT), &["found none", "a command after `--` needs a path"]);
+    assert_has(&dst("test --seeds 1 -- /bin/true", PASSED), &["test /bin/true ... ok"]);
 }
 
 #[test]
 fn a_flag_of_go_that_cannot_work_is_refused() {
-    assert_has(&dst("test -msan ./...", 2), &["does not support the flag `-msan`"]);
+    assert_has(&dst("test -msan ./...", BAD_INPUT), &["does not support the flag `-msan`"]);
     assert_has(
-        &dst("test --lib -run x", 2),
+        &dst("test --lib -run x", BAD_INPUT),
         &["`--lib` is an argument of `cargo test`, but `-run` is an argument of `go test`"],
     );
 }

@@ -1,4 +1,4 @@
-//! `dst test`, on the Go module `tests/go`.
+//! Tests of `dst test` on the Go module `tests/go`. Some replace one of its files by a test of their own.
 
 use std::fs;
 use std::process::Command;
@@ -6,6 +6,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use super::test::{command, failed_run, run, run_block_of_guide};
+use super::{BAD_INPUT, BUG_FOUND, PASSED};
 use crate::dst::assert_has;
 
 /// A copy of the module, which a test may change.
@@ -30,6 +31,12 @@ impl Module {
         run(&mut self.command(line), code)
     }
 
+    fn write(&self, file: &str, text: &str) {
+        let path = self.0.path().join(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
     fn edit(&self, file: &str, from: &str, to: &str) {
         let path = self.0.path().join(file);
         fs::write(&path, fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
@@ -40,7 +47,7 @@ impl Module {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn good_tests_pass_as_under_go_test() {
     let module = Module::new();
-    let printed = module.dst("test ./good ./none -count 3 -v -args -word=!", 0);
+    let printed = module.dst("test ./good ./none -count 3 -v -args -word=!", PASSED);
     let lines = ["slept for 5 minutes!\n--- PASS: TestSleeps (", "--- PASS: FuzzSeeds", "--- PASS: Example"];
     assert_has(&printed, &lines);
     assert_has(&printed, &["ok  \texample.com/suite/good\t", "6 passed (18 runs, ", "none\t[no test files]"]);
@@ -51,15 +58,18 @@ fn good_tests_pass_as_under_go_test() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_example_of_the_help_works() {
     let module = Module::new();
-    let help = module.dst("test --help", 0);
+    let help = module.dst("test --help", PASSED);
     let example = help.lines().find_map(|line| line.trim().strip_prefix("cargo dst test ./")).unwrap();
-    assert_has(&module.dst(&format!("test ./{}", example.split("  ").next().unwrap()), 0), &["--- PASS: TestSleeps"]);
+    assert_has(
+        &module.dst(&format!("test ./{}", example.split("  ").next().unwrap()), PASSED),
+        &["--- PASS: TestSleeps"],
+    );
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn allocation_takes_virtual_time() {
-    assert_has(&Module::new().dst("test ./busy -count 3", 0), &["\t1 passed"]);
+    assert_has(&Module::new().dst("test ./busy -count 3", PASSED), &["\t1 passed"]);
 }
 
 #[test]
@@ -71,8 +81,10 @@ fn locks_count_as_work() {
         func TestLocks(t *testing.T) {
             t.Parallel(); var m sync.Mutex; for n := 0; n < 200000; n++ { m.Lock(); m.Unlock() }
         }";
-    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
-    assert_has(&module.dst("test ./busy", 0), &["1 passed (7 runs, "]);
+    module.write("busy/busy_test.go", test);
+
+    // The test does so much work that it gets far fewer than the usual 100 seeds.
+    assert_has(&module.dst("test ./busy", PASSED), &["1 passed (7 runs, "]);
 }
 
 #[test]
@@ -87,8 +99,10 @@ fn only_a_test_without_choices_gets_few_seeds() {
         func TestParallel(t *testing.T) { t.Run("a", func(t *testing.T) { t.Parallel() }) }
         func TestOrder(t *testing.T) { for key := range table { t.Log(key) } }
         func TestTimer(*testing.T) { it, _ := context.WithTimeout(context.TODO(), time.Second); <-it.Done() }"#;
-    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
-    assert_has(&module.dst("test ./busy", 0), &["5 passed (403 runs, "]);
+    module.write("busy/busy_test.go", test);
+
+    // `TestFixed` gets 3 seeds, and each of the others 100.
+    assert_has(&module.dst("test ./busy", PASSED), &["5 passed (403 runs, "]);
 }
 
 #[test]
@@ -106,8 +120,9 @@ fn failing_subtests_and_a_deadlock_after_a_stall_are_bugs_of_their_own() {
             t.Run("b", func(t *testing.T) { t.Error("the second message") })
             t.Run("c", func(t *testing.T) { for n := 0; n < 300; n++ { t.Log("noise") } })
         }"#;
-    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
-    let printed = module.dst("test ./busy -count 200", 1);
+    module.write("busy/busy_test.go", test);
+
+    let printed = module.dst("test ./busy -count 200", BUG_FOUND);
     assert_has(&printed, &["bug 3 of 3", "the first message", "the second message", "is deadlocked"]);
     assert_eq!(printed.matches("only if a thread stalls").count(), 1, "{printed}");
     assert!(!printed.contains("noise"), "{printed}");
@@ -121,27 +136,34 @@ fn the_race_detector_fails_only_the_test_with_a_data_race() {
         import \"testing\"
         func TestRace(*testing.T) { n, done := 0, make(chan int); go func() { n++; close(done) }(); n++; <-done }
         func TestOrdered(*testing.T) { n, done := 0, make(chan int); go func() { n++; close(done) }(); <-done; n++ }";
-    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
-    let printed = run(module.command("test ./busy -race -count 3").env("CGO_ENABLED", "1").env("CC", "cc"), 1);
+    module.write("busy/busy_test.go", test);
+
+    let printed = run(module.command("test ./busy -race -count 3").env("CGO_ENABLED", "1").env("CC", "cc"), BUG_FOUND);
     assert_has(&printed, &["FAIL: TestRace", "has a data race", "busy_test.go:3 in ", "1 passed, 1 failed"]);
+
     let (scenario, seed) = failed_run(&printed);
-    let replayed = run(module.command(&format!("replay {scenario} {seed}")).env("CC", "cc"), 1);
+    let replayed = run(module.command(&format!("replay {scenario} {seed}")).env("CC", "cc"), BUG_FOUND);
     assert_has(&replayed, &["FAIL program:busy:race:busy_test.go"]);
-    assert_has(&module.dst("test ./busy -count 3", 0), &["2 passed"]);
+
+    // Without the detector, the race goes unnoticed.
+    assert_has(&module.dst("test ./busy -count 3", PASSED), &["2 passed"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn only_a_goroutine_that_a_test_leaves_blocked_has_leaked() {
     let module = Module::new();
-    assert_has(&module.dst("test ./blocked -run Leaves --strict -count 10", 0), &["4 passed ("]);
+    assert_has(&module.dst("test ./blocked -run Leaves --strict -count 10", PASSED), &["4 passed ("]);
 
-    let printed = module.dst("test ./blocked -run Leaks -count 10", 0);
+    let printed = module.dst("test ./blocked -run Leaks -count 10", PASSED);
     assert_has(&printed, &["--- WARN: TestLeaksAfterATimeout", "in runtime.chansend1", "1 passed, 1 warning"]);
     assert!(printed.lines().any(|line| line.contains("created at ") && line.ends_with("TestLeaksAfterATimeout")));
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&module.dst(&format!("replay {scenario} {seed}"), 1), &["FAIL test:leak"]);
-    assert_has(&module.dst("test ./blocked -run Leaks -count 10 --strict", 1), &["--- FAIL: TestLeaksAfterATimeout"]);
+    assert_has(&module.dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["FAIL test:leak"]);
+    assert_has(
+        &module.dst("test ./blocked -run Leaks -count 10 --strict", BUG_FOUND),
+        &["--- FAIL: TestLeaksAfterATimeout"],
+    );
 }
 
 #[test]
@@ -149,34 +171,33 @@ fn only_a_goroutine_that_a_test_leaves_blocked_has_leaked() {
 fn a_blocked_test_is_a_deadlock_unless_it_ends() {
     let module = Module::new();
     for test in ["DeadlocksAlone", "DeadlocksBesideATicker"] {
-        let printed = module.dst(&format!("test ./blocked -run {test} -count 30"), 1);
+        let printed = module.dst(&format!("test ./blocked -run {test} -count 30"), BUG_FOUND);
         assert_has(&printed, &["is deadlocked", "in sync.(*Mutex).Lock", "blocked.lockBoth", " of 30 seeds failed"]);
         assert!(!printed.contains("30 of 30") && !printed.contains("goroutine 1 ["), "{printed}");
     }
-    module.dst("test ./blocked -run WaitsBesideATicker -count 1", 0);
+    module.dst("test ./blocked -run WaitsBesideATicker -count 1", PASSED);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_commands_that_a_test_starts_are_rebuilt() {
     let module = Module::new();
-    let write = |path: &str, text: &str| {
-        let path = module.0.path().join(path);
-        fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, text)).unwrap();
-    };
-    write("main/peerd.go", "package main\nimport \"os\"\nfunc main() { os.Exit(0) }");
-    write("main/unused.go", "package main\nfunc main() { it does not compile }");
+
+    module.write("main/peerd.go", "package main\nimport \"os\"\nfunc main() { os.Exit(0) }");
+    module.write("main/unused.go", "package main\nfunc main() { it does not compile }");
     let test = "package busy
         import (\"os/exec\"; \"testing\")
         func TestStarts(t *testing.T) { if err := exec.Command(\"../main/peerd\").Run(); err != nil { t.Fatal(err) } }";
-    write("busy/busy_test.go", test);
-    module.dst("test ./busy -count 2", 0);
+    module.write("busy/busy_test.go", test);
+    module.dst("test ./busy -count 2", PASSED);
+
     module.edit("main/peerd.go", "Exit(0)", "Exit(3)");
-    let printed = module.dst("test ./busy -count 2", 1);
+    let printed = module.dst("test ./busy -count 2", BUG_FOUND);
     assert_has(&printed, &["exit status 3"]);
+
     module.edit("main/peerd.go", "Exit(3)", "Exit(0)");
     let (scenario, seed) = failed_run(&printed);
-    module.dst(&format!("replay {scenario} {seed}"), 0);
+    module.dst(&format!("replay {scenario} {seed}"), PASSED);
     assert!(!module.0.path().join("main/peerd").exists());
 }
 
@@ -184,9 +205,9 @@ fn the_commands_that_a_test_starts_are_rebuilt() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn flags_select_as_those_of_go_do() {
     let module = Module::new();
-    let listed = module.dst("test -list Ta|Bench -tags extra ./...", 0);
+    let listed = module.dst("test -list Ta|Bench -tags extra ./...", PASSED);
     assert_eq!(listed, "TestTable\nTestTagged\nok  \texample.com/suite/good\n");
-    let printed = module.dst("test -run=Table/second|Sees -skip Sees -v -count=1 ./good", 0);
+    let printed = module.dst("test -run=Table/second|Sees -skip Sees -v -count=1 ./good", PASSED);
     assert_has(&printed, &["in TestTable/second_row", "\t1 passed (1 run"]);
     assert!(!printed.contains("first_row"), "{printed}");
 }
@@ -197,53 +218,62 @@ fn a_test_that_has_not_run_has_not_passed() {
     let module = Module::new();
     for selection in ["./good -run Sleeps -short", "./good -run Table/third", "./absent"] {
         assert_has(
-            &module.dst(&format!("test -v -count 2 {selection}"), 2),
+            &module.dst(&format!("test -v -count 2 {selection}"), BAD_INPUT),
             &["--- SKIP: ", "\t1 skipped", "found none"],
         );
     }
-    assert_has(&module.dst("test ./good -run Nothing", 2), &["[no tests to run]"]);
+    assert_has(&module.dst("test ./good -run Nothing", BAD_INPUT), &["[no tests to run]"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn each_way_to_fail_is_a_failure() {
     let module = Module::new();
-    let printed = module.dst("test ./bad ./shared -count 2 -timeout 5m --timeout 5s", 1);
+    let printed = module.dst("test ./bad ./shared -count 2 -timeout 5m --timeout 5s", BUG_FOUND);
     assert_has(&printed, &["panic: on purpose", "os.Exit(0)", "test timed out after 5m0s", "want:\n    goodbye"]);
     assert_has(&printed, &["FAIL\texample.com/suite/bad\t", "\t5 failed", "ok  \texample.com/suite/shared"]);
     assert_eq!(printed.matches("the simulator may be the cause").count(), 1, "{printed}");
-    let printed = module.dst("test ./bad ./shared -count 1 -failfast", 1);
+
+    let printed = module.dst("test ./bad ./shared -count 1 -failfast", BUG_FOUND);
     assert!(printed.contains("\t1 failed") && !printed.contains("suite/shared"), "{printed}");
+
     module.edit("shared/shared_test.go", "var mode", "const mode");
-    assert_has(&module.dst("test ./shared", 2), &["cannot build the tests of", "shared_test.go:"]);
+    assert_has(&module.dst("test ./shared", BAD_INPUT), &["cannot build the tests of", "shared_test.go:"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn a_flaky_test_is_replayed_shrunk_explained_and_rebuilt() {
     let module = Module::new();
-    let printed = run_block_of_guide("go", |line| module.dst(line, 1));
+    let printed = run_block_of_guide("go", |line| module.dst(line, BUG_FOUND));
     let (scenario, seed) = failed_run(&printed);
     let replay = format!("replay {scenario} {seed}");
-    let [first, second] = [(); 2].map(|()| module.dst(&replay, 1));
+    let first = module.dst(&replay, BUG_FOUND);
+    let second = module.dst(&replay, BUG_FOUND);
     assert_has(&first, &["the second channel", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
-    module.dst(&format!("shrink {scenario} {seed} -o small.toml"), 0);
-    let story = module.dst("explain small.toml --text", 0);
+
+    // The narrative has each line of the test at the virtual second in which it was printed.
+    module.dst(&format!("shrink {scenario} {seed} -o small.toml"), PASSED);
+    let narrative = module.dst("explain small.toml --text", PASSED);
     let second_of = |text: &str| {
-        let line = story.lines().find(|line| line.contains("the test prints: ") && line.ends_with(text));
+        let line = narrative.lines().find(|line| line.contains("the test prints: ") && line.ends_with(text));
         line.and_then(|line| line.trim().split('.').next())
     };
-    assert_eq!((second_of("waiting"), second_of("was chosen")), (Some("0"), Some("90")), "{story}");
+    assert_eq!(second_of("waiting"), Some("0"), "{narrative}");
+    assert_eq!(second_of("was chosen"), Some("90"), "{narrative}");
+
+    // After a fix, a replay still uses the saved executable, whereas a retest builds a new one.
     module.edit("flaky/flaky_test.go", "t.Fatal", "t.Log");
-    module.dst(&replay, 1);
-    assert_has(&module.dst(&format!("retest {scenario} {seed}"), 0), &["FIXED"]);
+    module.dst(&replay, BUG_FOUND);
+    assert_has(&module.dst(&format!("retest {scenario} {seed}"), PASSED), &["FIXED"]);
+
     module.edit("flaky/flaky_test.go", "TestExpects", "TestRenamed");
-    assert_has(&module.dst(&format!("{replay} --current-build"), 1), &["has no test `TestExpectsAnOrder`"]);
+    assert_has(&module.dst(&format!("{replay} --current-build"), BUG_FOUND), &["has no test `TestExpectsAnOrder`"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
-fn a_story_omits_what_follows_the_first_failure_and_has_the_states_of_goroutines() {
+fn a_narrative_ends_at_the_first_failure_and_has_the_states_of_goroutines() {
     let module = Module::new();
     let test = "package flaky
         import (\"sync\"; \"testing\"; \"time\")
@@ -257,28 +287,36 @@ fn a_story_omits_what_follows_the_first_failure_and_has_the_states_of_goroutines
         }
         //go:noinline
         func afterwards(lock *sync.Mutex) { for n := 0; n < 1000; n++ { lock.Lock(); lock.Unlock() } }";
-    fs::write(module.0.path().join("flaky/flaky_test.go"), test).unwrap();
-    let failed = module.dst("test ./flaky --seeds 1", 1);
+    module.write("flaky/flaky_test.go", test);
+
+    let failed = module.dst("test ./flaky --seeds 1", BUG_FOUND);
     let (scenario, _) = failed_run(&failed);
-    let printed = |command: &str| {
-        String::from_iter((0..8).map(|seed| {
-            module.dst(&command.replace("RUN", &format!("{scenario} {seed}")), i32::from(command.starts_with("replay")))
-        }))
-    };
+
+    let mut traces = String::new();
+    let mut narratives = String::new();
+    for seed in 0..8 {
+        traces += &module.dst(&format!("replay {scenario} {seed} --kind preempt"), BUG_FOUND);
+        narratives += &module.dst(&format!("explain {scenario} {seed} --text"), PASSED);
+    }
+
+    // Some runs have a preemption after the failure, but no narrative shows one.
     let is_late = |line: &str| line.contains("was preempted") && line.contains("afterwards");
-    let traces = printed("replay RUN --kind preempt");
-    assert!(traces.lines().any(is_late) && !traces.contains("<autogenerated>") && !traces.contains("_testmain.go"));
-    let stories = printed("explain RUN --text");
-    assert!(!stories.lines().any(is_late), "{stories}");
-    assert_has(&stories, &["[running] in testing.(*common).Error", "[waiting] in time.Sleep"]);
+    assert!(traces.lines().any(is_late));
+    assert!(!traces.contains("<autogenerated>"));
+    assert!(!traces.contains("_testmain.go"));
+    assert!(!narratives.lines().any(is_late), "{narratives}");
+    assert_has(&narratives, &["[running] in testing.(*common).Error", "[waiting] in time.Sleep"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn tests_that_disturb_each_other_are_found_together() {
     let module = Module::new();
-    assert_has(&module.dst("test ./shared -count 2 --together", 1), &["2 of 2", ": TestSetsMode, TestReadsMode\n"]);
-    assert!(!module.dst("test ./shared -count 20 --together -shuffle on", 1).contains("20 of 20"));
+    assert_has(
+        &module.dst("test ./shared -count 2 --together", BUG_FOUND),
+        &["2 of 2", ": TestSetsMode, TestReadsMode\n"],
+    );
+    assert!(!module.dst("test ./shared -count 20 --together -shuffle on", BUG_FOUND).contains("20 of 20"));
 }
 
 #[test]
@@ -287,10 +325,10 @@ fn code_from_before_modules_replays_without_its_variable() {
     let module = Module::new();
     fs::remove_file(module.0.path().join("go.mod")).unwrap();
     module.edit("flaky/flaky_test.go", "\"time\"", "\"time\"\n_ \"../none\"");
-    assert_has(&module.dst("test ./flaky", 2), &["needs GO111MODULE=off"]);
-    let printed = run(module.command("test ./flaky -count 20").env("GO111MODULE", "off"), 1);
+    assert_has(&module.dst("test ./flaky", BAD_INPUT), &["needs GO111MODULE=off"]);
+    let printed = run(module.command("test ./flaky -count 20").env("GO111MODULE", "off"), BUG_FOUND);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&module.dst(&format!("replay {scenario} {seed}"), 1), &["the second channel"]);
+    assert_has(&module.dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["the second channel"]);
 }
 
 #[test]

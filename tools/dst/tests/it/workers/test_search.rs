@@ -9,6 +9,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use super::test::{command, failed_run, run};
+use super::{BUG_FOUND, PASSED};
 use crate::dst::assert_has;
 
 /// A directory with these files, all of which are executable.
@@ -16,11 +17,13 @@ fn project(files: &[(&str, &str)]) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     for (name, text) in files {
         let path = directory.path().join(name);
-        fs::write(&path, text).and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755))).unwrap();
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     }
     directory
 }
 
+/// A Rust package with this `lib.rs`.
 fn package(source: &str) -> TempDir {
     let manifest = "package = { name = 'search', edition = '2024' }\nlib.path = 'lib.rs'\n[workspace]\n";
     project(&[("Cargo.toml", manifest), ("lib.rs", source)])
@@ -40,12 +43,15 @@ fn each_bug_of_a_test_has_its_replay_line_and_its_bundle() {
             assert!(drawn % 3 != 1, "some remainder in {drawn}");
         }"#,
     );
-    let printed = dst(&package, "test --seeds 30 --bundles bugs --no-shrink", 1);
+    let printed = dst(&package, "test --seeds 30 --bundles bugs --no-shrink", BUG_FOUND);
     assert_has(&printed, &["bug 1 of 2, ", "bug 2 of 2, "]);
+
     for message in ["no remainder", "some remainder"] {
-        let (scenario, seed) = failed_run(printed.split_once(message).unwrap().1);
-        assert_has(&dst(&package, &format!("replay {scenario} {seed}"), 1), &[message]);
+        let (_, after_message) = printed.split_once(message).unwrap();
+        let (scenario, seed) = failed_run(after_message);
+        assert_has(&dst(&package, &format!("replay {scenario} {seed}"), BUG_FOUND), &[message]);
     }
+
     let bundles = Vec::from_iter(printed.lines().filter_map(|line| line.strip_prefix("its bundle is ")));
     assert_ne!(bundles[0], bundles[1]);
     assert!(bundles.iter().all(|bundle| package.path().join(bundle).join("frozen.toml").exists()));
@@ -57,9 +63,11 @@ fn seeds_go_to_the_tests_that_have_choices() {
         "#[test] fn fixed() {}
         #[test] fn starts_a_thread() { std::thread::spawn(|| {}).join().unwrap() }",
     );
-    assert_has(&dst(&package, "test", 0), &["(103 runs, ", "nothing to vary in 1 test", "weak memory orderings"]);
-    assert_has(&dst(&package, "test --for 1us", 0), &["2 passed", "(2 runs, "]);
-    assert_has(&dst(&package, "test fixed --for 1h", 0), &["(3 runs, "]);
+
+    // The test with a thread gets 100 seeds, and the other 3. With a time limit, each still gets at least one.
+    assert_has(&dst(&package, "test", PASSED), &["(103 runs, ", "nothing to vary in 1 test", "weak memory orderings"]);
+    assert_has(&dst(&package, "test --for 1us", PASSED), &["2 passed", "(2 runs, "]);
+    assert_has(&dst(&package, "test fixed --for 1h", PASSED), &["(3 runs, "]);
 }
 
 #[test]
@@ -75,7 +83,7 @@ fn the_fixed_order_of_a_single_threaded_runtime_is_noted_once() {
         #[test] fn workers() { run(Builder::new_multi_thread()) }";
     let package = project(&[("Cargo.toml", manifest), ("lib.rs", source)]);
     // This workspace depends on tokio too, so Cargo has downloaded it.
-    let printed = run(command("test --seeds 3").current_dir(package.path()).env("CARGO_NET_OFFLINE", "true"), 0);
+    let printed = run(command("test --seeds 3").current_dir(package.path()).env("CARGO_NET_OFFLINE", "true"), PASSED);
     assert_has(&printed, &["3 passed", "note: 2 tests ran on a single-threaded tokio runtime", "worker_threads = 2"]);
     assert_eq!(printed.matches("fixed order").count(), 1);
 }
@@ -92,7 +100,7 @@ fn a_rust_thread_is_preempted_between_an_atomic_and_a_plain_store() {
             assert!(unsafe { VALUE } == 1, "published too early");
         }"#,
     );
-    assert_has(&dst(&package, "test", 1), &["published too early"]);
+    assert_has(&dst(&package, "test", BUG_FOUND), &["published too early"]);
 }
 
 #[test]
@@ -101,7 +109,7 @@ fn a_script_sees_the_installation_of_its_interpreter() {
     let interpreter = installation.path().join("shell");
     fs::copy("/bin/sh", &interpreter).unwrap();
     let project = project(&[("check", &format!("#!{}\necho checked\n", interpreter.display()))]);
-    assert_has(&dst(&project, "test --seeds 2 -- ./check", 0), &["checked\n"]);
+    assert_has(&dst(&project, "test --seeds 2 -- ./check", PASSED), &["checked\n"]);
 }
 
 #[test]
@@ -109,20 +117,22 @@ fn a_seed_that_shares_a_long_start_replays_on_its_own() {
     let start = "n=0; while [ $n -lt 1500 ]; do n=$((n + 1)); echo $n; done >numbers\n";
     let flaky = format!("{start}byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ]");
     let project = project(&[("flaky", &flaky)]);
-    let printed = dst(&project, "test --seeds 20 -- sh flaky", 1);
+    let printed = dst(&project, "test --seeds 20 -- sh flaky", BUG_FOUND);
     let (scenario, seed) = failed_run(&printed);
     assert_has(&fs::read_to_string(project.path().join(scenario)).unwrap(), &["seeds_per_setup"]);
+
     let drawn = printed.lines().find(|line| line.starts_with("drew ")).unwrap();
-    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), 1), &[drawn]);
+    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), BUG_FOUND), &[drawn]);
 }
 
 #[test]
 #[ignore = "takes minutes: .ci/run races"]
 fn nine_tenths_of_the_races_of_the_benchmark_are_found_and_no_correction_is_blamed() {
     let benchmark = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/races");
-    let printed = dst(benchmark, "test buggy --seeds 200", 1);
-    assert!(printed.contains("running 24 tests") && printed.matches(" ... FAILED").count() >= 22, "{printed}");
-    assert_has(&dst(benchmark, "test fixed --strict", 0), &["24 passed"]);
+    let printed = dst(benchmark, "test buggy --seeds 200", BUG_FOUND);
+    assert!(printed.contains("running 24 tests"), "{printed}");
+    assert!(printed.matches(" ... FAILED").count() >= 22, "{printed}");
+    assert_has(&dst(benchmark, "test fixed --strict", PASSED), &["24 passed"]);
 }
 
 #[test]
@@ -144,24 +154,25 @@ for thread in threads: thread.start()
 for thread in threads: thread.join()
 assert len(sold) == 1, 'sold twice'";
     let project = project(&[("seats.py", script)]);
-    let printed = dst(&project, "test --seeds 200 -- /usr/bin/python3 seats.py unlocked", 1);
+    let printed = dst(&project, "test --seeds 200 -- /usr/bin/python3 seats.py unlocked", BUG_FOUND);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), 1), &["AssertionError: sold twice"]);
-    dst(&project, "test --strict -- /usr/bin/python3 seats.py locked", 0);
+    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), BUG_FOUND), &["AssertionError: sold twice"]);
+    dst(&project, "test --strict -- /usr/bin/python3 seats.py locked", PASSED);
 }
 
 #[test]
 #[ignore = "needs Ruby: .ci/run races"]
-fn so_does_ruby() {
+fn ruby_switches_threads_between_bytecodes() {
     let script = "cache, made = {}, []
         2.times.map { Thread.new { cache[:db] ||= 'db'.upcase.tap { |client| made << client } } }.each(&:join)
         raise 'made twice' if made.size != 1";
-    let printed = dst(project(&[("cache.rb", script)]), "test --seeds 300 --strict -- ruby --disable-gems cache.rb", 1);
+    let printed =
+        dst(project(&[("cache.rb", script)]), "test --seeds 300 --strict -- ruby --disable-gems cache.rb", BUG_FOUND);
     assert_has(&printed, &["made twice (RuntimeError)"]);
 }
 
 #[test]
 #[ignore = "needs Java: .ci/run races"]
 fn a_pass_in_java_says_what_it_does_not_cover() {
-    assert_has(&dst(project(&[]), "test --seeds 1 -- java -version", 0), &["a just-in-time compiler"]);
+    assert_has(&dst(project(&[]), "test --seeds 1 -- java -version", PASSED), &["a just-in-time compiler"]);
 }

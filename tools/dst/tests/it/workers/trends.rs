@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{dst, scenarios, sweep};
+use super::{BUG_FOUND, PASSED, dst, scenarios, sweep};
 use crate::browser::Browser;
 
 struct Repository {
@@ -52,7 +52,7 @@ impl Repository {
     }
 
     fn bugs(&self) -> Value {
-        dst(&self.directory, "merge results --trends report.html --json").end().expect(0).json()[0]["bugs"].clone()
+        dst(&self.directory, "merge results --trends report.html --json").end().expect(PASSED).json()[0]["bugs"].clone()
     }
 
     /// The state of the only bug, and the numbers of its first and last commit.
@@ -105,7 +105,7 @@ fn follow_a_bug(browser: Option<Browser>) {
     for index in [1, 2] {
         sweep(&repository.directory, &format!("--seeds 40..60 --shard slice:{index}/2 --results results")).end();
     }
-    let merged = dst(&repository.directory, "merge results --json").end().expect(1).summary();
+    let merged = dst(&repository.directory, "merge results --json").end().expect(BUG_FOUND).summary();
     assert_eq!(merged["trends"]["bugs"], json!([repository.expect("ongoing", 2, 3)]));
 
     // Three sightings in 40 seeds: (40 / 109)^3 is the first below 0.05.
@@ -120,7 +120,7 @@ fn follow_a_bug(browser: Option<Browser>) {
     let back = format!("back since {}, first seen at {}", repository.short(5), repository.short(2));
     says(&repository.sweep("130..150", 1), &back);
     let replay = repository.expect("back", 2, 5)["replay"].as_str().unwrap().to_owned();
-    dst(&repository.directory, replay.strip_prefix("cargo dst ").unwrap()).end().expect(1);
+    dst(&repository.directory, replay.strip_prefix("cargo dst ").unwrap()).end().expect(BUG_FOUND);
 
     // A late sweep of an old commit changes only the past.
     repository.git(&format!("checkout {}", repository.commits[2]));
@@ -148,13 +148,13 @@ fn follow_a_bug(browser: Option<Browser>) {
 }
 
 #[test]
-fn text_from_the_code_under_test_stays_text() {
+fn text_from_the_code_under_test_is_escaped() {
     report_hostile_text(None);
 }
 
 #[test]
 #[ignore = "needs Chromium: .ci/run browser"]
-fn text_from_the_code_under_test_stays_text_in_a_browser() {
+fn text_from_the_code_under_test_is_escaped_in_a_browser() {
     report_hostile_text(Some(Browser::start()));
 }
 
@@ -179,7 +179,7 @@ fn report_hostile_text(mut browser: Option<Browser>) {
     fs::write(record.path(), changed.to_string()).unwrap();
     for _ in ["one commit", "two commits, with charts"] {
         let ended =
-            dst(&repository.directory, "merge results --trends report.html --markdown report.md").end().expect(0);
+            dst(&repository.directory, "merge results --trends report.html --markdown report.md").end().expect(PASSED);
         let markdown = fs::read_to_string(repository.directory.path().join("report.md")).unwrap();
         for text in [&ended.out, &markdown] {
             let is_injected = |line: &str| ["# injected", "::error"].iter().any(|it| line.trim().starts_with(it));

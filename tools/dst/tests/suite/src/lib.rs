@@ -89,7 +89,8 @@ mod flaky {
 
     #[test]
     fn locks_in_two_orders() {
-        let (a, b) = (Mutex::new(()), Mutex::new(()));
+        let a = Mutex::new(());
+        let b = Mutex::new(());
         thread::scope(|scope| {
             scope.spawn(|| (0..20).for_each(|_| drop((a.lock(), b.lock()))));
             (0..20).for_each(|_| drop((b.lock(), a.lock())));

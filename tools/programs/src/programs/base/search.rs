@@ -1,13 +1,14 @@
 //! Searches for regular expressions in the output of programs.
 //!
 //! `regex-lite` tries a pattern at each byte, which took up to a tenth of a run of a server that logs much. Most
-//! patterns begin with a literal, so the search starts where that first occurs, and most lines need none.
+//! patterns begin with a literal, so the search starts where that first occurs, and most lines need no search.
 
 use regex_lite::{Captures, Regex};
 
 /// The same as [`Regex::captures`].
 pub(crate) fn captures<'t>(regex: &Regex, text: &'t str) -> Option<Captures<'t>> {
-    regex.captures_at(text, text.find(literal_prefix(regex.as_str()))?)
+    let start = text.find(literal_prefix(regex.as_str()))?;
+    regex.captures_at(text, start)
 }
 
 /// Returns a text with which every match of a pattern begins. It may be empty.

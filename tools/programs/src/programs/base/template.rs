@@ -14,13 +14,13 @@ use toml::Value;
 pub(crate) const CLIENT: &str = "client";
 
 /// The placeholders that each node has.
-const OF_NODE: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
+const NODE_WORDS: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
 
-/// Those among them that stand for a list of nodes.
-const LISTS: [&str; 3] = ["nodes", "peers", "servers"];
+/// The placeholders of a node that stand for a list of nodes.
+const LIST_WORDS: [&str; 3] = ["nodes", "peers", "servers"];
 
 /// The placeholders that requests can have.
-const OF_REQUEST: [&str; 9] = ["key", "value", "old", "from", "id", "host", "port", "body", "length"];
+const REQUEST_WORDS: [&str; 9] = ["key", "value", "old", "from", "id", "host", "port", "body", "length"];
 
 /// A node as placeholders see it. It is known before the run begins.
 #[derive(Clone)]
@@ -51,7 +51,7 @@ pub(crate) enum Setting {
 pub(crate) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Settings, D::Error> {
     let mut settings = Settings::new();
     for (name, value) in BTreeMap::<String, Value>::deserialize(deserializer)? {
-        // Loading the scenario has added the text of an included file to its path.
+        // Loading the scenario has turned `include = PATH` into `include = [PATH, TEXT]`.
         if let Some(text) = value.get("include").and_then(|include| include.get(1)?.as_str()) {
             settings.insert(name, Template::new(&text.replace('{', "{{")));
             continue;
@@ -61,7 +61,7 @@ pub(crate) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
             value => vec![(name, value)],
         };
         for (name, value) in entries {
-            let text = Template::of(value).map_err(|error| error.label(format!("in `{name}`")).into_serde())?;
+            let text = Template::from_toml(value).map_err(|error| error.label(format!("in `{name}`")).into_serde())?;
             settings.insert(name, text);
         }
     }
@@ -106,7 +106,7 @@ struct Placeholder {
 
 impl<'de> Deserialize<'de> for Template {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Template, D::Error> {
-        Template::of(Value::deserialize(deserializer)?).map_err(Diagnostic::into_serde)
+        Template::from_toml(Value::deserialize(deserializer)?).map_err(Diagnostic::into_serde)
     }
 }
 
@@ -134,7 +134,7 @@ impl Template {
         Template { text: text.to_owned(), parts }
     }
 
-    fn of(value: Value) -> Result<Template, Diagnostic> {
+    fn from_toml(value: Value) -> Result<Template, Diagnostic> {
         match value {
             Value::String(text) => Ok(Template::new(&text)),
             Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => Ok(Template::new(&value.to_string())),
@@ -148,20 +148,26 @@ impl Template {
     }
 
     fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
-        self.parts.iter().filter_map(|part| if let Part::Placeholder(it) = part { Some(it) } else { None })
+        self.parts.iter().filter_map(|part| match part {
+            Part::Placeholder(placeholder) => Some(placeholder),
+            Part::Text(_) => None,
+        })
     }
 
     pub(crate) fn is_constant(&self) -> bool {
         self.placeholders().next().is_none()
     }
 
+    /// Whether the text has a placeholder with this word, at any depth.
     pub(crate) fn uses(&self, word: &str) -> bool {
-        self.placeholders().any(|it| it.word == word || it.each.as_ref().is_some_and(|each| each.uses(word)))
+        self.placeholders().any(|placeholder| {
+            placeholder.word == word || placeholder.each.as_ref().is_some_and(|each| each.uses(word))
+        })
     }
 
     /// The error for a placeholder that no node has. Unlike [`Template::try_fill`], it needs no cluster.
     pub(crate) fn unknown_word(&self) -> Option<Diagnostic> {
-        let unknown = self.placeholders().find(|it| !OF_NODE.contains(&it.word.as_str()))?;
+        let unknown = self.placeholders().find(|placeholder| !NODE_WORDS.contains(&placeholder.word.as_str()))?;
         Some(unknown.unknown([].into_iter()))
     }
 
@@ -177,11 +183,17 @@ impl Template {
 
     /// Fills in the placeholders, with `escape` applied to the value of each.
     pub(crate) fn try_fill(&self, scope: Scope<'_>, escape: fn(&str) -> String) -> Result<String, Diagnostic> {
-        let fill = |part: &Part| match part {
-            Part::Text(text) => Ok(text.clone()),
-            Part::Placeholder(placeholder) => Ok(escape(&placeholder.value(scope)?)),
-        };
-        self.parts.iter().map(fill).collect()
+        let mut filled = String::new();
+        for part in &self.parts {
+            match part {
+                Part::Text(text) => filled += text,
+                Part::Placeholder(placeholder) => {
+                    let value = placeholder.value(scope)?;
+                    filled += &escape(&value);
+                }
+            }
+        }
+        Ok(filled)
     }
 
     fn is_port(&self) -> bool {
@@ -210,7 +222,7 @@ impl Placeholder {
             None => (None, rest.strip_prefix('}')?),
         };
         // Any placeholder can have a port, but only a list can have a text for each node.
-        if each.as_ref().is_some_and(|each| !each.is_port()) && !LISTS.contains(&word) {
+        if each.as_ref().is_some_and(|each| !each.is_port()) && !LIST_WORDS.contains(&word) {
             return None;
         }
         Some((Placeholder { owner: owner.map(str::to_owned), word: word.to_owned(), each }, rest))
@@ -219,25 +231,15 @@ impl Placeholder {
     /// Returns the text that replaces the placeholder. It is looked up among the values of the scope, then among the
     /// settings, and then among the properties of the nodes.
     fn value(&self, scope: Scope<'_>) -> Result<String, Diagnostic> {
-        let port = self.each.as_ref().filter(|each| each.is_port());
-        let with_port = |value: String| port.map_or(value.clone(), |port| format!("{value}:{}", port.text));
-        if let (None, Some(value)) = (&self.owner, scope.values.get(&self.word)) {
-            return Ok(with_port(value.clone()));
+        if self.owner.is_none()
+            && let Some(value) = scope.values.get(&self.word)
+        {
+            return Ok(self.with_port(value));
         }
-
-        let whole_name = match &self.owner {
-            Some(table) => format!("{table}.{}", self.word),
-            None => self.word.clone(),
-        };
-        if let Some(setting) = scope.settings.get(&whole_name) {
+        if let Some(setting) = self.find_setting(scope.settings)? {
             // A setting cannot refer to other settings, so that there can be no cycle.
-            return setting.try_fill(Scope { settings: &Settings::new(), ..scope }, str::to_owned).map(with_port);
-        }
-        // If the owner is a table of settings, it lacks this entry.
-        let is_of_table = |name: &&String| name.split_once('.').map(|(table, _)| table) == self.owner.as_deref();
-        if self.owner.is_some() && scope.settings.keys().any(|name| is_of_table(&name)) {
-            let help = suggest(&whole_name, "settings", scope.settings.keys().filter(is_of_table).map(String::as_str));
-            return Err(Diagnostic::error(format!("unknown placeholder `{whole_name}`")).help(help));
+            let value = setting.try_fill(Scope { settings: &Settings::new(), ..scope }, str::to_owned)?;
+            return Ok(self.with_port(&value));
         }
 
         // A role stands for its first node.
@@ -245,29 +247,61 @@ impl Placeholder {
             Some(owner) => named(scope.nodes, owner)?[0],
             None => scope.this,
         };
-        let is_listed: &dyn Fn(&&Node) -> bool = match self.word.as_str() {
-            "index" => return Ok(with_port(owner.index.to_string())),
-            "name" => return Ok(with_port(owner.name.clone())),
-            "ip" => return Ok(with_port(owner.id.host().ip().to_string())),
-            "nodes" => &|node| node.role == owner.role,
-            "peers" => &|node| node.role == owner.role && node.id != owner.id,
-            "servers" => &|node| node.role != CLIENT,
-            _ => return Err(self.unknown(scope.values.keys().chain(scope.settings.keys()))),
-        };
+        match self.word.as_str() {
+            "index" => Ok(self.with_port(&owner.index.to_string())),
+            "name" => Ok(self.with_port(&owner.name)),
+            "ip" => Ok(self.with_port(&owner.id.host().ip().to_string())),
+            "nodes" => self.list_nodes(scope, |node| node.role == owner.role),
+            "peers" => self.list_nodes(scope, |node| node.role == owner.role && node.id != owner.id),
+            "servers" => self.list_nodes(scope, |node| node.role != CLIENT),
+            _ => Err(self.unknown(scope.values.keys().chain(scope.settings.keys()))),
+        }
+    }
 
-        let each = self.each.as_ref().filter(|each| !each.is_port());
-        let item = |this: &Node| match each {
-            Some(each) => each.try_fill(Scope { this, ..scope }, str::to_owned),
-            None => Ok(with_port(this.name.clone())),
-        };
-        let items = scope.nodes.iter().filter(is_listed).map(item).collect::<Result<Vec<_>, _>>()?;
-        let has_separator = each.is_some_and(|each| each.text.ends_with([' ', '\n', ';']));
+    /// Returns the setting that the placeholder names, if any. It is an error if its owner is a table of settings that
+    /// lacks the entry.
+    fn find_setting<'s>(&self, settings: &'s Settings) -> Result<Option<&'s Template>, Diagnostic> {
+        let Some(table) = &self.owner else { return Ok(settings.get(&self.word)) };
+        let whole_name = format!("{table}.{}", self.word);
+        if let Some(setting) = settings.get(&whole_name) {
+            return Ok(Some(setting));
+        }
+
+        let prefix = format!("{table}.");
+        let entries = Vec::from_iter(settings.keys().filter(|name| name.starts_with(&prefix)));
+        if entries.is_empty() {
+            return Ok(None);
+        }
+        let help = suggest(&whole_name, "settings", entries.into_iter().map(String::as_str));
+        Err(Diagnostic::error(format!("unknown placeholder `{whole_name}`")).help(help))
+    }
+
+    /// Returns the text of a list such as `{peers}`. Commas separate its items, unless each ends with a separator.
+    fn list_nodes(&self, scope: Scope<'_>, is_listed: impl Fn(&Node) -> bool) -> Result<String, Diagnostic> {
+        let item_template = self.each.as_ref().filter(|each| !each.is_port());
+        let mut items = Vec::new();
+        for node in scope.nodes.iter().filter(|node| is_listed(node)) {
+            let item = match item_template {
+                Some(template) => template.try_fill(Scope { this: node, ..scope }, str::to_owned)?,
+                None => self.with_port(&node.name),
+            };
+            items.push(item);
+        }
+        let has_separator = item_template.is_some_and(|template| template.text.ends_with([' ', '\n', ';']));
         Ok(items.join(if has_separator { "" } else { "," }))
+    }
+
+    /// Appends the port of a placeholder such as `{ip:80}`, if it has one.
+    fn with_port(&self, value: &str) -> String {
+        match &self.each {
+            Some(port) if port.is_port() => format!("{value}:{}", port.text),
+            _ => value.to_owned(),
+        }
     }
 
     /// The error for an unknown word. It suggests the words of nodes and, if there is no owner, the `further` ones.
     fn unknown<'a>(&self, further: impl Iterator<Item = &'a String>) -> Diagnostic {
-        let known = further.map(String::as_str).filter(|_| self.owner.is_none()).chain(OF_NODE);
+        let known = further.map(String::as_str).filter(|_| self.owner.is_none()).chain(NODE_WORDS);
         Diagnostic::error(format!("unknown placeholder `{}`", self.word))
             .label("write `{{` for a literal brace")
             .help(suggest(&self.word, "placeholders", known))
@@ -297,7 +331,7 @@ fn is_word(text: &str) -> bool {
 pub(crate) fn check_name(name: &str) -> Result<(), Diagnostic> {
     if !name.splitn(2, '.').all(is_word) {
         Err(Diagnostic::error(format!("expected a name of lower-case letters, digits and `_`, found {name:?}")))
-    } else if OF_NODE.contains(&name) || OF_REQUEST.contains(&name) {
+    } else if NODE_WORDS.contains(&name) || REQUEST_WORDS.contains(&name) {
         Err(Diagnostic::error(format!("the placeholder `{name}` is built in")).help("give the setting another name"))
     } else {
         Ok(())

@@ -12,6 +12,9 @@ use crate::programs::config::params::Params;
 use crate::programs::server;
 use crate::programs::wire::stream::get_accepted;
 
+/// The longest pause between two attempts.
+const MAX_PAUSE: Duration = Duration::from_millis(100);
+
 /// A connection to a node.
 #[derive(Clone, Debug, Hash, Serialize)]
 pub(crate) struct Connection(NodeId);
@@ -31,7 +34,7 @@ async fn attempt(cx: &Client<Params>, node: NodeId) -> bool {
     }
     let is_accepted = outcome.is_ok();
     call.end_with(outcome.map_err(|_| OpError::Failed));
-    time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(100))).await;
+    time::sleep(rand::duration(Duration::ZERO, MAX_PAUSE)).await;
     is_accepted
 }
 

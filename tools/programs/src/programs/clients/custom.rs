@@ -8,6 +8,7 @@ use std::fmt::{self, Debug};
 use seedbed::history::{self, Op};
 use seedbed::system::{ObligationKind, note_attempts, note_effects};
 use serde::Serialize;
+use serde_json::Value;
 
 use super::invoker::Invoker;
 use crate::programs::base::record;
@@ -41,17 +42,24 @@ impl Invoker<'_> {
         let index = record::begin_step(format!("the operation `{name}`"), None);
         let call = history::invoke(Custom { name: name.to_owned() });
         let timeout = self.params.connect().timeout.duration() * TIMEOUT_FACTOR;
+
         note_attempts(ObligationKind::Operation, name, 1);
         let result = self.driver.session.call(Call { f: name, seed, ..Call::default() }, timeout).await;
         note_effects(ObligationKind::Operation, name, result.is_ok().into());
 
-        let failure = result.as_ref().err().map(|problem| problem.failure(problem.outcome()));
-        let completion = record::completion(failure.map_or(Ok(()), Err));
+        let outcome = match &result {
+            Ok(_) => Ok(()),
+            Err(problem) => Err(problem.failure(problem.outcome())),
+        };
+        let completion = record::completion(outcome);
         record::with(|recording| recording.steps[index].completion = completion);
+
         match result {
             Ok(Message { value, .. }) => {
-                let value = value.unwrap_or_default();
-                let description = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                let description = match value.unwrap_or_default() {
+                    Value::String(text) => text,
+                    other => other.to_string(),
+                };
                 call.ok(description.clone());
                 Ok(description)
             }

@@ -19,20 +19,30 @@ pub(crate) struct Printed {
     kind: &'static str,
     /// The fields `key` and `value` of the invocation, unless they are nil.
     fields: Rc<[(&'static str, Value)]>,
+    /// The operation as a trace shows it, as in `write { key: "k000", value: "v0000001" }`.
     text: String,
     class: OpClass,
 }
 
 impl Printed {
     /// The operation for an invocation in Jepsen's format, whose field `f` names the function.
-    pub(crate) fn of(invocation: &Value) -> Printed {
-        let f = invocation.field("f").and_then(Value::name).unwrap_or("txn");
-        let kind = Printed::KINDS.iter().find(|kind| **kind == f).unwrap_or(&"other");
-        let field = |name| Some((name, invocation.field(name).filter(|value| **value != Value::Nil)?.clone()));
-        let fields: Rc<[_]> = ["key", "value"].into_iter().filter_map(field).collect();
-        let shown: Vec<String> = fields.iter().map(|(name, value)| format!("{name}: {:?}", AsRust(value))).collect();
-        let text = if shown.is_empty() { f.to_owned() } else { format!("{f} {{ {} }}", shown.join(", ")) };
-        Printed { kind, fields, text, class: class(f, invocation) }
+    pub(crate) fn from_invocation(invocation: &Value) -> Printed {
+        let function = invocation.field("f").and_then(Value::name).unwrap_or("txn");
+        let kind = Printed::KINDS.iter().find(|kind| **kind == function).unwrap_or(&"other");
+
+        let mut fields = Vec::new();
+        let mut shown = Vec::new();
+        for name in ["key", "value"] {
+            if let Some(value) = invocation.field(name)
+                && *value != Value::Nil
+            {
+                fields.push((name, value.clone()));
+                shown.push(format!("{name}: {:?}", AsRust(value)));
+            }
+        }
+        let text =
+            if shown.is_empty() { function.to_owned() } else { format!("{function} {{ {} }}", shown.join(", ")) };
+        Printed { kind, fields: fields.into(), text, class: classify(function, invocation) }
     }
 
     /// The operation for a line of output, under the model `none`.
@@ -49,14 +59,14 @@ impl Serialize for Printed {
 }
 
 /// Classifies an operation. A transaction is a read if all its micro-operations are reads, such as `[:r :x nil]`.
-fn class(f: &str, invocation: &Value) -> OpClass {
+fn classify(function: &str, invocation: &Value) -> OpClass {
     let is_read = |step: &Value| match step {
         Value::Seq(words) => matches!(words.first().and_then(Value::name), Some("r" | "read")),
         _ => false,
     };
     match invocation.field("value") {
-        Some(Value::Seq(steps)) if f == "txn" && steps.iter().all(is_read) => OpClass::Read,
-        _ => OpClass::of_kind(f),
+        Some(Value::Seq(steps)) if function == "txn" && steps.iter().all(is_read) => OpClass::Read,
+        _ => OpClass::of_kind(function),
     }
 }
 
@@ -98,7 +108,7 @@ impl Op for Printed {
     }
 
     fn export_result(ret: &Answer) -> Option<Data> {
-        ret.0.is_some().then(|| Data::of(ret))
+        if ret.0.is_some() { Some(Data::of(ret)) } else { None }
     }
 }
 

@@ -8,12 +8,19 @@ use check::recording::{Function, Purpose, Reply, Request};
 use seedbed::{node, rand, time};
 
 use super::drivers::{Answer, Driver, Operation, Step, Unsuccessful};
-use super::log::{Log, Pending};
+use super::shared::{Pending, SharedState};
 use super::values::{Length, text};
+use crate::programs::base::record;
 use crate::programs::base::template::{CLIENT, Values};
-use crate::programs::base::{PAUSE, record};
 use crate::programs::config::operations::Kind;
 use crate::programs::config::params::Params;
+
+/// The bounds of the pause in [`Invoker::after_own_write`], once a write has failed.
+const MIN_PACE: Duration = Duration::from_millis(50);
+const MAX_PACE: Duration = Duration::from_millis(1100);
+
+/// The greatest amount that one operation adds to a counter.
+const MAX_AMOUNT: u64 = 9;
 
 /// The operations of one client, one after another.
 pub(super) struct Invoker<'a> {
@@ -23,30 +30,30 @@ pub(super) struct Invoker<'a> {
     pub purpose: Purpose,
     /// The lengths of its values, which only the main workload draws.
     ///
-    /// The trial does not draw them, because a server might leave a stale tail after a shorter value, and that bug
+    /// The smoke test does not draw them, because a server might leave a stale tail after a shorter value, and that bug
     /// would look like an error in a template. The final workload repeats each write until it succeeds, so it must
     /// not get past a server that refuses long values by drawing a short one.
     pub length: Length,
-    pub log: Rc<Log>,
+    pub shared: Rc<SharedState>,
     /// The pause for [`Invoker::after_own_write`].
     pace: Duration,
-    /// Its number in the history.
+    /// The number of this client in the history.
     pub process: i64,
 }
 
 impl<'a> Invoker<'a> {
     pub(super) fn new(params: &'a Rc<Params>) -> Invoker<'a> {
-        let log = Log::shared(params);
-        let driver = Driver::new(params, log.clone());
-        let model = driver.of_model.model;
-        let process = log.begin_session();
+        let shared = SharedState::current(params);
+        let driver = Driver::new(params, shared.clone());
+        let model = driver.model_operations.model;
+        let process = shared.begin_session();
         Invoker {
             driver,
             params,
             model,
             purpose: Purpose::Test,
             length: Length::Greatest,
-            log,
+            shared,
             pace: Duration::ZERO,
             process,
         }
@@ -59,9 +66,9 @@ impl<'a> Invoker<'a> {
         client
     }
 
-    pub(super) fn for_trial(params: &'a Rc<Params>) -> Invoker<'a> {
-        let mut client = Invoker { purpose: Purpose::Trial, ..Invoker::new(params) };
-        client.driver.session.is_trial = true;
+    pub(super) fn for_smoke_test(params: &'a Rc<Params>) -> Invoker<'a> {
+        let mut client = Invoker { purpose: Purpose::SmokeTest, ..Invoker::new(params) };
+        client.driver.session.is_smoke_test = true;
         client
     }
 
@@ -71,30 +78,30 @@ impl<'a> Invoker<'a> {
     }
 
     pub(super) fn is_eventual(&self) -> bool {
-        self.log.settings.is_eventual()
+        self.shared.settings.is_eventual()
     }
 
     /// The ways in which the scenario can write a new value, apart from a compare-and-set. There is at least one.
     pub(super) fn writes(&self) -> Vec<Function> {
-        let kinds = self.driver.of_model.writes.iter().filter(|kind| self.has(**kind));
+        let kinds = self.driver.model_operations.writes.iter().filter(|kind| self.has(**kind));
         // A transaction writes with an append.
         kinds.map(|kind| kind.function().unwrap_or(Function::Append)).collect()
     }
 
     /// The name that the scenario has for an operation.
     pub(super) fn kind_of(&self, function: Function) -> Kind {
-        self.driver.of_model.kind_of(function)
+        self.driver.model_operations.kind_of(function)
     }
 
     /// Returns the name of a new value. No client of the run has used it, not even before a restart.
     pub(super) fn new_value(&self) -> String {
-        self.log.values.borrow_mut().issue(self.log.next_number(), self.length)
+        self.shared.values.borrow_mut().issue(self.shared.next_number(), self.length)
     }
 
     /// Records an invocation.
     pub(super) fn invoke(&self, function: Function, key: &str, argument: Value) -> Pending {
         let request = Request::new(&node::this().name(), function, key, argument, record::now());
-        self.log.invoke(Request { process: self.process, purpose: self.purpose, ..request })
+        self.shared.invoke(Request { process: self.process, purpose: self.purpose, ..request })
     }
 
     /// Records the completion of what the driver has just done.
@@ -124,7 +131,7 @@ impl<'a> Invoker<'a> {
     }
 
     /// Performs a write that needs the client's last one. Some servers limit the rate of the writes of a key, and would
-    /// refuse the second of each pair for ever. So each failure lengthens the pause between the two, up to 1.1 s.
+    /// refuse the second of each pair for ever. So each failure lengthens the pause between the two.
     pub(super) async fn after_own_write<T>(
         &mut self,
         write: impl AsyncFnOnce(&mut Self) -> Result<T, Unsuccessful>,
@@ -132,13 +139,20 @@ impl<'a> Invoker<'a> {
         if !self.pace.is_zero() {
             time::sleep(self.pace).await;
         }
-        write(self).await.inspect_err(|_| self.pace = (2 * self.pace).clamp(PAUSE / 2, 11 * PAUSE))
+        let result = write(self).await;
+        if result.is_err() {
+            self.pace = (2 * self.pace).clamp(MIN_PACE, MAX_PACE);
+        }
+        result
     }
 
     /// Reads a key, or dequeues from it.
     pub(super) async fn read(&mut self, key: &str) -> Result<Answer, Unsuccessful> {
         match self.model {
-            Model::ListAppend => Ok(self.transaction(&[(key.to_owned(), None)]).await?.remove(0)),
+            Model::ListAppend => {
+                let mut reads = self.transaction(&[Step::Read { key: key.to_owned() }]).await?;
+                Ok(reads.remove(0))
+            }
             Model::Queue => self.consume(key).await,
             _ => self.perform(Operation { function: Function::Read, key, value: &Value::Nil, old: None }).await,
         }
@@ -152,18 +166,22 @@ impl<'a> Invoker<'a> {
 
     /// Writes a new value, and returns it. For a counter that is the amount.
     pub(super) async fn write(&mut self, function: Function, key: &str) -> Result<Value, Unsuccessful> {
+        if self.model == Model::ListAppend {
+            let name = self.new_value();
+            let value = text(&name);
+            self.transaction(&[Step::Append { key: key.to_owned(), name }]).await?;
+            return Ok(value);
+        }
+
         let value = match self.model {
-            Model::ListAppend => {
-                let value = self.new_value();
-                return self.transaction(&[(key.to_owned(), Some(value.clone()))]).await.map(|_| text(&value));
-            }
             Model::Counter if self.params.roles[CLIENT].operations.takes_value(Kind::Add) => {
-                Value::Int(1 + rand::below(9) as i64)
+                Value::Int(1 + rand::below(MAX_AMOUNT) as i64)
             }
             Model::Counter => Value::Int(1),
             _ => text(&self.new_value()),
         };
-        self.perform(Operation { function, key, value: &value, old: None }).await.map(|_| value)
+        self.perform(Operation { function, key, value: &value, old: None }).await?;
+        Ok(value)
     }
 
     /// Replaces `old` by a new value with a compare-and-set. The answer has the new value.
@@ -179,20 +197,29 @@ impl<'a> Invoker<'a> {
 
     /// Runs a transaction, and returns the answers to its reads.
     pub(super) async fn transaction(&mut self, steps: &[Step]) -> Result<Vec<Answer>, Unsuccessful> {
-        let describe = |reads: &[Answer]| {
-            let mut reads = reads.iter().map(|answer| answer.value.clone());
-            let step = |(key, value): &Step| match value {
-                Some(value) => Value::Seq([Value::Keyword("append".into()), text(key), text(value)].into()),
-                None => Value::Seq([Value::Keyword("r".into()), text(key), reads.next().unwrap_or_default()].into()),
-            };
-            Value::Seq(steps.iter().map(step).collect())
-        };
-        let pending = self.invoke(Function::Transaction, "", describe(&[]));
+        let pending = self.invoke(Function::Transaction, "", transaction_value(steps, &[]));
         let reads = self.driver.transact(steps).await;
         match &reads {
-            Ok(reads) => self.complete(pending, Ok(&Answer { value: describe(reads), ..Answer::default() })),
+            Ok(reads) => {
+                self.complete(pending, Ok(&Answer { value: transaction_value(steps, reads), ..Answer::default() }))
+            }
             Err(unsuccessful) => self.complete(pending, Err(unsuccessful)),
         }
         reads
     }
+}
+
+/// Converts a transaction to Jepsen's format, as in `[[:append "k000" "v0000001"] [:r "k001" nil]]`. `reads` has the
+/// results of its reads, and is empty for an invocation.
+fn transaction_value(steps: &[Step], reads: &[Answer]) -> Value {
+    let mut results = reads.iter().map(|answer| answer.value.clone());
+    let mut items = Vec::new();
+    for step in steps {
+        let item = match step {
+            Step::Append { key, name } => [Value::Keyword("append".into()), text(key), text(name)],
+            Step::Read { key } => [Value::Keyword("r".into()), text(key), results.next().unwrap_or_default()],
+        };
+        items.push(Value::Seq(item.into()));
+    }
+    Value::Seq(items.into())
 }

@@ -10,7 +10,7 @@ use seedbed::{OpError, time};
 
 use super::drivers::{Answer, Operation, Unsuccessful};
 use super::invoker::Invoker;
-use super::log::Log;
+use super::shared::{Pending, SharedState};
 use super::values::text;
 use crate::programs::base::PAUSE;
 use crate::programs::base::template::{CLIENT, Values};
@@ -25,14 +25,21 @@ pub(super) struct Hold {
     key: String,
     owner: String,
     /// Whether the history needs no further release by this owner.
-    is_released: bool,
-    /// Whether the acquire is known to have succeeded.
-    is_held: bool,
-    /// Whether the lock is known not to be held: the acquire has failed, or the servers have answered its release.
-    is_settled: bool,
+    is_release_recorded: bool,
+    ownership: Ownership,
     /// The arguments and the groups of the acquire.
     values: Values,
-    log: Rc<Log>,
+    shared: Rc<SharedState>,
+}
+
+/// What a client knows about its ownership of a lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ownership {
+    /// The acquire is in progress, or its outcome is unknown.
+    Unknown,
+    Held,
+    /// The acquire has failed, or the servers have answered the release.
+    NotHeld,
 }
 
 /// An acquire whose lock may still be held, although its client has moved on.
@@ -60,12 +67,12 @@ impl Drop for Hold {
         let key = self.key.clone();
         let owner = self.owner.clone();
         let values = std::mem::take(&mut self.values);
-        if !self.is_released {
-            self.log.abandoned.borrow_mut().push((key.clone(), owner.clone()));
+        if !self.is_release_recorded {
+            self.shared.abandoned.borrow_mut().push((key.clone(), owner.clone()));
         }
-        if !self.is_settled {
-            let leftover = Leftover { key, owner, values, may_be_late: !self.is_held };
-            self.log.leftovers.borrow_mut().push(leftover);
+        if self.ownership != Ownership::NotHeld {
+            let leftover = Leftover { key, owner, values, may_be_late: self.ownership == Ownership::Unknown };
+            self.shared.leftovers.borrow_mut().push(leftover);
         }
     }
 }
@@ -76,10 +83,16 @@ impl Invoker<'_> {
     pub(super) async fn acquire(&mut self, key: &str) -> (Option<Hold>, Result<(), Unsuccessful>) {
         let owner = self.new_value();
         let pending = self.invoke(Function::Acquire, key, text(&owner));
-        let values = Values::new();
-        let log = self.log.clone();
-        let mut hold =
-            Hold { key: key.to_owned(), owner, is_released: false, is_held: false, is_settled: false, values, log };
+
+        // The hold exists before the request is sent, so that its `drop` also covers a crash during the acquire.
+        let mut hold = Hold {
+            key: key.to_owned(),
+            owner,
+            is_release_recorded: false,
+            ownership: Ownership::Unknown,
+            values: Values::new(),
+            shared: self.shared.clone(),
+        };
         let result = self.send(Function::Acquire, key, &hold.owner, &mut hold.values).await;
         self.record_abandoned();
         self.complete(pending, result.as_ref());
@@ -87,14 +100,17 @@ impl Invoker<'_> {
         let result = result.map(drop);
         if result.as_ref().is_err_and(|unsuccessful| unsuccessful.outcome == OpError::Failed) {
             // There is nothing to release, so dropping the hold must leave nothing behind.
-            hold.is_settled = true;
-            hold.is_released = true;
+            hold.ownership = Ownership::NotHeld;
+            hold.is_release_recorded = true;
             return (None, result);
         }
-        hold.is_held = result.is_ok();
+        if result.is_ok() {
+            hold.ownership = Ownership::Held;
+        }
         (Some(hold), result)
     }
 
+    /// Performs an acquire or a release without recording it.
     async fn send(
         &mut self,
         function: Function,
@@ -110,15 +126,17 @@ impl Invoker<'_> {
     fn record_abandoned(&mut self) {
         // The client's own process has a pending acquire, and so cannot invoke anything else.
         let own = self.process;
-        for (key, owner) in self.log.abandoned.take() {
-            self.process = self.log.begin_session();
-            self.invoke(Function::Release, &key, text(&owner)).end(None, Err(doubt("its client abandoned the lock")));
+        for (key, owner) in self.shared.abandoned.take() {
+            self.process = self.shared.begin_session();
+            let pending = self.invoke(Function::Release, &key, text(&owner));
+            pending.end(None, Err(unknown_outcome("its client abandoned the lock")));
         }
         self.process = own;
     }
 
     /// Whether a release can be sent with the groups of an acquire, and then frees only the lock of that acquire.
     fn can_name_owner(&self, values: &Values) -> bool {
+        // A client program has no template, and is always told the owner.
         let Some(release) = self.driver.operations.get(Kind::Release) else { return true };
         values.keys().any(|word| word != "key" && release.uses(word)) && self.driver.session.can_send(release, values)
     }
@@ -128,52 +146,58 @@ impl Invoker<'_> {
         // A release that does not name its owner frees the lock whoever holds it. So it is sent only if this client
         // certainly holds the lock, and is repeated only if it has certainly had no effect.
         let names_owner = self.can_name_owner(&hold.values);
-        if !hold.is_held && !names_owner {
+        let is_held = hold.ownership == Ownership::Held;
+        if !is_held && !names_owner {
             return Ok(());
         }
 
-        // Without a lease, nobody but this client can free the lock. So a refusal is recorded as it is.
-        let is_exclusive = hold.is_held && !self.params.roles[CLIENT].leases;
-        let is_refusal = |it: &Unsuccessful| it.outcome == OpError::Failed && it.problem.is_an_answer();
-        let mut attempts = 0;
-        let (pending, mut result) = loop {
-            attempts += 1;
-            hold.is_released = true;
-            let pending = self.invoke(Function::Release, &hold.key, text(&hold.owner));
-            let result = self.send(Function::Release, &hold.key, &hold.owner, &mut hold.values).await;
-            if !is_exclusive || is_answered(&result) || !result.as_ref().is_err_and(is_refusal) {
-                break (pending, result);
-            }
-            hold.is_released = false;
+        let mut attempts = 1;
+        let mut pending = self.invoke_release(&mut hold);
+        let mut result = self.send_release(&mut hold).await;
+
+        // Without a lease, nobody but this client can free the lock. So each refusal is recorded as a failed operation.
+        let is_exclusive = is_held && !self.params.roles[CLIENT].leases;
+        while is_exclusive && is_refused(&result) {
+            hold.is_release_recorded = false;
             self.complete(pending, result.as_ref());
             if attempts == ATTEMPTS {
                 return result.map(drop);
             }
+            attempts += 1;
             time::sleep(PAUSE).await;
-        };
+            pending = self.invoke_release(&mut hold);
+            result = self.send_release(&mut hold).await;
+        }
         let is_denied = is_exclusive && matches!(result, Err(Unsuccessful { problem: Problem::Mismatch, .. }));
 
         // The remaining attempts form one operation, since it is unknown which of them has freed the lock.
-        let is_repeatable = |it: &Unsuccessful| {
-            !matches!(it.problem, Problem::Failed(_) | Problem::Mismatch)
-                && (names_owner || it.outcome == OpError::Failed)
-        };
-        while attempts < ATTEMPTS && result.as_ref().is_err_and(is_repeatable) {
+        while attempts < ATTEMPTS && should_repeat(&result, names_owner) {
             attempts += 1;
             time::sleep(PAUSE).await;
-            result = self.send(Function::Release, &hold.key, &hold.owner, &mut hold.values).await;
+            result = self.send_release(&mut hold).await;
+        }
+        if is_held && is_answered(&result) {
+            hold.ownership = Ownership::NotHeld;
         }
 
-        hold.is_settled = hold.is_held && is_answered(&result);
         // Once the holder has let go, the servers may free the lock at any time, for example when its lease expires.
         let recorded = match &result {
-            Ok(_) if hold.is_held => Ok(Reply::default()),
-            Ok(_) => Err(doubt("the lock may not have been held")),
+            Ok(_) if is_held => Ok(Reply::default()),
+            Ok(_) => Err(unknown_outcome("the lock may not have been held")),
             Err(unsuccessful) if is_denied => Err(unsuccessful.failure()),
             Err(unsuccessful) => Err(unsuccessful.problem.failure(OpError::Unknown)),
         };
         pending.end(self.driver.session.entry(), recorded);
         result.map(drop)
+    }
+
+    fn invoke_release(&self, hold: &mut Hold) -> Pending {
+        hold.is_release_recorded = true;
+        self.invoke(Function::Release, &hold.key, text(&hold.owner))
+    }
+
+    async fn send_release(&mut self, hold: &mut Hold) -> Result<Answer, Unsuccessful> {
+        self.send(Function::Release, &hold.key, &hold.owner, &mut hold.values).await
     }
 
     /// Acquires a lock, and releases it at once.
@@ -191,13 +215,18 @@ impl Invoker<'_> {
         if self.params.roles[CLIENT].leases {
             return result;
         }
-        let leftovers: Vec<Leftover> = self.log.leftovers.borrow().iter().filter(|it| it.key == key).cloned().collect();
+
+        let mut leftovers = self.shared.leftovers.borrow().clone();
+        leftovers.retain(|leftover| leftover.key == key);
         for Leftover { owner, mut values, .. } in leftovers {
             let release = self.driver.operations.get(Kind::Release);
             if release.is_some_and(|release| !self.driver.session.can_send(release, &values)) {
                 result = Leftovers::Unreleasable;
-            } else if is_answered(&self.send(Function::Release, key, &owner, &mut values).await) {
-                self.log.leftovers.borrow_mut().retain(|it| it.owner != owner || it.may_be_late);
+                continue;
+            }
+            let reply = self.send(Function::Release, key, &owner, &mut values).await;
+            if is_answered(&reply) {
+                self.shared.leftovers.borrow_mut().retain(|leftover| leftover.owner != owner || leftover.may_be_late);
             }
         }
         result
@@ -205,7 +234,7 @@ impl Invoker<'_> {
 }
 
 /// The outcome of a release that may or may not have freed a lock.
-fn doubt(why: &str) -> Failure {
+fn unknown_outcome(why: &str) -> Failure {
     Failure { cause: Cause::Refusal, may_take_effect: true, text: why.to_owned() }
 }
 
@@ -213,4 +242,17 @@ fn doubt(why: &str) -> Failure {
 /// `fail` says neither.
 fn is_answered(release: &Result<Answer, Unsuccessful>) -> bool {
     matches!(release, Ok(_) | Err(Unsuccessful { problem: Problem::Mismatch, .. }))
+}
+
+/// Whether a server has replied that a release has had no effect, without saying who holds the lock.
+fn is_refused(release: &Result<Answer, Unsuccessful>) -> bool {
+    let Err(Unsuccessful { problem, outcome, .. }) = release else { return false };
+    *outcome == OpError::Failed && problem.is_an_answer() && !is_answered(release)
+}
+
+/// Whether another attempt at a release may help, and cannot free the lock of another owner.
+fn should_repeat(release: &Result<Answer, Unsuccessful>, names_owner: bool) -> bool {
+    let Err(Unsuccessful { problem, outcome, .. }) = release else { return false };
+    let is_final = matches!(problem, Problem::Failed(_) | Problem::Mismatch);
+    !is_final && (names_owner || *outcome == OpError::Failed)
 }

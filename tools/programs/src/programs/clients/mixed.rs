@@ -126,16 +126,17 @@ impl Mixed {
         // An operation may fail in no time, and the clock must advance nevertheless.
         time::sleep(rand::duration(Duration::from_micros(10), Duration::from_millis(1))).await;
         loop {
-            let burst = client.log.burst.get();
+            let burst = client.shared.burst.get();
             let now = history::now_ns();
             if burst.left == 0 {
                 // The first client to find a burst used up schedules the next one.
                 let idle = rand::duration(Duration::ZERO, self.idle.duration());
-                client.log.burst.set(Burst { begins_ns: now + time::nanos(idle), left: 1 + rand::below(self.burst) });
+                let next = Burst { begins_ns: now + time::nanos(idle), left: 1 + rand::below(self.burst) };
+                client.shared.burst.set(next);
             } else if burst.begins_ns > now {
                 time::sleep(Duration::from_nanos(burst.begins_ns - now)).await;
             } else {
-                client.log.burst.set(Burst { left: burst.left - 1, ..burst });
+                client.shared.burst.set(Burst { left: burst.left - 1, ..burst });
                 return;
             }
         }
@@ -149,39 +150,39 @@ impl Mixed {
         }
         let interval_ns = 1_000_000_000 / self.max_rate;
         let now = history::now_ns();
-        let due = client.log.next_due_ns.get().max(now);
-        client.log.next_due_ns.set(due + interval_ns);
+        let due = client.shared.next_due_ns.get().max(now);
+        client.shared.next_due_ns.set(due + interval_ns);
         if let Some(early_by) = Duration::from_nanos(due - now).checked_sub(MAX_LEAD) {
             time::sleep(early_by).await;
         }
     }
 
     /// Draws one of the keys that are in use.
-    fn draw_key(&self, client: &Invoker<'_>, params: &Params) -> String {
-        client.log.keys.borrow_mut().draw(self.active_keys.unwrap_or(params.keys()))
+    fn draw_key(&self, client: &Invoker<'_>) -> String {
+        client.shared.keys.borrow_mut().draw(self.active_keys.unwrap_or(client.params.keys()))
     }
 
     fn note_write(&self, client: &Invoker<'_>, key: &str) {
-        client.log.keys.borrow_mut().note_write(key, self.writes_per_key);
+        client.shared.keys.borrow_mut().note_write(key, self.writes_per_key);
     }
 }
 
 /// Rejects the arguments about keys if the scenario has fixed the keys. A swarm then does not draw them.
 pub(crate) fn check(cx: &Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
-    let client = &cx.params.roles[CLIENT];
-    let argument = if args.active_keys.is_some() {
-        "active_keys"
-    } else if args.writes_per_key > 0 {
-        "writes_per_key"
-    } else {
+    if args.active_keys.is_none() && args.writes_per_key == 0 {
         return Ok(());
-    };
-    let help = match client.keys {
-        Some(_) => "remove `keys` from the role `client`, so that the workload can choose its keys",
-        None if !client.operations.has_keys() => "it needs operations with `{key}`",
-        None => return Ok(()),
-    };
-    Err(Diagnostic::error(format!("`{argument}` has no effect here")).help(help))
+    }
+    let argument = if args.active_keys.is_some() { "active_keys" } else { "writes_per_key" };
+    let error = Diagnostic::error(format!("`{argument}` has no effect here"));
+
+    let client = &cx.params.roles[CLIENT];
+    if client.keys.is_some() {
+        return Err(error.help("remove `keys` from the role `client`, so that the workload can choose its keys"));
+    }
+    if !client.operations.has_keys() {
+        return Err(error.help("it needs operations with `{key}`"));
+    }
+    Ok(())
 }
 
 /// Performs random operations on random keys, with random pauses, until the phase ends or `ops` is reached.
@@ -192,18 +193,25 @@ pub(crate) async fn run(cx: Client<Params>, args: Mixed) {
     watch::start(&cx, args.active_keys.unwrap_or(cx.params.keys()));
 
     // The sessions are assigned to the clients round-robin.
-    let further = (cx.index..args.concurrency).step_by(cx.count).skip(1);
-    let shared = Rc::new((cx, args));
-    let start = |shared: Rc<(Client<Params>, Mixed)>| task::spawn(async move { work(&shared.0, &shared.1).await });
-    let sessions = Vec::from_iter(further.map(|_| start(shared.clone())));
-    work(&shared.0, &shared.1).await;
+    let session_count = (cx.index..args.concurrency).step_by(cx.count).count();
+    let cx = Rc::new(cx);
+    let args = Rc::new(args);
+
+    // This task runs the first session itself.
+    let mut sessions = Vec::new();
+    for _ in 1..session_count {
+        let cx = Rc::clone(&cx);
+        let args = Rc::clone(&args);
+        sessions.push(task::spawn(async move { run_session(&cx, &args).await }));
+    }
+    run_session(&cx, &args).await;
     for session in sessions {
         _ = session.await;
     }
 }
 
 /// The operations of one session.
-async fn work(cx: &Client<Params>, args: &Mixed) {
+async fn run_session(cx: &Client<Params>, args: &Mixed) {
     let mut client = Invoker::for_workload(&cx.params, args.timeout_factor);
 
     // The value that this client has last seen in each register, for a compare-and-set that can succeed.
@@ -212,30 +220,7 @@ async fn work(cx: &Client<Params>, args: &Mixed) {
     let mut performed = 0;
     while cx.running() && (args.ops == 0 || performed < args.ops) {
         performed += 1;
-        match client.model {
-            _ if !cx.params.roles[CLIENT].custom.is_empty() && rand::chance(args.custom) => {
-                let name = draw_custom(&client);
-                _ = client.custom(&name, None).await;
-            }
-            Model::Lock => {
-                let key = args.draw_key(&client, &cx.params);
-                args.note_write(&client, &key);
-                if let (Some(hold), _) = client.acquire(&key).await {
-                    args.think().await;
-                    _ = client.release(hold).await;
-                }
-            }
-            Model::ListAppend => {
-                let steps = draw_transaction(&client, &cx.params, args);
-                _ = client.transaction(&steps).await;
-            }
-            _ => {
-                let key = args.draw_key(&client, &cx.params);
-                if let Some(value @ Value::String(_)) = access(&mut client, &key, seen.get(&key), args).await {
-                    seen.insert(key, value);
-                }
-            }
-        }
+        perform_random_operation(&mut client, &mut seen, args).await;
 
         // Without a pause, a burst would be used up on a server that is down.
         broken_connections = if client.driver.session.is_open() { 0 } else { broken_connections + 1 };
@@ -248,25 +233,55 @@ async fn work(cx: &Client<Params>, args: &Mixed) {
     }
 }
 
+async fn perform_random_operation(client: &mut Invoker<'_>, seen: &mut BTreeMap<String, Value>, args: &Mixed) {
+    if !client.params.roles[CLIENT].custom.is_empty() && rand::chance(args.custom) {
+        let name = draw_custom(client);
+        _ = client.custom(&name, None).await;
+        return;
+    }
+    match client.model {
+        Model::Lock => {
+            let key = args.draw_key(client);
+            args.note_write(client, &key);
+            if let (Some(hold), _) = client.acquire(&key).await {
+                args.think().await;
+                _ = client.release(hold).await;
+            }
+        }
+        Model::ListAppend => {
+            let steps = draw_transaction(client, args);
+            _ = client.transaction(&steps).await;
+        }
+        _ => {
+            let key = args.draw_key(client);
+            let latest = access(client, &key, seen.get(&key), args).await;
+            if let Some(value @ Value::String(_)) = latest {
+                seen.insert(key, value);
+            }
+        }
+    }
+}
+
 /// Draws a custom operation. Each run has its own subset of them, so that some runs have many of one kind.
 fn draw_custom(client: &Invoker<'_>) -> String {
     let pick = |names: &[String]| names[rand::below(names.len() as u64) as usize].clone();
     let all = &client.params.roles[CLIENT].custom;
-    pick(client.log.custom.get_or_init(|| all.iter().map(|_| pick(all)).collect()))
+    let subset = client.shared.custom.get_or_init(|| (0..all.len()).map(|_| pick(all)).collect());
+    pick(subset)
 }
 
 /// Draws the steps for [`Invoker::transaction`].
-fn draw_transaction(client: &Invoker<'_>, params: &Params, args: &Mixed) -> Vec<Step> {
+fn draw_transaction(client: &Invoker<'_>, args: &Mixed) -> Vec<Step> {
     let length = 1 + rand::below(args.steps);
     let mut steps = Vec::new();
     for _ in 0..length {
-        let key = args.draw_key(client, params);
+        let key = args.draw_key(client);
         if rand::chance(args.reads) {
-            steps.push((key, None));
+            steps.push(Step::Read { key });
         } else {
-            let value = client.new_value();
+            let name = client.new_value();
             args.note_write(client, &key);
-            steps.push((key, Some(value)));
+            steps.push(Step::Append { key, name });
         }
     }
     steps

@@ -1,17 +1,21 @@
-//! What runs on the role `client`.
+//! The workloads of the role `client`, and the checks of their results.
+//!
+//! A client is either a program that decides for itself what to do, or the *built-in client*, in which Seedbed chooses
+//! the operations.
 //!
 //! | file | contents |
 //! |---|---|
-//! | `log`, `history` | what all clients share; their operations in traces |
+//! | `shared` | the state that all clients of a run share |
+//! | `history` | the form in which traces show operations |
 //! | `checks` | the checks of what they have recorded |
 //! | `program` | a program that chooses its own operations, and prints them |
 //! | `suite` | a program that is a test suite |
 //! | `connect` | the built-in client that only connects |
-//! | `keys`, `values` | the keys of the built-in client; the values that it writes, and finds in replies |
+//! | `keys`, `values`, `words` | the keys of the built-in client; the values that it writes, and finds in replies |
 //! | `drivers` | how it performs an operation: with templates, or with a client program |
 //! | `invoker`, `locks`, `queues`, `watch` | its single operations and subscriptions, which it records |
 //! | `custom` | the operations of a client program that are not a part of the model |
-//! | `trial`, `mixed`, `read_all` | its workloads for the setup, the main phase and the final phase |
+//! | `smoke_test`, `mixed`, `read_all` | its workloads for the setup, the main phase and the final phase |
 //! | `restart` | its workload that compares dumps before and after restarts |
 
 pub(super) mod checks;
@@ -20,16 +24,16 @@ pub(super) mod custom;
 mod drivers;
 pub(super) mod history;
 mod invoker;
-
 mod keys;
 mod locks;
-mod log;
 pub(super) mod mixed;
 pub(super) mod program;
 mod queues;
 pub(super) mod read_all;
 pub(super) mod restart;
+mod shared;
+pub(super) mod smoke_test;
 pub(super) mod suite;
-pub(super) mod trial;
 mod values;
 mod watch;
+mod words;

@@ -16,12 +16,15 @@ use seedbed_linux::program::Child;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::history::{Answer, Printed};
-use super::log::Log;
 use super::read_all::within_quiet;
+use super::shared::SharedState;
 use crate::programs::base::record;
 use crate::programs::base::template::{CLIENT, Template, Values};
 use crate::programs::config::params::Params;
 use crate::violations::report_violation;
+
+/// How many characters of an invalid line an error quotes.
+const QUOTED_CHARS: usize = 400;
 
 /// The arguments of the workload `program`.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -52,6 +55,7 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     if !params.is_set_up() {
         return;
     }
+
     let values = Values::new();
     let args = args.iter().map(|arg| arg.0.try_fill(params.scope(params.this(), &values), str::to_owned));
     let mut child = match args.collect::<Result<Vec<_>, _>>() {
@@ -59,7 +63,7 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
         Err(error) => return refuse(error.label("in the arguments of the workload `program`")),
     };
 
-    let session = Session::new(Log::shared(&params).begin_session());
+    let session = Session::new(SharedState::current(&params).begin_session());
     let session = Rc::new(RefCell::new(session));
     let watched = session.clone();
     note_attempts(ObligationKind::ClientProgram, CLIENT, 1);
@@ -68,7 +72,7 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
         if stream == OutputStream::Stdout
             && let Err(expected) = watched.borrow_mut().record(line)
         {
-            let line = line.chars().take(400).collect::<String>();
+            let line = line.chars().take(QUOTED_CHARS).collect::<String>();
             let help = "print all other output to standard error, or set `history.model = \"none\"`";
             report_violation("bad-history", format!("{expected}\n  in the line: {line}\n  {help}"));
         }
@@ -76,6 +80,7 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     });
 
     match await_exit(&cx, &mut child, &session).await {
+        // A program that has printed an operation has been counted already.
         Some(0) => note_effects(ObligationKind::ClientProgram, CLIENT, (session.borrow().operations == 0).into()),
         Some(code) => {
             report_violation("client-exit", format!("its program exited with code {code}{}", child.last_output()))
@@ -86,26 +91,32 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
 
 /// Returns the exit code of a client, or `None` if it is to be cut off.
 async fn await_exit(cx: &Client<Params>, child: &mut Child, session: &RefCell<Session>) -> Option<i32> {
-    let mut known = 0;
+    let mut operations_in_phase = 0;
     while child.next_line().await.is_some() {
-        if cx.running() {
-            known = session.borrow().operations;
-            continue;
+        if !cx.running() {
+            return within_quiet(await_exit_after_phase(child, session, operations_in_phase)).await.flatten();
         }
-        // A history is checked as far as it goes, so its client only has to finish what it has begun. A test driver
-        // has no result but its exit code, and gets all the time there is.
-        let is_cut_off = || has_model() && session.borrow().operations > known;
-        let rest = async {
-            while !is_cut_off() {
-                if child.next_line().await.is_none() {
-                    return Some(child.wait().await);
-                }
-            }
-            None
-        };
-        return within_quiet(rest).await.flatten();
+        operations_in_phase = session.borrow().operations;
     }
     Some(child.wait().await)
+}
+
+/// As [`await_exit`], for a client whose phase has ended.
+async fn await_exit_after_phase(
+    child: &mut Child,
+    session: &RefCell<Session>,
+    operations_in_phase: u64,
+) -> Option<i32> {
+    loop {
+        // A history is checked as far as it goes, so its client only has to finish what it has begun. A test driver
+        // has no result but its exit code, and gets all the time there is.
+        if has_model() && session.borrow().operations > operations_in_phase {
+            return None;
+        }
+        if child.next_line().await.is_none() {
+            return Some(child.wait().await);
+        }
+    }
 }
 
 fn has_model() -> bool {
@@ -114,7 +125,7 @@ fn has_model() -> bool {
 
 /// One execution of a client program.
 pub(crate) struct Session {
-    /// It notices an event that is out of order when that is printed.
+    /// Validates each event as it is printed, so that an error can quote the line.
     recorder: Recorder,
     number: i64,
     /// The operation that each process has invoked, and not completed.
@@ -144,8 +155,10 @@ impl Session {
         if line.trim().is_empty() {
             return Ok(());
         }
-        let event = line.parse::<Value>().ok().filter(|event| matches!(event, Value::Map(_)));
-        let event = event.ok_or("expected a history event: a JSON object or an EDN map")?;
+
+        let Ok(event @ Value::Map(_)) = line.parse::<Value>() else {
+            return Err("expected a history event: a JSON object or an EDN map".to_owned());
+        };
         let process = event.field("process").cloned().ok_or("expected a `process` field")?;
         let event_type = event.field("type").and_then(Value::name).unwrap_or_default();
 
@@ -161,17 +174,20 @@ impl Session {
         record::with(|recording| {
             recording.printed.push(PrintedEvent { client, session: self.number, at_ns, event: event.clone() })
         });
-        if let (Some(call), Some(error)) = (&call, event.field("error")) {
+
+        // Traces and reports are made from the history of the run, so the event is added there too.
+        let Some(call) = call else {
+            let call = self.begin(Printed::from_invocation(&event));
+            self.pending.insert(process, call);
+            return Ok(());
+        };
+        if let Some(error) = event.field("error") {
             call.note_error(error);
         }
-        match (call, event_type) {
-            (None, _) => {
-                let call = self.begin(Printed::of(&event));
-                self.pending.insert(process, call);
-            }
-            (Some(call), "ok") => call.ok(Answer(event.field("value").cloned())),
-            (Some(call), "fail") => call.fail(),
-            (Some(call), _) => call.unknown(),
+        match event_type {
+            "ok" => call.ok(Answer(event.field("value").cloned())),
+            "fail" => call.fail(),
+            _ => call.unknown(),
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use check::jepsen::Value;
-use check::recording::{Function, Recording, Request};
+use check::recording::{Function, Recording};
 
 use super::drivers::{Answer, Operation, Unsuccessful};
 use super::invoker::Invoker;
@@ -35,14 +35,27 @@ fn dequeue(key: &str) -> Operation<'_> {
     Operation { function: Function::Dequeue, key, value: &Value::Nil, old: None }
 }
 
-/// The queues with a confirmed message that no client can have acknowledged. Without acknowledgements there are none.
+/// Returns the keys of the queues that have a message which was enqueued successfully, but not acknowledged. The result
+/// is empty if the run has had no acknowledgements at all.
 pub(super) fn unacknowledged(recording: &Recording) -> BTreeSet<String> {
-    let all = |function| recording.requests.iter().filter(move |request| request.function == function);
-    if all(Function::Ack).next().is_none() {
+    let acks = Vec::from_iter(recording.requests.iter().filter(|request| request.function == Function::Ack));
+    if acks.is_empty() {
         return BTreeSet::new();
     }
-    let may_take_effect = |ack: &&Request| ack.failure().is_none_or(|failure| failure.may_take_effect);
-    let acknowledged = BTreeSet::from_iter(all(Function::Ack).filter(may_take_effect).map(|ack| &ack.argument));
-    let is_owed = |enqueue: &&Request| enqueue.success().is_some() && !acknowledged.contains(&enqueue.argument);
-    all(Function::Enqueue).filter(is_owed).map(|enqueue| enqueue.key.clone()).collect()
+
+    // An acknowledgement counts unless it has certainly failed.
+    let mut acknowledged = BTreeSet::new();
+    for ack in acks {
+        if ack.failure().is_none_or(|failure| failure.may_take_effect) {
+            acknowledged.insert(&ack.argument);
+        }
+    }
+
+    let mut queues = BTreeSet::new();
+    for enqueue in recording.requests.iter().filter(|request| request.function == Function::Enqueue) {
+        if enqueue.success().is_some() && !acknowledged.contains(&enqueue.argument) {
+            queues.insert(enqueue.key.clone());
+        }
+    }
+    queues
 }

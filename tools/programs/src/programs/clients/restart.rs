@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use check::jepsen::Model;
+use check::recording::Moment;
 use check::recording::replicas::{Agreement, Round};
 use check::recording::restarts::Restart;
 use schemars::JsonSchema;
@@ -20,6 +21,7 @@ use crate::programs::config::operations::COMMAND;
 use crate::programs::config::params::Params;
 use crate::programs::server;
 use crate::programs::setup::dump_all;
+use crate::programs::wire::Problem;
 
 /// The event that the servers have been dumped, and that no request is open.
 pub(crate) const DUMPED: &str = "restart.dumped";
@@ -27,6 +29,9 @@ pub(crate) const DUMPED: &str = "restart.dumped";
 /// How long the client waits for a restart, and for the dumps after one, as multiples of `connect.timeout`.
 const RESTART_TIMEOUTS: u32 = 2;
 const DUMP_TIMEOUTS: u32 = 10;
+
+/// How often the client looks whether a server has restarted.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The arguments of the workload `restart`.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -53,14 +58,32 @@ impl Default for Restarts {
 /// How far the workload has come. If the client program embeds the store, the workload is restarted with it.
 #[derive(Default)]
 pub(super) struct Progress {
-    /// The number from which the seeds of the commands are counted. So a command does not change if others are omitted.
+    /// The seed of a command is this number plus its position, so a command does not change if others are omitted.
     first_seed: Option<u32>,
     /// The position of the next command.
     position: u64,
     /// The descriptions of the commands since the last dumps.
     commands: Vec<String>,
-    /// The restart whose second dumps are missing. It has its first ones in their place.
-    pending: Option<Restart>,
+    /// Set from the dumps before a restart until the dumps after it begin.
+    pending: Option<PendingRestart>,
+}
+
+impl Progress {
+    /// Returns the position and the seed of the next command, and moves past it.
+    fn advance(&mut self) -> (u64, u32) {
+        let position = self.position;
+        self.position += 1;
+        let first_seed = *self.first_seed.get_or_insert_with(|| rand::below(1 << u32::BITS) as u32);
+        (position, first_seed.wrapping_add(position as u32))
+    }
+}
+
+/// A [`Restart`] that still lacks its second round of dumps.
+struct PendingRestart {
+    began: Moment,
+    booted_ns: u64,
+    commands: Vec<String>,
+    before: Round,
 }
 
 /// Alternates between commands and restarts, until the phase ends or `ops` is reached.
@@ -69,15 +92,18 @@ pub(crate) async fn run(cx: Client<Params>, args: Restarts) {
         return;
     }
     let mut client = Invoker::new(&cx.params);
-    let log = client.log.clone();
-    let is_done = || args.ops > 0 && log.restarts.borrow().position >= args.ops;
+    let shared = client.shared.clone();
+    let is_done = || args.ops > 0 && shared.restarts.borrow().position >= args.ops;
     loop {
-        let pending = log.restarts.borrow_mut().pending.take();
-        if let Some(restart) = pending {
+        // The previous round ends here, because its restart may have restarted this workload too.
+        let pending = shared.restarts.borrow_mut().pending.take();
+        if let Some(PendingRestart { began, booted_ns, commands, before }) = pending {
             // The restart has broken the connection, which would leave the outcome of the next command unknown.
             client = Invoker::new(&cx.params);
             if let Some(after) = settled_dumps(&cx.params).await {
-                record::with(|recording| recording.restarts.push(Restart { after, ..restart }));
+                record::with(|recording| {
+                    recording.restarts.push(Restart { began, booted_ns, commands, before, after })
+                });
             }
         }
         if !cx.running() || is_done() {
@@ -85,12 +111,19 @@ pub(crate) async fn run(cx: Client<Params>, args: Restarts) {
         }
 
         // A server that has just started may refuse writes, and the commands would be wasted on it.
-        if client.model != Model::Lock && client.write(client.writes()[0], &key(0)).await.is_err() {
-            time::sleep(PAUSE).await;
-            continue;
+        if client.model != Model::Lock {
+            let probe = client.write(client.writes()[0], &key(0)).await;
+            if probe.is_err() {
+                time::sleep(PAUSE).await;
+                continue;
+            }
         }
         for _ in 0..args.commands {
-            if is_done() || !perform_next(&mut client, &args).await {
+            if is_done() {
+                break;
+            }
+            let result = perform_next(&mut client, &args).await;
+            if result.is_err() {
                 break;
             }
         }
@@ -98,27 +131,22 @@ pub(crate) async fn run(cx: Client<Params>, args: Restarts) {
         let booted_ns = cx.params.replicas().map(|node| server::booted_ns(node.id)).min().unwrap_or_default();
         let began = record::now();
         if let Some(before) = settled_dumps(&cx.params).await {
-            let commands = std::mem::take(&mut log.restarts.borrow_mut().commands);
-            let restart = Restart { began, booted_ns, commands, after: before.clone(), before };
-            log.restarts.borrow_mut().pending = Some(restart);
+            let commands = std::mem::take(&mut shared.restarts.borrow_mut().commands);
+            shared.restarts.borrow_mut().pending = Some(PendingRestart { began, booted_ns, commands, before });
             await_restart(&cx.params).await;
         }
     }
 }
 
-/// Performs the next command, unless it is omitted. Returns whether all is well.
-async fn perform_next(client: &mut Invoker<'_>, args: &Restarts) -> bool {
-    let (position, first_seed) = {
-        let mut progress = client.log.restarts.borrow_mut();
-        progress.position += 1;
-        (progress.position - 1, *progress.first_seed.get_or_insert_with(|| rand::below(1 << u32::BITS) as u32))
-    };
+/// Performs the next command, unless it is omitted.
+async fn perform_next(client: &mut Invoker<'_>, args: &Restarts) -> Result<(), Problem> {
+    let (position, seed) = client.shared.restarts.borrow_mut().advance();
     time::sleep(args.think.duration()).await;
-    if args.omit.contains(&position) {
-        return true;
+    if !args.omit.contains(&position) {
+        let description = client.custom(COMMAND, Some(seed)).await?;
+        client.shared.restarts.borrow_mut().commands.push(description);
     }
-    let description = client.custom(COMMAND, Some(first_seed.wrapping_add(position as u32))).await;
-    description.map(|description| client.log.restarts.borrow_mut().commands.push(description)).is_ok()
+    Ok(())
 }
 
 /// Repeats the dumps until all have succeeded and agree, so that no replica is still catching up.
@@ -127,7 +155,7 @@ async fn settled_dumps(params: &Rc<Params>) -> Option<Round> {
     let attempts = async {
         loop {
             let round = dump_all(params, server::is_lost).await;
-            let is_complete = round.dumps.iter().all(|(_, dump)| dump.is_ok());
+            let is_complete = round.dumps.iter().all(|(_, dump)| !dump.has_failed());
             if is_complete && matches!(round.agreement(), Agreement::Equal | Agreement::Alone) {
                 return round;
             }
@@ -143,7 +171,7 @@ async fn await_restart(params: &Params) {
     event::observe_named(DUMPED, toml::Table::new());
     let restart = async {
         while params.replicas().all(|node| server::booted_ns(node.id) < dumped_ns) {
-            time::sleep(Duration::from_millis(10)).await;
+            time::sleep(POLL_INTERVAL).await;
         }
     };
     _ = time::timeout(params.connect().timeout.duration() * RESTART_TIMEOUTS, restart).await;

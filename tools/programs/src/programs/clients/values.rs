@@ -2,7 +2,7 @@
 //!
 //! A value is a *name*, such as `v0000123`, followed by padding. The history has only the name. The client has no
 //! parser for the server's protocol, so it verifies a reply from both sides: each value must be complete, and what
-//! stands between the values must look like the protocol, as far as the templates and the trial have shown it.
+//! stands between the values must look like the protocol, as far as the templates and the smoke test have shown it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
@@ -10,6 +10,7 @@ use std::ops::{Range, RangeInclusive};
 use check::jepsen::Value;
 use seedbed::rand;
 
+use super::words::{is_delimiter, word_at_end, word_at_start, words_of};
 use crate::programs::config::request::{Request, Requests};
 use crate::programs::config::role::Role;
 use crate::programs::wire::unmatched::shape;
@@ -25,8 +26,11 @@ const NAME_BYTES: usize = 1 + DIGITS;
 /// The length of the longest value, unless the scenario sets it. A short value fits the buffers of any server.
 const DEFAULT_BYTES: usize = 24;
 
-/// The punctuation with which protocols set a value off, apart from white space.
-const DELIMITERS: &str = r#""'`,;:=()[]{}<>|\/+-*&$."#;
+/// The length of a value is a multiple of this, because Base64 comes in groups of four characters.
+const LENGTH_UNIT: usize = 4;
+
+/// The probability that a drawn length is the greatest one. The scenario has chosen that length, so it is favoured.
+const GREATEST_CHANCE: f64 = 0.25;
 
 /// How the length of a new value is chosen.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,12 +52,12 @@ pub(super) struct ValueFormat {
     lengths: BTreeMap<String, usize>,
     /// The words that occur in the templates. Only these may adjoin a value without a delimiter.
     words: BTreeSet<String>,
-    /// Whether the trial has had a result with values and only printable characters. Otherwise the protocol is binary,
+    /// Whether the smoke test has had a result with values and only printable characters. Otherwise the protocol is binary,
     /// and any byte may stand beside a value.
     is_text: bool,
-    /// The delimiters of those results of the trial that had nothing but values and delimiters, if there were any.
+    /// The delimiters of those results of the smoke test that had nothing but values and delimiters, if there were any.
     separators: Option<BTreeSet<char>>,
-    /// Whether the trial has had a result with one value twice.
+    /// Whether the smoke test has had a result with one value twice.
     has_repeats: bool,
     /// The shape of the first group `value` that had no value.
     absent: Option<String>,
@@ -61,10 +65,9 @@ pub(super) struct ValueFormat {
 
 impl ValueFormat {
     /// The format for the role `client`. The lengths of the values vary, unless a request may depend on one length.
-    pub(super) fn of(client: &Role) -> ValueFormat {
+    pub(super) fn for_client(client: &Role) -> ValueFormat {
         let requests = || client.operations.all().flat_map(Requests::iter);
-        // Base64 comes in groups of four characters.
-        let given = client.value_bytes.map(|bytes| bytes / 4 * 4);
+        let given = client.value_bytes.map(|bytes| bytes / LENGTH_UNIT * LENGTH_UNIT);
         let stated = given.unwrap_or(NAME_BYTES);
         let is_stated = requests().any(|request| request.may_state_length(stated));
         let bytes = if is_stated { stated..=stated } else { NAME_BYTES..=given.unwrap_or(DEFAULT_BYTES) };
@@ -99,20 +102,18 @@ impl ValueFormat {
     pub(super) fn issue(&mut self, number: u64, length: Length) -> String {
         let least = *self.bytes.start();
         let most = *self.bytes.end();
-        let len = if length != Length::Drawn {
-            if self.lengths.is_empty() || length == Length::Least { least } else { most }
-        } else if least == most || rand::chance(0.25) {
-            // The scenario has chosen the greatest length, so that one is drawn more often than the others.
-            most
-        } else {
-            least + 4 * rand::below(((most - least) / 4) as u64) as usize
+        let len = match length {
+            Length::Least => least,
+            Length::Greatest if self.lengths.is_empty() => least,
+            Length::Greatest => most,
+            Length::Drawn => draw_length(least, most),
         };
         let name = format!("v{number:0DIGITS$}");
         self.lengths.insert(name.clone(), len);
         name
     }
 
-    /// The whole value of this name, as a request has it.
+    /// Returns the value with this name, including its padding.
     pub(super) fn padded(&self, name: &str) -> String {
         name.chars().chain(padding(name).map(char::from)).take(self.len_of(name)).collect()
     }
@@ -123,7 +124,7 @@ impl ValueFormat {
         self.lengths.get(name).copied().unwrap_or(NAME_BYTES)
     }
 
-    /// Learns what stands between the values in a reply of the trial.
+    /// Learns what stands between the values in a reply of the smoke test.
     pub(super) fn learn(&mut self, reply: &Reply) {
         let result = &reply.result;
         let Ok(spans) = self.spans(result) else { return };
@@ -138,7 +139,7 @@ impl ValueFormat {
         }
     }
 
-    /// Whether a reply of the trial has shown what stands between values.
+    /// Whether a reply of the smoke test has shown what stands between values.
     pub(super) fn has_learnt(&self) -> bool {
         self.is_text
     }
@@ -161,11 +162,8 @@ impl ValueFormat {
         let gaps: Vec<&str> = gaps(result, &spans).collect();
         for (span, around) in spans.iter().zip(gaps.windows(2)) {
             let name = &result[span.start..span.start + NAME_BYTES];
-            for (word, side) in [(word_at_end(around[0]), "before"), (word_at_start(around[1]), "after")] {
-                if !word.is_empty() && !self.words.contains(word) {
-                    return Err(format!("expected a delimiter {side} the value {name}, but found {}", quoted(word)));
-                }
-            }
+            self.verify_neighbour(word_at_end(around[0]), "before", name)?;
+            self.verify_neighbour(word_at_start(around[1]), "after", name)?;
         }
 
         // The reply for an object without values may have any form.
@@ -180,12 +178,21 @@ impl ValueFormat {
         }
     }
 
-    /// Whether a group `value` that has no value says so in the usual way: as the first such group has, with a word
-    /// such as `null`, or with nothing but punctuation.
+    /// Checks a word that adjoins a value without a delimiter. It must be a part of the protocol.
+    fn verify_neighbour(&self, word: &str, side: &str, name: &str) -> Result<(), String> {
+        if word.is_empty() || self.words.contains(word) {
+            return Ok(());
+        }
+        Err(format!("expected a delimiter {side} the value {name}, but found {}", quoted(word)))
+    }
+
+    /// Whether a group `value` in which no name was found means that the key is absent. It does if it is a word such as
+    /// `null`, if it has only punctuation, or if it resembles the first such group of the run, which is remembered.
     pub(super) fn means_absent(&mut self, group: &str) -> bool {
         let word = group.trim_matches(|c: char| !c.is_alphanumeric()).to_lowercase();
         let shape = shape(group);
-        *self.absent.get_or_insert_with(|| shape.clone()) == shape || word.is_empty() || NO_VALUE.contains(&&*word)
+        let usual_shape = self.absent.get_or_insert_with(|| shape.clone());
+        *usual_shape == shape || word.is_empty() || NO_VALUE.contains(&word.as_str())
     }
 
     /// The names of the values in a text that must consist of nothing else.
@@ -197,10 +204,10 @@ impl ValueFormat {
         }
     }
 
-    /// Where the values are. An error describes the first one that is not complete.
+    /// Returns the byte ranges of the values. An error describes the first one that is not complete.
     fn spans(&self, result: &str) -> Result<Vec<Range<usize>>, String> {
         let mut spans = Vec::new();
-        for (at, name) in find(result) {
+        for (at, name) in find_names(result) {
             let len = self.len_of(name);
             let pairs = result[at + NAME_BYTES..].bytes().zip(padding(name)).take(len - NAME_BYTES);
             let intact = NAME_BYTES + pairs.take_while(|(found, expected)| found == expected).count();
@@ -213,7 +220,15 @@ impl ValueFormat {
     }
 }
 
-/// A name or a key as the history has it.
+fn draw_length(least: usize, most: usize) -> usize {
+    if least == most || rand::chance(GREATEST_CHANCE) {
+        return most;
+    }
+    let choices = (most - least) / LENGTH_UNIT;
+    least + LENGTH_UNIT * rand::below(choices as u64) as usize
+}
+
+/// Converts a name or a key to a value of the history.
 pub(super) fn text(name: &str) -> Value {
     Value::String(name.into())
 }
@@ -230,13 +245,13 @@ fn padding(name: &str) -> impl Iterator<Item = u8> {
 }
 
 /// The names in a reply with their offsets. They are recognized by their shape.
-fn find(reply: &str) -> impl Iterator<Item = (usize, &str)> {
+fn find_names(reply: &str) -> impl Iterator<Item = (usize, &str)> {
     let candidates = reply.match_indices('v').filter_map(|(at, _)| Some((at, reply.get(at..at + NAME_BYTES)?)));
     candidates.filter(|(_, name)| name.bytes().skip(1).all(|byte| byte.is_ascii_digit()))
 }
 
 pub(super) fn names_in(reply: &str) -> impl Iterator<Item = &str> {
-    find(reply).map(|(_, name)| name)
+    find_names(reply).map(|(_, name)| name)
 }
 
 pub(super) fn has_repeats(reply: &str) -> bool {
@@ -250,63 +265,23 @@ fn gaps<'r>(result: &'r str, spans: &[Range<usize>]) -> impl Iterator<Item = &'r
     starts.zip(ends).map(|(start, end)| &result[start..end])
 }
 
-fn is_delimiter(c: char) -> bool {
-    c.is_ascii_whitespace() || DELIMITERS.contains(c)
-}
-
-/// What follows the last delimiter of a text. An escape counts as a delimiter.
-fn word_at_end(text: &str) -> &str {
-    let word = text.rsplit(is_delimiter).next().unwrap_or_default();
-    let has_backslash = text[..text.len() - word.len()].ends_with('\\');
-    let is_escape = match word.as_bytes() {
-        [b'n' | b'r' | b't'] => has_backslash,
-        [b'u', digits @ ..] => has_backslash && is_hex(digits, 4),
-        [b'x', digits @ ..] if has_backslash => is_hex(digits, 2),
-        bytes => bytes.last_chunk::<3>().is_some_and(is_percent_escape),
-    };
-    if is_escape { "" } else { word }
-}
-
-/// What precedes the first delimiter of a text. A backslash is one, and so is an escape such as the `%22` of a URL.
-fn word_at_start(text: &str) -> &str {
-    let is_escape = text.as_bytes().first_chunk::<3>().is_some_and(is_percent_escape);
-    if is_escape { "" } else { text.split(is_delimiter).next().unwrap_or_default() }
-}
-
-fn is_percent_escape([percent, digits @ ..]: &[u8; 3]) -> bool {
-    *percent == b'%' && is_hex(digits, 2)
-}
-
-fn is_hex(digits: &[u8], len: usize) -> bool {
-    digits.len() == len && digits.iter().all(u8::is_ascii_hexdigit)
-}
-
-/// The words of a template. The letter of an escape such as `\d` is not a part of them.
-fn words_of(template: &str) -> Vec<String> {
-    let without_escapes = template.split('\\').enumerate().map(|(index, piece)| match index {
-        0 => piece,
-        _ => piece.strip_prefix(|c: char| c.is_ascii_alphabetic()).unwrap_or(piece),
-    });
-    let words = without_escapes.flat_map(|piece| piece.split(|c| is_delimiter(c) || c == '^'));
-    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Verifies a reply after a trial that had another. `A` and `B` stand for values of 8 and of 12 bytes.
-    fn verify(in_trial: &str, is_delimited: bool, later: &str) -> Result<(), String> {
+    /// Verifies a reply after a smoke test that had another. `A` and `B` stand for values of 8 and of 12 bytes.
+    fn verify(in_smoke_test: &str, is_delimited: bool, later: &str) -> Result<(), String> {
         let mut format = ValueFormat::new(8..=12, [r"^val=\w*end\n"].into_iter());
         let [a, b] = [1, 2].map(|number| format.issue(number, Length::Greatest));
-        let [in_trial, later] = [in_trial, later].map(|text| text.replace('A', &a).replace('B', &format.padded(&b)));
-        format.learn(&Reply { result: in_trial, is_delimited, ..Reply::default() });
+        let [in_smoke_test, later] =
+            [in_smoke_test, later].map(|text| text.replace('A', &a).replace('B', &format.padded(&b)));
+        format.learn(&Reply { result: in_smoke_test, is_delimited, ..Reply::default() });
         format.verify(&later)
     }
 
     #[test]
     fn values_may_stand_in_any_protocol() {
-        for (in_trial, is_delimited, later) in [
+        for (in_smoke_test, is_delimited, later) in [
             ("$8\r\nA\r\n", false, "$20\r\nBA\r\n"),
             (r#"{"value":"A"}"#, true, r#"{"took":"3µs","value":"A\nB"}"#),
             (r#"["A","B"]"#, true, r#"[ "B", "A", "A" ]"#),
@@ -315,13 +290,13 @@ mod tests {
             ("val=Aend\n", false, "val=Bend\n"),
             ("\u{8}A\0", false, "\u{c}Bx\0"),
         ] {
-            assert_eq!(verify(in_trial, is_delimited, later), Ok(()), "{later}");
+            assert_eq!(verify(in_smoke_test, is_delimited, later), Ok(()), "{later}");
         }
     }
 
     #[test]
     fn a_damaged_value_and_junk_beside_one_are_rejected() {
-        for (in_trial, is_delimited, later, expected) in [
+        for (in_smoke_test, is_delimited, later, expected) in [
             ("$8\r\nA\r\n", false, "$8\r\nv0000002\r\n", "only the first 8"),
             ("$8\r\nA\r\n", false, "$12\r\nA4711\r\n", "after the value v0000001, but found `4711`"),
             ("$8\r\nA\r\n", false, "$9\r\nwA\r\n", "before the value v0000001, but found `w`"),
@@ -330,7 +305,7 @@ mod tests {
             ("A", true, "A;", "nothing but values"),
             ("A", true, "\0\0\0\0\0\0\0\0", "NUL"),
         ] {
-            let error = verify(in_trial, is_delimited, later).unwrap_err();
+            let error = verify(in_smoke_test, is_delimited, later).unwrap_err();
             assert!(error.contains(expected), "{later}: {error}");
         }
     }

@@ -1,6 +1,9 @@
 //! Watches and subscriptions: the operation `watch`, whose reply is a stream of changes.
 //!
 //! Each server is watched by one client, from the main phase to the end of the run.
+//!
+//! Servers number their changes on a [`Scale`]: *versions* count the changes of one key, and *revisions* those of the
+//! whole store. A subscription can ask to begin at such a number, in order to replay old changes or to resume another.
 
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -12,7 +15,7 @@ use seedbed::{Client, NodeId, OpError, Time, history, node, rand, select, task, 
 
 use super::drivers::{Change, Unsuccessful};
 use super::invoker::Invoker;
-use super::log::Log;
+use super::shared::SharedState;
 use super::values::text;
 use crate::programs::base::template::Node;
 use crate::programs::base::{Backoff, PAUSE, record};
@@ -25,8 +28,22 @@ use crate::programs::wire::process::Channel;
 /// The bound on how many versions or revisions a subscription goes back if it begins in the past.
 const HISTORY: u64 = 30;
 
-/// How long a new subscription may take at least to deliver a change.
+/// The probability that a new subscription begins in the past.
+const PAST_CHANCE: f64 = 0.5;
+
+/// The probability that the client of a server keeps closing its subscription and opening a new one. Some bugs need a
+/// subscription that lives through a fault, and others one that begins at a bad moment.
+const RESUBSCRIBE_CHANCE: f64 = 0.3;
+
+/// The least time that a new subscription gets to deliver a change.
 const DELIVERY: Duration = Duration::from_secs(4);
+
+/// The arguments of a subscription.
+struct Target {
+    key: String,
+    /// The number of the first change to deliver. By default, the subscription begins with the next change.
+    from: Option<(Scale, u64)>,
+}
 
 /// A subscription that is or was open.
 pub(super) struct OpenWatch {
@@ -48,6 +65,7 @@ struct Watch {
 }
 
 impl Watch {
+    /// Accesses the entry of this subscription in the recording.
     fn recorded<T>(&self, work: impl FnOnce(&mut Subscription) -> T) -> T {
         record::with(|recording| work(&mut recording.subscriptions[self.index]))
     }
@@ -57,51 +75,76 @@ impl Watch {
         self.recorded(|subscription| subscription.end = end);
     }
 
-    /// The number at which a later subscription continues this one.
-    fn next_number(&self, scale: Scale) -> Option<u64> {
+    /// The values that have been delivered so far.
+    fn delivered_values(&self) -> Vec<Value> {
         self.recorded(|subscription| {
-            let latest = subscription.notifications.iter().filter_map(|it| it.numbers.on(scale)).max();
-            latest.map(|number| number.saturating_add(1)).or(subscription.from.map(|(_, from)| from))
+            subscription.notifications.iter().filter_map(|change| change.value.clone()).collect()
         })
+    }
+
+    /// The number at which a later subscription continues this one, if that is known.
+    fn resume_point(&self) -> Option<(Scale, u64)> {
+        let scale = record::with(|recording| usable_scale(recording))?;
+        let next = self.recorded(|subscription| {
+            let latest = subscription.notifications.iter().filter_map(|change| change.numbers.on(scale)).max();
+            match latest {
+                Some(number) => Some(number.saturating_add(1)),
+                None => subscription.from.map(|(_, first)| first),
+            }
+        })?;
+        Some((scale, next))
     }
 }
 
+/// The scale on which a subscription can ask for its beginning, judging by the first notification of the run.
+fn usable_scale(recording: &Recording) -> Option<Scale> {
+    let subscription = recording.subscriptions.iter().find(|subscription| !subscription.notifications.is_empty())?;
+    let numbers = subscription.notifications[0].numbers;
+    if numbers.revision.is_some() {
+        return Some(Scale::Revision);
+    }
+    // A version says nothing about the other keys.
+    if numbers.version.is_some() && subscription.key.is_some() {
+        return Some(Scale::Version);
+    }
+    None
+}
+
+/// The highest number that any reply or notification has shown for a key, or for any key if the scale is global.
+fn highest_number(recording: &Recording, scale: Scale, key: &str) -> u64 {
+    let is_in_scope = |other: &str| scale.scope(other) == scale.scope(key);
+    let mut highest: Option<u64> = None;
+    for request in recording.requests.iter().filter(|request| is_in_scope(&request.key)) {
+        if let Some((_, reply)) = request.success() {
+            highest = highest.max(reply.numbers.on(scale));
+        }
+    }
+    for subscription in &recording.subscriptions {
+        for change in subscription.notifications.iter().filter(|change| is_in_scope(&change.key)) {
+            highest = highest.max(change.numbers.on(scale));
+        }
+    }
+    highest.unwrap_or(0)
+}
+
+/// The number that lies `back` before the next change of a key, as far as the clients have seen.
+fn start_point(key: &str, back: u64) -> Option<(Scale, u64)> {
+    record::with(|recording| {
+        let scale = usable_scale(recording)?;
+        let next = highest_number(recording, scale, key).saturating_add(1);
+        Some((scale, next.saturating_sub(back).max(1)))
+    })
+}
+
 impl Invoker<'_> {
-    /// The scale on which a subscription can ask for its beginning, as the notifications so far tell.
-    fn scale(&self) -> Option<Scale> {
-        let of_recording = |recording: &mut Recording| {
-            let (subscription, first) =
-                recording.subscriptions.iter().find_map(|it| Some((it, it.notifications.first()?)))?;
-            // A version says nothing about the other keys.
-            first
-                .numbers
-                .iter()
-                .map(|(scale, _)| scale)
-                .filter(|it| *it == Scale::Revision || subscription.key.is_some())
-                .last()
-        };
-        record::with(of_recording)
-    }
-
-    /// The number that lies `back` before the next change of a key, as far as the clients have seen.
-    fn beginning(&self, key: &str, back: u64) -> Option<(Scale, u64)> {
-        let scale = self.scale()?;
-        let highest = record::with(|recording| {
-            let replies = recording.requests.iter().filter_map(|it| Some((&it.key, it.success()?.1.numbers)));
-            let notifications = recording.subscriptions.iter().flat_map(|it| &it.notifications);
-            let all = replies.chain(notifications.map(|it| (&it.key, it.numbers)));
-            all.filter(|(other, _)| scale.scope(other) == scale.scope(key)).filter_map(|(_, it)| it.on(scale)).max()
-        });
-        Some((scale, highest.unwrap_or(0).saturating_add(1).saturating_sub(back).max(1)))
-    }
-
     /// Opens a subscription on a connection of its own, and records that attempt.
     async fn subscribe(&mut self, key: &str, from: Option<(Scale, u64)>) -> Result<Watch, Problem> {
         let requested_ns = history::now_ns();
         let mut subscription = Subscription { client: node::this().name().to_string(), ..Subscription::default() };
         let channel = self.driver.subscribe(key, from, &mut subscription).await;
+
         let entry = self.driver.session.entry().expect("a request chooses a server");
-        // The client program's driver may have led to another server.
+        // The client program may have subscribed at another server than the one that it was given.
         let server = self.params.nodes().iter().find(|node| node.name == subscription.server).unwrap_or(entry).id;
         subscription.server = entry.name.clone();
         match &channel {
@@ -115,14 +158,17 @@ impl Invoker<'_> {
 
         let channel = channel?;
         let alive = Rc::new(());
-        self.log.watches.borrow_mut().push(OpenWatch { index, server, requested_ns, alive: Rc::downgrade(&alive) });
+        self.shared.watches.borrow_mut().push(OpenWatch { index, server, requested_ns, alive: Rc::downgrade(&alive) });
         Ok(Watch { channel, index, _alive: alive })
     }
 
     /// Receives and records one notification. An error means that the subscription has ended. Cancel-safe.
     async fn receive(&self, watch: &mut Watch) -> Result<(), Problem> {
         let change = self.driver.receive(&mut watch.channel).await;
-        let Change { key, value, numbers } = change.inspect_err(|it| watch.end(it))?;
+        if let Err(problem) = &change {
+            watch.end(problem);
+        }
+        let Change { key, value, numbers } = change?;
         let value = value.as_deref().map(text);
         let notification = Notification { at: record::now(), key, value, numbers };
         watch.recorded(|subscription| subscription.notifications.push(notification));
@@ -133,7 +179,7 @@ impl Invoker<'_> {
     /// the check of the run judges the rest.
     pub(super) async fn try_watch(&mut self, key: &str) -> Result<(), Unsuccessful> {
         let failed = |problem| Unsuccessful::unknown(Kind::Watch, problem);
-        let mut watch = self.subscribe(key, self.beginning(key, 0)).await.map_err(failed)?;
+        let mut watch = self.subscribe(key, start_point(key, 0)).await.map_err(failed)?;
         let function = self.writes()[0];
         let mut last = self.write(function, key).await?;
         if self.has(Kind::Delete) {
@@ -141,25 +187,29 @@ impl Invoker<'_> {
             last = self.after_own_write(async |client| client.write(function, key).await).await?;
         }
 
-        let has = |watch: &Watch, is_wanted: &dyn Fn(&Value) -> bool| {
-            watch.recorded(|it| it.notifications.iter().filter_map(|it| it.value.as_ref()).any(is_wanted))
-        };
-        // The trial must leave time for another attempt.
+        let result = self.await_value(&mut watch, &last).await;
+        if watch.delivered_values().is_empty() { result.map_err(failed) } else { Ok(()) }
+    }
+
+    /// Receives notifications until one has this value. After a timeout, the subscription is recorded as ended.
+    async fn await_value(&self, watch: &mut Watch, value: &Value) -> Result<(), Problem> {
+        // The smoke test must leave time for another attempt.
         let limit = setup_time_left().map_or(Duration::MAX, |left| left / 2);
         let timeout = Time::new(self.params.connect().timeout.duration().max(DELIVERY).min(limit));
         let delivery = async {
-            while !has(&watch, &|value| *value == last) {
-                self.receive(&mut watch).await?;
+            while !watch.delivered_values().contains(value) {
+                self.receive(watch).await?;
             }
             Ok(())
         };
-        let result = time::timeout(timeout.duration(), delivery).await.unwrap_or_else(|_| {
-            let value = last.name().unwrap_or_default();
-            let problem = Problem::NoReply(format!("{value} was not delivered within {timeout}"));
-            watch.end(&problem);
-            Err(problem)
-        });
-        if has(&watch, &|_| true) { Ok(()) } else { result.map_err(failed) }
+        if let Ok(result) = time::timeout(timeout.duration(), delivery).await {
+            return result;
+        }
+
+        let name = value.name().unwrap_or_default();
+        let problem = Problem::NoReply(format!("{name} was not delivered within {timeout}"));
+        watch.end(&problem);
+        Err(problem)
     }
 }
 
@@ -172,10 +222,10 @@ pub(super) fn start(cx: &Client<Params>, keys: u64) {
     for index in (cx.index..cx.params.servers().len()).step_by(cx.count) {
         let params = cx.params.clone();
         task::spawn(async move {
-            let log = Log::shared(&params);
+            let shared = SharedState::current(&params);
             select! {
                 () = keep_watching(&params, params.servers()[index], keys) => {}
-                () = log.ends_watches.notified() => {}
+                () = shared.ends_watches.notified() => {}
             }
         });
     }
@@ -184,31 +234,42 @@ pub(super) fn start(cx: &Client<Params>, keys: u64) {
 /// Subscribes at a server, and again whenever the subscription ends.
 async fn keep_watching<'a>(params: &'a Rc<Params>, server: &'a Node, keys: u64) {
     let mut client = Invoker::new(params);
-    // Some bugs need a subscription that lives through a fault, and others one that begins at a bad moment.
-    let resubscribes = rand::chance(0.3);
-    let mut resumed = None;
+    let resubscribes = rand::chance(RESUBSCRIBE_CHANCE);
+    let mut target = draw_target(&client.shared, keys);
     loop {
-        let (key, from) = resumed.take().unwrap_or_else(|| {
-            let key = client.log.keys.borrow_mut().draw(keys);
-            let from = client.beginning(&key, if rand::chance(0.5) { rand::below(HISTORY) } else { 0 });
-            (key, from)
-        });
         client.driver.session.choose(server);
-        match client.subscribe(&key, from).await {
-            Ok(mut watch) => {
-                // After the heal, every subscription stays open, so that the final workload can wait for it.
-                let is_brief = resubscribes && quiet_time_left().is_none();
-                let lifetime = is_brief.then(|| rand::duration(Duration::ZERO, params.connect().timeout.duration()));
-                if follow(&client, &mut watch, lifetime).await.is_some_and(|problem| is_interruption(&problem)) {
-                    let next = client.scale().and_then(|scale| Some((scale, watch.next_number(scale)?)));
-                    resumed = next.map(|next| (key, Some(next)));
-                }
-            }
-            Err(problem) if is_interruption(&problem) => resumed = from.map(|from| (key, Some(from))),
-            Err(_) => {}
-        }
+        let resume_point = watch_once(&mut client, &target, resubscribes).await;
         time::sleep(PAUSE).await;
+        if resume_point.is_some() {
+            target.from = resume_point;
+        } else {
+            target = draw_target(&client.shared, keys);
+        }
     }
+}
+
+fn draw_target(shared: &SharedState, keys: u64) -> Target {
+    let key = shared.keys.borrow_mut().draw(keys);
+    let back = if rand::chance(PAST_CHANCE) { rand::below(HISTORY) } else { 0 };
+    let from = start_point(&key, back);
+    Target { key, from }
+}
+
+/// Opens one subscription, and follows it to its end. If it was interrupted, returns the number at which to resume.
+async fn watch_once(client: &mut Invoker<'_>, target: &Target, resubscribes: bool) -> Option<(Scale, u64)> {
+    let mut watch = match client.subscribe(&target.key, target.from).await {
+        Ok(watch) => watch,
+        Err(problem) if is_interruption(&problem) => return target.from,
+        Err(_) => return None,
+    };
+
+    // After the heal, every subscription stays open, so that the final workload can wait for it.
+    let mut lifetime = None;
+    if resubscribes && quiet_time_left().is_none() {
+        lifetime = Some(rand::duration(Duration::ZERO, client.params.connect().timeout.duration()));
+    }
+    let problem = follow(client, &mut watch, lifetime).await?;
+    if is_interruption(&problem) { watch.resume_point() } else { None }
 }
 
 /// Whether a real client would continue where a subscription has left off. It cannot if the server has refused.
@@ -232,26 +293,28 @@ async fn follow(client: &Invoker<'_>, watch: &mut Watch, lifetime: Option<Durati
 }
 
 /// Waits until the open subscriptions have delivered all changes before a moment.
-pub(super) async fn await_delivery(log: &Log, due: Moment) {
-    let is_lagging = || {
-        record_due(log, Some(due));
-        let findings = record::with(|recording| watches::check(recording));
-        // Another failure may end the run during the wait, and nothing is overdue then.
-        record_due(log, None);
-        findings.violations.iter().any(|violation| violation.about == "stalled")
-    };
+pub(super) async fn await_delivery(shared: &SharedState, due: Moment) {
     let backoff = Backoff::begin();
-    while is_lagging() {
+    while is_lagging(shared, due) {
         backoff.wait().await;
     }
 }
 
+/// Whether the check of the watches would report a stalled subscription if the changes before a moment were due now.
+fn is_lagging(shared: &SharedState, due: Moment) -> bool {
+    record_due(shared, Some(due));
+    let conclusion = record::with(|recording| watches::check(recording));
+    // Another failure may end the run during the wait, and nothing is overdue then.
+    record_due(shared, None);
+    conclusion.violations.iter().any(|violation| violation.about == "stalled")
+}
+
 /// Records that the open subscriptions must have delivered all changes before a moment.
-pub(super) fn record_due(log: &Log, due: Option<Moment>) {
-    for OpenWatch { index, server, requested_ns, alive } in &*log.watches.borrow() {
+pub(super) fn record_due(shared: &SharedState, due: Option<Moment>) {
+    for OpenWatch { index, server, requested_ns, alive } in &*shared.watches.borrow() {
         // A server that has lost power has not closed its connections, and a client program may never find out.
         let is_served = server::booted_ns(*server) <= *requested_ns && !server::is_lost(*server);
-        let due = due.filter(|_| alive.strong_count() > 0 && is_served);
+        let due = if alive.strong_count() > 0 && is_served { due } else { None };
         record::with(|recording| recording.subscriptions[*index].due = due);
     }
 }

@@ -69,10 +69,7 @@ impl Connect {
     /// The nodes that `server` names. The list is not empty.
     pub(crate) fn servers<'a>(&self, nodes: &'a [Node]) -> Result<Vec<&'a Node>, Diagnostic> {
         match &self.server {
-            None => template::named(nodes, "server").or_else(|error| {
-                let all: Vec<_> = nodes.iter().filter(|node| node.role != CLIENT).collect();
-                if all.is_empty() { Err(error) } else { Ok(all) }
-            }),
+            None => default_servers(nodes),
             Some(Names::One(name)) => template::named(nodes, name),
             Some(Names::Many(names)) if names.is_empty() => Err(Diagnostic::error("expected a server, found none")),
             Some(Names::Many(names)) => {
@@ -88,22 +85,25 @@ impl Connect {
     /// Checks this table, which is at the key `table`. Returns the placeholders that a connection provides to its
     /// requests: `{host}`, `{port}` and the groups of the handshake.
     pub(crate) fn validate(&self, table: &str, scope: Scope<'_>) -> Result<Values, Diagnostic> {
-        let at = |key: &'static str| move |error: Diagnostic| error.key(format!("{table}.{key}"));
-        let server = self.servers(scope.nodes).map_err(at("server"))?[0];
-        let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
+        let servers = self.servers(scope.nodes).map_err(|error| error.key(format!("{table}.server")))?;
+
+        // Every server provides the same placeholders, so the first one stands for all.
+        let address = Address { node: servers[0], port: self.port };
+        let scope = Scope { values: &address.values(), ..scope };
         for (key, pattern) in [("fail", &self.fail), ("unknown", &self.unknown)] {
             if let Some(pattern) = pattern {
-                pattern.compile(scope).map_err(at(key))?;
+                pattern.compile(scope).map_err(|error| error.key(format!("{table}.{key}")))?;
             }
         }
         if let Some(redirect) = &self.redirect {
-            let regex = redirect.compile(scope).map_err(at("redirect"))?;
+            let regex = redirect.compile(scope).map_err(|error| error.key(format!("{table}.redirect")))?;
             if !regex.capture_names().any(|name| name == Some("host")) {
                 let help = "capture the other server with `(?<host>..)`, and optionally its port with `(?<port>..)`";
                 let error = Diagnostic::error("expected a group `host`, found none").help(help);
                 return Err(error.key(format!("{table}.redirect")));
             }
         }
+
         self.handshake.validate(&format!("{table}.handshake"), Place::Handshake, self, scope)
     }
 
@@ -119,18 +119,28 @@ impl Connect {
 
     /// Checks that the request can be sent with these settings. The key of an error is relative to the request.
     pub(crate) fn check_transport(&self, request: &Request) -> Result<(), Diagnostic> {
+        // An HTTP request with a whole URL, such as `GET http://web:80/`, brings its own port.
         let target = request.http.as_ref().and_then(|http| http.as_str().split(' ').nth(1));
         let has_url = target.is_some_and(|target| target.starts_with("http://"));
-        let key = if self.port.is_none() && request.send.is_some() {
-            "send"
-        } else if self.port.is_none() && request.http.is_some() && !has_url {
-            "http"
-        } else {
-            return Ok(());
-        };
-        let help = "set `connect.port` in the role `client`";
-        Err(Diagnostic::error(format!("`{key}` needs a connection, found none")).key(key).help(help))
+        let key_that_needs_port =
+            first_set([("send", request.send.is_some()), ("http", request.http.is_some() && !has_url)]);
+
+        if self.port.is_none()
+            && let Some(key) = key_that_needs_port
+        {
+            let help = "set `connect.port` in the role `client`";
+            return Err(Diagnostic::error(format!("`{key}` needs a connection, found none")).key(key).help(help));
+        }
+        Ok(())
     }
+}
+
+/// The nodes of the role `server` or, if there is no such role, all nodes that are not clients.
+fn default_servers(nodes: &[Node]) -> Result<Vec<&Node>, Diagnostic> {
+    template::named(nodes, "server").or_else(|error| {
+        let servers: Vec<_> = nodes.iter().filter(|node| node.role != CLIENT).collect();
+        if servers.is_empty() { Err(error) } else { Ok(servers) }
+    })
 }
 
 /// A server, and its port if the client has one.

@@ -22,7 +22,7 @@ impl Params {
     pub(crate) fn start_order(&self) -> Result<Vec<&str>, Diagnostic> {
         let mut order = Vec::new();
         for role in self.server_roles() {
-            self.visit(role, &[], &mut order)?;
+            self.add_to_order(role, &[], &mut order)?;
         }
         Ok(order)
     }
@@ -32,33 +32,35 @@ impl Params {
     }
 
     /// Adds a role to the order after its dependencies. `waiting` is the chain of roles that has led to it.
-    fn visit<'a>(&'a self, role: &'a str, waiting: &[&str], order: &mut Vec<&'a str>) -> Result<(), Diagnostic> {
+    fn add_to_order<'a>(&'a self, role: &'a str, waiting: &[&str], order: &mut Vec<&'a str>) -> Result<(), Diagnostic> {
         if order.contains(&role) {
             return Ok(());
         }
+
         let waiting = [waiting, &[role]].concat();
-        for (other, condition) in &self.roles[role].depends_on {
-            let error = if !self.server_roles().any(|known| known == other) {
-                Diagnostic::error(format!("expected the role of a server, found `{other}`")).help(suggest(
-                    other,
-                    "roles",
-                    self.server_roles(),
-                ))
-            } else if let Some(first) = waiting.iter().position(|known| known == other) {
-                Diagnostic::error(format!(
-                    "the dependencies form a cycle: {} -> {other}",
-                    waiting[first..].join(" -> ")
-                ))
-                .help("remove one of them")
-            } else if matches!(condition, Condition::Ready) && self.roles[other].ready.is_none() {
-                Diagnostic::error(format!("the role `{other}` has no key `ready`")).help("add it, or write \"started\"")
-            } else {
-                self.visit(other, &waiting, order)?;
-                continue;
-            };
-            return Err(error.key(format!("roles.{role}.depends_on.{other}")));
+        for (dependency, &condition) in &self.roles[role].depends_on {
+            self.check_dependency(dependency, condition, &waiting)
+                .map_err(|error| error.key(format!("roles.{role}.depends_on.{dependency}")))?;
+            self.add_to_order(dependency, &waiting, order)?;
         }
         order.push(role);
+        Ok(())
+    }
+
+    /// Checks that the last role in the chain `waiting` can wait for the role `dependency`.
+    fn check_dependency(&self, dependency: &str, condition: Condition, waiting: &[&str]) -> Result<(), Diagnostic> {
+        if !self.server_roles().any(|role| role == dependency) {
+            let title = format!("expected the role of a server, found `{dependency}`");
+            return Err(Diagnostic::error(title).help(suggest(dependency, "roles", self.server_roles())));
+        }
+        if let Some(first) = waiting.iter().position(|role| *role == dependency) {
+            let title = format!("the dependencies form a cycle: {} -> {dependency}", waiting[first..].join(" -> "));
+            return Err(Diagnostic::error(title).help("remove one of them"));
+        }
+        if matches!(condition, Condition::Ready) && self.roles[dependency].ready.is_none() {
+            let title = format!("the role `{dependency}` has no key `ready`");
+            return Err(Diagnostic::error(title).help("add it, or write \"started\""));
+        }
         Ok(())
     }
 }

@@ -1,4 +1,12 @@
 //! The table `[system.events]`: patterns that turn the lines that programs print into events with fields.
+//!
+//! For example, this table turns the line `elected in term 7` into the event `program.leader` with the field `term =
+//! 7`:
+//!
+//! ```toml
+//! [system.events.leader]
+//! line = 'elected in term (?<term>\d+)'
+//! ```
 
 use std::collections::BTreeMap;
 
@@ -71,10 +79,12 @@ pub(crate) enum Meaning {
 }
 
 impl Event {
+    /// The names of the groups in `line`.
     fn groups(&self) -> impl Iterator<Item = &str> {
         self.line.iter().flat_map(|pattern| pattern.0.capture_names().flatten())
     }
 
+    /// The names of all fields of the event, whether they come from `line` or from `fields`.
     pub(crate) fn field_names(&self) -> Vec<String> {
         self.groups().map(str::to_owned).chain(self.fields.keys().cloned()).collect()
     }
@@ -96,42 +106,54 @@ impl Event {
     }
 
     /// Returns the fields of the event, or `None` if the line does not match.
-    fn read(&self, line: &str) -> Option<Table> {
+    fn match_line(&self, line: &str) -> Option<Table> {
         let mut fields = Table::new();
-        if let Some(pattern) = &self.line {
-            let captures = search::captures(&pattern.0, line)?;
+        if let Some(Pattern(regex)) = &self.line {
+            let captures = search::captures(regex, line)?;
             for name in self.groups() {
-                let Some(group) = captures.name(name) else { continue };
-                let value = match group.as_str().parse() {
-                    Ok(number) => Value::Integer(number),
-                    Err(_) => group.as_str().into(),
-                };
-                fields.insert(name.to_owned(), value);
+                if let Some(group) = captures.name(name) {
+                    fields.insert(name.to_owned(), integer_or_string(group.as_str()));
+                }
             }
         }
 
         if let Some(wanted) = &self.json {
-            let object = serde_json::from_str(line).ok().filter(Json::is_object)?;
-            if wanted.iter().any(|(key, value)| !has(&object, key, value)) {
+            let object: Json = serde_json::from_str(line).ok()?;
+            let is_match = object.is_object() && wanted.iter().all(|(key, value)| has_value(&object, key, value));
+            if !is_match {
                 return None;
             }
             for (name, key) in &self.fields {
-                let Some(value) = look_up(&object, key).filter(|value| !value.is_null()) else { continue };
-                // TOML has no integers above 2^63, which hashes and ids often are. They become strings.
-                let value = Value::try_from(value).unwrap_or_else(|_| value.to_string().into());
-                fields.insert(name.clone(), value);
+                if let Some(value) = look_up(&object, key)
+                    && !value.is_null()
+                {
+                    fields.insert(name.clone(), json_to_toml(value));
+                }
             }
         }
         Some(fields)
     }
 }
 
+fn integer_or_string(text: &str) -> Value {
+    match text.parse() {
+        Ok(number) => Value::Integer(number),
+        Err(_) => text.into(),
+    }
+}
+
+/// Converts the value of a field. TOML has no integers above 2^63, which hashes and ids often are, so such numbers
+/// become strings.
+fn json_to_toml(value: &Json) -> Value {
+    Value::try_from(value).unwrap_or_else(|_| value.to_string().into())
+}
+
 /// Whether a JSON object has a value at a key. TOML turns an unquoted dotted key into nested tables, so a table stands
 /// for the keys within it, and the object may have further ones.
-fn has(object: &Json, key: &str, wanted: &Json) -> bool {
+fn has_value(object: &Json, key: &str, wanted: &Json) -> bool {
     match wanted {
         Json::Object(table) if !table.is_empty() => {
-            table.iter().all(|(inner, value)| has(object, &format!("{key}.{inner}"), value))
+            table.iter().all(|(inner, value)| has_value(object, &format!("{key}.{inner}"), value))
         }
         _ => look_up(object, key) == Some(wanted),
     }
@@ -145,7 +167,7 @@ fn look_up<'a>(object: &'a Json, key: &str) -> Option<&'a Json> {
 /// Reports each event that a line printed by the running node matches.
 pub(crate) fn observe(events: &BTreeMap<String, Event>, line: &str) {
     for (key, event) in events {
-        if let Some(fields) = event.read(line) {
+        if let Some(fields) = event.match_line(line) {
             seedbed::event::observe_named(&event_name(key), fields);
         }
     }

@@ -25,7 +25,7 @@ pub(crate) enum Entry {
     },
     Included {
         /// The path of a text file, relative to the scenario. Its text is supplied as it is, without placeholders.
-        // Loading the scenario has added the text to the path.
+        // When the scenario is loaded, the path is replaced by a pair of the path and the text of the file.
         #[schemars(with = "String")]
         include: (String, String),
         /// Whether it is created on a server's disk, where programs can change it and faults affect it.
@@ -48,13 +48,17 @@ pub(crate) enum Entry {
 /// What an [`Entry`] holds on one node.
 #[derive(Clone, Debug)]
 pub(crate) enum Contents {
-    File { bytes: Vec<u8>, mode: Option<u32> },
+    File {
+        bytes: Vec<u8>,
+        mode: Option<u32>,
+    },
+    /// The file or directory at this path on the host.
     Host(String),
     Directory,
 }
 
 impl Entry {
-    /// Whether it is created on the node's disk. Otherwise it lies over the disk, and faults do not affect it.
+    /// Whether the entry is created on the node's disk. Otherwise it is mounted read-only, and faults do not affect it.
     pub(crate) fn is_writable(&self) -> bool {
         match *self {
             Entry::ReadOnlyText(_) => false,
@@ -70,10 +74,12 @@ impl Entry {
         }
     }
 
+    /// The contents on the node of `scope`, with the placeholders filled in.
     pub(crate) fn contents(&self, scope: Scope<'_>) -> Result<Contents, Diagnostic> {
         Ok(match self {
             Entry::ReadOnlyText(text) | Entry::Text { text, .. } => {
-                Contents::File { bytes: text.try_fill(scope, str::to_owned)?.into_bytes(), mode: self.mode() }
+                let text = text.try_fill(scope, str::to_owned)?;
+                Contents::File { bytes: text.into_bytes(), mode: self.mode() }
             }
             Entry::Included { include: (_, text), .. } => {
                 Contents::File { bytes: text.clone().into_bytes(), mode: self.mode() }
@@ -92,7 +98,9 @@ impl Entry {
             let help = "to take the whole file system from a directory of the host, use `image`";
             return Err(Diagnostic::error("expected a path below `/` for a read-only entry, found `/`").help(help));
         }
-        if let Some(mode @ 0o1000..) = self.mode() {
+        if let Some(mode) = self.mode()
+            && mode > 0o777
+        {
             let error = Diagnostic::error(format!("expected a `mode` up to 0o777, found {mode:#o}"));
             return Err(error.help("write it as an octal number, such as 0o600"));
         }

@@ -1,7 +1,6 @@
 //! The table `history` of the role `client`: the model and the level against which its operations are checked.
 
 use check::jepsen::{self, Model, Options};
-
 use schemars::JsonSchema;
 use seedbed::scenario::{Diagnostic, suggest};
 use serde::{Deserialize, Serialize};
@@ -36,6 +35,7 @@ impl Default for CheckSettings {
 }
 
 impl CheckSettings {
+    /// The model, or `None` if its name is `"none"` or unknown.
     pub(crate) fn model(&self) -> Option<Model> {
         Model::named(&self.model)
     }
@@ -51,16 +51,18 @@ impl CheckSettings {
         self.initial.is_some().then_some("history.initial")
     }
 
-    /// Whether a write may take time to become visible, as it also may at the levels for brokers.
+    /// Whether a write may take time to become visible. This includes `ordered` and `strict`, the levels for message
+    /// brokers.
     pub(crate) fn is_eventual(&self) -> bool {
         matches!(self.level.as_deref(), Some("eventual" | "ordered" | "strict"))
     }
 
+    /// Converts these settings to the options of the checkers.
     pub(crate) fn options(&self) -> Options {
+        // The checkers have their own type of value, whose parser accepts JSON.
         let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
-        let model = Model::named(&self.model);
         Options {
-            model,
+            model: self.model(),
             level: self.level.clone(),
             initial,
             allow_negative_balances: self.allow_negative_balances,
@@ -81,6 +83,7 @@ impl CheckSettings {
             let help = suggest(&self.model, "models", Model::ALL.iter().map(|model| model.names()[0]).chain([NONE]));
             return Err(Diagnostic::error(format!("unknown model `{}`", self.model)).help(help));
         }
+
         // The checker knows which options a model has, so it is given an empty history to check.
         match jepsen::History::default().check(&options) {
             Ok(_) => Ok(()),
@@ -90,7 +93,7 @@ impl CheckSettings {
     }
 }
 
-/// The kinds of check that a history can get. Each has a signature of its own.
+/// The kinds of checker for a history. Each reports its failures under a different signature.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Checker {
     Linearizability,
@@ -102,7 +105,7 @@ pub(crate) enum Checker {
 
 impl Checker {
     /// The checker that the model and the level select, or `None` if the history is not checked.
-    pub(crate) fn of(options: &Options) -> Option<Checker> {
+    pub(crate) fn for_options(options: &Options) -> Option<Checker> {
         Some(match options.model? {
             Model::ListAppend | Model::RwRegister => Checker::Isolation,
             Model::Bank | Model::Kafka => Checker::Other,

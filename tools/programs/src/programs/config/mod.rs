@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `params`, `role` | the table `[system]`, and the table of one role |
+//! | `source`, `program` | where the executable of a role comes from; the program that a node runs |
 //! | `request`, `connect` | a step or a request with the patterns for its reply; how the client reaches the servers |
 //! | `operations`, `history` | the requests for each operation of a model; how the history is checked |
 //! | `files` | the initial files of a node |
@@ -19,19 +20,24 @@ pub(crate) mod folds;
 pub(crate) mod history;
 pub(crate) mod operations;
 pub(crate) mod params;
+mod program;
 pub(crate) mod request;
 pub(crate) mod role;
+pub(crate) mod source;
 pub(crate) mod suite;
 mod validation;
 
 use seedbed::scenario::Diagnostic;
+
+/// The name of a key that would be ignored, and the explanation for the user. See [`no_effect`].
+type UnusedKey = (&'static str, &'static str);
 
 /// The error for a key that would be ignored. The caller adds the position of the key.
 fn no_effect(key: &str, why: &str) -> Diagnostic {
     Diagnostic::error(format!("`{key}` has no effect here")).help(why)
 }
 
-/// Returns the first key that is set, given each key with whether it is.
+/// Returns the first of the keys that the scenario sets. Each key is paired with whether it is set.
 fn first_set<const N: usize>(keys: [(&'static str, bool); N]) -> Option<&'static str> {
     keys.into_iter().find(|(_, is_set)| *is_set).map(|(key, _)| key)
 }

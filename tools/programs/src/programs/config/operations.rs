@@ -1,4 +1,13 @@
-//! The table `operations`: the requests for each operation of a model, or the operations of a client program.
+//! The key `operations` of the role `client`, which has one of two forms:
+//!
+//! ```toml
+//! # A table of requests, which the built-in client sends.
+//! operations = { get = "store get {key}", put = "store put {key} {value}" }
+//! # A list of *calls*, which a client program performs.
+//! operations = ["get", "put"]
+//! ```
+//!
+//! The model of the history determines which operations are allowed, and which are required.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,6 +25,7 @@ use super::connect::Connect;
 use super::request::{Place, Requests, SAMPLE_VALUE};
 use crate::programs::base::template::{Scope, Values};
 
+/// The full key of the operations in `[system]`, for errors.
 const TABLE: &str = "roles.client.operations";
 
 /// The custom operation with which the workload `restart` changes the data.
@@ -47,12 +57,13 @@ pub(crate) struct ModelOperations {
     pub model: Model,
     /// The operation that returns the state, or `release` for a lock.
     pub read: Kind,
-    /// A scenario needs at least one of these.
+    /// The operations that change the state. A scenario needs at least one of them.
     pub writes: &'static [Kind],
     /// The operations that a scenario may leave out.
     others: &'static [Kind],
 }
 
+/// The models that the built-in client supports.
 const MODELS: [ModelOperations; 7] = {
     use Kind::*;
     [
@@ -79,7 +90,7 @@ impl Kind {
         format!("{TABLE}.{self}")
     }
 
-    /// What the recording calls it, if it is an operation on one key.
+    /// The name of this operation in the recording, or `None` if it is not an operation on a single key.
     pub(crate) fn function(self) -> Option<Function> {
         Some(match self {
             Kind::Read | Kind::Get => Function::Read,
@@ -115,15 +126,17 @@ impl Kind {
 }
 
 impl ModelOperations {
-    pub(crate) fn of(model: Option<Model>) -> Option<&'static ModelOperations> {
+    /// The operations of a model, or `None` if the built-in client does not support it.
+    pub(crate) fn for_model(model: Option<Model>) -> Option<&'static ModelOperations> {
         MODELS.iter().find(|known| Some(known.model) == model)
     }
 
-    /// The operation that has a function. Whatever the model lacks counts as its read.
+    /// The operation that is recorded as `function`. If the model has no such operation, the result is its read.
     pub(crate) fn kind_of(&self, function: Function) -> Kind {
         self.kinds().find(|kind| kind.function() == Some(function)).unwrap_or(self.read)
     }
 
+    /// All operations of the model, without duplicates, beginning with its read.
     fn kinds(&self) -> impl Iterator<Item = Kind> {
         let rest = self.writes.iter().chain(self.others).copied().filter(|kind| *kind != self.read);
         [self.read].into_iter().chain(rest)
@@ -143,8 +156,9 @@ impl ModelOperations {
 /// The operations of the built-in client.
 #[derive(Clone, Default)]
 pub(crate) struct Operations {
-    /// The requests that it sends for each. The operations of a client program have none.
+    /// The requests for each operation. They are empty if the operations are calls.
     requests: BTreeMap<Kind, Requests>,
+    /// Whether the scenario has a list of calls instead of a table of requests.
     are_calls: bool,
 }
 
@@ -153,15 +167,18 @@ impl Operations {
         self.requests.is_empty()
     }
 
-    /// The operations of a client program that a model has.
+    /// Returns a copy without the calls that the model lacks. A table of requests is copied whole.
     pub(crate) fn restricted_to(&self, model: Option<Model>) -> Operations {
-        let is_kept = |kind: Kind| ModelOperations::of(model).is_none_or(|of_model| of_model.has(kind));
         let mut restricted = self.clone();
-        restricted.requests.retain(|kind, _| !self.are_calls || is_kept(*kind));
+        if self.are_calls
+            && let Some(allowed) = ModelOperations::for_model(model)
+        {
+            restricted.requests.retain(|kind, _| allowed.has(*kind));
+        }
         restricted
     }
 
-    /// Whether a client program performs them.
+    /// Whether a client program performs the operations.
     pub(crate) fn are_calls(&self) -> bool {
         self.are_calls
     }
@@ -196,21 +213,22 @@ impl Operations {
 
     /// Checks the table against a model. The scope has the placeholders of a connection.
     pub(crate) fn validate(&self, model: Option<Model>, connect: &Connect, scope: Scope<'_>) -> Result<(), Diagnostic> {
-        let of_model = self.of_model(model)?;
+        let allowed = self.check_against_model(model)?;
         if self.are_calls {
             return Ok(());
         }
 
-        // `acquire` passes its groups on to `release`, which follows it in the table, and `dequeue` to `ack`.
+        // `release` can use the groups in the reply to `acquire`, and `ack` those in the reply to `dequeue`. In the
+        // order of `Kind`, each comes after the operation from which it inherits.
         let mut inherited = scope.values.clone();
-        for &kind in self.requests.keys() {
+        for (&kind, requests) in &self.requests {
             let mut values = inherited.clone();
-            for word in kind.arguments().iter().chain(&["id"]) {
-                values.insert((*word).to_owned(), SAMPLE_VALUE.to_owned());
+            for argument in kind.arguments().iter().chain(&["id"]) {
+                values.insert((*argument).to_owned(), SAMPLE_VALUE.to_owned());
             }
             let scope = Scope { values: &values, ..scope };
-            let after = self.requests[&kind].validate(&kind.key(), kind.place(), connect, scope)?;
-            self.check_effect(kind, of_model.model, &after).map_err(|error| error.key(kind.key()))?;
+            let after = requests.validate(&kind.key(), kind.place(), connect, scope)?;
+            self.check_effect(kind, allowed.model, &after).map_err(|error| error.key(kind.key()))?;
             if matches!(kind, Kind::Acquire | Kind::Dequeue) {
                 inherited = after;
             }
@@ -220,53 +238,60 @@ impl Operations {
 
     /// Returns the operations of the model, after checking that the table has the required ones, and none that the
     /// model lacks.
-    fn of_model(&self, model: Option<Model>) -> Result<&'static ModelOperations, Diagnostic> {
-        let help = MODELS.iter().map(ModelOperations::describe).collect::<Vec<_>>().join("\n");
-        let help = format!("`history.model` determines the operations, and defaults to \"kv\":\n{help}");
-        let Some(of_model) = ModelOperations::of(model) else {
+    fn check_against_model(&self, model: Option<Model>) -> Result<&'static ModelOperations, Diagnostic> {
+        let models = MODELS.iter().map(ModelOperations::describe).collect::<Vec<_>>().join("\n");
+        let help = format!("`history.model` determines the operations, and defaults to \"kv\":\n{models}");
+        let Some(allowed) = ModelOperations::for_model(model) else {
             let error = Diagnostic::error("the built-in client does not support this model");
             return Err(error.key("roles.client.history.model").help(help));
         };
-        let name = of_model.model.names()[0];
-        if !self.are_calls && (self.has(Kind::Watch) || of_model.model == Model::ListAppend) {
+
+        if !self.are_calls && (self.has(Kind::Watch) || allowed.model == Model::ListAppend) {
             let help = "see \"Client programs\" in the Seedbed book";
             let error = Diagnostic::error("watches and transactions need a client program, found templates");
             return Err(error.key(TABLE).help(help));
         }
-        if let Some(kind) = self.requests.keys().find(|kind| !of_model.has(**kind)) {
+        if let Some(kind) = self.requests.keys().find(|kind| !allowed.has(**kind)) {
+            let name = allowed.model.names()[0];
             let title = format!("the model {name} has no operation `{kind}`");
             return Err(Diagnostic::error(title).key(self.key(*kind)).help(help));
         }
 
-        let missing = if !self.has(of_model.read) {
-            of_model.read
-        } else if !of_model.writes.iter().any(|kind| self.has(*kind)) {
-            of_model.writes[0]
-        } else {
-            return Ok(of_model);
+        let missing = |kind: Kind| {
+            let title = format!("expected the operation `{kind}`, found none");
+            Diagnostic::error(title).key(TABLE).help(allowed.describe())
         };
-        let title = format!("expected the operation `{missing}`, found none");
-        Err(Diagnostic::error(title).key(TABLE).help(of_model.describe()))
+        if !self.has(allowed.read) {
+            return Err(missing(allowed.read));
+        }
+        if !allowed.writes.iter().any(|kind| self.has(*kind)) {
+            return Err(missing(allowed.writes[0]));
+        }
+        Ok(allowed)
+    }
+
+    /// Whether the requests of an operation must use the placeholder of one of its arguments.
+    fn needs_argument(&self, kind: Kind, model: Model, argument: &str) -> bool {
+        match (kind, argument) {
+            // The connection, or a group in the reply to the dequeue, may identify the message.
+            (Kind::Ack, _) => false,
+            // A group in the reply to the acquire may identify the lock.
+            (Kind::Release, "key") => false,
+            (_, "key") => self.has_keys(),
+            // A counter may always be raised by one, and a lock need not know its owner.
+            _ => !matches!(model, Model::Counter | Model::Lock),
+        }
     }
 
     /// Rejects an operation whose requests cannot do what the history will record for it. `after` has the placeholders
     /// after its last request, which include the groups of its replies.
     fn check_effect(&self, kind: Kind, model: Model, after: &Values) -> Result<(), Diagnostic> {
         let requests = &self.requests[&kind];
-        for &word in kind.arguments() {
-            let is_needed = match word {
-                // The connection, or a group of the dequeue, may identify the message.
-                _ if kind == Kind::Ack => false,
-                // A release may name its lock by a group of the acquire.
-                "key" => self.has_keys() && kind != Kind::Release,
-                // A counter may be raised by one, and a lock need not know its owner.
-                _ => !matches!(model, Model::Counter | Model::Lock),
-            };
-            if is_needed && !requests.uses(word) {
+        for &argument in kind.arguments() {
+            if self.needs_argument(kind, model, argument) && !requests.uses(argument) {
+                let title = format!("expected `{{{argument}}}` in this operation, found none");
                 let help = "without it, the request would not match the operation that is recorded in the history";
-                return Err(
-                    Diagnostic::error(format!("expected `{{{word}}}` in this operation, found none")).help(help)
-                );
+                return Err(Diagnostic::error(title).help(help));
             }
         }
 

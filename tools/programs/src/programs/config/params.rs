@@ -1,4 +1,6 @@
-//! The keys of `[system]` as one run has drawn them, and what follows from them: the nodes, and their programs.
+//! The table `[system]` with the values that one run has drawn, and the nodes that follow from it.
+//!
+//! The nodes of a run share one [`Params`], so it also records the progress of the setup.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -7,23 +9,23 @@ use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{Release, note_release, refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
-use seedbed_linux::program::Program;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
 use super::events::{self, Event, Pattern};
-use super::files::Contents;
 use super::folds::{Invariant, Selector};
 use super::history::CheckSettings;
 use super::operations::Operations;
 use super::request::Requests;
-use super::role::{Role, first_installed, installed};
-use crate::image::Image;
+use super::role::Role;
 use crate::programs::base::search;
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Values};
 
 /// The version that a role's own keys describe.
 pub(crate) const BASE: &str = "base";
+
+/// The number of keys with which the built-in client begins, unless the role sets `keys`.
+const DEFAULT_KEYS: u64 = 3;
 
 /// The settings of the system `programs`, which runs unmodified executables.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -52,11 +54,11 @@ pub(crate) struct Params {
     /// Steps that run once, in order, after all servers are ready.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub(crate) setup: Requests,
-    /// Whether the setup ends with a trial of the client's `operations`. Without it, the faults meet servers that have
-    /// served no operation yet, and the trial takes place only if the run does not pass.
+    /// Whether the setup ends with a smoke test of the client's `operations`. Without it, the faults meet servers that have
+    /// served no operation yet, and the smoke test takes place only if the run does not pass.
     #[serde(default = "yes")]
     #[schemars(extend("chance" = 0.25))]
-    pub(crate) trial: bool,
+    pub(crate) smoke_test: bool,
     /// Named lists of steps, which the fault `action` can run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) actions: BTreeMap<String, Requests>,
@@ -74,22 +76,25 @@ pub(crate) struct Params {
     /// Properties that the events must satisfy. A violation of `one-leader` has the signature `invariant:one-leader`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) invariants: BTreeMap<String, Invariant>,
-    /// What the servers printed during the setup. The first incarnations of a run share its parameters.
+    /// The progress of each server during the setup. The first incarnations of all nodes share this map.
     #[serde(skip)]
     pub(crate) starts: RefCell<BTreeMap<NodeId, Start>>,
     /// Whether the workload `ready` has begun.
     #[serde(skip)]
     pub(crate) has_set_up: Cell<bool>,
-    /// Whether the trial has begun.
+    /// Whether the smoke test has begun. The smoke test tests the operations without faults, to find mistakes in the scenario.
     #[serde(skip)]
     pub(crate) has_tried: Cell<bool>,
-    /// Whether the trial has found that the servers close a connection after one operation.
+    /// Whether the smoke test has found that the servers close a connection after one operation.
     #[serde(skip)]
     pub(crate) has_single_use_connections: Cell<bool>,
+    /// The cached result of [`Params::nodes`].
     #[serde(skip)]
     nodes: OnceCell<Vec<Node>>,
+    /// The cached result of [`Params::operations`].
     #[serde(skip)]
     operations: OnceCell<Operations>,
+    /// The result of [`Params::connect`] if the role `client` has no table `connect`.
     #[serde(skip)]
     default_connect: Connect,
 }
@@ -143,6 +148,7 @@ impl Params {
         template::named(self.nodes(), name).expect("the name has been validated")
     }
 
+    /// The scope in which templates are filled in on the node `this`. `values` are additional placeholders.
     pub(crate) fn scope<'a>(&'a self, this: &'a Node, values: &'a Values) -> Scope<'a> {
         Scope { nodes: self.nodes(), this, values, settings: &self.settings }
     }
@@ -168,6 +174,7 @@ impl Params {
         self.connect().servers(self.nodes()).expect("the name has been validated")
     }
 
+    /// Picks one of the [servers](Params::servers) at random.
     pub(crate) fn draw_server(&self) -> &Node {
         let servers = self.servers();
         servers[rand::below(servers.len() as u64) as usize]
@@ -176,7 +183,7 @@ impl Params {
     /// The number of objects with which the built-in client begins.
     pub(crate) fn keys(&self) -> u64 {
         let client = &self.roles[CLIENT];
-        client.keys.unwrap_or(if client.operations.has_keys() { 3 } else { 1 })
+        client.keys.unwrap_or(if client.operations.has_keys() { DEFAULT_KEYS } else { 1 })
     }
 
     /// The table `history` of the clients, with the placeholders in its level filled in.
@@ -215,11 +222,14 @@ impl Params {
     /// Adds the last output of the first server of each role to the help of an error. A server often knows better than
     /// its client why a request has failed.
     pub(crate) fn with_last_output(&self, error: Diagnostic) -> Diagnostic {
-        let has_printed = |node: &&Node| {
-            node.index == 0 && self.starts.borrow().get(&node.id).is_some_and(|start| !start.last_lines.is_empty())
-        };
-        let outputs = self.nodes().iter().filter(has_printed).map(|server| self.last_output(server));
-        let help = error.help.iter().cloned().chain(outputs).reduce(|all, next| format!("{all}\n{next}"));
+        let mut paragraphs = Vec::from_iter(error.help.clone());
+        for server in self.nodes().iter().filter(|node| node.index == 0) {
+            let has_printed = self.starts.borrow().get(&server.id).is_some_and(|start| !start.last_lines.is_empty());
+            if has_printed {
+                paragraphs.push(self.last_output(server));
+            }
+        }
+        let help = (!paragraphs.is_empty()).then(|| paragraphs.join("\n"));
         Diagnostic { help, ..error }
     }
 
@@ -233,83 +243,5 @@ impl Params {
             refuse(Diagnostic::error("the workload `ready`, which sets up the cluster, has not run").help(help));
         }
         !is_skipped
-    }
-
-    /// Gives a program the image, user, names, variables and files of a node's role. Without an image, the software of
-    /// all roles is installed on each node.
-    pub(crate) fn equip(&self, mut program: Program, node: &Node) -> Program {
-        let role = &self.roles[&node.role];
-        let values = Values::new();
-        let scope = self.scope(node, &values);
-
-        if let Some(image) = &role.image {
-            program = program.env("HOSTNAME", role.hostname.as_ref().unwrap_or(&node.name));
-            program = Image::new(image).open().equip(program);
-        }
-        if let Some(user) = &role.user {
-            program = program.user(user);
-        }
-        if let Some(path) = &role.working_dir {
-            program = program.current_dir(path);
-        }
-        if let Some(name) = &role.hostname {
-            program = program.hostname(name);
-        }
-        for name in &role.aliases {
-            program = program.alias(name);
-        }
-        for (name, value) in &role.env {
-            program = program.env(name, value.fill(scope));
-        }
-        for (path, entry) in role.files.iter().filter(|(_, entry)| !role.writes(entry)) {
-            program = match entry.contents(scope).expect("it is validated") {
-                Contents::File { bytes, .. } => program.file(path, bytes),
-                Contents::Host(original) if entry.is_writable() => program.bind(original, path),
-                Contents::Host(original) => program.mount(original, path),
-                Contents::Directory => program.volume(path),
-            };
-        }
-        for other in self.nodes().iter().filter(|other| other.id != node.id) {
-            for (there, volume) in &self.roles[&other.role].shared_volumes {
-                for (at, _) in role.shared_volumes.iter().filter(|(_, own)| *own == volume) {
-                    program = program.volume_copy(at, other.id, there);
-                }
-            }
-        }
-        if let Some(executable) = first_installed(&self.installation) {
-            program = program.install(executable.name());
-        }
-        let own_role_first = [role].into_iter().chain(self.roles.values());
-        for executable in own_role_first.filter(|role| role.image.is_none()).filter_map(Role::executable) {
-            program = program.install(executable.name());
-        }
-        program
-    }
-
-    /// The program of the running node's role.
-    pub(crate) fn program(&self) -> Program {
-        let this = self.this();
-        let role = &self.roles[&this.role];
-        let executable = role.versions.get(&self.version).map(|command| installed(command)).or(role.executable());
-        let values = Values::new();
-        let args = role.args.iter().map(|arg| arg.fill(self.scope(this, &values)));
-        let program = match executable {
-            Some(executable) => Program::new(executable.name()).args(args),
-            None => Image::new(role.image.as_ref().expect("the role has a program")).open().program(args.collect()),
-        };
-
-        // On a terminal, test runners redraw their progress all the time.
-        let has_terminal = role.terminal.unwrap_or(role.tests.is_none());
-        let mut program = self.equip(program.terminal(has_terminal), this);
-        for (cause, text) in &role.exit_causes {
-            program = program.exit_cause(cause, text);
-        }
-        if role.restart_on_exit {
-            program = program.restart_on_exit();
-        }
-        for &port in &role.publish {
-            program = program.publish(port);
-        }
-        program
     }
 }

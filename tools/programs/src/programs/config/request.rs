@@ -1,4 +1,12 @@
 //! The keys of a request, and their validation. Steps, handshakes and operations all consist of requests.
+//!
+//! A request says what to send, and has patterns that classify the reply:
+//!
+//! ```toml
+//! get = { send = "GET {key}\n", ok = 'VALUE (?<value>.*)\n', empty = 'NOT FOUND\n' }
+//! ```
+//!
+//! A *step* is a request that prepares or administers the servers, as opposed to an operation of a workload.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,7 +20,7 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::connect::Connect;
-use super::no_effect;
+use super::{UnusedKey, no_effect};
 use crate::programs::base::template::{self, Scope, Template, Values};
 use crate::programs::wire::http::Message;
 use crate::programs::wire::pattern::ReplyPattern;
@@ -84,6 +92,7 @@ impl Retry {
         matches!(self, Retry::Switch(false))
     }
 
+    /// The pause between two attempts, or `default` if the scenario states none.
     pub(crate) fn pause_or(self, default: Duration) -> Duration {
         match self {
             Retry::Switch(_) => default,
@@ -128,6 +137,7 @@ impl Request {
         self.run.is_none() && self.send.is_none() && self.http.is_none() && self.call.is_none()
     }
 
+    /// All templates that the request sends or runs.
     fn texts(&self) -> impl Iterator<Item = &Template> {
         let command = self.run.iter().flat_map(Command::words);
         command.chain(&self.send).chain(&self.http).chain(&self.body)
@@ -140,25 +150,15 @@ impl Request {
 
     /// Guesses whether the request relies on all values being `bytes` long, as `$8\r\n{value}` and `ok = '\w{8}'` do.
     ///
-    /// If the guess is wrongly `true`, the values merely do not vary in length. If it is wrongly `false`, the trial
+    /// If the guess is wrongly `true`, the values merely do not vary in length. If it is wrongly `false`, the smoke test
     /// reports an error.
     pub(crate) fn may_state_length(&self, bytes: usize) -> bool {
-        // The length of a frame includes what surrounds the value.
-        const MOST_OVERHEAD: usize = 256;
-        fn numbers(text: &str) -> impl Iterator<Item = usize> {
-            text.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok())
-        }
-        let has_value =
-            |text: &Template| text.uses("value") || text.uses("old") || (text.uses("body") && !text.uses("length"));
-        let has_length = |text: &Template| {
-            let is_binary = text.as_str().contains(is_unprintable);
-            is_binary || numbers(text.as_str()).any(|number| (bytes..=bytes + MOST_OVERHEAD).contains(&number))
-        };
         let mut sent_verbatim = self.run.iter().flat_map(Command::words).chain(&self.send);
-        let in_text = sent_verbatim.any(|text| has_value(text) && has_length(text));
+        let in_text = sent_verbatim.any(|text| may_frame_value(text, bytes));
         let in_header = self.http.as_ref().is_some_and(|http| http.as_str().to_lowercase().contains("content-length"));
         // A pattern may count only the digits after the letter of a value, as in `v\d{7}`.
-        let in_pattern = self.ok.iter().flat_map(|ok| numbers(ok.as_str())).any(|n| n == bytes || n == bytes - 1);
+        let is_length = |number: usize| number == bytes || number == bytes - 1;
+        let in_pattern = self.ok.as_ref().is_some_and(|ok| numbers_in(ok.as_str()).any(is_length));
         in_text || in_header || in_pattern
     }
 
@@ -174,86 +174,134 @@ impl Request {
     }
 
     /// The first key that would have no effect, and why.
-    fn unused_key(&self, place: Place) -> Option<(&'static str, &'static str)> {
+    fn unused_key(&self, place: Place) -> Option<UnusedKey> {
+        self.unused_message_key(place).or_else(|| self.unused_step_key(place))
+    }
+
+    /// Checks the keys that say what is sent, and how the reply is classified.
+    fn unused_message_key(&self, place: Place) -> Option<UnusedKey> {
+        if self.call.is_some() && (self.texts().next().is_some() || self.has_patterns()) {
+            return Some((
+                "call",
+                "the client program classifies the reply, so this step needs no text and no pattern",
+            ));
+        }
+        if self.call.is_some() && !matches!(place, Place::Step | Place::OnServer) {
+            return Some(("call", "it applies only to `setup`, `after_start`, `dump` and actions"));
+        }
+        if self.send.is_some() && self.run.is_some() {
+            return Some(("send", "use either `run` or `send`"));
+        }
+        if self.http.is_some() && (self.run.is_some() || self.send.is_some()) {
+            return Some(("http", "use only one of `run`, `send` and `http`"));
+        }
+        if self.send.is_some() && place == Place::Init {
+            return Some(("send", "a step of `init` must use `run`"));
+        }
+        if self.http.is_some() && place == Place::Init {
+            return Some(("http", "a step of `init` must use `run`"));
+        }
+        if self.body.is_some() && self.http.is_none() && !self.uses("body") {
+            return Some(("body", "refer to it as `{body}` in the request"));
+        }
+        if self.empty.is_some() && place != Place::Read {
+            return Some(("empty", "it applies only to operations that read"));
+        }
+        if self.fail.is_some() && self.send.is_some() && self.ok.is_none() {
+            return Some(("fail", "it needs `ok`"));
+        }
+        None
+    }
+
+    /// Checks the keys that say where and how often a step runs.
+    fn unused_step_key(&self, place: Place) -> Option<UnusedKey> {
         let is_step = matches!(place, Place::Init | Place::Step | Place::OnServer | Place::HealthCheck);
-        let has_patterns = self.ok.is_some() || self.fail.is_some();
-        let (key, why) = if self.call.is_some() && (self.texts().next().is_some() || has_patterns) {
-            ("call", "the client program classifies the reply, so this step needs no text and no pattern")
-        } else if self.call.is_some() && !matches!(place, Place::Step | Place::OnServer) {
-            ("call", "it applies only to `setup`, `after_start`, `dump` and actions")
-        } else if self.send.is_some() && self.run.is_some() {
-            ("send", "use either `run` or `send`")
-        } else if self.http.is_some() && (self.run.is_some() || self.send.is_some()) {
-            ("http", "use only one of `run`, `send` and `http`")
-        } else if self.send.is_some() && place == Place::Init {
-            ("send", "a step of `init` must use `run`")
-        } else if self.http.is_some() && place == Place::Init {
-            ("http", "a step of `init` must use `run`")
-        } else if self.body.is_some() && self.http.is_none() && !self.uses("body") {
-            ("body", "refer to it as `{body}` in the request")
-        } else if self.empty.is_some() && place != Place::Read {
-            ("empty", "it applies only to operations that read")
-        } else if self.fail.is_some() && self.send.is_some() && self.ok.is_none() {
-            ("fail", "it needs `ok`")
-        } else if self.on.is_some() && place != Place::Step {
-            ("on", "it applies only to steps of `setup` or an action")
-        } else if self.repeat.is_some() && place != Place::Step {
-            ("repeat", "it applies only to steps of `setup` or an action")
-        } else if !self.retry.is_off() && !is_step {
-            ("retry", "it applies only to steps")
-        } else if !self.retry.is_off() && place == Place::OnServer {
-            ("retry", "a step of `after_start` or `dump` is always repeated")
-        } else if self.cached && place != Place::Init {
-            ("cached", "it applies only to steps of `init`")
-        } else if self.cached && (self.ok.is_some() || self.fail.is_some() || !self.retry.is_off()) {
-            ("cached", "a cached step cannot have `ok`, `fail` or `retry`")
-        } else {
-            return None;
-        };
-        Some((key, why))
+        if self.on.is_some() && place != Place::Step {
+            return Some(("on", "it applies only to steps of `setup` or an action"));
+        }
+        if self.repeat.is_some() && place != Place::Step {
+            return Some(("repeat", "it applies only to steps of `setup` or an action"));
+        }
+        if !self.retry.is_off() && !is_step {
+            return Some(("retry", "it applies only to steps"));
+        }
+        if !self.retry.is_off() && place == Place::OnServer {
+            return Some(("retry", "a step of `after_start` or `dump` is always repeated"));
+        }
+        if self.cached && place != Place::Init {
+            return Some(("cached", "it applies only to steps of `init`"));
+        }
+        if self.cached && (self.has_patterns() || !self.retry.is_off()) {
+            return Some(("cached", "a cached step cannot have `ok`, `fail` or `retry`"));
+        }
+        None
+    }
+
+    /// Whether a pattern decides if the request has succeeded or failed.
+    fn has_patterns(&self) -> bool {
+        self.ok.is_some() || self.fail.is_some()
     }
 
     /// Checks its keys, and returns the names of the groups in `ok`, which later requests can use as placeholders. The
     /// key of an error is relative to the request.
     fn validate(&self, place: Place, connect: &Connect, scope: Scope<'_>) -> Result<Vec<String>, Diagnostic> {
-        let at = |key: &'static str| move |error: Diagnostic| error.key(key);
         if let Some((key, why)) = self.unused_key(place) {
             return Err(no_effect(key, why).key(key));
         }
-        // The exit code alone decides the health check of an image.
-        let is_of_image = place == Place::HealthCheck && self.ok.is_none() && self.fail.is_none();
-        if self.does_nothing() && !is_of_image {
+        // An empty health check stands for the `HEALTHCHECK` of the image, which is judged by its exit code alone.
+        let may_be_empty = place == Place::HealthCheck && !self.has_patterns();
+        if self.does_nothing() && !may_be_empty {
             let keys =
                 if place == Place::HealthCheck { "`run`, `send` or `http`" } else { "`run`, `send`, `http` or `call`" };
             return Err(Diagnostic::error(format!("expected {keys}, found none")));
         }
         connect.check_transport(self)?;
         if let Some(on) = &self.on {
-            template::named(scope.nodes, on).map_err(at("on"))?;
+            template::named(scope.nodes, on).map_err(|error| error.key("on"))?;
         }
 
-        let values = self.with_body(scope).map_err(at("body"))?;
+        let values = self.with_body(scope).map_err(|error| error.key("body"))?;
         let scope = Scope { values: &values, ..scope };
         if let Some(command) = &self.run {
-            command.validate(scope).map_err(at("run"))?;
+            command.validate(scope).map_err(|error| error.key("run"))?;
         }
         if let Some(text) = &self.send {
-            text.validate(scope).map_err(at("send"))?;
+            text.validate(scope).map_err(|error| error.key("send"))?;
         }
         if let Some(http) = &self.http {
-            let text = http.try_fill(scope, str::to_owned).map_err(at("http"))?;
+            let text = http.try_fill(scope, str::to_owned).map_err(|error| error.key("http"))?;
             Message::new(&text, None).map_err(|why| Diagnostic::error(why).key("http"))?;
         }
 
         for (key, pattern) in [("fail", &self.fail), ("empty", &self.empty)] {
             if let Some(pattern) = pattern {
-                pattern.compile(scope).map_err(at(key))?;
+                pattern.compile(scope).map_err(|error| error.key(key))?;
             }
         }
         let Some(ok) = &self.ok else { return Ok(Vec::new()) };
-        let regex = ok.compile(scope).map_err(at("ok"))?;
+        let regex = ok.compile(scope).map_err(|error| error.key("ok"))?;
         Ok(regex.capture_names().flatten().map(str::to_owned).collect())
     }
+}
+
+/// Guesses whether a text sends a value of `bytes` bytes in a frame whose length is written out, in binary or in
+/// decimal.
+fn may_frame_value(text: &Template, bytes: usize) -> bool {
+    /// The most bytes that a frame is assumed to add around its value.
+    const MAX_OVERHEAD: usize = 256;
+
+    let has_value = text.uses("value") || text.uses("old") || (text.uses("body") && !text.uses("length"));
+    if !has_value {
+        return false;
+    }
+    let is_binary = text.as_str().contains(is_unprintable);
+    let frame_lengths = bytes..=bytes + MAX_OVERHEAD;
+    is_binary || numbers_in(text.as_str()).any(|number| frame_lengths.contains(&number))
+}
+
+/// The decimal numbers that occur in a text.
+fn numbers_in(text: &str) -> impl Iterator<Item = usize> {
+    text.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok())
 }
 
 impl Requests {
@@ -284,18 +332,25 @@ impl Requests {
     ) -> Result<Values, Diagnostic> {
         let mut values = scope.values.clone();
         for (index, request) in self.iter().enumerate() {
-            let at = |key: &str| format!("{}.{key}", self.key(table, index)).trim_end_matches('.').to_owned();
+            let request_key = self.key(table, index);
             if request.cached && index > 0 && !self.all[index - 1].cached {
-                return Err(Diagnostic::error("a cached step follows one that is not cached").key(at("cached")));
+                let error = Diagnostic::error("a cached step follows one that is not cached");
+                return Err(error.key(format!("{request_key}.cached")));
             }
-            let groups = request.validate(place, connect, Scope { values: &values, ..scope });
-            let groups = groups.map_err(|mut error| {
-                let key = error.key.take().unwrap_or_default();
-                error.key(at(&key))
-            })?;
+
+            let scope = Scope { values: &values, ..scope };
+            let groups = request.validate(place, connect, scope).map_err(|error| prefix_key(error, &request_key))?;
             values.extend(groups.into_iter().map(|name| (name, SAMPLE_VALUE.to_owned())));
         }
         Ok(values)
+    }
+}
+
+/// Turns the key of an error, which is relative to the request at `request_key`, into a full key.
+fn prefix_key(mut error: Diagnostic, request_key: &str) -> Diagnostic {
+    match error.key.take() {
+        Some(key) => error.key(format!("{request_key}.{key}")),
+        None => error.key(request_key),
     }
 }
 

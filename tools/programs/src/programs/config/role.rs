@@ -15,9 +15,13 @@ use super::files::Entry;
 use super::history::CheckSettings;
 use super::operations::{Kind, Operations};
 use super::request::{Request, Requests};
+use super::source::Source;
 use super::suite::Suite;
-use super::{first_set, no_effect};
+use super::{UnusedKey, first_set, no_effect};
 use crate::programs::base::template::Template;
+
+/// The longest host name that Linux accepts (`HOST_NAME_MAX`).
+const MAX_HOSTNAME_BYTES: usize = 64;
 
 /// A role: a set of nodes that run the same program.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -158,65 +162,6 @@ pub(crate) enum Ready {
     Exit,
 }
 
-/// The executable for a `command`. Its name is the whole command as written, so that two files with the same name in
-/// different directories remain distinct.
-pub(crate) fn installed(command: &str) -> Executable {
-    Executable::installed(command).named(command)
-}
-
-/// The executable for the key `installation`, if that is set.
-pub(crate) fn first_installed(candidates: &[String]) -> Option<Executable> {
-    (!candidates.is_empty()).then(|| Executable::first_installed(candidates))
-}
-
-/// The keys that say where an executable comes from.
-pub(crate) struct Source<'a> {
-    pub command: Option<&'a str>,
-    pub bin: Option<&'a str>,
-    pub options: BuildOptions,
-}
-
-impl<'a> Source<'a> {
-    /// Reads the keys from a table that has not been validated. A value of a wrong type counts as absent.
-    pub(crate) fn in_table(table: &'a toml::Table) -> Source<'a> {
-        let text = |key: &str| table.get(key).and_then(toml::Value::as_str);
-        let features = table.get("features").and_then(toml::Value::as_array).into_iter().flatten();
-        let options = BuildOptions {
-            features: features.filter_map(toml::Value::as_str).map(str::to_owned).collect(),
-            no_default_features: table.get("no_default_features").and_then(toml::Value::as_bool).unwrap_or(false),
-            profile: text("profile").map(str::to_owned),
-        };
-        Source { command: text("command"), bin: text("bin"), options }
-    }
-
-    pub(crate) fn executable(self) -> Option<Executable> {
-        if let Some(command) = self.command {
-            return Some(installed(command));
-        }
-        let bin = self.bin?;
-        let (workspace, target) = bin.rsplit_once('/').unwrap_or((".", bin));
-        // Two roles may build one binary differently. Signatures have only the last component of the name.
-        let name = match self.options.variant() {
-            Some(variant) => format!("{workspace}/{variant}/{target}"),
-            None => bin.to_owned(),
-        };
-        Some(Executable::cargo_with(workspace, target, self.options).named(&name))
-    }
-
-    /// The key that has no effect, if there is one, and why.
-    pub(crate) fn first_error(self) -> Option<(&'static str, &'static str)> {
-        if self.bin.is_some() {
-            return self.command.map(|_| ("bin", "use either `command` or `bin`"));
-        }
-        let key = first_set([
-            ("features", !self.options.features.is_empty()),
-            ("no_default_features", self.options.no_default_features),
-            ("profile", self.options.profile.is_some()),
-        ])?;
-        Some((key, "it needs `bin`"))
-    }
-}
-
 impl Role {
     fn source(&self) -> Source<'_> {
         let options = BuildOptions {
@@ -227,10 +172,12 @@ impl Role {
         Source { command: self.command.as_deref(), bin: self.bin.as_deref(), options }
     }
 
+    /// The executable that `command` or `bin` names, if one of them is set.
     pub(crate) fn executable(&self) -> Option<Executable> {
         self.source().executable()
     }
 
+    /// Whether the nodes run a program, which is either an executable or the entry point of an image.
     pub(crate) fn has_program(&self) -> bool {
         self.executable().is_some() || (self.image.is_some() && !self.is_built_in_client())
     }
@@ -243,7 +190,8 @@ impl Role {
     /// Whether an entry of `files` is written to the disk before the first start. In an image, directories and the
     /// host's files lie below the disk instead, as the image does.
     pub(crate) fn writes(&self, entry: &Entry) -> bool {
-        entry.is_writable() && !(self.image.is_some() && matches!(entry, Entry::Host { .. } | Entry::Directory {}))
+        let lies_below_disk = self.image.is_some() && matches!(entry, Entry::Host { .. } | Entry::Directory {});
+        entry.is_writable() && !lies_below_disk
     }
 
     pub(crate) fn has_writable_files(&self) -> bool {
@@ -264,8 +212,8 @@ impl Role {
         if self.bin.is_some() && self.image.is_some() {
             return Err(no_effect("image", "it needs `command` in place of `bin`").key(format!("{table}.image")));
         }
-        if let Some(name) = self.hostname.as_ref().filter(|name| name.len() > 64) {
-            let title = format!("expected a host name of at most 64 bytes, found {}", name.len());
+        if let Some(name) = self.hostname.as_ref().filter(|name| name.len() > MAX_HOSTNAME_BYTES) {
+            let title = format!("expected a host name of at most {MAX_HOSTNAME_BYTES} bytes, found {}", name.len());
             return Err(Diagnostic::error(title).key(format!("{table}.hostname")));
         }
 
@@ -280,16 +228,19 @@ impl Role {
     }
 
     /// The first key that would have no effect, and why.
-    fn unused_key(&self, is_client: bool) -> Option<(&'static str, &'static str)> {
-        let has_program = self.has_program();
-        let has_operations = !self.operations.is_empty();
-        let model = self.history.as_ref().and_then(CheckSettings::model);
-
-        if has_operations && let Some(key) = self.history.as_ref().and_then(CheckSettings::key_of_programs) {
+    fn unused_key(&self, is_client: bool) -> Option<UnusedKey> {
+        if !self.operations.is_empty()
+            && let Some(key) = self.history.as_ref().and_then(CheckSettings::key_of_programs)
+        {
             return Some((key, "the built-in client sets it automatically"));
         }
+        self.key_for_other_role(is_client)
+            .or_else(|| self.key_for_other_client(is_client))
+            .or_else(|| self.key_for_other_operations())
+    }
 
-        // The keys for another kind of role.
+    /// Finds a key for clients in the role of a server, or a key for servers in the role `client`.
+    fn key_for_other_role(&self, is_client: bool) -> Option<UnusedKey> {
         if !is_client && let Some(key) = self.key_of_clients() {
             return Some((key, "it applies only to the role `client`"));
         }
@@ -300,7 +251,15 @@ impl Role {
             return Some(("files", "only servers can have writable files and empty directories"));
         }
 
-        // The keys for another kind of client.
+        None
+    }
+
+    /// Finds a key that applies only to another kind of client. A client can be a test suite, a program, or the
+    /// built-in client that sends requests.
+    fn key_for_other_client(&self, is_client: bool) -> Option<UnusedKey> {
+        let has_program = self.has_program();
+        let has_operations = !self.operations.is_empty();
+
         if self.tests.is_some() && (!has_program || has_operations || self.history.is_some()) {
             return Some(("tests", "it needs a command, and neither `operations` nor `history`"));
         }
@@ -328,7 +287,14 @@ impl Role {
             return Some(("history", "it needs `operations` or a program"));
         }
 
-        // The keys for other operations.
+        None
+    }
+
+    /// Finds a key that applies only to operations or to a model that the role does not have.
+    fn key_for_other_operations(&self) -> Option<UnusedKey> {
+        let has_operations = !self.operations.is_empty();
+        let model = self.history.as_ref().and_then(CheckSettings::model);
+
         if self.keys.is_some() && !self.operations.has_keys() {
             return Some(("keys", "it needs operations with `{key}`"));
         }
@@ -370,7 +336,7 @@ impl Role {
             ("versions", !self.versions.is_empty()),
             ("init", !self.init.is_empty()),
             ("after_start", !self.after_start.is_empty()),
-            // A client program may embed the store.
+            // A client program may embed the store, so a client can have a dump that consists of calls.
             ("dump", self.dump.iter().any(|step| step.call.is_none())),
         ])
     }

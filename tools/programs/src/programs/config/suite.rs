@@ -42,12 +42,13 @@ pub(crate) struct Suite {
     pub forward: BTreeMap<String, Vec<u16>>,
 }
 
-/// This outlasts the 30 seconds for which a program may keep an answer of the name server.
+/// The default is longer than the 30 seconds for which a program may cache an answer of the name server.
 fn default_recovery() -> Time {
     Time::new(Duration::from_secs(35))
 }
 
 impl Suite {
+    /// Checks the table against the roles of the scenario.
     pub(super) fn validate(&self, roles: &BTreeMap<String, Role>) -> Result<(), Diagnostic> {
         if roles.values().all(|role| role.dump.is_empty())
             && let Some(key) = first_set([("exempt", !self.exempt.is_empty()), ("atomic", self.atomic)])
@@ -58,13 +59,15 @@ impl Suite {
             let error = Diagnostic::error(format!("expected the role of a server, found `{name}`"));
             return Err(error.key("roles.client.tests.forward"));
         }
-        if self.report.starts_with('/') {
-            return Ok(());
+        if !self.report.starts_with('/') {
+            let error = Diagnostic::error(format!("expected an absolute path, found {:?}", self.report));
+            let help = "prefix it with the working directory of the command";
+            return Err(error.key("roles.client.tests.report").help(help));
         }
-        let error = Diagnostic::error(format!("expected an absolute path, found {:?}", self.report));
-        Err(error.key("roles.client.tests.report").help("prefix it with the working directory of the command"))
+        Ok(())
     }
 
+    /// Whether changes to this table or key of a database are left out when dumps are compared.
     pub(crate) fn is_exempt(&self, table: &str) -> bool {
         self.exempt.iter().any(|pattern| pattern.0.is_match(table))
     }

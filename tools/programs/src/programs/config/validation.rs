@@ -3,8 +3,8 @@
 
 use seedbed::scenario::{Diagnostic, suggest};
 
-use super::events::READY;
-use super::folds::{Metrics, Use};
+use super::events::{Pattern, READY};
+use super::folds::{Metrics, Reference};
 use super::operations::{COMMAND, Kind};
 use super::params::{BASE, Params};
 use super::request::{Place, Request, Requests};
@@ -24,14 +24,16 @@ impl Params {
         self.check_releases()?;
         self.check_history()?;
         self.check_events()?;
-        self.check_folds()?;
+        self.check_selectors_and_invariants()?;
         for first_of_role in self.nodes().iter().filter(|node| node.index == 0) {
             self.check_texts(first_of_role)?;
         }
         self.check_requests()?;
         self.check_client_without_requests()?;
         self.check_calls()?;
-        self.roles[CLIENT].tests.iter().try_for_each(|suite| suite.validate(&self.roles))?;
+        if let Some(suite) = &self.roles[CLIENT].tests {
+            suite.validate(&self.roles)?;
+        }
         self.check_dump()
     }
 
@@ -55,21 +57,26 @@ impl Params {
     }
 
     fn check_version(&self) -> Result<(), Diagnostic> {
-        let known = || self.roles.values().flat_map(|role| role.versions.keys().map(String::as_str)).chain([BASE]);
-        if known().any(|known| known == self.version) {
+        let mut versions: Vec<&str> =
+            self.roles.values().flat_map(|role| role.versions.keys()).map(String::as_str).collect();
+        versions.push(BASE);
+        if versions.contains(&self.version.as_str()) {
             return Ok(());
         }
         let error = Diagnostic::error(format!("no role has the version `{}`", self.version));
-        Err(error.key("version").help(suggest(&self.version, "versions", known())))
+        Err(error.key("version").help(suggest(&self.version, "versions", versions.iter().copied())))
     }
 
     fn check_releases(&self) -> Result<(), Diagnostic> {
-        // The whole match counts as a group.
-        let Some((name, _)) = self.releases.iter().find(|(_, pattern)| pattern.0.captures_len() < 2) else {
-            return Ok(());
-        };
-        let error = Diagnostic::error("expected a group for the version, found none");
-        Err(error.key(format!("releases.{name}")).help(r"put it in parentheses, as in 'version (\S+)'"))
+        for (name, Pattern(regex)) in &self.releases {
+            // The whole match counts as a group.
+            if regex.captures_len() < 2 {
+                let error = Diagnostic::error("expected a group for the version, found none");
+                let help = r"put it in parentheses, as in 'version (\S+)'";
+                return Err(error.key(format!("releases.{name}")).help(help));
+            }
+        }
+        Ok(())
     }
 
     fn check_settings(&self) -> Result<(), Diagnostic> {
@@ -97,27 +104,26 @@ impl Params {
         for (name, event) in &self.events {
             event.validate().map_err(|error| error.key(format!("events.{name}")))?;
         }
-        Metrics::of(&self.events).map(drop)
+        Metrics::from_events(&self.events).map(drop)
     }
 
-    /// Checks the selectors and the invariants.
-    fn check_folds(&self) -> Result<(), Diagnostic> {
+    fn check_selectors_and_invariants(&self) -> Result<(), Diagnostic> {
         for (name, selector) in &self.selectors {
-            self.check_uses(&format!("selectors.{name}"), selector.uses())?;
+            self.check_references(&format!("selectors.{name}"), selector.references())?;
         }
         for (name, invariant) in &self.invariants {
             let table = format!("invariants.{name}");
             if let Some(title) = invariant.first_error() {
                 return Err(Diagnostic::error(title).key(table));
             }
-            self.check_uses(&table, invariant.uses())?;
+            self.check_references(&table, invariant.references())?;
         }
         Ok(())
     }
 
     /// Checks that the events and the fields to which a table refers are declared.
-    fn check_uses(&self, table: &str, uses: Vec<Use<'_>>) -> Result<(), Diagnostic> {
-        for Use { key, event, field } in uses {
+    fn check_references(&self, table: &str, references: Vec<Reference<'_>>) -> Result<(), Diagnostic> {
+        for Reference { key, event, field } in references {
             let key = format!("{table}.{key}");
             let Some(declared) = self.events.get(event) else {
                 let help = suggest(event, "events in [system.events]", self.events.keys().map(String::as_str));
@@ -151,13 +157,9 @@ impl Params {
             check(&format!("env.{name}"), value)?;
         }
 
-        if let Some(Ready::Check(check)) = &role.ready {
-            Requests::from((**check).clone()).validate(
-                &format!("{table}.ready.check"),
-                Place::HealthCheck,
-                self.connect(),
-                scope,
-            )?;
+        if let Some(Ready::Check(request)) = &role.ready {
+            let steps = Requests::from(Request::clone(request));
+            steps.validate(&format!("{table}.ready.check"), Place::HealthCheck, self.connect(), scope)?;
         }
 
         // A path may have dots, so it cannot be a part of an error's key.
@@ -179,10 +181,10 @@ impl Params {
         let scope = self.scope(self.named(CLIENT)[0], &no_values);
 
         if client.connect.is_some() || !client.operations.is_empty() {
-            let of_connection = connect.validate("roles.client.connect", scope)?;
+            let connection_values = connect.validate("roles.client.connect", scope)?;
             if !client.operations.is_empty() {
                 let model = client.history.clone().unwrap_or_default().model();
-                self.operations().validate(model, connect, self.scope(scope.this, &of_connection))?;
+                self.operations().validate(model, connect, self.scope(scope.this, &connection_values))?;
             }
         }
         if self.operations().has(Kind::Ack) && !self.history()?.is_eventual() {
@@ -203,9 +205,11 @@ impl Params {
     fn check_client_without_requests(&self) -> Result<(), Diagnostic> {
         let client = &self.roles[CLIENT];
         let unused = |key: &str, why: &str| Err(no_effect(key, why).key(format!("roles.client.{key}")));
-        let mut requests = client.operations.all().flat_map(Requests::iter).chain(self.steps());
-        if requests.all(|request| request.send.is_none() && request.http.is_none())
-            && (client.operations.is_empty() || client.operations.are_calls())
+
+        let operations_have_requests = !client.operations.is_empty() && !client.operations.are_calls();
+        let steps_use_connection = self.steps().any(|step| step.send.is_some() || step.http.is_some());
+        if !operations_have_requests
+            && !steps_use_connection
             && let Some(key) = self.connect().key_of_requests()
         {
             return unused(key, "it needs an operation or a step with `send` or `http`");
@@ -214,8 +218,9 @@ impl Params {
             return Ok(());
         }
 
-        if !self.trial {
-            return Err(no_effect("trial", "it needs `operations` in the role `client`").key("trial"));
+        // From here on, the client has no operations of either form.
+        if !self.smoke_test {
+            return Err(no_effect("smoke_test", "it needs `operations` in the role `client`").key("smoke_test"));
         }
         if self.connect().leader_only {
             return unused("connect.leader_only", "it needs `operations`");
@@ -238,28 +243,35 @@ impl Params {
     }
 
     /// The lists of steps that can send requests, each with its key.
-    fn lists_of_steps(&self) -> impl Iterator<Item = (String, &Requests)> {
-        let actions = self.actions.iter().map(|(name, steps)| (format!("actions.{name}"), steps));
-        let of_roles = self.roles.iter().flat_map(|(name, role)| {
-            [(format!("roles.{name}.after_start"), &role.after_start), (format!("roles.{name}.dump"), &role.dump)]
-        });
-        actions.chain([("setup".to_owned(), &self.setup)]).chain(of_roles)
+    fn lists_of_steps(&self) -> Vec<(String, &Requests)> {
+        let mut lists = Vec::new();
+        for (name, steps) in &self.actions {
+            lists.push((format!("actions.{name}"), steps));
+        }
+        lists.push(("setup".to_owned(), &self.setup));
+        for (name, role) in &self.roles {
+            lists.push((format!("roles.{name}.after_start"), &role.after_start));
+            lists.push((format!("roles.{name}.dump"), &role.dump));
+        }
+        lists
     }
 
     fn steps(&self) -> impl Iterator<Item = &Request> {
-        self.lists_of_steps().flat_map(|(_, steps)| steps.iter())
+        self.lists_of_steps().into_iter().flat_map(|(_, steps)| steps.iter())
     }
 
     /// Rejects a `call` that no client program would perform.
     fn check_calls(&self) -> Result<(), Diagnostic> {
-        let has_call = |(_, steps): &(String, &Requests)| steps.iter().any(|step| step.call.is_some());
-        match self.lists_of_steps().find(has_call) {
-            Some((key, _)) if !self.roles[CLIENT].operations.are_calls() => {
-                let help = "give the role `client` a `command`, and a list of its `operations`";
-                Err(Diagnostic::error("`call` needs a client program, found none").key(key).help(help))
-            }
-            _ => Ok(()),
+        if self.roles[CLIENT].operations.are_calls() {
+            return Ok(());
         }
+        for (key, steps) in self.lists_of_steps() {
+            if steps.iter().any(|step| step.call.is_some()) {
+                let help = "give the role `client` a `command`, and a list of its `operations`";
+                return Err(Diagnostic::error("`call` needs a client program, found none").key(key).help(help));
+            }
+        }
+        Ok(())
     }
 
     /// Rejects a `dump` that would never be compared. Only the built-in client and test suites compare dumps.
@@ -269,14 +281,17 @@ impl Params {
         if client.tests.is_some() {
             return Ok(());
         }
-        let why = if client.operations.is_empty() {
-            "it needs `operations` or `tests` in the role `client`"
-        } else if self.replicas().count() < 2 && !client.custom.iter().any(|name| name == COMMAND) {
-            "it needs at least two servers with this key, or the `custom` operation `command` for restarts"
-        } else {
-            return Ok(());
-        };
-        Err(no_effect("dump", why).key(format!("roles.{name}.dump")))
+
+        let key = format!("roles.{name}.dump");
+        if client.operations.is_empty() {
+            return Err(no_effect("dump", "it needs `operations` or `tests` in the role `client`").key(key));
+        }
+        let compares_restarts = client.custom.iter().any(|operation| operation == COMMAND);
+        if self.replicas().count() < 2 && !compares_restarts {
+            let why = "it needs at least two servers with this key, or the `custom` operation `command` for restarts";
+            return Err(no_effect("dump", why).key(key));
+        }
+        Ok(())
     }
 }
 

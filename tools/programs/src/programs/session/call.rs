@@ -24,11 +24,14 @@ impl Session<'_> {
     pub(crate) async fn call(&mut self, call: Call<'_>, timeout: Duration) -> Result<Message, Problem> {
         if self.link.is_none() {
             let address = Address { node: self.choose_entry(), port: None };
-            self.link = Some(Link { address, stream: None, groups: Values::new() });
+            self.link = Some(Link::new(address));
         }
         let host = &self.link().address.node.name;
-        let seed = call.seed.or_else(|| Some(rand::below(1 << u32::BITS) as u32));
-        let call = Call { host, seed, is_final: quiet_time_left().is_some(), ..call };
+        let seed = match call.seed {
+            Some(seed) => seed,
+            None => rand::below(1 << u32::BITS) as u32,
+        };
+        let call = Call { host, seed: Some(seed), is_final: quiet_time_left().is_some(), ..call };
 
         let result = self.exchange_line(call, timeout).await;
         if let Err(Problem::Unmatched(unmatched)) = &result {
@@ -40,16 +43,21 @@ impl Session<'_> {
         result
     }
 
+    /// Writes the line of a request, and reads that of its reply.
     async fn exchange_line(&mut self, call: Call<'_>, timeout: Duration) -> Result<Message, Problem> {
-        // The channel is kept only if it has had an answer. Otherwise a late one could pass for the next.
         let mut channel = self.take_channel()?;
         let host = call.host;
+
+        // Each process counts once towards the obligation that the client program works.
         let is_new = channel.is_unused();
         note_attempts(ObligationKind::ClientProgram, CLIENT, is_new.into());
+
         let line = channel.send(call);
         note_request(Some(host), || readable(&line));
         let result = time::timeout(timeout, channel.receive(Kind::Ok)).await;
         let result = result.unwrap_or_else(|_| Err(Problem::NoReply(silence(timeout))));
+
+        // The channel is kept only after a reply. Otherwise a late reply could be taken for that of the next request.
         if matches!(result, Ok(_) | Err(Problem::Reported(..))) {
             note_effects(ObligationKind::ClientProgram, CLIENT, is_new.into());
             self.channel = Some(channel);
@@ -69,12 +77,17 @@ impl Session<'_> {
         Ok(Channel::open(|| self.client_program(), self.params.roles[CLIENT].concurrent, observe))
     }
 
+    /// The program of the role `client`, with the module `seedbed` at the end of its `PYTHONPATH`.
     fn client_program(&self) -> Program {
-        let given = self.params.roles[CLIENT].env.get("PYTHONPATH");
-        let given = given.map(|path| path.fill(self.params.scope(self.this, &Values::new())) + ":");
+        let mut python_path = MODULE_DIRECTORY.to_owned();
+        if let Some(given) = self.params.roles[CLIENT].env.get("PYTHONPATH") {
+            let given = given.fill(self.params.scope(self.this, &Values::new()));
+            python_path = format!("{given}:{MODULE_DIRECTORY}");
+        }
+
         let program = self.params.program().file(&format!("{MODULE_DIRECTORY}/seedbed.py"), MODULE);
         // Python does not sync its caches, and could not import a module whose cache a power loss has torn.
-        program.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONPATH", given.unwrap_or_default() + MODULE_DIRECTORY)
+        program.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONPATH", python_path)
     }
 
     /// Gives away the channel that has just confirmed a subscription, and only carries its changes from now on.
@@ -85,7 +98,8 @@ impl Session<'_> {
 
     /// Performs a step with `call`. The result has a line for each element or field of the reply's value.
     pub(super) async fn call_step(&mut self, f: &str, timeout: Duration) -> Result<Reply, Problem> {
-        let value = self.call(Call { f, ..Call::default() }, timeout).await?.value.unwrap_or_default();
+        let reply = self.call(Call { f, ..Call::default() }, timeout).await?;
+        let value = reply.value.unwrap_or_default();
         let lines: Vec<String> = match &value {
             Value::Array(items) => items.iter().map(Value::to_string).collect(),
             Value::Object(fields) => fields.iter().map(|(name, value)| format!("{name:?}: {value}")).collect(),

@@ -30,11 +30,14 @@ impl<'a> Session<'a> {
         // prove that the request has had no effect.
         let mut may_be_performed = false;
         for redirects in 0..=REDIRECTS {
-            let (response, host) = self.round_trip(&message, timeout).await.map_err(|problem| match problem {
+            let (response, host) = match self.round_trip(&message, timeout).await {
+                Ok(exchanged) => exchanged,
                 // The original request has been sent, so its outcome is unknown.
-                Problem::NotSent(why) if redirects > 0 => Problem::NoReply(format!("after a redirect, {why}")),
-                problem => problem,
-            })?;
+                Err(Problem::NotSent(why)) if redirects > 0 => {
+                    return Err(Problem::NoReply(format!("after a redirect, {why}")));
+                }
+                Err(problem) => return Err(problem),
+            };
 
             let points_to_result = matches!(response.status, 302 | 303);
             let is_accepted = || request.ok.as_ref().is_some_and(|ok| ok.find(&response.text(), scope).is_some());
@@ -48,20 +51,16 @@ impl<'a> Session<'a> {
 
             // The death of a server ends a body without a length just as its completion does (RFC 9112, section 8).
             let may_be_cut = response.lacks_length && fault_free_since().is_none_or(|since| since >= began);
-            return match self.judge_response(request, scope, &response) {
-                // The caller decides whether a truncated result is usable. No other group could be relied on.
-                Ok(Answer::Accepted(mut reply)) if !may_be_cut || reply.groups.keys().all(|name| name == "value") => {
-                    reply.may_be_cut = may_be_cut;
-                    Ok(Answer::Accepted(reply))
-                }
-                _ if may_be_cut => {
-                    Err(Problem::NoReply(format!("a fault may have cut {}", quoted(&response.summary()))))
-                }
-                Ok(Answer::Redirected(_)) | Err(Problem::Failed(_) | Problem::Rejected(_)) if may_be_performed => {
-                    Err(Problem::Ambiguous(response.summary()))
-                }
-                answer => answer,
-            };
+            let answer = self.judge_response(request, scope, &response);
+            if may_be_cut {
+                return allow_for_truncation(answer, &response);
+            }
+            let claims_no_effect =
+                matches!(answer, Ok(Answer::Redirected(_)) | Err(Problem::Failed(_) | Problem::Rejected(_)));
+            if claims_no_effect && may_be_performed {
+                return Err(Problem::Ambiguous(response.summary()));
+            }
+            return answer;
         }
         Err(Problem::NoReply(format!("the request was redirected more than {REDIRECTS} times")))
     }
@@ -73,8 +72,9 @@ impl<'a> Session<'a> {
             Some((host, port)) => Address { node: self.resolve(host)?, port: Some(*port) },
             None => own,
         };
+
         // A request to another address has a connection of its own, and leaves the link as it is.
-        let is_on_link = (node.id, port) == (own.node.id, own.port);
+        let is_on_link = node.id == own.node.id && port == own.port;
         let port = port.expect("it has been validated");
         let idle = if is_on_link { self.link().stream.take() } else { None };
         let is_reused = idle.is_some();
@@ -87,20 +87,18 @@ impl<'a> Session<'a> {
         let host = format!("{}:{port}", node.name);
         let mut received = Vec::new();
         let exchanged = time::timeout(timeout, message.exchange(&mut stream, &host, &mut received)).await;
-        let invalid = |why: &str| {
-            let reply = String::from_utf8_lossy(&received).into_owned();
-            Problem::Unmatched(Unmatched::new(format!("{why}: {}", quoted(&reply)), &reply))
-        };
         let response = match exchanged {
-            // With 408, a server announces that it closes an idle connection. That may cross a request on its way.
-            Ok(Ok(response)) if is_reused && response.status == 408 => Err(self.lost_connection(response.summary())),
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(NoResponse::Closed(why))) if is_reused => Err(self.lost_connection(why)),
-            Ok(Err(NoResponse::Closed(why))) => Err(Problem::NoReply(why)),
-            Ok(Err(NoResponse::Invalid(why))) => Err(invalid(why)),
-            Err(_) if received.is_empty() => Err(Problem::NoReply(silence(timeout))),
-            Err(_) => Err(invalid("the response is incomplete")),
-        }?;
+            Ok(Ok(response)) => response,
+            Ok(Err(NoResponse::Closed(why))) if is_reused => return Err(self.lost_connection(why)),
+            Ok(Err(NoResponse::Closed(why))) => return Err(Problem::NoReply(why)),
+            Ok(Err(NoResponse::Invalid(why))) => return Err(invalid_response(why, &received)),
+            Err(_timed_out) if received.is_empty() => return Err(Problem::NoReply(silence(timeout))),
+            Err(_timed_out) => return Err(invalid_response("the response is incomplete", &received)),
+        };
+        // With 408, a server announces that it closes an idle connection. That may cross a request on its way.
+        if is_reused && response.status == 408 {
+            return Err(self.lost_connection(response.summary()));
+        }
 
         self.observe(&response.summary());
         if is_on_link && response.keeps_alive && !self.params.has_single_use_connections.get() {
@@ -109,6 +107,7 @@ impl<'a> Session<'a> {
         Ok((response, host))
     }
 
+    /// Classifies a response by the patterns of its request, or else by its status.
     fn judge_response(
         &mut self,
         request: &Request,
@@ -133,4 +132,21 @@ impl<'a> Session<'a> {
         }
         Ok(answer)
     }
+}
+
+/// Weakens the answer from a response that a fault may have truncated.
+fn allow_for_truncation<'a>(answer: Result<Answer<'a>, Problem>, response: &Response) -> Result<Answer<'a>, Problem> {
+    match answer {
+        // The caller decides whether a truncated `value` is usable. No other group could be relied on.
+        Ok(Answer::Accepted(mut reply)) if reply.groups.keys().all(|name| name == "value") => {
+            reply.may_be_cut = true;
+            Ok(Answer::Accepted(reply))
+        }
+        _ => Err(Problem::NoReply(format!("a fault may have cut {}", quoted(&response.summary())))),
+    }
+}
+
+fn invalid_response(why: &str, received: &[u8]) -> Problem {
+    let reply = String::from_utf8_lossy(received);
+    Problem::Unmatched(Unmatched::new(format!("{why}: {}", quoted(&reply)), &reply))
 }

@@ -1,34 +1,39 @@
 //! Sends the requests of one client, and classifies their replies by the scenario's patterns.
 //!
 //! A [`Session`] has a *link* to one server at a time. It chooses that server, performs the handshake, and follows
-//! redirects. This file has the transports `send` and `run`, `fetch` has HTTP, and `call` has client programs.
+//! redirects. This file has the link, and the transport `run`.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `send`, `fetch`, `call` | the other transports: text on a connection, HTTP, and client programs |
+//! | `classify` | the choice among the patterns that match a reply |
+//!
+//! The *groups* of a reply are the named groups of the pattern that has matched it. Later requests can use them as
+//! placeholders.
 
 mod call;
+mod classify;
 mod fetch;
+mod send;
 
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::Time;
 use seedbed::history::{note_reply, note_request, note_unmatched_reply};
 use seedbed::system::{Excuse, fault_free_since, note_excuse, note_hint};
-use seedbed::{Time, time};
 
 use crate::programs::base::template::{Node, Scope, Values};
-use crate::programs::config::connect::{Address, Connect};
+use crate::programs::config::connect::Address;
 use crate::programs::config::params::Params;
 use crate::programs::config::request::{Place, Request, Requests};
 use crate::programs::wire::http::Message;
-use crate::programs::wire::pattern::{Match, ReplyPattern};
 use crate::programs::wire::process::Channel;
-use crate::programs::wire::stream::{self, Stream};
-use crate::programs::wire::unmatched::repaired;
-use crate::programs::wire::{Command, Problem, Reply, Unmatched, execute, quoted, readable};
+use crate::programs::wire::stream::Stream;
+use crate::programs::wire::{Command, Problem, Reply, execute, readable};
 
 /// How many replies that match `redirect` a request follows.
 const REDIRECTS: usize = 5;
-
-/// In a trial, a reply counts as complete after this much silence.
-const SILENCE: Duration = Duration::from_millis(20);
 
 /// The server to which a session currently sends its requests.
 struct Link<'a> {
@@ -37,6 +42,12 @@ struct Link<'a> {
     stream: Option<Stream>,
     /// The groups of the handshake's replies.
     groups: Values,
+}
+
+impl<'a> Link<'a> {
+    fn new(address: Address<'a>) -> Link<'a> {
+        Link { address, groups: Values::new(), stream: None }
+    }
 }
 
 /// The position of a request in its operation.
@@ -54,20 +65,6 @@ enum Answer<'a> {
     Redirected(Address<'a>),
 }
 
-/// What it means if a pattern matches a reply. If several match, and nothing else decides, the first in this order
-/// wins.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Meaning {
-    Redirect,
-    Empty,
-    Ok,
-    /// The pattern `fail` of the request.
-    Fail,
-    /// The pattern `connect.fail`.
-    Reject,
-    Unknown,
-}
-
 /// The requests of one client, one after another.
 pub(crate) struct Session<'a> {
     params: &'a Rc<Params>,
@@ -83,8 +80,8 @@ pub(crate) struct Session<'a> {
     chosen: Option<&'a Node>,
     /// Whether the current step ignores the table `connect`, including its handshake and its patterns.
     is_local: bool,
-    /// Whether the session belongs to the trial. A reply on a stream is then read to its end, for [`Reply::extremes`].
-    pub is_trial: bool,
+    /// Whether the session belongs to the smoke test. A reply on a stream is then read to its end, for [`Reply::extremes`].
+    pub is_smoke_test: bool,
     /// Whether the session makes a health check. It then takes only the port from `connect`, which describes the
     /// servers of one role, and its replies cause no events, since they are errors until the server is ready.
     pub is_health_check: bool,
@@ -104,7 +101,7 @@ impl<'a> Session<'a> {
             entry: None,
             chosen: None,
             is_local: false,
-            is_trial: false,
+            is_smoke_test: false,
             is_health_check: false,
             timeout_factor: 1,
         }
@@ -148,7 +145,12 @@ impl<'a> Session<'a> {
     /// Chooses the server for a new link.
     fn choose_entry(&mut self) -> &'a Node {
         let chosen = self.chosen.take();
-        self.entry.insert(self.server.or(chosen).unwrap_or_else(|| self.params.draw_server()))
+        let entry = match self.server.or(chosen) {
+            Some(server) => server,
+            None => self.params.draw_server(),
+        };
+        self.entry = Some(entry);
+        entry
     }
 
     /// Sends a request, follows the replies that match `redirect`, and adds the groups of the last reply to `values`.
@@ -182,13 +184,15 @@ impl<'a> Session<'a> {
         if let Some(f) = &step.call {
             return self.call_step(f, self.timeout_of(step)).await;
         }
-        let port = self.params.connect().port.filter(|_| step.run.is_none());
+        let port = if step.run.is_some() { None } else { self.params.connect().port };
         self.is_local = port.is_none() || self.is_health_check;
         if !self.is_local {
             return self.request(step, values, Position::First).await;
         }
+
+        // `Position::Later` keeps this link, and so skips the handshake.
         let address = Address { node: self.this, port };
-        self.link = Some(Link { address, stream: None, groups: Values::new() });
+        self.link = Some(Link::new(address));
         self.request(step, values, Position::Later).await
     }
 
@@ -209,7 +213,9 @@ impl<'a> Session<'a> {
                 self.close();
             }
         }
-        if let Some(link) = self.link.as_ref().filter(|_| !self.params.has_single_use_connections.get()) {
+        if let Some(link) = &self.link
+            && !self.params.has_single_use_connections.get()
+        {
             self.entry = Some(link.address.node);
             return Ok(());
         }
@@ -223,10 +229,11 @@ impl<'a> Session<'a> {
     /// succeeds, and cannot be repeated safely. If this happens before the first fault, the run does not reuse
     /// connections.
     fn lost_connection(&self, why: String) -> Problem {
-        // A run that has had a trial knows already how its servers behave.
+        // A run that has had a smoke test knows already how its servers behave.
         let is_before_first_fault = fault_free_since() == Some(0);
-        let is_telling = self.is_trial || (!self.params.has_tried.get() && is_before_first_fault);
-        if is_telling && !self.params.has_single_use_connections.replace(true) {
+        let is_evidence = self.is_smoke_test || (!self.params.has_tried.get() && is_before_first_fault);
+        if is_evidence && !self.params.has_single_use_connections.get() {
+            self.params.has_single_use_connections.set(true);
             note_excuse(Excuse::SingleUseConnections);
         }
         Problem::NoReply(why)
@@ -234,20 +241,25 @@ impl<'a> Session<'a> {
 
     /// Replaces the link by one to this address, and performs the handshake.
     async fn open(&mut self, address: Address<'a>) -> Result<(), Problem> {
-        self.link = Some(Link { address, stream: None, groups: Values::new() });
+        self.link = Some(Link::new(address));
+        self.shake_hands().await.map_err(|problem| Problem::NotSent(format!("in the handshake, {problem}")))
+    }
+
+    /// Sends the requests of `connect.handshake`, and keeps the groups of their replies in the link.
+    async fn shake_hands(&mut self) -> Result<(), Problem> {
         for request in self.params.connect().handshake.iter() {
-            let failed = |why: String| Problem::NotSent(format!("in the handshake, {why}"));
-            let answer = self.exchange(request, &Values::new()).await.map_err(|it| failed(it.to_string()))?;
+            let answer = self.exchange(request, &Values::new()).await?;
             let Answer::Accepted(Reply { groups, .. }) = answer else {
-                return Err(failed("a request was redirected".to_owned()));
+                return Err(Problem::NotSent("a request was redirected".to_owned()));
             };
+
             // The reply names the server to use, as that of Redis Sentinel does.
             if groups.contains_key("host") {
                 if self.server.is_some() {
                     // This session must stay with its server, and the rest of the handshake is meant for the other one.
                     break;
                 }
-                let address = self.address_in(&groups).map_err(|problem| failed(problem.to_string()))?;
+                let address = self.address_in(&groups)?;
                 self.link().address = address;
                 self.link().stream = None;
             }
@@ -262,10 +274,12 @@ impl<'a> Session<'a> {
 
     /// The address in the groups `host` and `port` of a reply. The port defaults to that of the link.
     fn address_in(&mut self, groups: &Values) -> Result<Address<'a>, Problem> {
-        let port = groups.get("port").and_then(|port| port.parse().ok()).or(self.link().address.port);
-        Ok(Address { node: self.resolve(&groups["host"])?, port })
+        let node = self.resolve(&groups["host"])?;
+        let given_port = groups.get("port").and_then(|port| port.parse().ok());
+        Ok(Address { node, port: given_port.or(self.link().address.port) })
     }
 
+    /// Returns the node with this name or IP address.
     fn resolve(&self, host: &str) -> Result<&'a Node, Problem> {
         // A host name is case-insensitive, and ends with a dot if it is fully qualified.
         let name = host.strip_suffix('.').unwrap_or(host);
@@ -286,17 +300,6 @@ impl<'a> Session<'a> {
         request.timeout.unwrap_or(self.params.connect().timeout).duration() * self.timeout_factor
     }
 
-    /// Takes the stream of the link, or opens one.
-    async fn take_stream(&mut self) -> Result<Stream, Problem> {
-        if let Some(stream) = self.link().stream.take() {
-            return Ok(stream);
-        }
-        let connect = self.params.connect();
-        let Address { node, port } = self.link().address;
-        let port = port.expect("it has been validated");
-        stream::connect(node.id, port, connect.timeout.duration()).await.map(Stream).map_err(Problem::NotSent)
-    }
-
     /// Sends one request over its transport, and classifies the reply.
     async fn exchange(&mut self, request: &Request, values: &Values) -> Result<Answer<'a>, Problem> {
         let values = self.placeholders(request, values);
@@ -305,8 +308,9 @@ impl<'a> Session<'a> {
         let answer = match request {
             Request { run: Some(command), .. } => self.run(request, command, scope, timeout).await,
             Request { http: Some(http), .. } => {
-                let message = Message::new(&http.fill(scope), request.body.as_ref().map(|body| body.fill(scope)));
-                self.fetch(request, message.map_err(Problem::NotSent)?, scope, timeout).await
+                let body = request.body.as_ref().map(|body| body.fill(scope));
+                let message = Message::new(&http.fill(scope), body).map_err(Problem::NotSent)?;
+                self.fetch(request, message, scope, timeout).await
             }
             Request { send, .. } => {
                 let text = send.as_ref().expect("it has been validated").fill(scope);
@@ -342,87 +346,6 @@ impl<'a> Session<'a> {
         self.judge(request, scope, &ended.output, &ended.output, ended.judge())
     }
 
-    /// Classifies a complete reply. The patterns search `text`, and messages quote `shown`.
-    ///
-    /// `default` is the outcome that the exit code or the HTTP status implies. If it is an error, `ok` cannot override
-    /// it, but the other patterns can, unless the command has timed out.
-    fn judge(
-        &mut self,
-        request: &Request,
-        scope: Scope<'_>,
-        text: &str,
-        shown: &str,
-        default: Result<(), Problem>,
-    ) -> Result<Answer<'a>, Problem> {
-        let is_possible = |meaning| match &default {
-            Ok(()) => true,
-            Err(Problem::Unmatched(_)) => meaning != Meaning::Ok,
-            Err(_) => false,
-        };
-        let found = self.matches(request, text, scope).into_iter().find(|(meaning, _)| is_possible(*meaning));
-        match (found, &request.ok) {
-            (Some(found), _) => self.answer(found, text, shown),
-            (None, None) => default.and_then(|()| self.answer((Meaning::Ok, Match::whole(text)), text, shown)),
-            (None, Some(ok)) => Err(default.err().unwrap_or_else(|| mismatch(ok, scope, text, shown))),
-        }
-    }
-
-    /// Performs a request with `send`.
-    async fn send(
-        &mut self,
-        request: &Request,
-        text: &str,
-        scope: Scope<'_>,
-        timeout: Duration,
-    ) -> Result<Answer<'a>, Problem> {
-        let node = self.link().address.node;
-        let is_reused = self.link().stream.is_some();
-        let mut stream = self.take_stream().await?;
-        note_request(Some(&node.name), || readable(text.trim_end()));
-
-        let mut reply = String::new();
-        let talk = async {
-            stream.send(text).await?;
-            if request.ok.is_none() {
-                return Ok((Meaning::Ok, Match::whole("")));
-            }
-            loop {
-                receive_more(&mut stream, &mut reply).await?;
-                // The first match to end counts, so that it does not matter how the reply was split into packets.
-                if let Some(found) = self.matches(request, &reply, scope).into_iter().min_by_key(|(_, it)| it.end) {
-                    return Ok(found);
-                }
-            }
-        };
-        let found = time::timeout(timeout, talk).await;
-        if !reply.is_empty() {
-            self.observe(&reply);
-        }
-
-        let (meaning, found) = match (found, &request.ok) {
-            (Ok(Ok(found)), _) => found,
-            (_, Some(ok)) if !reply.is_empty() => return Err(mismatch(ok, scope, &reply, &reply)),
-            (Ok(Err(why)), _) if is_reused => return Err(self.lost_connection(why)),
-            (Ok(Err(why)), _) => return Err(Problem::NoReply(why)),
-            (Err(_), _) => return Err(Problem::NoReply(silence(timeout))),
-        };
-
-        let matched_part = reply[..found.end].to_owned();
-        let mut extremes = None;
-        if self.is_trial
-            && meaning == Meaning::Ok
-            && let Some(ok) = &request.ok
-        {
-            reply += &stream.receive_rest(SILENCE).await.text;
-            extremes = ok.extremes(&reply, scope);
-        }
-        self.link().stream = Some(stream);
-        Ok(match self.answer((meaning, found), &matched_part, &reply)? {
-            Answer::Accepted(reply) => Answer::Accepted(Reply { extremes, ..reply }),
-            redirected => redirected,
-        })
-    }
-
     /// Shows a reply to the trace, and to the events of the scenario.
     fn observe(&self, reply: &str) {
         note_reply(|| readable(reply.trim_end()));
@@ -431,74 +354,9 @@ impl<'a> Session<'a> {
             self.params.observe(&readable(reply.trim_end()));
         }
     }
-
-    /// The patterns for the reply to a request, in the order of their meanings.
-    fn patterns<'r>(&'r self, request: &'r Request) -> impl Iterator<Item = (Meaning, &'r ReplyPattern)> {
-        let Connect { redirect, fail, unknown, .. } = self.params.connect();
-        let [redirect, fail, unknown] = if self.is_local { [&None; 3] } else { [redirect, fail, unknown] };
-        let patterns = [
-            (Meaning::Redirect, redirect),
-            (Meaning::Empty, &request.empty),
-            (Meaning::Ok, &request.ok),
-            (Meaning::Fail, &request.fail),
-            (Meaning::Reject, fail),
-            (Meaning::Unknown, unknown),
-        ];
-        patterns.into_iter().filter_map(|(meaning, pattern)| Some((meaning, pattern.as_ref()?)))
-    }
-
-    /// The patterns that match, in the order of their meanings.
-    fn matches(&self, request: &Request, text: &str, scope: Scope<'_>) -> Vec<(Meaning, Match)> {
-        self.patterns(request).filter_map(|(meaning, pattern)| Some((meaning, pattern.find(text, scope)?))).collect()
-    }
-
-    /// Turns the winning match into the outcome of the request. It was found in `text`, and messages quote `shown`.
-    fn answer(&mut self, (meaning, found): (Meaning, Match), text: &str, shown: &str) -> Result<Answer<'a>, Problem> {
-        let reply = Reply { text: shown.to_owned(), ..Reply::default() };
-        match meaning {
-            Meaning::Redirect => self.address_in(&found.groups).map(Answer::Redirected),
-            Meaning::Empty => Ok(Answer::Accepted(Reply { is_empty: true, ..reply })),
-            Meaning::Ok => {
-                let result = found.result(text);
-                let has_group = found.groups.contains_key("value");
-                Ok(Answer::Accepted(Reply {
-                    result,
-                    has_group,
-                    is_delimited: has_group,
-                    groups: found.groups,
-                    ..reply
-                }))
-            }
-            Meaning::Fail => Err(Problem::Failed(reply.text)),
-            Meaning::Reject => Err(Problem::Rejected(reply.text)),
-            Meaning::Unknown => Err(Problem::Ambiguous(reply.text)),
-        }
-    }
 }
 
+/// The explanation of a request that has timed out.
 fn silence(timeout: Duration) -> String {
     format!("there was no reply within {}", Time::new(timeout))
-}
-
-/// The problem of a reply that no pattern matches. The patterns have searched `text`, and messages quote `shown`.
-fn mismatch(ok: &ReplyPattern, scope: Scope<'_>, text: &str, shown: &str) -> Problem {
-    let why = format!("expected a reply that matches {}, found {}", quoted(ok.as_str()), quoted(shown));
-    let is_corrupt = repaired(text).is_some_and(|repaired| ok.find(&repaired, scope).is_some());
-    Problem::Unmatched(Unmatched { is_corrupt, ..Unmatched::new(why, shown) })
-}
-
-/// Appends what arrives next to a reply.
-///
-/// The patterns search the reply from its beginning after each call, so their cost could grow with the square of its
-/// length. A long reply is therefore extended by a quarter at a time, as long as more keeps arriving.
-async fn receive_more(stream: &mut Stream, reply: &mut String) -> Result<(), String> {
-    const LONG: usize = 16 * 1024;
-    let enough = if reply.len() < LONG { 0 } else { reply.len() + reply.len() / 4 };
-    *reply += &stream.receive().await?;
-    while reply.len() < enough
-        && let Ok(Ok(more)) = time::timeout(Duration::from_millis(5), stream.receive()).await
-    {
-        *reply += &more;
-    }
-    Ok(())
 }

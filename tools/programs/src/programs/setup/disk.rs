@@ -1,6 +1,7 @@
 //! Writes the initial files of a server to its disk, and erases a disk whose preparation must begin again.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,33 +11,42 @@ use seedbed_linux::program::Program;
 use crate::programs::config::files::Contents;
 use crate::programs::wire::{SHELL, execute};
 
+/// The virtual time that the copy of a file or a directory of the host may take.
+const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
+
 /// Creates the entries on the disk of the running node, each with the directories above it.
 pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), String> {
     for (path, contents) in entries {
-        let cannot = |why: &dyn ToString| format!("cannot create `{path}`: {}", why.to_string());
-        let parent = Path::new(path).parent().unwrap_or(Path::new("/"));
-        fs::create_dir_all(parent).await.map_err(|error| cannot(&error))?;
-        match contents {
-            Contents::File { bytes, mode } => {
-                fs::write(path, bytes).await.map_err(|error| cannot(&error))?;
-                if let Some(mode) = *mode {
-                    fs::names::chmod(path, mode).await.map_err(|error| cannot(&error))?;
-                }
+        create(path, contents).await.map_err(|error| format!("cannot create `{path}`: {error}"))?;
+    }
+    Ok(())
+}
+
+async fn create(path: &str, contents: &Contents) -> io::Result<()> {
+    let parent = Path::new(path).parent().unwrap_or(Path::new("/"));
+    fs::create_dir_all(parent).await?;
+
+    match contents {
+        Contents::File { bytes, mode } => {
+            fs::write(path, bytes).await?;
+            if let Some(mode) = *mode {
+                fs::names::chmod(path, mode).await?;
             }
-            Contents::Directory => fs::create_dir_all(path).await.map_err(|error| cannot(&error))?,
-            Contents::Host(original) => {
-                // A program makes the copy, because a bundle includes the host files that programs have read.
-                let line = r#"cp -RT /.original "$0" && chmod -R u+w "$0""#;
-                let copy = Program::new(SHELL).args(["-c", line, path]).mount(original, "/.original");
-                execute(copy, Duration::from_secs(3600)).await.judge().map_err(|problem| cannot(&problem))?;
-            }
+        }
+        Contents::Directory => fs::create_dir_all(path).await?,
+        Contents::Host(original) => {
+            // A program makes the copy, because a bundle includes the host files that programs have read.
+            let line = r#"cp -RT /.original "$0" && chmod -R u+w "$0""#;
+            let copy = Program::new(SHELL).args(["-c", line, path]).mount(original, "/.original");
+            let ended = execute(copy, COPY_TIMEOUT).await;
+            ended.judge().map_err(|problem| io::Error::other(problem.to_string()))?;
         }
     }
     Ok(())
 }
 
 /// Removes everything from the disk of the running node.
-pub(super) async fn clear() -> std::io::Result<()> {
+pub(super) async fn clear() -> io::Result<()> {
     // The search is breadth-first, so each directory is listed after its parent. The first entry is the root.
     let mut directories = vec![String::new()];
     let mut visited = 0;
@@ -51,6 +61,8 @@ pub(super) async fn clear() -> std::io::Result<()> {
             }
         }
     }
+
+    // In reverse order, each directory is empty when its turn comes. The root stays.
     for directory in directories[1..].iter().rev() {
         fs::remove_dir(directory).await?;
     }

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::rc::Rc;
+use std::time::Duration;
 
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{Excuse, note_excuse, refuse, setup_time_left};
@@ -12,8 +13,10 @@ use seedbed::{NodeId, fs, node, time};
 use super::cache::Recipe;
 use super::steps::Steps;
 use super::{deadline_on_server, disk};
-use crate::programs::base::PAUSE;
 use crate::programs::config::params::Params;
+
+/// The pause before a preparation that has failed begins again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 thread_local! {
     // The nodes whose disks are prepared. Each run has a thread of its own. A marker file would not do: a fault could
@@ -40,14 +43,15 @@ pub(crate) async fn prepare(params: &Rc<Params>) {
     }
 
     PREPARED.with_borrow_mut(|prepared| prepared.remove(&this));
-    let is_first = node::incarnation() == 1 && setup_time_left().is_some();
-    while let Err(error) = attempt(params, is_first).await {
-        if is_first {
+    let is_first_boot = node::incarnation() == 1 && setup_time_left().is_some();
+    while let Err(error) = try_prepare(params, is_first_boot).await {
+        if is_first_boot {
             refuse(error);
+            // The run is about to end, and the server must not start in the meantime.
             return pending().await;
         }
         note_excuse(Excuse::RetriedStep);
-        time::sleep(10 * PAUSE).await;
+        time::sleep(RETRY_PAUSE).await;
     }
     PREPARED.with_borrow_mut(|prepared| prepared.insert(this));
 }
@@ -56,33 +60,33 @@ async fn is_wiped() -> bool {
     fs::read_dir("/").await.is_ok_and(|names| names.is_empty())
 }
 
-/// Erases the disk of the running server, and prepares it. `is_first` is true at its first boot, during the setup.
-async fn attempt(params: &Rc<Params>, is_first: bool) -> Result<(), Diagnostic> {
+/// Erases the disk of the running server, and prepares it.
+async fn try_prepare(params: &Rc<Params>, is_first_boot: bool) -> Result<(), Diagnostic> {
     let this = params.this();
-    let of_disk = |why: String| {
+    let disk_error = |why: String| {
         let title = format!("the disk of {} cannot be prepared", this.name);
         Diagnostic::error(title).help(why).key(format!("roles.{}", this.role))
     };
-    disk::clear().await.map_err(|error| of_disk(error.to_string()))?;
+    disk::clear().await.map_err(|error| disk_error(error.to_string()))?;
 
-    let recipe = Recipe::of(params, this);
-    // Only for the first boot is it certain that the cache has the image, whatever else this process has run.
-    let cached_steps = match recipe.image() {
-        Some(image) if is_first => {
-            image.restore().await.map_err(|error| of_disk(error.to_string()))?;
-            recipe.steps()
+    let recipe = Recipe::new(params, this);
+    // Only for the first boot is it certain that the cache has the disk, whatever else this process has run.
+    let cached_steps = match recipe.cached_disk() {
+        Some(disk) if is_first_boot => {
+            disk.restore().await.map_err(|error| disk_error(error.to_string()))?;
+            recipe.step_count()
         }
         _ => {
-            recipe.write_files().await.map_err(of_disk)?;
+            recipe.write_files().await.map_err(disk_error)?;
             0
         }
     };
 
-    let deadline = if is_first { deadline_on_server() } else { None };
+    let deadline = if is_first_boot { deadline_on_server() } else { None };
     let steps = Steps { params, table: format!("roles.{}.init", this.role), deadline, recorded: None };
     steps.run_from(&params.roles[&this.role].init, cached_steps).await.map_err(|failed| failed.error)?;
 
     // An empty disk would look wiped at the next boot. Programs see `/tmp` in any case, so creating it is harmless.
-    fs::create_dir_all("/tmp").await.map_err(|error| of_disk(error.to_string()))?;
-    fs::names::syncfs().await.map_err(|error| of_disk(error.to_string()))
+    fs::create_dir_all("/tmp").await.map_err(|error| disk_error(error.to_string()))?;
+    fs::names::syncfs().await.map_err(|error| disk_error(error.to_string()))
 }

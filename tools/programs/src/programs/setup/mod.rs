@@ -16,7 +16,7 @@ mod steps;
 use std::rc::Rc;
 use std::time::Duration;
 
-use check::recording::replicas::Round;
+use check::recording::replicas::{Dump, Round};
 use seedbed::scenario::Diagnostic;
 use seedbed::sync::mpsc;
 use seedbed::system::{
@@ -32,21 +32,23 @@ use crate::programs::config::role::Ready;
 use crate::programs::session::Session;
 use crate::programs::wire::Problem;
 use crate::programs::wire::program::{CLOSE, Call};
-pub(super) use cache::hold_images;
+pub(super) use cache::hold_initial_disks;
 pub(super) use init::prepare;
 pub(super) use ready::{check_health, wait_for_dependencies};
-use steps::{Failed, Steps};
+use steps::{StepError, Steps};
 
 /// A wait during the setup ends this long before the limit of the phase, so that it can report its own error.
 const MARGIN: Duration = Duration::from_millis(100);
 
-/// The help for an error that more time may cure.
+/// The time limit if a scenario lists the workload `ready` outside the setup phase. It equals that phase's default.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The help for an error that a longer setup phase may avoid.
 pub(super) const MORE_TIME: &str = "if the servers are just slow, raise `setup_timeout` in [run]";
 
-/// The time by which the setup must have finished. If a scenario lists the workload `ready` in another phase, it gets
-/// 30 seconds, as the setup phase does by default.
+/// The time by which the setup must have finished.
 pub(super) fn deadline() -> Instant {
-    time::now() + setup_time_left().unwrap_or(Duration::from_secs(30)).saturating_sub(MARGIN)
+    time::now() + setup_time_left().unwrap_or(DEFAULT_TIMEOUT).saturating_sub(MARGIN)
 }
 
 /// The deadline for the steps that a server runs during the setup. A step's error is more informative than the timeout
@@ -59,12 +61,19 @@ fn deadline_on_server() -> Option<Instant> {
 pub(super) async fn run(params: &Rc<Params>) -> bool {
     params.has_set_up.set(true);
     let deadline = deadline();
-    let steps = Steps { params, table: "setup".to_owned(), deadline: Some(deadline), recorded: None };
-    if !start_clients(params, deadline).await || !ready::wait(params).await {
+    let clients_have_started = start_clients(params, deadline).await;
+    if !clients_have_started {
         return false;
     }
+    let servers_are_ready = ready::wait_for_servers(params).await;
+    if !servers_are_ready {
+        return false;
+    }
+
+    let steps = Steps { params, table: "setup".to_owned(), deadline: Some(deadline), recorded: None };
     if let Err(failed) = steps.run(&params.setup).await {
-        // A cluster that fails to form in one run of a hundred has a bug, and must not end the whole sweep.
+        // A timeout is not treated as an error in the scenario, which would end the whole sweep: a cluster that fails
+        // to form in one run of a hundred has a bug.
         if time::now() + PAUSE >= deadline {
             time_out_setup(params.with_last_output(failed.error));
         } else {
@@ -88,9 +97,13 @@ pub(super) async fn run(params: &Rc<Params>) -> bool {
 /// Starts a concurrent client program on each client, so that runs with a shared setup pay for that only once. Returns
 /// whether all have answered.
 async fn start_clients(params: &Rc<Params>, deadline: Instant) -> bool {
-    for client in params.named(CLIENT).into_iter().filter(|_| params.roles[CLIENT].concurrent) {
+    if !params.roles[CLIENT].concurrent {
+        return true;
+    }
+    for client in params.named(CLIENT) {
         let shared = params.clone();
         let timeout = deadline.saturating_duration_since(time::now());
+        // Closing an unused session has no effect, but the reply shows that the program is running.
         let close = Call { f: CLOSE, ..Call::default() };
         let answer = run_on(client.id, async move { Session::new(&shared, None).call(close, timeout).await }).await;
         if let Some(Err(problem)) = answer {
@@ -106,23 +119,31 @@ async fn start_clients(params: &Rc<Params>, deadline: Instant) -> bool {
 pub(super) async fn after_starts(params: Rc<Params>, mut ready_lines: mpsc::UnboundedReceiver<()>) {
     let role = &params.roles[&params.this().role];
     if !matches!(role.ready, Some(Ready::Line(_))) {
-        return after_start(&params).await;
+        run_after_start_once(&params).await;
+        return;
     }
-    // The steps are owed from the boot on, even if the line never comes.
+    // The steps are recorded as pending from the boot on, so that the checks notice if the line never comes.
     record::begin_step("the `after_start` that follows its `ready.line`".to_owned(), Some(params.this()));
     while ready_lines.recv().await.is_some() {
-        after_start(&params).await;
+        run_after_start_once(&params).await;
     }
 }
 
-async fn after_start(params: &Rc<Params>) {
+/// Repeats each step of `after_start` until it succeeds. Only during the setup is there a deadline.
+async fn run_after_start_once(params: &Rc<Params>) {
     let this = params.this();
     let deadline = if setup_time_left().is_some() { deadline_on_server() } else { None };
     let table = format!("roles.{}.after_start", this.role);
     let index = record::begin_step("its `after_start`".to_owned(), Some(this));
     let steps = Steps { params, table, deadline, recorded: Some(index) };
-    let result = count(ObligationKind::Step, &steps.table, steps.run_here(&params.roles[&this.role].after_start)).await;
-    end(index, &result);
+
+    note_attempts(ObligationKind::Step, &steps.table, 1);
+    let result = steps.run_here(&params.roles[&this.role].after_start).await;
+    if result.is_ok() {
+        note_effects(ObligationKind::Step, &steps.table, 1);
+    }
+    record_result(index, &result);
+
     match result {
         Ok(()) => params.starts.borrow_mut().entry(this.id).or_default().has_run_steps = true,
         Err(failed) => params.refuse_setup(failed.error),
@@ -134,32 +155,31 @@ pub(super) async fn act(cx: Client<Params>, name: String) -> bool {
     let index = record::begin_step(format!("the action `{name}`"), None);
     let steps = Steps { params: &cx.params, table: format!("actions.{name}"), deadline: None, recorded: Some(index) };
     let result = steps.run(&cx.params.actions[&name]).await;
-    end(index, &result);
+    record_result(index, &result);
     result.is_ok()
 }
 
-fn end(index: usize, result: &Result<(), Failed>) {
-    let mut completion =
-        record::completion(result.as_ref().copied().map_err(|it| it.problem.failure(OpError::Unknown)));
-    // An action counts as a fault, but is no excuse for itself. Nor do those that overlap excuse each other's silence.
-    if let (Some(completion), Err(Failed { problem, .. })) = (&mut completion, result) {
+/// Records the result of the list of steps that has this index in the recording.
+fn record_result(index: usize, result: &Result<(), StepError>) {
+    let outcome = match result {
+        Ok(()) => Ok(()),
+        Err(failed) => Err(failed.problem.failure(OpError::Unknown)),
+    };
+    let mut completion = record::completion(outcome);
+
+    // The checks excuse steps that fail near a fault, and the start of an action counts as a fault. But an action must
+    // not excuse its own failure, and overlapping actions must not excuse each other's missing replies. In these two
+    // cases, only the other kinds of fault count.
+    if let Err(failed) = result
+        && let Some(completion) = &mut completion
+    {
         let began = record::with(|recording| recording.steps[index].began);
         let is_undisturbed = completion.fault_free_since.is_some_and(|since| since <= began.ns);
-        if is_undisturbed || matches!(problem, Problem::NoReply(_)) {
+        if is_undisturbed || matches!(failed.problem, Problem::NoReply(_)) {
             completion.fault_free_since = only_actions_since();
         }
     }
     record::with(|recording| recording.steps[index].completion = completion);
-}
-
-/// Counts an attempt at an obligation.
-async fn count(
-    kind: ObligationKind,
-    name: &str,
-    attempt: impl Future<Output = Result<(), Failed>>,
-) -> Result<(), Failed> {
-    note_attempts(kind, name, 1);
-    attempt.await.inspect(|()| note_effects(kind, name, 1))
 }
 
 /// Dumps each replica that is not lost.
@@ -171,25 +191,33 @@ pub(super) async fn dump_all(params: &Rc<Params>, is_lost: impl Fn(NodeId) -> bo
     Round { at: record::now(), dumps }
 }
 
-/// Runs the steps of a server's `dump`, and returns the lines of the last result. They are `None` if the server says
-/// that it is not a replica of the others. An error says why there is no result.
-pub(super) async fn dump(params: &Rc<Params>, server: &Node) -> Result<Option<Vec<String>>, String> {
+/// Runs the steps of a server's `dump`.
+pub(super) async fn dump(params: &Rc<Params>, server: &Node) -> Dump {
+    // The client program performs a call, whereas other steps run on the server.
     let is_call = params.roles[&server.role].dump.iter().any(|step| step.call.is_some());
     let runs_on = if is_call { params.this() } else { server };
-    let params = params.clone();
-    let target = server.clone();
-    let steps = async move {
-        let mut session = Session::new(&params, Some(&target));
-        let mut values = Values::new();
-        let mut last = None;
-        for step in params.roles[&target.role].dump.iter() {
-            last = Some(session.step(step, &mut values).await?);
+    match run_on(runs_on.id, run_dump_steps(params.clone(), server.clone())).await {
+        Some(dump) => dump,
+        None => Dump::Failed(format!("{} is down", runs_on.name)),
+    }
+}
+
+/// Returns the lines of the last reply. With a reply that matches `fail` or has no value, a server says that it is not
+/// a replica of the others.
+async fn run_dump_steps(params: Rc<Params>, server: Node) -> Dump {
+    let mut session = Session::new(&params, Some(&server));
+    let mut values = Values::new();
+    let mut last_reply = None;
+    for step in params.roles[&server.role].dump.iter() {
+        match session.step(step, &mut values).await {
+            Ok(reply) => last_reply = Some(reply),
+            Err(Problem::Failed(_)) => return Dump::NotReplica,
+            Err(problem) => return Dump::Failed(problem.to_string()),
         }
-        Ok(last.filter(|reply| !reply.is_empty).map(|reply| reply.result.lines().map(str::to_owned).collect()))
-    };
-    match run_on(runs_on.id, steps).await {
-        Some(Err(Problem::Failed(_))) => Ok(None),
-        Some(result) => result.map_err(|problem| problem.to_string()),
-        None => Err(format!("{} is down", runs_on.name)),
+    }
+
+    match last_reply {
+        Some(reply) if !reply.is_empty => Dump::Lines(reply.result.lines().map(str::to_owned).collect()),
+        _ => Dump::NotReplica,
     }
 }

@@ -18,7 +18,10 @@ use crate::programs::session::Session;
 use crate::programs::wire::execute;
 use crate::programs::wire::stream::get_accepted;
 
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long one attempt to connect to `ready.port` may take.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The defaults of a health check: the pause before each attempt, and the time after which one is given up.
 const CHECK_PAUSE: Duration = Duration::from_secs(1);
@@ -26,16 +29,17 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until each server has been prepared, and is ready if its role says what that means. If one is not, the run
 /// fails and the result is `false`.
-pub(super) async fn wait(params: &Params) -> bool {
+pub(super) async fn wait_for_servers(params: &Params) -> bool {
     let deadline = super::deadline();
-    // In this order, the first server that is not ready is a cause, and not one that waits for it.
+    // In this order, the first server that is not ready is the cause of the delay, and not merely waiting for another
+    // server.
     let roles = params.start_order().expect("the dependencies have been validated");
     for node in roles.into_iter().flat_map(|role| params.named(role)) {
         let mut last_reason = "has not started".to_owned();
         let wait = async {
-            while let Err(why) = check(params, node).await {
+            while let Err(why) = check_ready(params, node).await {
                 last_reason = why;
-                time::sleep(POLL).await;
+                time::sleep(POLL_INTERVAL).await;
             }
         };
         if time::timeout_at(deadline, wait).await.is_err() {
@@ -51,35 +55,50 @@ pub(super) async fn wait(params: &Params) -> bool {
 pub(crate) async fn wait_for_dependencies(params: &Params) {
     for (role, condition) in &params.roles[&params.this().role].depends_on {
         for node in params.named(role) {
-            let is_met = async || match condition {
-                Condition::Started => params.starts.borrow().get(&node.id).is_some_and(|start| start.has_started),
-                Condition::Ready => check(params, node).await.is_ok(),
-            };
-            while !is_met().await {
-                time::sleep(POLL).await;
+            while !is_met(params, node, *condition).await {
+                time::sleep(POLL_INTERVAL).await;
             }
         }
     }
+}
+
+async fn is_met(params: &Params, node: &Node, condition: Condition) -> bool {
+    match condition {
+        Condition::Started => has_reached(params, node, |start| start.has_started),
+        Condition::Ready => check_ready(params, node).await.is_ok(),
+    }
+}
+
+/// Reads one flag of a server's progress. All flags are false until the server has recorded any.
+fn has_reached(params: &Params, node: &Node, flag: fn(&Start) -> bool) -> bool {
+    params.starts.borrow().get(&node.id).is_some_and(flag)
 }
 
 /// Repeats the health check of the running server until it succeeds.
 pub(crate) async fn check_health(params: Rc<Params>, mut check: Request) {
     let this = params.this();
     let timeout = check.timeout.get_or_insert(Time::new(CHECK_TIMEOUT)).duration();
-    let image = params.roles[&this.role].image.as_ref().filter(|_| check.does_nothing());
-    let of_image = image.and_then(|image| Image::new(image).open().health_check());
-    if check.does_nothing() && of_image.is_none() {
+
+    // A check without a request stands for the `HEALTHCHECK` of the image.
+    let image_check = match &params.roles[&this.role].image {
+        Some(image) if check.does_nothing() => Image::new(image).open().health_check(),
+        _ => None,
+    };
+    if check.does_nothing() && image_check.is_none() {
         let error = Diagnostic::error("expected `run`, `send`, `http` or an image with a health check, found none");
-        return refuse(error.key(format!("roles.{}.ready.check", this.role)));
+        refuse(error.key(format!("roles.{}.ready.check", this.role)));
+        return;
     }
+
     while !params.starts.borrow()[&this.id].is_ready {
         time::sleep(check.retry.pause_or(CHECK_PAUSE)).await;
         let mut session = Session::new(&params, Some(this));
         session.is_health_check = true;
-        let result = match of_image.clone() {
+        let result = match image_check.clone() {
             Some(program) => execute(params.equip(program.allow_crashes(), this), timeout).await.judge(),
             None => session.step(&check, &mut Values::new()).await.map(drop),
         };
+
         let mut starts = params.starts.borrow_mut();
         let start = starts.entry(this.id).or_default();
         start.is_ready = result.is_ok();
@@ -87,33 +106,42 @@ pub(crate) async fn check_health(params: Rc<Params>, mut check: Request) {
     }
 }
 
-/// Checks once whether a server is ready. An error says why not, as a predicate that follows the name of the node.
-async fn check(params: &Params, node: &Node) -> Result<(), String> {
+/// Checks once whether a server is ready. An error gives the reason in words that can follow the name of the node, such
+/// as "has not started".
+async fn check_ready(params: &Params, node: &Node) -> Result<(), String> {
     let role = &params.roles[&node.role];
     if role.needs_preparation() && !init::is_prepared(node.id) {
         return Err("is still preparing its disk".to_owned());
     }
-    let has = |flag: fn(&Start) -> bool| params.starts.borrow().get(&node.id).is_some_and(flag);
+
     // Only the start shows whether an image has the command, and its absence is an error of the setup.
-    if (role.image.is_some() || !role.depends_on.is_empty()) && !has(|start| start.has_started) {
+    let must_have_started = role.image.is_some() || !role.depends_on.is_empty();
+    if must_have_started && !has_reached(params, node, |start| start.has_started) {
         return Err("has not started".to_owned());
     }
-    match &role.ready {
-        Some(Ready::Exit) if !has(|start| start.is_ready) => return Err("has not exited with code 0".to_owned()),
-        Some(Ready::Check(_)) if !has(|start| start.is_ready) => {
-            let why = params.starts.borrow().get(&node.id).and_then(|start| start.failed_check.clone());
-            return Err(format!("has not passed its health check: {}", why.as_deref().unwrap_or("none has ended")));
-        }
-        Some(Ready::Line(pattern)) if !has(|start| start.is_ready) => {
-            return Err(format!("has printed no line that matches `{}`", pattern.0));
-        }
-        Some(Ready::Port(port)) => get_accepted(node.id, *port, Duration::from_secs(1)).await.map_err(|why| {
-            format!("has accepted no connection on port {port}: {why}\n  list a loopback port in `publish`")
-        })?,
-        _ => {}
+
+    if let Some(ready) = &role.ready {
+        check_ready_key(params, node, ready).await?;
     }
-    if !role.after_start.is_empty() && !has(|start| start.has_run_steps) {
+    if !role.after_start.is_empty() && !has_reached(params, node, |start| start.has_run_steps) {
         return Err("has not completed its `after_start`".to_owned());
     }
     Ok(())
+}
+
+/// Checks whether a server meets its key `ready`. A port is probed here. For the other kinds, the server itself records
+/// when it is ready.
+async fn check_ready_key(params: &Params, node: &Node, ready: &Ready) -> Result<(), String> {
+    match ready {
+        Ready::Port(port) => get_accepted(node.id, *port, CONNECT_TIMEOUT).await.map_err(|why| {
+            format!("has accepted no connection on port {port}: {why}\n  list a loopback port in `publish`")
+        }),
+        _ if has_reached(params, node, |start| start.is_ready) => Ok(()),
+        Ready::Exit => Err("has not exited with code 0".to_owned()),
+        Ready::Line(pattern) => Err(format!("has printed no line that matches `{}`", pattern.0)),
+        Ready::Check(_) => {
+            let why = params.starts.borrow().get(&node.id).and_then(|start| start.failed_check.clone());
+            Err(format!("has not passed its health check: {}", why.as_deref().unwrap_or("none has ended")))
+        }
+    }
 }

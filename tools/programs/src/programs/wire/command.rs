@@ -1,6 +1,7 @@
 //! The transport `run`: the request is a command that runs on a node, and its output is the reply.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::slice;
 use std::time::Duration;
@@ -64,6 +65,31 @@ impl Command {
     }
 }
 
+/// The last few lines that a program has printed, for error messages. Clones share the lines.
+#[derive(Clone)]
+pub(crate) struct LastLines {
+    lines: Rc<RefCell<VecDeque<String>>>,
+    limit: usize,
+}
+
+impl LastLines {
+    pub(crate) fn new(limit: usize) -> LastLines {
+        LastLines { lines: Rc::default(), limit }
+    }
+
+    pub(crate) fn push(&self, line: &str) {
+        let mut lines = self.lines.borrow_mut();
+        lines.push_back(line.to_owned());
+        if lines.len() > self.limit {
+            lines.pop_front();
+        }
+    }
+
+    pub(crate) fn take(&self) -> Vec<String> {
+        self.lines.take().into()
+    }
+}
+
 /// How a command has ended.
 pub(crate) struct Ended {
     /// The exit code, or `None` if the command was killed at its timeout.
@@ -81,6 +107,7 @@ pub(crate) async fn execute(program: Program, timeout: Duration) -> Ended {
     let lines = output.clone();
     child.watch(move |line, _| lines.borrow_mut().extend([line, "\n"]));
     child.close_stdin();
+
     let end = async {
         while child.next_line().await.is_some() {}
         child.wait().await
@@ -106,10 +133,10 @@ impl Ended {
 
     /// If the command has left a daemon running, returns a hint that later steps cannot use that daemon.
     pub(crate) fn killed_daemon(&self) -> Option<String> {
+        let daemon = self.orphans.first()?;
         Some(format!(
-            "a step left the daemon `{}` running, and the end of that step has killed it: start and stop it within \
-             one step, or give it a role",
-            self.orphans.first()?
+            "a step left the daemon `{daemon}` running, and the end of that step has killed it: start and stop it \
+             within one step, or give it a role"
         ))
     }
 }

@@ -20,7 +20,7 @@ use std::fmt;
 use check::recording::{Cause, Failure};
 use seedbed::OpError;
 
-pub(crate) use command::{Command, SHELL, execute};
+pub(crate) use command::{Command, LastLines, SHELL, execute};
 pub(crate) use unmatched::{Unmatched, is_unprintable};
 
 use crate::programs::base::template::Values;
@@ -40,7 +40,7 @@ pub(crate) struct Reply {
     pub may_be_cut: bool,
     /// Whether `empty` has accepted it, or a client program has returned no value.
     pub is_empty: bool,
-    /// During the trial, the other results that a reply on a stream could have had.
+    /// During the smoke test, the other results that a reply on a stream could have had.
     pub extremes: Option<Extremes>,
     /// The named groups of the pattern.
     pub groups: Values,
@@ -74,7 +74,7 @@ pub(crate) enum Problem {
 }
 
 impl Problem {
-    /// The problem as the recording has it, for an operation with this outcome.
+    /// Converts the problem to an entry of the recording, for an operation with this outcome.
     pub(crate) fn failure(&self, outcome: OpError) -> Failure {
         let cause = match self {
             Problem::NotSent(_) => Cause::Unreachable,
@@ -120,23 +120,27 @@ impl fmt::Display for Problem {
 
 /// A request or a reply in one line, with the escapes of a TOML string. The middle of a long one is left out.
 pub(crate) fn readable(text: &str) -> String {
+    /// The number of characters that are shown at each end.
     const HALF: usize = 300;
-    let escaped = |text: &str| {
-        let mut shown = String::with_capacity(text.len());
-        for c in text.chars() {
-            match c {
-                '\r' | '\n' | '\t' => shown.extend(c.escape_default()),
-                _ if c.is_control() => shown += &format!("\\u{:04x}", u32::from(c)),
-                _ => shown.push(c),
-            }
-        }
-        shown
-    };
-    let mut offsets = text.char_indices().map(|(at, _)| at);
-    match (offsets.nth(HALF), offsets.nth_back(HALF - 1)) {
-        (Some(head), Some(tail)) => format!("{} … {}", escaped(&text[..head]), escaped(&text[tail..])),
-        _ => escaped(text),
+    let mut offsets = text.char_indices().map(|(offset, _)| offset);
+    if let Some(head_end) = offsets.nth(HALF)
+        && let Some(tail_start) = offsets.nth_back(HALF - 1)
+    {
+        return format!("{} … {}", escape_controls(&text[..head_end]), escape_controls(&text[tail_start..]));
     }
+    escape_controls(text)
+}
+
+fn escape_controls(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '\r' | '\n' | '\t' => shown.extend(c.escape_default()),
+            _ if c.is_control() => shown += &format!("\\u{:04x}", u32::from(c)),
+            _ => shown.push(c),
+        }
+    }
+    shown
 }
 
 pub(crate) fn quoted(text: &str) -> String {

@@ -11,6 +11,10 @@ use serde::{Deserialize, Serialize};
 use crate::programs::base::search;
 use crate::programs::base::template::{Scope, Template, Values};
 
+/// [`ReplyPattern::extremes`] splits a reply at every character within this many bytes of its beginning and its end.
+const HEAD_BYTES: usize = 256;
+const TAIL_BYTES: usize = 32;
+
 /// A regular expression that is searched for in a reply. It may contain placeholders, and `.` also matches a newline.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
@@ -59,36 +63,47 @@ impl ReplyPattern {
         if let Some(regex) = self.constant.get() {
             return Ok(Cow::Borrowed(regex));
         }
-        let regex = RegexBuilder::new(&self.template.try_fill(scope, regex_lite::escape)?)
+
+        let source = self.template.try_fill(scope, regex_lite::escape)?;
+        let regex = RegexBuilder::new(&source)
             .dot_matches_new_line(true)
             .build()
             .map_err(|error| Diagnostic::error("expected a regular expression").label(error.to_string()))?;
-        Ok(if self.template.is_constant() {
-            Cow::Borrowed(self.constant.get_or_init(|| regex))
-        } else {
-            Cow::Owned(regex)
-        })
+        if self.template.is_constant() {
+            return Ok(Cow::Borrowed(self.constant.get_or_init(|| regex)));
+        }
+        Ok(Cow::Owned(regex))
     }
 
     /// The first match. A pattern that the values of its placeholders make invalid matches nothing.
     pub(crate) fn find(&self, text: &str, scope: Scope<'_>) -> Option<Match> {
         let regex = self.compile(scope).ok()?;
         let captures = search::captures(&regex, text)?;
-        let group = |name: &str| (name.to_owned(), captures.name(name).map_or("", |found| found.as_str()).to_owned());
-        let groups = regex.capture_names().flatten().map(group).collect();
+        let mut groups = Values::new();
+        for name in regex.capture_names().flatten() {
+            let value = captures.name(name).map_or("", |found| found.as_str());
+            groups.insert(name.to_owned(), value.to_owned());
+        }
         Some(Match { end: captures.get(0)?.end(), groups })
     }
 
     /// Returns the [`Extremes`] of a complete reply, or `None` if the pattern does not match it.
     pub(crate) fn extremes(&self, reply: &str, scope: Scope<'_>) -> Option<Extremes> {
-        // The cost of trying each offset would grow with the square of the length, so the middle of a long reply is
-        // split only after lines.
-        let is_near_an_end = |at: usize| at < 256 || at + 32 > reply.len();
-        let ends = reply.char_indices().filter(|(at, c)| *c == '\n' || is_near_an_end(*at));
-        let ends = ends.map(|(at, c)| at + c.len_utf8());
-        let first = ends.chain([reply.len()]).find_map(|end| self.find(&reply[..end], scope))?;
+        let first = self.find_in_shortest_prefix(reply, scope)?;
         let piecemeal = first.result(&reply[..first.end]);
         let at_once = self.find(reply, scope).map_or(reply.to_owned(), |found| found.result(reply));
         Some(Extremes { piecemeal, at_once })
+    }
+
+    fn find_in_shortest_prefix(&self, reply: &str, scope: Scope<'_>) -> Option<Match> {
+        for (offset, c) in reply.char_indices() {
+            // The cost of trying each offset would grow with the square of the length, so the middle of a long reply is
+            // split only after lines.
+            let is_split = c == '\n' || offset < HEAD_BYTES || offset + TAIL_BYTES > reply.len();
+            if is_split && let Some(found) = self.find(&reply[..offset + c.len_utf8()], scope) {
+                return Some(found);
+            }
+        }
+        self.find(reply, scope)
     }
 }

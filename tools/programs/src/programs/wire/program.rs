@@ -1,4 +1,9 @@
 //! The lines of JSON that a client program reads and prints. "Client programs" in the book describes the protocol.
+//!
+//! ```text
+//! request: {"f":"read","host":"server-0","key":"k000","seed":17}
+//! reply:   {"type":"ok","value":"v0000001"}
+//! ```
 
 use check::recording::Numbers;
 use seedbed::OpError;
@@ -25,8 +30,10 @@ pub(crate) struct Call<'a> {
     pub key: Option<&'a str>,
     #[serde(skip_serializing_if = "Value::is_null")]
     pub value: Value,
+    /// The value that a compare-and-set expects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub old: Option<String>,
+    /// The version or revision at which a subscription is to begin.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<u64>,
     /// The seed for the program's own choices.
@@ -103,10 +110,12 @@ impl Message {
     }
 }
 
+/// Deserializes a field that is present as `Some`, even if it is `null`.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
 }
 
+/// The problem of a line that violates the protocol.
 pub(super) fn bad_line(why: &str, line: &str) -> Problem {
     Problem::Wrong(format!("the client program printed {}: {why}; print all else to standard error", quoted(line)))
 }

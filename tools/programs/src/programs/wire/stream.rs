@@ -7,6 +7,10 @@ use seedbed::net::TcpStream;
 use seedbed::{NodeId, net, time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+/// The most bytes that one read returns.
+const READ_BYTES: usize = 1 << 16;
+
+/// A connection that carries text, with one character for each byte.
 pub(crate) struct Stream(pub TcpStream);
 
 /// The result of [`Stream::receive_rest`].
@@ -39,6 +43,7 @@ pub(crate) async fn get_accepted(node: NodeId, port: u16, timeout: Duration) -> 
     if time::timeout(timeout / 2, &mut accepted).await.is_ok() {
         return Ok(());
     }
+
     // With `TCP_DEFER_ACCEPT`, the server sees a connection only when data or a FIN arrives. Unlike data, a FIN is
     // valid in every protocol. It is not sent at once, since some servers log it as an error.
     let _ = stream.shutdown().await;
@@ -67,7 +72,7 @@ impl Stream {
     /// The next part of the reply, with one character for each byte. An error says how the stream has ended.
     /// Cancel-safe.
     pub(crate) async fn receive(&mut self) -> Result<String, String> {
-        let mut bytes = Vec::with_capacity(1 << 16);
+        let mut bytes = Vec::with_capacity(READ_BYTES);
         match self.0.read_buf(&mut bytes).await {
             Ok(0) => Err("the server closed the connection".to_owned()),
             Ok(_) => Ok(bytes.into_iter().map(char::from).collect()),

@@ -21,6 +21,7 @@ impl Unmatched {
     }
 }
 
+/// Returns the shape of a reply. For example, `503 Busy until 12:05` has the shape `503 Busy until #:#`.
 pub(crate) fn shape(reply: &str) -> String {
     let mut shape = String::new();
     for (index, piece) in reply.trim_end().split_inclusive(|c: char| !c.is_ascii_alphanumeric()).enumerate() {
@@ -28,7 +29,10 @@ pub(crate) fn shape(reply: &str) -> String {
         // HTTP and many other protocols begin a reply with a status of three digits.
         let is_status = index == 0 && word.len() == 3 && word.bytes().all(|byte| byte.is_ascii_digit());
         let varies = word.contains(|c: char| c.is_ascii_digit()) && !is_status;
-        shape.extend([if varies { "#" } else { word }, &piece[word.len()..]]);
+        let separator = &piece[word.len()..];
+        shape += if varies { "#" } else { word };
+        shape += separator;
+
         // A character has at most four bytes.
         if shape.len() > 4 * SHAPE_CHARS {
             break;

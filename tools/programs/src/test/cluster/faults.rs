@@ -1,4 +1,7 @@
-//! Turns the faults that a test asks for into a scenario, from which the harness takes them.
+//! Turns the faults that a cluster test asks for into a *fault scenario*.
+//!
+//! A fault scenario is never run by itself. The harness validates and plans it like any other scenario, and then
+//! injects its faults into the running test.
 
 use seedbed::scenario::ScenarioError;
 use seedbed::system::Swarm;
@@ -11,12 +14,12 @@ use super::protocol::Faults;
 use super::{EVENT, SERVER};
 use crate::programs::Printed;
 
-/// The system of such a scenario. It is never run, and only says what the faults can name.
-pub(super) struct Subject {
+/// The system of a fault scenario. It only declares the nodes, events and operations that the faults can name.
+pub(super) struct FaultTargets {
     pub servers: usize,
 }
 
-impl System for Subject {
+impl System for FaultTargets {
     type Params = NoArgs;
 
     fn describe(m: &mut Manifest<Self>) {
@@ -32,47 +35,56 @@ impl System for Subject {
         cluster.nodes(NAME, 1).nodes(SERVER, self.servers);
     }
 
-    /// Most code panics at an error of its disk, and nothing restarts a node unless the test asks for that.
+    /// Disk errors are off by default: most code panics at one, and nothing restarts a node unless the test asks for
+    /// that.
     fn swarm(&self, _: &NoArgs) -> Swarm {
         Swarm { disk_errors: false.into(), crash_states: false, ..Swarm::default() }
     }
 }
 
-/// The text of the scenario. An error says what is wrong with a file.
+/// Returns the text of the fault scenario. Fails if the faults come from a file that is invalid.
 pub(super) fn scenario(faults: Faults) -> Result<String, String> {
     // The test decides when the faults end.
     let mut run = toml! { main = "24h" };
     let mut scenario = Table::new();
     match faults {
         Faults::Rules(rules) => {
+            // Faults that the test calls by name are not subject to a fault budget.
             run.extend(toml! { max_down = "all" });
             scenario.insert("fault".to_owned(), rules.into());
         }
-        Faults::Swarm(swarm) => _ = scenario.insert("swarm".to_owned(), swarm.into()),
-        Faults::File(text) => {
-            scenario = text.parse().map_err(|error| format!("{error}"))?;
-            if scenario.contains_key("extends") {
-                return Err(
-                    "expected a file with its own faults, found `extends`; copy the faults of the base".to_owned()
-                );
-            }
-            for key in ["max_down", "zones"] {
-                if let Some(value) = scenario.get("run").and_then(|given| given.get(key)) {
-                    run.insert(key.to_owned(), value.clone());
-                }
-            }
-            scenario.retain(|key, _| ["fault", "swarm"].contains(&key));
-            if scenario.is_empty() {
-                return Err("expected `[[fault]]` or `[swarm]` in the file, found neither".to_owned());
-            }
+        Faults::Swarm(swarm) => {
+            scenario.insert("swarm".to_owned(), swarm.into());
         }
+        Faults::File(text) => scenario = read_file(&text, &mut run)?,
     }
+
     scenario.extend(toml! { system = { name = NAME } });
     scenario.insert("run".to_owned(), run.into());
     Ok(scenario.to_string())
 }
 
-/// The first problem of such a scenario, without the excerpt of a text that the user has never seen.
+/// Returns `[[fault]]` and `[swarm]` of a scenario file, and copies the keys of `[run]` that concern faults to `run`.
+fn read_file(text: &str, run: &mut Table) -> Result<Table, String> {
+    let mut file = text.parse::<Table>().map_err(|error| error.to_string())?;
+    if file.contains_key("extends") {
+        return Err("expected a file with its own faults, found `extends`; copy the faults of the base".to_owned());
+    }
+
+    for key in ["max_down", "zones"] {
+        if let Some(value) = file.get("run").and_then(|given| given.get(key)) {
+            run.insert(key.to_owned(), value.clone());
+        }
+    }
+
+    file.retain(|key, _| ["fault", "swarm"].contains(&key));
+    if file.is_empty() {
+        return Err("expected `[[fault]]` or `[swarm]` in the file, found neither".to_owned());
+    }
+    Ok(file)
+}
+
+/// Describes the first problem of a fault scenario. It quotes no source line, since the user has never seen that text.
 pub(super) fn describe(error: &ScenarioError) -> String {
     let first = &error.diagnostics()[0];
     let parts = [first.title.clone(), first.label.clone(), first.help.clone().unwrap_or_default()];

@@ -1,6 +1,7 @@
 //! The simulator's side of a cluster test, which is a test that adds nodes and faults through the crate `seedbed-test`.
 //!
-//! Its scenario is that of any other test. The nodes and the faults are in its code.
+//! The run begins like that of any other test, with a single node. The test then sends [requests](protocol) to add
+//! nodes and to inject faults. They change the world, so they are performed between two steps of the simulation.
 
 mod faults;
 mod nodes;
@@ -20,27 +21,28 @@ use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, protocol_mismatch};
 use super::Params;
 use crate::programs::{CheckSettings, PrintedHistory};
 use crate::violations::{report_violation, report_violation_at};
-use faults::Subject;
+use faults::FaultTargets;
 use nodes::Server;
 use protocol::{Call, Emitted, Faults, Notice, Request};
 
 /// The role of the nodes that a test adds.
 const SERVER: &str = "server";
 
-/// The event of the run for each event that the code emits.
+/// The name under which triggers see each event that a node emits. The field `name` is its type, and `with` its value.
 pub(super) const EVENT: &str = "test.event";
 
-/// What a test has asked for so far.
+/// The nodes, faults and events of a cluster test.
 pub(super) struct TestCluster {
     params: Rc<Params>,
     has_begun: Cell<bool>,
     servers: RefCell<Vec<Rc<Server>>>,
+    /// The faults of each injection. The test refers to them by their index.
     injected: RefCell<Vec<Rules>>,
-    /// The number of swarms and files among those.
-    drawn: Cell<u64>,
+    /// The number of injections of swarms and files. Each uses its number to get its own random draws.
+    seeded_injections: Cell<u64>,
     events: RefCell<Vec<Emitted>>,
     has_new_event: Notify,
-    /// The number of boots. Each is a session of the history.
+    /// The number of boots so far. Each boot is a new session in the history.
     sessions: Cell<i64>,
 }
 
@@ -51,7 +53,7 @@ impl TestCluster {
             has_begun: Cell::new(false),
             servers: RefCell::default(),
             injected: RefCell::default(),
-            drawn: Cell::new(0),
+            seeded_injections: Cell::new(0),
             events: RefCell::default(),
             has_new_event: Notify::new(),
             sessions: Cell::new(0),
@@ -63,15 +65,19 @@ impl TestCluster {
         self.sessions.update(|sessions| sessions + 1);
         let history = RefCell::new(PrintedHistory::new(self.sessions.get()));
         handle_requests(move |line, replies| match serde_json::from_str(line) {
-            Ok(Request::Notice(notice)) => self.note(notice, &history),
-            Ok(Request::Call(call)) => _ = task::spawn(self.clone().reply(call, replies.clone())),
+            Ok(Request::Notice(notice)) => self.handle_notice(notice, &history),
+            Ok(Request::Call(call)) => {
+                // A call may have to wait, so it gets a task of its own.
+                _ = task::spawn(self.clone().reply(call, replies.clone()));
+            }
             Err(error) => {
-                replies.send(&json!({ "Err": format!("`dst` does not understand the request: {error}") }).to_string())
+                let reply = json!({ "Err": format!("`dst` does not understand the request: {error}") });
+                replies.send(&reply.to_string());
             }
         });
     }
 
-    fn note(&self, notice: Notice, history: &RefCell<PrintedHistory>) {
+    fn handle_notice(&self, notice: Notice, history: &RefCell<PrintedHistory>) {
         match notice {
             Notice::Event { name, value } => {
                 let with = value.to_string();
@@ -91,68 +97,90 @@ impl TestCluster {
     }
 
     async fn reply(self: Rc<Self>, call: Call, replies: Replies) {
-        replies.send(&json!(self.answer(call).await).to_string());
+        let result = self.answer(call).await;
+        replies.send(&json!(result).to_string());
     }
 
+    /// Performs a call. An error describes a mistake of the test, which then panics with this text.
     async fn answer(self: &Rc<Self>, call: Call) -> Result<Value, String> {
-        Ok(match call {
-            Call::Hello { version } => json!(self.begin(version)?),
-            Call::AddNodes(nodes) => json!(self.add_nodes(nodes).await?),
-            Call::Reconfigure { name, code } => json!(self.start(vec![(self.server(&name)?, code)]).await),
-            Call::Boot(name) => json!(self.boot(&name).await?),
+        match call {
+            // These calls have no result.
+            Call::Hello { version } => self.begin(version)?,
+            Call::AddNodes(nodes) => self.add_nodes(nodes).await?,
+            Call::Reconfigure { name, code } => {
+                let server = self.server(&name)?;
+                self.start(vec![(server, code)]).await;
+            }
+            Call::Boot(name) => self.boot(&name).await?,
             Call::Supervise(name) => {
                 let node = self.server(&name)?.id;
-                json!(between_steps(move |control| control.supervise(node)).await)
+                between_steps(move |control| control.supervise(node)).await;
             }
-            Call::IsUp(name) => json!(self.server(&name)?.is_up()),
-            Call::AwaitPort { name, port } => json!(self.server(&name)?.await_port(port).await?),
-            Call::Inject(faults) => json!(self.inject(faults).await?),
+            Call::AwaitPort { name, port } => self.server(&name)?.await_port(port).await?,
             Call::Heal(number) => {
                 let rules = self.rules(number)?;
-                json!(self.change(move |control| control.heal(&rules)).await)
+                self.apply_and_wait(move |control| control.heal(&rules)).await;
+            }
+            Call::CheckHistory(settings) => check_history(&settings)?,
+
+            // These calls return a value.
+            Call::IsUp(name) => {
+                let server = self.server(&name)?;
+                return Ok(json!(server.is_up()));
+            }
+            Call::Inject(faults) => {
+                let number = self.inject(faults).await?;
+                return Ok(json!(number));
             }
             Call::WhyNotFired(number) => {
                 let rules = self.rules(number)?;
-                json!(between_steps(move |control| control.why_not_fired(&rules)).await)
+                let reason = between_steps(move |control| control.why_not_fired(&rules)).await;
+                return Ok(json!(reason));
             }
             Call::Events { from, wait } => {
                 while wait && self.events.borrow().len() <= from {
                     self.has_new_event.notified().await;
                 }
-                json!(self.events.borrow().get(from..))
+                return Ok(json!(self.events.borrow().get(from..)));
             }
-            Call::CheckHistory(settings) => json!(check_history(&settings)?),
-        })
+        }
+        Ok(Value::Null)
     }
 
+    /// Handles the first call of a test.
     fn begin(&self, version: u32) -> Result<(), String> {
         event::observe_named(CLUSTER_BEGAN, toml::Table::new());
         if version != CLUSTER_PROTOCOL {
             return Err(protocol_mismatch(version));
         }
-        if self.has_begun.replace(true) {
+        if self.has_begun.get() {
             return Err("expected one cluster test in a run, found a second; omit --together".to_owned());
         }
+        self.has_begun.set(true);
         Ok(())
     }
 
+    /// Injects faults, and returns their index in `injected`.
     async fn inject(self: &Rc<Self>, faults: Faults) -> Result<usize, String> {
-        let subject = Subject { servers: self.servers.borrow().len() };
-        if subject.servers == 0 {
+        let targets = FaultTargets { servers: self.servers.borrow().len() };
+        if targets.servers == 0 {
             return Err("expected a node for the faults, found none; add the nodes first".to_owned());
         }
+
+        // Faults that the test calls by name are a part of its workload, so shrinking must keep them.
         let choice = match faults {
             Faults::Rules(_) => Choice::Workload,
             Faults::Swarm(_) | Faults::File(_) => {
-                self.drawn.update(|drawn| drawn + 1);
-                Choice::Seed(self.drawn.get())
+                self.seeded_injections.update(|count| count + 1);
+                Choice::Seed(self.seeded_injections.get())
             }
         };
         let text = faults::scenario(faults)?;
+
         let cluster = self.clone();
-        self.change(move |control| {
+        self.apply_and_wait(move |control| {
             let number = cluster.injected.borrow().len();
-            let rules = control.inject(&subject, &text, number, choice).map_err(|error| faults::describe(&error))?;
+            let rules = control.inject(&targets, &text, number, choice).map_err(|error| faults::describe(&error))?;
             cluster.injected.borrow_mut().push(rules);
             Ok(number)
         })
@@ -164,6 +192,7 @@ impl TestCluster {
     }
 }
 
+/// Sets the model and the level against which the history is checked at the end of the run.
 fn check_history(settings: &CheckSettings) -> Result<(), String> {
     settings.validate().map_err(|problem| format!("{}; {}", problem.title, problem.help.unwrap_or_default()))?;
     let options = settings.options();

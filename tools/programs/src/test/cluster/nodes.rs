@@ -1,7 +1,7 @@
-//! The nodes of a cluster test.
+//! Adds and boots the nodes of a cluster test, and keeps their last output for the report of a failure.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -27,7 +27,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a test can wait for one particular port.
 const PORT_TIMEOUT: Duration = Duration::from_secs(60);
 
-const POLL: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The longest label of a DNS name.
+const MAX_NAME_BYTES: usize = 63;
 
 /// A node that the test has added.
 pub(super) struct Server {
@@ -60,13 +63,32 @@ impl Server {
     }
 }
 
-/// Returns whether a condition has come to hold in time.
+/// Polls a condition until it holds or the time is up. Returns whether it holds.
 async fn await_condition(timeout: Duration, holds: impl Fn() -> bool) -> bool {
     let deadline = time::now() + timeout;
     while !holds() && time::now() < deadline {
-        time::sleep(POLL).await;
+        time::sleep(POLL_INTERVAL).await;
     }
     holds()
+}
+
+fn is_down_or_listening(node: NodeId) -> bool {
+    control::incarnation(node).is_none() || !control::open_ports(node).is_empty()
+}
+
+/// Checks that the name of a new node is a valid host name, and has no other meaning as the target of a fault.
+fn check_name(name: &str) -> Result<(), String> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if !name.starts_with(|c: char| c.is_ascii_lowercase())
+        || !name.chars().all(is_allowed)
+        || name.len() > MAX_NAME_BYTES
+    {
+        return Err(format!("expected a host name of lowercase letters, digits and hyphens, found `{name}`"));
+    }
+    if TARGET_KEYWORDS.contains(&name) || [NAME, "test-0", "localhost"].contains(&name) {
+        return Err(format!("the name `{name}` is reserved; choose another"));
+    }
+    Ok(())
 }
 
 impl TestCluster {
@@ -75,53 +97,52 @@ impl TestCluster {
         found.ok_or(format!("expected a node that the test has added, found `{name}`"))
     }
 
-    /// All names resolve before the first of these nodes boots.
+    /// Adds nodes and then boots them together, so that all their names resolve before the first one starts.
     pub(super) async fn add_nodes(self: &Rc<Self>, nodes: Vec<(String, Code)>) -> Result<(), String> {
         let mut added = Vec::new();
         for (name, code) in nodes {
-            added.push((self.add_node(name).await?, code));
+            let server = self.add_node(name).await?;
+            added.push((server, code));
         }
         self.start(added).await;
         Ok(())
     }
 
     async fn add_node(self: &Rc<Self>, name: String) -> Result<Rc<Server>, String> {
-        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        if !name.starts_with(|c: char| c.is_ascii_lowercase()) || !name.chars().all(is_allowed) || name.len() > 63 {
-            return Err(format!("expected a host name of lowercase letters, digits and hyphens, found `{name}`"));
-        }
-        if TARGET_KEYWORDS.contains(&name.as_str()) || [NAME, "test-0", "localhost"].contains(&name.as_str()) {
-            return Err(format!("the name `{name}` is reserved; choose another"));
-        }
+        check_name(&name)?;
 
         let cluster = self.clone();
-        let server = between_steps(move |control| {
+        between_steps(move |control| {
             if cluster.server(&name).is_ok() {
                 return Err(format!("a node named `{name}` already exists; choose another name"));
             }
-            let server = Rc::new(Server { id: control.add_node(&name, SERVER), name, last_lines: RefCell::default() });
+            let id = control.add_node(&name, SERVER);
+            let server = Rc::new(Server { id, name, last_lines: RefCell::default() });
             cluster.servers.borrow_mut().push(server.clone());
             Ok(server)
-        });
-        server.await
+        })
+        .await
     }
 
     /// Boots nodes with their code, now and after each fault.
     pub(super) async fn start(self: &Rc<Self>, nodes: Vec<(Rc<Server>, Code)>) {
         let cluster = self.clone();
-        self.change(move |control| {
+        self.apply_and_wait(move |control| {
             for (server, code) in nodes {
-                let program = cluster.program(code);
-                let cluster = cluster.clone();
-                control.start(
-                    server.id,
-                    Rc::new(move || Box::pin(cluster.clone().run_node(server.clone(), program.clone()))),
-                );
+                cluster.clone().start_node(control, server, code);
             }
         })
         .await;
     }
 
+    fn start_node(self: Rc<Self>, control: &Control<'_>, server: Rc<Server>, code: Code) {
+        let id = server.id;
+        let program = self.program(code);
+        // The closure is called at each boot.
+        control.start(id, Rc::new(move || Box::pin(self.clone().run_node(server.clone(), program.clone()))));
+    }
+
+    /// The main task of one incarnation of a node.
     async fn run_node(self: Rc<Self>, server: Rc<Server>, program: Program) {
         self.serve();
         program.serve_watched(move |line, _| server.keep_line(line)).await
@@ -144,20 +165,23 @@ impl TestCluster {
 
     pub(super) async fn boot(&self, name: &str) -> Result<(), String> {
         let node = self.server(name)?.id;
-        if self.change(move |control| control.boot(node)).await {
+        let was_down = self.apply_and_wait(move |control| control.boot(node)).await;
+        if was_down {
             return Ok(());
         }
         Err(format!("expected `{name}` to be down, but it is running; crash or kill it first"))
     }
 
-    /// Does some work between two steps, and then waits for the nodes that it has booted to open a port. The test can
-    /// thus use them in its next statement.
-    pub(super) async fn change<T: 'static>(&self, work: impl FnOnce(&Control<'_>) -> T + 'static) -> T {
-        let mut nodes = Vec::from_iter(self.servers.borrow().iter().map(|it| (it.id, control::incarnation(it.id))));
+    /// Performs `work` between two steps of the simulation. Then it waits for the nodes that the work has booted to
+    /// open a port, so that the test can use them in its next statement.
+    pub(super) async fn apply_and_wait<T: 'static>(&self, work: impl FnOnce(&Control<'_>) -> T + 'static) -> T {
+        let nodes: Vec<NodeId> = self.servers.borrow().iter().map(|server| server.id).collect();
+        let incarnations: BTreeMap<_, _> = nodes.iter().map(|&node| (node, control::incarnation(node))).collect();
         let result = between_steps(work).await;
-        nodes.retain(|(node, before)| control::incarnation(*node) != *before);
-        let is_settled = |node| control::incarnation(node).is_none() || !control::open_ports(node).is_empty();
-        await_condition(START_TIMEOUT, || nodes.iter().all(|(node, _)| is_settled(*node))).await;
+
+        let changed: Vec<NodeId> =
+            nodes.into_iter().filter(|node| control::incarnation(*node) != incarnations[node]).collect();
+        await_condition(START_TIMEOUT, || changed.iter().copied().all(is_down_or_listening)).await;
         result
     }
 

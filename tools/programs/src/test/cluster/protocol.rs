@@ -17,6 +17,7 @@ pub(super) enum Request {
     Notice(Notice),
 }
 
+/// A request for which the test waits. Nodes are identified by their names.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Call {
@@ -37,7 +38,7 @@ pub(super) enum Call {
         name: String,
         port: u16,
     },
-    /// Returns the number by which the next two requests name these faults.
+    /// Returns the number by which `Heal` and `WhyNotFired` refer to these faults.
     Inject(Faults),
     Heal(usize),
     /// Returns the reason as text, or `null` if one of the faults has fired.
@@ -51,6 +52,7 @@ pub(super) enum Call {
     CheckHistory(CheckSettings),
 }
 
+/// A request without a reply.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Notice {
@@ -88,6 +90,7 @@ pub(super) enum Faults {
     File(String),
 }
 
+/// An event that a node has emitted.
 #[derive(Serialize)]
 pub(super) struct Emitted {
     pub node: String,

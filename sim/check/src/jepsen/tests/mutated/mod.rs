@@ -1,4 +1,7 @@
-//! Every model and level against its reference, through the entry points of `dst check-history` and of clients.
+//! Compares the checker of every model and level with its reference; see [`crate::mutation`].
+//!
+//! [`server`] generates a correct history, and [`mutations`] changes it. [`references`] then judges it by brute force,
+//! while [`events`] converts it to EDN for the real checker.
 
 mod events;
 mod mutations;
@@ -8,7 +11,7 @@ mod server;
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::mutation::{self, Draws, Mutation, Subject};
+use crate::mutation::{self, Checker, Draws, Mutation};
 use crate::transactions::{Isolation, Level, Order};
 
 /// An operation with both of its events.
@@ -38,11 +41,12 @@ struct Step {
     f: &'static str,
     key: usize,
     value: i64,
-    /// The expected value of a compare-and-set, or the index of an insertion.
+    /// The expected value of a compare-and-set, the index of an insertion, or the first offset of a poll.
     other: i64,
     found: Found,
 }
 
+/// The result of a step.
 #[derive(Clone, Debug, PartialEq)]
 enum Found {
     Done,
@@ -65,37 +69,67 @@ impl Op {
     }
 }
 
-/// A model at a level, which is empty for the default.
-struct Case(Model, String);
+/// A model at a level.
+struct Case {
+    model: Model,
+    /// The name of the level, which is empty for the default.
+    level: String,
+}
 
 impl Case {
     fn all(model: Model) -> Vec<Case> {
-        let levels = match model {
-            Model::ListAppend | Model::RwRegister => return Level::all().map(|it| Case(model, it.name())).collect(),
-            Model::Counter => &["", "bounds", "eventual"][..],
+        if model.is_transactional() {
+            return Level::all().map(|level| Case { model, level: level.name() }).collect();
+        }
+        let levels: &[&str] = match model {
+            Model::Counter => &["", "bounds", "eventual"],
             Model::Set | Model::Queue => &["", "eventual"],
             _ => &[""],
         };
-        levels.iter().map(|level| Case(model, level.to_string())).collect()
+        levels.iter().map(|level| Case { model, level: level.to_string() }).collect()
     }
 
     fn is_linearizable(&self) -> bool {
-        self.1.is_empty() && !matches!(self.0, Model::Bank | Model::Kafka)
+        self.level.is_empty() && !matches!(self.model, Model::Bank | Model::Kafka)
     }
 
     fn options(&self) -> Options {
-        let initial = (self.0 == Model::Bank).then(|| format!("[{0} {0}]", server::BALANCE).parse().unwrap());
-        Options { level: Some(self.1.clone()).filter(|level| !level.is_empty()), initial, ..self.0.into() }
+        let mut options: Options = self.model.into();
+        if !self.level.is_empty() {
+            options.level = Some(self.level.clone());
+        }
+        if self.model == Model::Bank {
+            options.initial = Some(format!("[{0} {0}]", server::BALANCE).parse().unwrap());
+        }
+        options
+    }
+
+    /// Checks events as `dst check-history` does.
+    fn check_as_file(&self, events: &[String]) -> Judgement {
+        judged(&events.join("\n"), self.options()).unwrap()
+    }
+
+    /// Checks events as a run does, when a client has printed them.
+    fn check_with_recorder(&self, events: &[String]) -> Validity {
+        let mut recorder = Recorder::default();
+        for (at, event) in (0..).zip(events) {
+            recorder.add("client", 0, at, event.parse().unwrap()).unwrap();
+        }
+        match recorder.check(&self.options(), &|_| 0) {
+            Ok(_) => Pass,
+            Err(Rejected::Violated(_)) => Fail,
+            Err(_) => Unknown,
+        }
     }
 }
 
-impl Subject for Case {
+impl Checker for Case {
     type Event = Op;
 
     const MUTATIONS: &'static [Mutation<Op>] = mutations::ALL;
 
     fn name(&self) -> String {
-        format!("`{}` {}", self.0, self.1).trim_end().to_owned()
+        format!("`{}` {}", self.model, self.level).trim_end().to_owned()
     }
 
     fn generate(&self, draws: &mut Draws) -> Vec<Op> {
@@ -107,38 +141,34 @@ impl Subject for Case {
     }
 
     fn check(&self, history: &[Op]) -> Validity {
-        let events = events::of(self.0, &events::normalized(history));
-        let verdict = judged(&events.join("\n"), self.options()).unwrap().verdict;
-        let mut recorder = Recorder::default();
-        (0..).zip(&events).for_each(|(at, event)| recorder.add("client", 0, at, event.parse().unwrap()).unwrap());
-        let recorded = match recorder.check(&self.options(), &|_| 0) {
-            Ok(_) => Pass,
-            Err(Rejected::Violated(_)) => Fail,
-            Err(_) => Unknown,
-        };
-        assert_eq!(verdict, recorded, "a file and a recorder differ on {events:#?}");
+        let events = events::render(self.model, history);
+        let verdict = self.check_as_file(&events).verdict;
+        assert_eq!(verdict, self.check_with_recorder(&events), "a file and a recorder differ on {events:#?}");
         verdict
     }
 
     fn is_well_formed(&self, history: &[Op]) -> bool {
-        let is_write = |step: &&Step| matches!(step.f, "append" | "w" | "send");
-        let mut writes = history.iter().flat_map(|op| &op.steps).filter(is_write);
-        let mut seen = BTreeSet::new();
-        !(self.0.is_transactional() || self.0 == Model::Kafka) || writes.all(|it| seen.insert((it.key, it.value)))
+        let needs_unique_values = self.model.is_transactional() || self.model == Model::Kafka;
+        let steps = history.iter().flat_map(|op| &op.steps);
+        let writes = Vec::from_iter(steps.filter(|step| matches!(step.f, "append" | "w" | "send")));
+        let distinct = BTreeSet::from_iter(writes.iter().map(|step| (step.key, step.value)));
+        !needs_unique_values || distinct.len() == writes.len()
     }
 
     fn is_beyond_checker(&self, history: &[Op]) -> bool {
-        let history = events::normalized(history);
-        let explanation = judged(&events::of(self.0, &history).join("\n"), self.options()).unwrap().to_string();
-        // The order of a drain that overlaps other operations, and lists that contradict each other in dirty reads.
-        explanation.contains("overlaps other operations")
-            || self.1.ends_with("read-uncommitted") && explanation.contains("incompatible-order")
+        let explanation = self.check_as_file(&events::render(self.model, history)).to_string();
+        let has_concurrent_drain = explanation.contains("overlaps other operations");
+        let has_conflicting_dirty_reads =
+            self.level.ends_with("read-uncommitted") && explanation.contains("incompatible-order");
+        has_concurrent_drain || has_conflicting_dirty_reads
     }
 }
 
 /// Compares the cases that are selected on `few` histories each, or on `all` in a search.
 fn compare(is_selected: fn(&Case) -> bool, few: u64, all: u64) {
-    Model::ALL.into_iter().flat_map(Case::all).filter(is_selected).for_each(|it| mutation::compare(&it, few, all));
+    for case in Model::ALL.into_iter().flat_map(Case::all).filter(is_selected) {
+        mutation::compare(&case, few, all);
+    }
 }
 
 #[test]
@@ -148,19 +178,20 @@ fn linearizable_objects_are_judged_as_their_references_say() {
 
 #[test]
 fn other_objects_are_judged_as_their_references_say() {
-    compare(|case| !case.is_linearizable() && !case.0.is_transactional(), 150, 100_000);
+    compare(|case| !case.is_linearizable() && !case.model.is_transactional(), 150, 100_000);
 }
 
 #[test]
 fn transactions_are_judged_as_their_references_say() {
     // Each model has 18 levels.
-    compare(|case| case.0.is_transactional(), 20, 6_000);
+    compare(|case| case.model.is_transactional(), 20, 6_000);
 }
 
 #[test]
 fn the_book_lists_the_legal_mutations() {
     let strict = Isolation::Serializable.with(Order::RealTime);
-    let is_listed = |case: &Case| Level::named(&case.1).is_none_or(|it| it.order == Order::Any || it == strict);
+    let is_listed =
+        |case: &Case| Level::named(&case.level).is_none_or(|level| level.order == Order::Any || level == strict);
     let cases = Vec::from_iter(Model::ALL.into_iter().flat_map(Case::all).filter(is_listed));
     mutation::assert_in_book("models", || mutation::table(&cases));
 }

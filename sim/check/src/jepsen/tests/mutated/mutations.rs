@@ -1,82 +1,153 @@
 //! The mutations: each drops, repeats, swaps or alters one part of a history.
+//!
+//! A mutation returns `None` if the history has no part to which it applies.
+
+use std::mem;
 
 use super::*;
 
+type Ops = Vec<Op>;
+
+/// A repeated operation is delayed by less than this, so that it may overlap the original or follow it.
+const MAX_DELAY: usize = 60;
+
 pub(super) const ALL: &[Mutation<Op>] = &[
-    ("drop op", |history, draws| draws.pick(0..history.len()).map(|nth| drop(history.remove(nth)))),
-    ("repeat op", |history, draws| {
-        let op = draws.pick(&*history)?.clone();
-        let delay = draws.below(60);
-        history.push(Op { invoked: op.invoked + delay, ended: op.ended + delay, ..op });
-        Some(())
-    }),
-    ("swap ops", |history, draws| {
-        let [one, other] = two(history, draws)?;
-        (one.invoked, one.ended, other.invoked, other.ended) = (other.invoked, other.ended, one.invoked, one.ended);
-        Some(())
-    }),
-    ("invoke earlier", |history, draws| draws.pick(history).map(|op| op.invoked = draws.below(op.invoked + 1))),
-    ("drop end", |history, draws| end(history, draws, End::Ok, End::Open)),
-    ("ok to info", |history, draws| end(history, draws, End::Ok, End::Info)),
-    ("ok to fail", |history, draws| end(history, draws, End::Ok, End::Fail)),
-    ("fail to ok", |history, draws| end(history, draws, End::Fail, End::Ok)),
-    ("info to ok", |history, draws| end(history, draws, End::Info, End::Ok)),
-    ("info to fail", |history, draws| end(history, draws, End::Info, End::Fail)),
-    ("alter key", |history, draws| draws.pick(steps(history)).map(|step| step.key = 1 - step.key)),
-    ("alter value", |history, draws| draws.pick(steps(history)).map(|step| alter(&mut step.value, draws))),
-    ("alter result", |history, draws| {
-        match draws.pick(results(history))? {
-            Found::Flag(flag) => *flag = !*flag,
-            Found::Number(number) => alter(number, draws),
-            Found::Maybe(value) => *value = Some(draws.below(6) as i64).filter(|value| *value > 0),
-            Found::Many(items) => alter(draws.pick(items)?, draws),
-            Found::Pairs(pairs) => alter(&mut draws.pick(pairs)?.1, draws),
-            Found::Done => return None,
-        }
-        Some(())
-    }),
-    ("swap results", |history, draws| {
-        let f = draws.pick(steps(history))?.f;
-        let mut alike = Vec::from_iter(steps(history).filter(|step| step.f == f && step.found != Found::Done));
-        two(&mut alike, draws).map(|[one, other]| std::mem::swap(&mut one.found, &mut other.found))
-    }),
-    ("drop element", |history, draws| rearrange(history, draws, |places, nth| _ = places.remove(nth))),
-    ("repeat element", |history, draws| rearrange(history, draws, |places, nth| places.insert(nth, nth))),
-    ("swap elements", |history, draws| rearrange(history, draws, |places, nth| places.swap(0, nth))),
+    ("drop op", drop_op),
+    ("repeat op", repeat_op),
+    ("swap ops", swap_ops),
+    ("invoke earlier", invoke_earlier),
+    ("drop end", |history, draws| change_end(history, draws, End::Ok, End::Open)),
+    ("ok to info", |history, draws| change_end(history, draws, End::Ok, End::Info)),
+    ("ok to fail", |history, draws| change_end(history, draws, End::Ok, End::Fail)),
+    ("fail to ok", |history, draws| change_end(history, draws, End::Fail, End::Ok)),
+    ("info to ok", |history, draws| change_end(history, draws, End::Info, End::Ok)),
+    ("info to fail", |history, draws| change_end(history, draws, End::Info, End::Fail)),
+    ("alter key", alter_key),
+    ("alter value", alter_value),
+    ("alter result", alter_result),
+    ("swap results", swap_results),
+    ("drop element", |history, draws| edit_read(history, draws, Edit::Drop)),
+    ("repeat element", |history, draws| edit_read(history, draws, Edit::Repeat)),
+    ("swap elements", |history, draws| edit_read(history, draws, Edit::SwapWithFirst)),
 ];
 
+fn drop_op(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    let index = draws.pick(0..history.len())?;
+    history.remove(index);
+    Some(())
+}
+
+fn repeat_op(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    let op = draws.pick(history.iter())?.clone();
+    let delay = draws.below(MAX_DELAY);
+    history.push(Op { invoked: op.invoked + delay, ended: op.ended + delay, ..op });
+    Some(())
+}
+
+fn swap_ops(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    let [one, other] = pick_two(history, draws)?;
+    mem::swap(&mut one.invoked, &mut other.invoked);
+    mem::swap(&mut one.ended, &mut other.ended);
+    Some(())
+}
+
+fn invoke_earlier(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    let op = draws.pick(history)?;
+    op.invoked = draws.below(op.invoked + 1);
+    Some(())
+}
+
+fn change_end(history: &mut [Op], draws: &mut Draws, from: End, to: End) -> Option<()> {
+    let op = draws.pick(history.iter_mut().filter(|op| op.end == from))?;
+    op.end = to;
+    Some(())
+}
+
+fn alter_key(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    let step = draws.pick(steps(history))?;
+    step.key = 1 - step.key;
+    Some(())
+}
+
+fn alter_value(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    let step = draws.pick(steps(history))?;
+    alter_number(&mut step.value, draws);
+    Some(())
+}
+
+fn alter_result(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    match draws.pick(results(history))? {
+        Found::Flag(flag) => *flag = !*flag,
+        Found::Number(number) => alter_number(number, draws),
+        Found::Maybe(value) => *value = draws.pick([None, Some(1), Some(2), Some(3), Some(4), Some(5)])?,
+        Found::Many(items) => {
+            let item = draws.pick(items)?;
+            alter_number(item, draws);
+        }
+        Found::Pairs(pairs) => {
+            let (_, value) = draws.pick(pairs)?;
+            alter_number(value, draws);
+        }
+        Found::Done => return None,
+    }
+    Some(())
+}
+
+/// Swaps the results of two steps that have the same function.
+fn swap_results(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+    let f = draws.pick(steps(history))?.f;
+    let mut alike = Vec::from_iter(steps(history).filter(|step| step.f == f && step.found != Found::Done));
+    let [one, other] = pick_two(&mut alike, draws)?;
+    mem::swap(&mut one.found, &mut other.found);
+    Some(())
+}
+
+/// A change to one element in the result of a read.
+enum Edit {
+    Drop,
+    Repeat,
+    SwapWithFirst,
+}
+
+fn edit_read(history: &mut [Op], draws: &mut Draws, edit: Edit) -> Option<()> {
+    match draws.pick(results(history))? {
+        Found::Many(items) => edit_element(items, draws, edit),
+        Found::Pairs(pairs) => edit_element(pairs, draws, edit),
+        _ => None,
+    }
+}
+
+fn edit_element<T: Copy>(items: &mut Vec<T>, draws: &mut Draws, edit: Edit) -> Option<()> {
+    let index = draws.pick(0..items.len())?;
+    match edit {
+        Edit::Drop => {
+            items.remove(index);
+        }
+        Edit::Repeat => items.insert(index, items[index]),
+        Edit::SwapWithFirst => items.swap(0, index),
+    }
+    Some(())
+}
+
+/// The steps of the operations that have not failed.
 fn steps(history: &mut [Op]) -> impl Iterator<Item = &mut Step> {
     history.iter_mut().filter(|op| op.end != End::Fail).flat_map(|op| &mut op.steps)
 }
 
+/// The results of the successful operations.
 fn results(history: &mut [Op]) -> impl Iterator<Item = &mut Found> {
     history.iter_mut().filter(|op| op.end == End::Ok).flat_map(|op| &mut op.steps).map(|step| &mut step.found)
 }
 
-fn two<'a, T>(items: &'a mut [T], draws: &mut Draws) -> Option<[&'a mut T; 2]> {
-    let places = [draws.pick(0..items.len())?, draws.below(items.len())];
-    items.get_disjoint_mut(places).ok()
+/// Draws two items. Returns `None` if both draws give the same one.
+fn pick_two<'a, T>(items: &'a mut [T], draws: &mut Draws) -> Option<[&'a mut T; 2]> {
+    let first = draws.pick(0..items.len())?;
+    let second = draws.below(items.len());
+    items.get_disjoint_mut([first, second]).ok()
 }
 
-fn end(history: &mut [Op], draws: &mut Draws, from: End, to: End) -> Option<()> {
-    draws.pick(history.iter_mut().filter(|op| op.end == from)).map(|op| op.end = to)
-}
-
-fn alter(number: &mut i64, draws: &mut Draws) {
-    *number = (*number + draws.below(7) as i64 - 3).abs();
-}
-
-/// Changes the elements of one read. `change` is given their places, and one of these.
-fn rearrange(history: &mut [Op], draws: &mut Draws, change: fn(&mut Vec<usize>, usize)) -> Option<()> {
-    fn apply<T: Copy>(items: &mut Vec<T>, draws: &mut Draws, change: fn(&mut Vec<usize>, usize)) -> Option<()> {
-        let mut places = Vec::from_iter(0..items.len());
-        change(&mut places, draws.pick(0..items.len())?);
-        *items = places.into_iter().map(|place| items[place]).collect();
-        Some(())
-    }
-    match draws.pick(results(history))? {
-        Found::Many(items) => apply(items, draws, change),
-        Found::Pairs(pairs) => apply(pairs, draws, change),
-        _ => None,
-    }
+/// Changes a number by up to 3 in either direction, and drops its sign.
+fn alter_number(number: &mut i64, draws: &mut Draws) {
+    let change = draws.below(7) as i64 - 3;
+    *number = (*number + change).abs();
 }

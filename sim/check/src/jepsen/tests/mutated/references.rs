@@ -1,15 +1,18 @@
-//! The guarantee of each model and level, by brute force.
+//! Decides the guarantee of each model and level by brute force.
+//!
+//! Each function follows the definition of its guarantee, and shares no code with the checker. Most take the operations
+//! of one key, in order of invocation.
 
 use super::server::{BALANCE, State, apply};
 use super::*;
 use crate::transactions::reference::levels;
 use crate::transactions::{Access, Status, Transaction};
 
-pub(super) fn is_legal(Case(model, level): &Case, history: &[Op]) -> bool {
+pub(super) fn is_legal(Case { model, level }: &Case, history: &[Op]) -> bool {
     let each_key = |holds: &dyn Fn(&[&Op]) -> bool| {
         (0..2).all(|key| holds(&Vec::from_iter(history.iter().filter(|op| op.steps[0].key == key))))
     };
-    match (*model, &**level) {
+    match (*model, level.as_str()) {
         (Model::ListAppend | Model::RwRegister, _) => {
             levels::holds(&Vec::from_iter(history.iter().map(transaction)), Level::named(level).unwrap())
         }
@@ -27,15 +30,25 @@ pub(super) fn is_legal(Case(model, level): &Case, history: &[Op]) -> bool {
 
 /// Some order of the successful operations, and of some unknown ones, respects real time and the specification.
 fn is_linearizable<S>(rest: &[&Op], state: &S, step: &dyn Fn(&S, &Op) -> Option<S>) -> bool {
-    // The parts of one operation keep their order.
-    let waits = |nth: usize| {
-        rest.iter().any(|op| op.precedes(rest[nth])) || rest[..nth].iter().any(|op| op.invoked == rest[nth].invoked)
-    };
-    rest.iter().all(|op| op.end != End::Ok)
-        || (0..rest.len()).filter(|nth| rest[*nth].end != End::Fail && !waits(*nth)).any(|nth| {
-            step(state, rest[nth])
-                .is_some_and(|next| is_linearizable(&[&rest[..nth], &rest[nth + 1..]].concat(), &next, step))
-        })
+    if rest.iter().all(|op| op.end != End::Ok) {
+        return true;
+    }
+
+    for (index, op) in rest.iter().enumerate() {
+        // The dequeues of a drain have the same times, and must keep their order.
+        let follows_sibling = rest[..index].iter().any(|other| other.invoked == op.invoked);
+        if op.end == End::Fail || follows_sibling || rest.iter().any(|other| other.precedes(op)) {
+            continue;
+        }
+        let Some(next_state) = step(state, op) else { continue };
+
+        let mut others = rest.to_vec();
+        others.remove(index);
+        if is_linearizable(&others, &next_state, step) {
+            return true;
+        }
+    }
+    false
 }
 
 /// The next state, if the server would have returned the results of the operation.
@@ -46,118 +59,188 @@ fn perform(model: Model, state: &State, op: &Op) -> Option<State> {
         if let (Model::Set, Found::Many(elements)) = (model, &mut found) {
             elements.sort_unstable();
         }
-        apply(model, &mut state, step).filter(|expected| op.end != End::Ok || *expected == found)?;
+        let expected = apply(model, &mut state, step)?;
+        if op.end == End::Ok && found != expected {
+            return None;
+        }
     }
     Some(state)
 }
 
 /// A drain dequeues until it finds the queue empty. With an unknown outcome, it may dequeue any number of elements.
 fn fifo_queue(history: &[&Op]) -> bool {
-    let parts = |&op: &&Op| {
-        let found = match (op.steps[0].f, op.end) {
-            ("drain", End::Ok) => elements(op).into_iter().map(Some).chain([None]).collect(),
-            ("drain", _) => vec![None; calls(history, "enqueue").count()],
-            _ => return vec![op.clone()],
+    let mut parts = Vec::new();
+    for &op in history {
+        if op.steps[0].f != "drain" {
+            parts.push(op.clone());
+            continue;
+        }
+
+        let results: Vec<Option<i64>> = match op.end {
+            End::Ok => elements(op).into_iter().map(Some).chain([None]).collect(),
+            _ => vec![None; calls(history, "enqueue").count()],
         };
-        let dequeue = |found| Step { f: "dequeue", found: Found::Maybe(found), ..op.steps[0].clone() };
-        found.into_iter().map(|found| Op { steps: vec![dequeue(found)], ..op.clone() }).collect()
-    };
-    let parts = Vec::from_iter(history.iter().flat_map(parts));
+        for found in results {
+            let dequeue = Step { f: "dequeue", found: Found::Maybe(found), ..op.steps[0].clone() };
+            parts.push(Op { steps: vec![dequeue], ..op.clone() });
+        }
+    }
     is_linearizable(&Vec::from_iter(&parts), &State::default(), &|state, op| perform(Model::Queue, state, op))
 }
 
 /// Linearizability of a log that also has entries of its own, so that it may grow at any time.
 fn log(history: &[&Op]) -> bool {
-    let step =
-        |last: &i64, op: &Op| Some(number(op)).filter(|index| index > last || index == last && op.steps[0].f == "read");
-    is_linearizable(&Vec::from_iter(history.iter().copied().filter(|op| op.end == End::Ok)), &0, &step)
+    let step = |last: &i64, op: &Op| {
+        let index = number(op);
+        let is_legal = if op.steps[0].f == "read" { index >= *last } else { index > *last };
+        is_legal.then_some(index)
+    };
+    let successes = Vec::from_iter(history.iter().copied().filter(|op| op.end == End::Ok));
+    is_linearizable(&successes, &0, &step)
 }
 
 /// A read has distinct elements that were added. A final read has all that was added or read before it.
 fn eventual_set(history: &[&Op]) -> bool {
-    done(history, "read").all(|read| {
+    successful(history, "read").all(|read| {
+        let mut required: Vec<i64> = Vec::new();
+        if is_final(history, read) {
+            required.extend(successful(history, "add").filter(|add| add.precedes(read)).map(value));
+            required.extend(successful(history, "read").filter(|other| other.precedes(read)).flat_map(elements));
+        }
+
         let found = elements(read);
-        let is_added = |element: &i64| calls(history, "add").any(|add| add.may_affect(read) && value(add) == *element);
-        let shown = |op: &&Op| if op.steps[0].f == "add" { vec![value(op)] } else { elements(op) };
-        let mut due = history.iter().filter(|op| is_final(history, read) && op.precedes(read)).flat_map(shown);
-        BTreeSet::from_iter(&found).len() == found.len()
-            && found.iter().all(is_added)
-            && due.all(|it| found.contains(&it))
+        let are_distinct = BTreeSet::from_iter(&found).len() == found.len();
+        let were_added = found.iter().all(|element| was_attempted(history, "add", *element, read));
+        are_distinct && were_added && required.iter().all(|element| found.contains(element))
     })
 }
 
 /// A read is a sum of additions. A final read includes those before it, and differs from each earlier read only by
 /// additions which that read may have lacked.
 fn eventual_counter(history: &[&Op]) -> bool {
-    let owes = |read: &Op, add: &Op| is_final(history, read) && add.precedes(read);
-    done(history, "read").all(|read| {
-        let adds = || calls(history, "add").filter(|add| add.may_affect(read));
-        let optional = |since: &Op| sums(adds().filter(|add| !owes(since, add)).map(value));
-        let mut earlier = done(history, "read").filter(|other| owes(read, other));
-        optional(read).contains(&(number(read) - adds().filter(|add| owes(read, add)).map(value).sum::<i64>()))
-            && earlier.all(|other| optional(other).contains(&(number(read) - number(other))))
+    successful(history, "read").all(|read| {
+        let additions = Vec::from_iter(calls(history, "add").filter(|add| add.may_affect(read)));
+        let sums_lacked_by = |reader: &Op| {
+            subset_sums(additions.iter().copied().filter(|add| !must_reflect(history, reader, add)).map(value))
+        };
+
+        let certain: i64 = additions.iter().copied().filter(|add| must_reflect(history, read, add)).map(value).sum();
+        if !sums_lacked_by(read).contains(&(number(read) - certain)) {
+            return false;
+        }
+
+        let mut earlier_reads = successful(history, "read").filter(|earlier| must_reflect(history, read, earlier));
+        earlier_reads.all(|earlier| sums_lacked_by(earlier).contains(&(number(read) - number(earlier))))
     })
+}
+
+/// Whether eventual consistency requires a read to reflect an operation.
+fn must_reflect(history: &[&Op], read: &Op, op: &Op) -> bool {
+    is_final(history, read) && op.precedes(read)
 }
 
 /// A read is a sum of additions, and lies between two counts that include all additions before it.
 fn bounded_counter(history: &[&Op]) -> bool {
-    done(history, "read").all(|read| {
-        let adds = || calls(history, "add").filter(|add| add.may_affect(read));
-        let rest = number(read) - adds().filter(|add| add.precedes(read)).map(value).sum::<i64>();
-        let open = sums(adds().filter(|add| !add.precedes(read)).map(value));
-        sums(adds().map(value)).contains(&number(read))
-            && open.iter().any(|it| *it <= rest)
-            && open.iter().any(|it| *it >= rest)
+    successful(history, "read").all(|read| {
+        let additions = || calls(history, "add").filter(|add| add.may_affect(read));
+        let certain: i64 = additions().filter(|add| add.precedes(read)).map(value).sum();
+        let optional = subset_sums(additions().filter(|add| !add.precedes(read)).map(value));
+        let least = certain + optional.iter().min().unwrap();
+        let greatest = certain + optional.iter().max().unwrap();
+
+        let count = number(read);
+        subset_sums(additions().map(value)).contains(&count) && (least..=greatest).contains(&count)
     })
 }
 
-/// What is taken was enqueued. What was enqueued before the last drain is taken, if only with an unknown outcome.
+/// Each element that is taken was enqueued. Each element that was enqueued before the last drain is taken, if only by
+/// an operation with an unknown outcome.
 fn eventual_queue(history: &[&Op]) -> bool {
-    let takers = || done(history, "dequeue").chain(done(history, "drain"));
-    let is_enqueued = |op, it| calls(history, "enqueue").any(|put| put.may_affect(op) && value(put) == it);
+    let mut taken = Vec::new();
+    for taker in successful(history, "dequeue").chain(successful(history, "drain")) {
+        for element in elements(taker) {
+            if !was_attempted(history, "enqueue", element, taker) {
+                return false;
+            }
+            taken.push(element);
+        }
+    }
+    let Some(last_drain) = successful(history, "drain").last() else { return true };
+
+    let mut missing = 0;
+    for enqueue in successful(history, "enqueue").filter(|enqueue| enqueue.precedes(last_drain)) {
+        if let Some(index) = taken.iter().position(|element| *element == value(enqueue)) {
+            taken.remove(index);
+        } else {
+            missing += 1;
+        }
+    }
     let unknown = |f| calls(history, f).filter(|op| matches!(op.end, End::Info | End::Open)).count();
-    let mut taken = Vec::from_iter(takers().flat_map(elements));
-    let last = done(history, "drain").last();
-    let due = done(history, "enqueue").filter(|put| last.is_some_and(|drain| put.precedes(drain)));
-    let missing =
-        due.filter(|put| taken.iter().position(|it| *it == value(put)).map(|nth| taken.remove(nth)).is_none());
-    takers().all(|op| elements(op).into_iter().all(|it| is_enqueued(op, it)))
-        && (missing.count() <= unknown("dequeue") || unknown("drain") > 0)
+    missing <= unknown("dequeue") || unknown("drain") > 0
 }
 
 /// A read shows both accounts after some of the transfers, and neither is overdrawn. An empty one may be omitted.
 fn bank(history: &[&Op]) -> bool {
-    done(history, "read").all(|read| {
+    successful(history, "read").all(|read| {
+        let mut balances = Vec::from_iter(pairs(read).iter().map(|(_, balance)| *balance));
+        if balances.len() == 1 {
+            balances.push(0);
+        }
+        let [first, second] = balances[..] else { return false };
+
+        // The key of a transfer is the account that pays.
         let transfers = calls(history, "transfer").filter(|transfer| transfer.may_affect(read));
-        let received = sums(transfers.map(|it| if it.steps[0].key == 1 { value(it) } else { -value(it) }));
-        let found = Vec::from_iter(pairs(read).iter().map(|(_, balance)| *balance));
-        let shows = |by: &i64| found == [BALANCE + by, BALANCE - by] || *by == BALANCE && found == [2 * BALANCE];
-        received.iter().filter(|by| by.abs() <= BALANCE).any(shows)
+        let gains_of_first = subset_sums(transfers.map(|op| if op.steps[0].key == 1 { value(op) } else { -value(op) }));
+        first >= 0 && second >= 0 && first + second == 2 * BALANCE && gains_of_first.contains(&(first - BALANCE))
     })
 }
 
 /// The replies show one log of distinct messages that were sent. A poll returns a prefix of the log from its offset on.
 fn kafka(history: &[&Op]) -> bool {
-    let sends = || done(history, "send");
-    let polls = || done(history, "poll");
-    let log = BTreeSet::from_iter(sends().map(|op| (number(op), value(op))).chain(polls().flat_map(pairs)));
-    let is_attempted = |f, it: i64, by: &Op| calls(history, f).any(|op| op.may_affect(by) && value(op) == it);
-    let from = |poll: &Op| Vec::from_iter(log.iter().copied().filter(|(offset, _)| *offset >= poll.steps[0].other));
-    let finals = || polls().filter(|poll| poll.is_final);
-    let is_lost = |send: &Op| {
-        let entry = (number(send), value(send));
-        finals().any(|poll| send.precedes(poll) && from(poll).contains(&entry) && pairs(poll).is_empty())
-            && !finals().any(|poll| pairs(poll).contains(&entry))
-    };
-    log.iter().all(|a| log.iter().all(|b| (a.0 == b.0) == (a.1 == b.1)))
-        && sends().all(|a| sends().all(|b| a.process != b.process || !a.precedes(b) || number(a) < number(b)))
-        && polls().all(|poll| from(poll).starts_with(&pairs(poll)))
-        && polls().all(|poll| pairs(poll).iter().all(|(_, msg)| is_attempted("send", *msg, poll)))
-        && !sends().any(is_lost)
-        && done(history, "list-committed-offsets")
-            .all(|op| number(op) == 0 || is_attempted("commit-offsets", number(op), op))
+    let mut log = BTreeSet::from_iter(successful(history, "send").map(|send| (number(send), value(send))));
+    log.extend(successful(history, "poll").flat_map(pairs));
+    let offsets = BTreeSet::from_iter(log.iter().map(|(offset, _)| offset));
+    let messages = BTreeSet::from_iter(log.iter().map(|(_, msg)| msg));
+    if offsets.len() < log.len() || messages.len() < log.len() {
+        return false;
+    }
+
+    for send in successful(history, "send") {
+        let mut later =
+            successful(history, "send").filter(|other| other.process == send.process && send.precedes(other));
+        if later.any(|other| number(other) <= number(send)) || is_lost(history, send) {
+            return false;
+        }
+    }
+
+    for poll in successful(history, "poll") {
+        let available = Vec::from_iter(log.iter().copied().filter(|(offset, _)| *offset >= poll.steps[0].other));
+        let were_sent = pairs(poll).iter().all(|(_, msg)| was_attempted(history, "send", *msg, poll));
+        if !were_sent || !available.starts_with(&pairs(poll)) {
+            return false;
+        }
+    }
+
+    let mut listings = successful(history, "list-committed-offsets");
+    listings.all(|op| number(op) == 0 || was_attempted(history, "commit-offsets", number(op), op))
 }
 
+/// Whether no final poll returns a message, and one that should have returned it is empty.
+fn is_lost(history: &[&Op], send: &Op) -> bool {
+    let offset = number(send);
+    let finals = Vec::from_iter(successful(history, "poll").filter(|poll| poll.is_final));
+    if finals.iter().any(|poll| pairs(poll).contains(&(offset, value(send)))) {
+        return false;
+    }
+    finals.iter().any(|poll| send.precedes(poll) && poll.steps[0].other <= offset && pairs(poll).is_empty())
+}
+
+/// Whether an operation with this function and argument may have taken effect by the end of `observer`.
+fn was_attempted(history: &[&Op], f: &'static str, argument: i64, observer: &Op) -> bool {
+    calls(history, f).any(|op| op.may_affect(observer) && value(op) == argument)
+}
+
+/// Converts an operation for the reference of the isolation levels.
 fn transaction(op: &Op) -> Transaction {
     let numbers = |items: &[i64]| items.iter().map(|item| *item as u64).collect();
     let access = |step: &Step| {
@@ -175,6 +258,7 @@ fn transaction(op: &Op) -> Transaction {
             _ => Access::Write { key, value },
         }
     };
+
     let status = match op.end {
         End::Ok => Status::Committed { at: op.ended as u64 },
         End::Fail => Status::Aborted,
@@ -186,29 +270,35 @@ fn transaction(op: &Op) -> Transaction {
 
 /// The final reads are those that are marked. Without marks, the last read is final if it follows all additions.
 fn is_final(history: &[&Op], read: &Op) -> bool {
-    match calls(history, "read").any(|op| op.is_final) {
-        true => read.is_final,
-        false => done(history, "read").last() == Some(read) && done(history, "add").all(|add| add.precedes(read)),
+    if calls(history, "read").any(|op| op.is_final) {
+        return read.is_final;
     }
+    successful(history, "read").last() == Some(read) && successful(history, "add").all(|add| add.precedes(read))
 }
 
-/// The sums of all subsets.
-fn sums(amounts: impl Iterator<Item = i64>) -> Vec<i64> {
-    amounts.fold(vec![0], |sums, amount| sums.iter().flat_map(|sum| [*sum, sum + amount]).collect())
+fn subset_sums(amounts: impl Iterator<Item = i64>) -> Vec<i64> {
+    let mut sums: Vec<i64> = vec![0];
+    for amount in amounts {
+        sums = sums.iter().flat_map(|sum| [*sum, sum + amount]).collect();
+    }
+    sums
 }
 
+/// The operations with a function, whatever their outcomes.
 fn calls<'a>(history: &'a [&'a Op], f: &'static str) -> impl Iterator<Item = &'a Op> {
     history.iter().copied().filter(move |op| op.steps[0].f == f)
 }
 
-fn done<'a>(history: &'a [&'a Op], f: &'static str) -> impl Iterator<Item = &'a Op> {
+fn successful<'a>(history: &'a [&'a Op], f: &'static str) -> impl Iterator<Item = &'a Op> {
     calls(history, f).filter(|op| op.end == End::Ok)
 }
 
+/// The argument of an operation.
 fn value(op: &Op) -> i64 {
     op.steps[0].value
 }
 
+/// The result of an operation that returns a count, an index or an offset.
 fn number(op: &Op) -> i64 {
     if let Found::Number(number) = op.steps[0].found { number } else { unreachable!("{op:?}") }
 }

@@ -1,29 +1,67 @@
-//! A correct server for every model: the sequential specifications, and histories of concurrent clients.
+//! A correct server for every model, and the histories that concurrent clients get from it.
+//!
+//! The server has the keys 0 and 1, and performs one operation at a time. Each operation is invoked a random time
+//! before its effect, and completes a random time after it, so that operations overlap.
 
 use super::*;
 
 /// The initial balance of both accounts.
 pub(super) const BALANCE: i64 = 6;
 
-/// What each key holds: its elements, its amounts, the parts of its value, or its owner.
+/// Each key holds a list of numbers. These are the elements of a collection, the additions to a counter, the transfers
+/// from an account, the parts of a string, the one value of a register, or the owner of a lock.
 pub(super) type State = [Vec<i64>; 2];
 
 /// Performs a step, and returns its result. Returns `None` if it would block.
-pub(super) fn apply(model: Model, state: &mut State, &Step { f, key, value, other, .. }: &Step) -> Option<Found> {
-    let entries = || (0..).zip(&*state).flat_map(|(key, items)| items.iter().map(move |item| (key, *item)));
-    let received = state[1].iter().sum::<i64>() - state[0].iter().sum::<i64>();
+pub(super) fn apply(model: Model, state: &mut State, step: &Step) -> Option<Found> {
+    if would_block(state, step) {
+        return None;
+    }
+    let found = result(model, state, step);
+    // The result `false` says that the condition of the step does not hold.
+    if found != Found::Flag(false) {
+        update(&mut state[step.key], step);
+    }
+    Some(found)
+}
+
+fn would_block(state: &State, step: &Step) -> bool {
+    match step.f {
+        "acquire" => !state[step.key].is_empty(),
+        "transfer" => step.value > balance(state, step.key),
+        _ => false,
+    }
+}
+
+fn balance(state: &State, account: usize) -> i64 {
+    let sent: i64 = state[account].iter().sum();
+    let received: i64 = state[1 - account].iter().sum();
+    BALANCE + received - sent
+}
+
+/// The numbers of all keys, each with its key.
+fn scan(state: &State) -> Vec<(i64, i64)> {
+    let mut pairs = Vec::new();
+    for (key, items) in (0..).zip(state) {
+        pairs.extend(items.iter().map(|item| (key, *item)));
+    }
+    pairs
+}
+
+/// The result of a step, given the state before it.
+fn result(model: Model, state: &State, step: &Step) -> Found {
+    let Step { f, key, value, other, .. } = *step;
     let items = &state[key];
-    let sum = state[key].iter().sum();
-    let found = match (f, model) {
-        ("read", Model::Bank) => Found::Pairs(vec![(0, BALANCE + received), (1, BALANCE - received)]),
-        ("read" | "fetch-add", Model::Counter) => Found::Number(sum),
+    match (f, model) {
+        ("read", Model::Bank) => Found::Pairs(vec![(0, balance(state, 0)), (1, balance(state, 1))]),
+        ("read" | "fetch-add", Model::Counter) => Found::Number(items.iter().sum()),
         ("read", Model::Log) => Found::Number(items.len() as i64),
         ("append", Model::Log) | ("send", _) => Found::Number(items.len() as i64 + 1),
         ("read", Model::Set) => Found::Many(BTreeSet::from_iter(items.clone()).into_iter().collect()),
         ("read" | "r", Model::List | Model::ListAppend) | ("get" | "drain", _) => Found::Many(items.clone()),
         ("read" | "r" | "pop", _) => Found::Maybe(items.last().copied()),
         ("dequeue", _) => Found::Maybe(items.first().copied()),
-        ("scan", _) => Found::Pairs(entries().collect()),
+        ("scan", _) => Found::Pairs(scan(state)),
         ("poll", _) => Found::Pairs((1..).zip(items.clone()).filter(|(offset, _)| *offset >= other).collect()),
         ("list-committed-offsets", _) => Found::Number(0),
         ("cas", _) => Found::Flag(*items == [other]),
@@ -31,27 +69,31 @@ pub(super) fn apply(model: Model, state: &mut State, &Step { f, key, value, othe
         ("delete", _) => Found::Flag(!items.is_empty()),
         ("try-acquire", _) => Found::Flag(items.is_empty()),
         ("release", _) => Found::Flag(*items == [value]),
-        ("acquire", _) if !items.is_empty() => return None,
-        ("transfer", _) if value > BALANCE + if key == 0 { received } else { -received } => return None,
         _ => Found::Done,
-    };
-    let items = &mut state[key];
+    }
+}
+
+/// Applies the effect of a step to the numbers of its key.
+fn update(items: &mut Vec<i64>, step: &Step) {
+    let Step { f, value, other, .. } = *step;
     match f {
-        _ if found == Found::Flag(false) => {}
         "write" | "w" | "put" | "cas" | "acquire" | "try-acquire" => *items = vec![value],
         "add" | "fetch-add" | "append" | "enqueue" | "send" | "transfer" => items.push(value),
         "insert" => items.insert(items.len().min(other as usize), value),
         "remove" => items.retain(|item| *item != value),
         "delete" | "release" | "drain" => items.clear(),
-        "pop" => items.truncate(items.len().saturating_sub(1)),
-        "dequeue" => drop(items.drain(..items.len().min(1))),
+        "pop" => {
+            items.pop();
+        }
+        "dequeue" if !items.is_empty() => {
+            items.remove(0);
+        }
         _ => {}
     }
-    Some(found)
 }
 
-/// The functions of a model. The first one reads a key in the end.
-fn functions(Case(model, level): &Case) -> &'static [&'static str] {
+/// The functions of a model. The first one serves for the final reads, and a repeated one is drawn more often.
+fn functions(Case { model, level }: &Case) -> &'static [&'static str] {
     match model {
         Model::ListAppend => &["r", "append", "append", "scan"],
         Model::RwRegister | Model::MultiRegister => &["r", "w"],
@@ -72,48 +114,98 @@ fn functions(Case(model, level): &Case) -> &'static [&'static str] {
 
 /// A strictly serializable history, which is correct at every level. It ends with final reads.
 pub(super) fn history(case: &Case, draws: &mut Draws) -> Vec<Op> {
-    let model = case.0;
-    let functions = functions(case);
-    let has_steps = model.is_transactional() || model == Model::MultiRegister;
-    let (len, finals) = if has_steps { (2 + draws.below(2), 1) } else { (2 + draws.below(4), 2) };
+    // The references try all orders, so a history must be short, all the more if its operations have several steps.
+    let has_transactions = case.model.is_transactional() || case.model == Model::MultiRegister;
+    let ordinary = 2 + draws.below(if has_transactions { 2 } else { 4 });
+    let finals = if has_transactions { 1 } else { 2 };
     let keys = 1 + draws.below(2);
-    let mut state = State::default();
-    let mut fresh = 0;
-    let operation = |nth: usize| {
-        let is_final = nth >= len;
-        let step = |place: usize| {
-            fresh += 1;
-            let value = match model {
-                Model::ListAppend | Model::RwRegister | Model::Kafka => fresh,
-                Model::Counter => [1, 2, 5, -3][draws.below(4)],
-                _ => 1 + draws.below(3) as i64,
-            };
-            let (f, key) = if is_final { (0, nth + place) } else { (draws.below(functions.len()), draws.below(2)) };
-            Step { f: functions[f], key: key % keys, value, other: draws.below(3) as i64, found: Found::Done }
+
+    let mut generator = Generator { case, draws, has_transactions, keys, state: State::default(), step_count: 0 };
+    let mut history = Vec::new();
+    for nth in 0..ordinary + finals {
+        history.push(generator.operation(nth, nth >= ordinary));
+    }
+    history
+}
+
+/// The outcomes from which an ordinary operation draws.
+const ENDS: [End; 8] = [End::Ok, End::Ok, End::Ok, End::Ok, End::Ok, End::Fail, End::Info, End::Open];
+
+/// The amounts that are added to a counter.
+const AMOUNTS: [i64; 4] = [1, 2, 5, -3];
+
+/// The time between the effects of two operations.
+const TICK: usize = 10;
+
+struct Generator<'a> {
+    case: &'a Case,
+    draws: &'a mut Draws,
+    has_transactions: bool,
+    /// The number of keys that the history uses.
+    keys: usize,
+    state: State,
+    /// The number of steps so far, which serves as a unique value.
+    step_count: i64,
+}
+
+impl Generator<'_> {
+    fn operation(&mut self, nth: usize, is_final: bool) -> Op {
+        let step_count = match (self.has_transactions, is_final) {
+            (false, _) => 1,
+            (true, true) => 2,
+            (true, false) => 2 + nth % 2,
         };
-        let mut steps = Vec::from_iter((0..if has_steps { 2 + nth % 2 * usize::from(!is_final) } else { 1 }).map(step));
-        let ends = [End::Ok, End::Ok, End::Ok, End::Ok, End::Ok, End::Fail, End::Info, End::Open];
-        let mut end = if is_final { End::Ok } else { ends[draws.below(ends.len())] };
-        let mut after = state.clone();
-        for step in &mut steps {
-            match apply(model, &mut after, step) {
+        let mut steps = Vec::new();
+        for index in 0..step_count {
+            steps.push(self.step(nth + index, is_final));
+        }
+
+        let wanted_end = if is_final { End::Ok } else { ENDS[self.draws.below(ENDS.len())] };
+        let end = self.perform(&mut steps, wanted_end);
+
+        // The final reads come after a pause and are shorter, so that they overlap no ordinary operation.
+        let effect = if is_final { (nth + 5) * TICK } else { (nth + 2) * TICK };
+        let max_latency = if is_final { 8 } else { 15 };
+        let process = self.draws.below(2);
+        let invoked = effect - 1 - self.draws.below(max_latency);
+        let ended = effect + self.draws.below(max_latency);
+        Op { process, invoked, ended, end, steps, is_final }
+    }
+
+    /// Draws a step, without its result. Final reads take the keys in turn, by their `position`.
+    fn step(&mut self, position: usize, is_final: bool) -> Step {
+        self.step_count += 1;
+        let value = match self.case.model {
+            Model::ListAppend | Model::RwRegister | Model::Kafka => self.step_count,
+            Model::Counter => AMOUNTS[self.draws.below(AMOUNTS.len())],
+            _ => 1 + self.draws.below(3) as i64,
+        };
+
+        let functions = functions(self.case);
+        let f = if is_final { functions[0] } else { functions[self.draws.below(functions.len())] };
+        let key = if is_final { position } else { self.draws.below(2) };
+        let other = self.draws.below(3) as i64;
+        Step { f, key: key % self.keys, value, other, found: Found::Done }
+    }
+
+    /// Performs an operation, and fills in its results. Returns its outcome, which is `end` unless a step would block.
+    fn perform(&mut self, steps: &mut [Step], mut end: End) -> End {
+        let mut after = self.state.clone();
+        for step in steps {
+            match apply(self.case.model, &mut after, step) {
                 Some(found) => step.found = found,
                 None => end = End::Fail,
             }
         }
-        if end == End::Ok || end != End::Fail && draws.below(2) == 0 {
-            state = after;
+
+        let takes_effect = match end {
+            End::Ok => true,
+            End::Fail => false,
+            End::Info | End::Open => self.draws.below(2) == 0,
+        };
+        if takes_effect {
+            self.state = after;
         }
-        // The operation takes effect at this time.
-        let (at, reach) = if is_final { (50 + 10 * nth, 8) } else { (20 + 10 * nth, 15) };
-        Op {
-            process: draws.below(2),
-            invoked: at - 1 - draws.below(reach),
-            ended: at + draws.below(reach),
-            end,
-            steps,
-            is_final,
-        }
-    };
-    (0..len + finals).map(operation).collect()
+        end
+    }
 }

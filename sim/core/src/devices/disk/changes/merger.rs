@@ -33,8 +33,8 @@ impl<'a> Merger<'a> {
             for before in take(&mut change.after).into_iter().chain(take(&mut change.anchors)) {
                 dependents.entry(before).or_default().insert(*id);
             }
-            for set in &change.sets {
-                *writers.entry(set.key()).or_default() += 1;
+            for update in &change.updates {
+                *writers.entry(update.key()).or_default() += 1;
             }
         }
         Merger { list, dependents, absorbed: BTreeMap::new(), writers }
@@ -44,7 +44,7 @@ impl<'a> Merger<'a> {
     /// turn, so that this one depends on none of them any more.
     pub(super) fn merge_into_dependent(&mut self, id: u64, is_durable: impl Fn(&EntryUpdate) -> bool) -> Option<u64> {
         let mut dependents = self.dependents.remove(&id).unwrap_or_default();
-        if self.list[&id].sets.is_empty() && self.absorbed.get(&id).is_none_or(BTreeMap::is_empty) {
+        if self.list[&id].updates.is_empty() && self.absorbed.get(&id).is_none_or(BTreeMap::is_empty) {
             self.list.remove(&id);
             return None;
         }
@@ -60,12 +60,12 @@ impl<'a> Merger<'a> {
         new.first = new.first.min(old.first);
         new.is_creation |= old.is_creation;
         let mut updates = self.absorbed.remove(&id).unwrap_or_default();
-        updates.extend(old.sets.into_iter().map(|set| (set.key(), set)));
-        new.sets.retain(|set| {
-            let writers = self.writers.get_mut(&set.key()).expect("all updates were counted");
-            *writers -= usize::from(updates.remove(&set.key()).is_some());
+        updates.extend(old.updates.into_iter().map(|update| (update.key(), update)));
+        new.updates.retain(|update| {
+            let writers = self.writers.get_mut(&update.key()).expect("all updates were counted");
+            *writers -= usize::from(updates.remove(&update.key()).is_some());
             // A short-lived entry is forgotten: it never was durable, and no other change has it.
-            !(set.value.is_none() && *writers == 1 && !is_durable(set))
+            !(update.value.is_none() && *writers == 1 && !is_durable(update))
         });
         let known = self.absorbed.entry(next).or_default();
         if known.len() < updates.len() {
@@ -79,12 +79,15 @@ impl<'a> Merger<'a> {
     pub(super) fn finish(mut self) {
         for id in Vec::from_iter(self.list.keys().copied()) {
             let change = self.list.get_mut(&id).expect("only earlier changes have been removed");
-            change.sets.extend(self.absorbed.remove(&id).into_iter().flat_map(BTreeMap::into_values));
+            change.updates.extend(self.absorbed.remove(&id).into_iter().flat_map(BTreeMap::into_values));
             change.after.sort_unstable();
             change.after.dedup();
             // The dependents of an empty change inherit its dependencies.
-            let before =
-                if change.sets.is_empty() { self.list.remove(&id).map_or(Vec::new(), |it| it.after) } else { vec![id] };
+            let before = if change.updates.is_empty() {
+                self.list.remove(&id).map_or(Vec::new(), |it| it.after)
+            } else {
+                vec![id]
+            };
             for dependent in self.dependents.remove(&id).unwrap_or_default() {
                 if let Some(dependent) = self.list.get_mut(&dependent) {
                     dependent.after.extend(&before);

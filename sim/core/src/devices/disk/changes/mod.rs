@@ -67,7 +67,7 @@ impl EntryUpdate {
 pub(super) struct Change {
     /// The sequence number of its earliest part.
     pub first: u64,
-    pub sets: Vec<EntryUpdate>,
+    pub updates: Vec<EntryUpdate>,
     /// The unsynced changes that it depends on.
     pub after: Vec<u64>,
     /// Further changes that it depends on in a crash, but that its sync does not save.
@@ -81,11 +81,11 @@ pub(super) struct Change {
 impl Change {
     /// Whether it gives a name to this file or directory.
     pub(super) fn links(&self, number: u64) -> bool {
-        self.sets.iter().any(|set| set.value.as_ref().is_some_and(|entry| entry.number() == number))
+        self.updates.iter().any(|update| update.value.as_ref().is_some_and(|entry| entry.number() == number))
     }
 
     pub(super) fn moves_directory(&self) -> bool {
-        self.sets.len() > 1 && self.sets.iter().any(|set| matches!(set.value, Some(Entry::Dir(_))))
+        self.updates.len() > 1 && self.updates.iter().any(|update| matches!(update.value, Some(Entry::Dir(_))))
     }
 }
 
@@ -187,7 +187,7 @@ impl Changes {
         }
         merger.finish();
         // A merge looks at every update, so its cost is spread over a number of changes that grows with them.
-        let updates: usize = self.list.values().map(|change| change.sets.len()).sum();
+        let updates: usize = self.list.values().map(|change| change.updates.len()).sum();
         self.merge_at = MERGE_THRESHOLD.max(2 * self.list.len()).max(updates / 4);
         true
     }

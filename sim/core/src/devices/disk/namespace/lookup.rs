@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use libc::X_OK;
 
-use super::{Namespace, ROOT, below, directory};
+use super::{Namespace, ROOT, directory, subdirectories};
 use crate::devices::disk::metadata::{Attributes, Metadata, S_IFDIR};
 use crate::devices::disk::{Caller, DirNo, Entry, Inode, os_error, path};
 
@@ -144,7 +144,7 @@ impl Namespace {
                 (_, Some(target)) => {
                     expanded = [target, tail].concat();
                     rest = &expanded;
-                    links = links + 1;
+                    links += 1;
                 }
                 (Some(Entry::Dir(below)), _) if !next.is_empty() => (dir, rest) = (*below, next),
                 (Some(Entry::File(_)), _) if !next.is_empty() => return Err(os_error(libc::ENOTDIR)),
@@ -201,7 +201,7 @@ impl Namespace {
         };
         let attributes = self.attributes(entry).map_or(Attributes::new(S_IFDIR, 0), Cell::get);
         // Its name, its `.`, and the `..` of each directory in it.
-        let links = self.path_of(inode).map_or(0, |_| 2 + below(&self.dirs[&inode].cached).count() as u32);
+        let links = self.path_of(inode).map_or(0, |_| 2 + subdirectories(&self.dirs[&inode].cached).count() as u32);
         let inode = self.dirs.get(&inode).and_then(|dir| dir.original).unwrap_or(inode);
         Metadata { inode, links, attributes, ..Metadata::default() }
     }

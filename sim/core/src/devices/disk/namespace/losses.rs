@@ -15,17 +15,17 @@ impl Namespace {
     }
 
     fn describe(&self, change: &Change) -> Option<Unsynced> {
-        let mut sets: Vec<&EntryUpdate> = change.sets.iter().collect();
-        sort::by_key(&mut sets, |set| set.value.is_some());
-        let operation = match sets.iter().map(|set| set.value.is_some()).collect::<Vec<_>>()[..] {
+        let mut updates: Vec<&EntryUpdate> = change.updates.iter().collect();
+        sort::by_key(&mut updates, |update| update.value.is_some());
+        let operation = match updates.iter().map(|update| update.value.is_some()).collect::<Vec<_>>()[..] {
             [true] if change.is_creation => "creation",
             [true] => "link",
             [false] => "removal",
             [false, true] => "rename",
             _ => "change",
         };
-        let paths = sets.iter().map(|set| format!("{}/{}", self.path(set.dir), set.name)).collect();
-        let directory = Some(self.path(sets.last()?.dir)).filter(|path| !path.is_empty());
+        let paths = updates.iter().map(|update| format!("{}/{}", self.path(update.dir), update.name)).collect();
+        let directory = Some(self.path(updates.last()?.dir)).filter(|path| !path.is_empty());
         Some(Unsynced::Name { operation, paths, directory: directory.unwrap_or_else(|| "/".to_owned()) })
     }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::fault::Fault;
-use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, FileSystem, Loss};
+use seedbed::fs::{self, CrashState, DiskConfig, DiskPatch, FileSystem, Loss};
 use seedbed::{Capacity, NodeId, Simulation, time};
 use seedbed_linux::program::Program;
 
@@ -75,24 +75,24 @@ async fn make_calls(program: Program, calls: Vec<String>, answer: Rc<RefCell<Opt
 }
 
 fn examine(node: NodeId, call: &str, answer: String) -> Point {
-    let images = fs::crash_images(node, 100_000).expect("few calls leave few states");
-    let cached = fs::crash_image(node, Loss::Nothing);
+    let enumerated = fs::crash_states(node, 100_000).expect("few calls leave few states");
+    let cached = fs::crash_state(node, Loss::Nothing);
     let synced = call.split_once(' ').filter(|(verb, _)| verb.ends_with("sync") && *verb != "msync" && answer == "ok");
     let synced = synced.and_then(|(_, path)| cached.read(&format!("top/{path}")));
-    let lacks = |synced| images.iter().any(|image| image.files().all(|(_, bytes)| bytes != synced));
-    let mut drawn = (0..3).map(|draw| fs::crash_image(node, Loss::Drawn(draw + images.len() as u64)));
+    let lacks = |synced| enumerated.iter().any(|state| state.files().all(|(_, bytes)| bytes != synced));
+    let mut drawn = (0..3).map(|draw| fs::crash_state(node, Loss::Drawn(draw + enumerated.len() as u64)));
     Point {
-        states: images.iter().map(describe).collect(),
+        states: enumerated.iter().map(describe).collect(),
         loses_synced_file: synced.is_some_and(lacks),
-        shows_garbage: drawn.any(|image| image.files().any(|(_, bytes)| runs(bytes) == "garbage")),
+        shows_garbage: drawn.any(|state| state.files().any(|(_, bytes)| runs(bytes) == "garbage")),
         answer,
     }
 }
 
 /// As the recorder describes a real directory.
-fn describe(image: &CrashImage) -> String {
-    let files = image.files().map(|(path, bytes)| (path.to_owned(), format!("={}", runs(bytes))));
-    let mut all: Vec<_> = image.directories().map(|path| (format!("{path}/"), String::new())).chain(files).collect();
+fn describe(state: &CrashState) -> String {
+    let files = state.files().map(|(path, bytes)| (path.to_owned(), format!("={}", runs(bytes))));
+    let mut all: Vec<_> = state.directories().map(|path| (format!("{path}/"), String::new())).chain(files).collect();
     all.sort();
     let below = all.iter().filter_map(|(path, bytes)| Some(path.strip_prefix("top/")?.to_owned() + bytes));
     below.filter(|entry| !entry.is_empty()).collect::<Vec<_>>().join(" ")

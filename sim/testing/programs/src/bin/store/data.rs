@@ -1,4 +1,10 @@
-//! The lists and their commands, whatever the protocol. They survive a kill, but not a power loss.
+//! The data of the store and its commands, independent of the protocol.
+//!
+//! Each key has a list of values, which serves as a register, a set, a counter, a queue or a lock. A command is a list
+//! of words, such as `push k000 v1`. The lists survive a kill, but not a power loss.
+//!
+//! Each branch that [`quirks::now`] guards is a planted defect or oddity, and the remaining code is a correct server.
+//! That function counts its calls, so it comes last in a condition.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,12 +41,13 @@ pub enum Reply {
     Ok,
     /// The condition of the command does not hold.
     No,
-    /// The command has had no effect, and the templates of the tests know this reply.
+    /// The command has had no effect. The clients in the tests recognise this reply.
     Refused,
-    /// A reply that they do not know.
+    /// An error that the clients in the tests do not recognise.
     Error(String),
 }
 
+/// Loads the lists that the previous process has saved.
 pub fn recover() {
     let text = fs::read_to_string("/data").unwrap_or_default();
     if text.is_empty() || quirks::now("forgets") {
@@ -55,25 +62,34 @@ pub fn recover() {
     }
 }
 
+/// Replaces the file `/data` without a sync. It has a line `KEY VALUE...` for each list.
 fn save(lists: &Lists) {
     let lines: String = lists.iter().map(|(key, list)| format!("{key} {}\n", list.join(" "))).collect();
     fs::write("/data.new", lines).and_then(|()| fs::rename("/data.new", "/data")).unwrap();
 }
 
-/// The commands of one connection.
+/// An open transaction. It holds the lock on all data, so transactions are serial.
+struct Transaction {
+    data: MutexGuard<'static, Data>,
+    /// A copy of the lists, with the changes of the transaction.
+    lists: Lists,
+}
+
+/// The state of one connection.
 #[derive(Default)]
 pub struct Session {
-    /// The lock of an open transaction, and the lists with its changes.
-    transaction: Option<(MutexGuard<'static, Data>, Lists)>,
+    transaction: Option<Transaction>,
     /// The number of reads and writes since the last `begin`.
     steps: usize,
 }
 
 impl Session {
+    /// Performs one command. Outside of a transaction, it is committed at once.
     pub fn execute(&mut self, words: &[&str]) -> Reply {
         if let Some(reply) = refusal(words).or_else(|| crate::changes::execute(words)) {
             return reply;
         }
+
         self.steps = match words {
             ["begin"] => 0,
             ["commit"] => self.steps,
@@ -85,34 +101,9 @@ impl Session {
                 Reply::Ok
             }
             (["begin"], _) if quirks::now("unisolated") => Reply::Ok,
-            (["begin"], _) => {
-                let data = DATA.lock().unwrap();
-                let lists = data.lists.clone();
-                self.transaction = Some((data, lists));
-                Reply::Ok
-            }
-            (["commit"], _) if self.steps > 1 && quirks::now("aborts-longer-transactions") => {
-                self.transaction = None;
-                Reply::Refused
-            }
-            (["commit"], Some((data, lists)))
-                if self.steps == 1 && *lists != data.lists && quirks::now("drops-commits") =>
-            {
-                self.transaction = None;
-                Reply::Ok
-            }
-            (["commit"], Some((data, lists))) if quirks::now("commits-one-key") => {
-                let mut kept = data.lists.clone();
-                kept.extend(std::mem::take(lists).into_iter().find(|(key, list)| data.lists.get(key) != Some(list)));
-                data.commit(kept);
-                self.transaction = None;
-                Reply::Ok
-            }
-            (["commit"], _) => {
-                self.transaction.take().into_iter().for_each(|(mut data, lists)| data.commit(lists));
-                Reply::Ok
-            }
-            (_, Some((data, lists))) => data.apply(lists, words),
+            (["begin"], _) => self.begin(),
+            (["commit"], _) => self.commit(),
+            (_, Some(Transaction { data, lists })) => data.apply(lists, words),
             (_, None) => {
                 let mut data = DATA.lock().unwrap();
                 let mut lists = data.lists.clone();
@@ -121,12 +112,39 @@ impl Session {
                 reply
             }
         };
+
         match reply {
             Reply::Values(values) if !values.is_empty() => Reply::Values(damage(values)),
             Reply::Ok if quirks::now("refuses-after-writing") => Reply::Refused,
             Reply::Ok if quirks::now("times-out-after-writing") => Reply::Error("timeout".to_owned()),
             reply => reply,
         }
+    }
+
+    fn begin(&mut self) -> Reply {
+        let data = DATA.lock().unwrap();
+        let lists = data.lists.clone();
+        self.transaction = Some(Transaction { data, lists });
+        Reply::Ok
+    }
+
+    fn commit(&mut self) -> Reply {
+        let transaction = self.transaction.take();
+        if self.steps > 1 && quirks::now("aborts-longer-transactions") {
+            return Reply::Refused;
+        }
+        let Some(Transaction { mut data, mut lists }) = transaction else { return Reply::Ok };
+
+        if self.steps == 1 && lists != data.lists && quirks::now("drops-commits") {
+            return Reply::Ok;
+        }
+        if quirks::now("commits-one-key") {
+            let first_change = lists.into_iter().find(|(key, list)| data.lists.get(key) != Some(list));
+            lists = data.lists.clone();
+            lists.extend(first_change);
+        }
+        data.commit(lists);
+        Reply::Ok
     }
 }
 
@@ -150,8 +168,18 @@ pub fn is_local(command: &str) -> bool {
 /// Whether a server that is not the leader refuses a command instead of redirecting it.
 pub fn is_refused_by_follower(command: &str) -> bool {
     static READS: AtomicUsize = AtomicUsize::new(0);
-    let is_tired = || quirks::now("followers-tire") && (command != "get" || READS.fetch_add(1, Ordering::Relaxed) >= 3);
-    is_tired() || quirks::now("followers-refuse") || (command != "get" && quirks::now("followers-refuse-writes"))
+
+    // Such a follower accepts only its first three reads.
+    if quirks::now("followers-tire") {
+        if command != "get" {
+            return true;
+        }
+        let earlier_reads = READS.fetch_add(1, Ordering::Relaxed);
+        if earlier_reads >= 3 {
+            return true;
+        }
+    }
+    quirks::now("followers-refuse") || (command != "get" && quirks::now("followers-refuse-writes"))
 }
 
 /// Whether the server closes the connection instead of performing a command.
@@ -159,7 +187,7 @@ pub fn hangs_up(words: &[&str]) -> bool {
     words.iter().any(|word| word.len() > 16) && quirks::now("hangs-up-on-long-values")
 }
 
-/// Whether the last write that this has allowed was less than 20 ms ago.
+/// Limits the writes to one in 20 ms. Returns whether this write exceeds the limit, and otherwise records its time.
 fn is_too_soon() -> bool {
     static LAST: Mutex<Option<Instant>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap();
@@ -170,10 +198,11 @@ fn is_too_soon() -> bool {
     is_too_soon
 }
 
-/// The reply to a command that is not performed.
+/// The reply to a command that a quirk keeps from being performed, or `None` if the command goes ahead.
 fn refusal(words: &[&str]) -> Option<Reply> {
     let [command, key, ..] = words else { return None };
     let is_write = matches!(*command, "put" | "push" | "cas" | "lock");
+
     let refuses = (is_write && quirks::now("read-only"))
         || (is_write && *key == "k001" && quirks::now("one-key-read-only"))
         || (*command == "push" && quirks::now("refuses-appends"))
@@ -182,14 +211,20 @@ fn refusal(words: &[&str]) -> Option<Reply> {
         || (*command == "cas" && quirks::now("refuses-cas"))
         || (*command == "erase" && quirks::now("refuses-deletions"))
         || quirks::now("refuses");
+
     let is_recovering = || quirks::uptime() < Duration::from_millis(if *key == "k000" { 300 } else { 1500 });
     let fails = (is_write && quirks::now("write-errors"))
         || (!is_write && quirks::now("read-errors"))
         || (is_recovering() && quirks::now("recovers-key-by-key"));
-    match (refuses, fails) {
-        (true, _) => Some(Reply::Refused),
-        (_, true) => Some(Reply::Error(format!("internal error {}", quirks::uptime().as_micros()))),
-        _ => (is_write && quirks::now("drops-writes")).then_some(Reply::Ok),
+
+    if refuses {
+        Some(Reply::Refused)
+    } else if fails {
+        Some(Reply::Error(format!("internal error {}", quirks::uptime().as_micros())))
+    } else if is_write && quirks::now("drops-writes") {
+        Some(Reply::Ok)
+    } else {
+        None
     }
 }
 
@@ -201,20 +236,32 @@ impl Data {
         }
     }
 
-    fn apply(&mut self, lists: &mut Lists, words: &[&str]) -> Reply {
-        let [command, key, values @ ..] = words else { return Reply::Error("no key".to_owned()) };
-        let is_read = matches!(*command, "get" | "sum");
-        let mut list = match (lists.get(*key), is_read) {
-            (_, true) if quirks::now("stale-reads") => self.previous.get(*key),
-            (_, true) if quirks::now("wrong-key") => lists.get("k000"),
-            (list, _) => list,
-        }
-        .cloned()
-        .unwrap_or_default();
-        let since = *self.locked.entry((*key).to_owned()).or_insert_with(Instant::now);
-        if *command == "lock" && !list.is_empty() && since.elapsed() > LEASE && quirks::now("leases") {
+    /// A copy of the list on which a command works.
+    fn list_for(&mut self, lists: &Lists, command: &str, key: &str) -> Vec<String> {
+        let is_read = matches!(command, "get" | "sum");
+        let stored = if is_read && quirks::now("stale-reads") {
+            self.previous.get(key)
+        } else if is_read && quirks::now("wrong-key") {
+            lists.get("k000")
+        } else {
+            lists.get(key)
+        };
+        let mut list = stored.cloned().unwrap_or_default();
+
+        // The list of a lock holds its owner, and is empty while the lock is free.
+        let locked_at = *self.locked.entry(key.to_owned()).or_insert_with(Instant::now);
+        if command == "lock" && !list.is_empty() && locked_at.elapsed() > LEASE && quirks::now("leases") {
             list.clear();
         }
+        list
+    }
+
+    /// Performs a read or a write on `lists`, which the caller commits.
+    fn apply(&mut self, lists: &mut Lists, words: &[&str]) -> Reply {
+        let [command, key, values @ ..] = words else { return Reply::Error("no key".to_owned()) };
+        let mut list = self.list_for(lists, command, key);
+
+        // A command that writes nothing returns early. The quirks of a command precede its correct behaviour.
         let mut reply = Reply::Ok;
         match (*command, values) {
             ("get", []) if list.len() > 1 && quirks::now("scans") => {
@@ -226,18 +273,21 @@ impl Data {
                 return Reply::Values(vec!["junk".into()]);
             }
             ("get", []) => return Reply::Values(list),
-            ("sum", []) => return Reply::Sum(list.iter().map(|it| it.parse::<i64>().unwrap()).sum()),
+            ("sum", []) => return Reply::Sum(list.iter().map(|value| value.parse::<i64>().unwrap()).sum()),
+
             ("pop", []) if list.is_empty() => return Reply::Empty,
             ("pop", []) if quirks::now("redelivers") => return Reply::Values(vec![list[0].clone()]),
             ("pop", []) if list.len() > 1 && quirks::now("reorders") => {
                 reply = Reply::Values(list.split_off(list.len() - 1))
             }
             ("pop", []) => reply = Reply::Values(vec![list.remove(0)]),
+
             ("put", [value]) if *key == "k002" && quirks::now("clobbers-another-key") => {
                 lists.remove("k001");
                 list = vec![(*value).to_owned()];
             }
             ("put", [value]) => list = vec![overwrite(list.first(), value)],
+
             ("push", [value]) if !self.has_written && quirks::now("first-append-replaces") => {
                 list = vec![(*value).to_owned()]
             }
@@ -246,12 +296,14 @@ impl Data {
             }
             ("push", _) if list.len() >= 2 && quirks::now("bounded") => return Reply::Refused,
             ("push", [value]) => list.push((*value).to_owned()),
+
             ("cas" | "lock", _) if quirks::now("denies-conditions") => return Reply::No,
             ("cas", [old, new]) if list == [*old] || quirks::now("unconditional") => list = vec![(*new).to_owned()],
             ("lock", [owner]) if list.is_empty() || quirks::now("unconditional") => {
                 self.locked.insert((*key).to_owned(), Instant::now());
                 list = vec![(*owner).to_owned()];
             }
+
             ("unlock", _) if quirks::now("keeps-locks") => {}
             ("unlock", [owner]) if list == [*owner] && quirks::now("refused-releases-unlock") => {
                 list.clear();
@@ -265,12 +317,14 @@ impl Data {
             ("cas" | "lock" | "unlock", _) => return Reply::No,
             _ => return Reply::Error(format!("unknown command {command}")),
         }
+
         lists.insert((*key).to_owned(), list);
         self.has_written = true;
         reply
     }
 }
 
+/// The value that a `put` stores. Under the quirk `stale-tail`, the end of a longer old value remains.
 fn overwrite(old: Option<&String>, new: &str) -> String {
     let tail = old.and_then(|old| old.get(new.len()..)).filter(|tail| !tail.is_empty() && quirks::now("stale-tail"));
     format!("{new}{}", tail.unwrap_or_default())

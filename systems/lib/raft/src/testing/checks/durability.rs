@@ -135,7 +135,7 @@ pub struct Durability {
 impl Durability {
     fn is_excused(&self, node: NodeId) -> bool {
         let mut snapshots = Map::new();
-        for path in fs::crash_image(node, Loss::Nothing).paths() {
+        for path in fs::crash_state(node, Loss::Nothing).paths() {
             let is_damaged = fs::damaged_file(node, path);
             if is_damaged && path.contains("/log/") {
                 return true;

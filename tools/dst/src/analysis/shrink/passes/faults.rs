@@ -15,32 +15,49 @@ const MAX_CHUNK: usize = 256;
 
 /// Removes all faults, then chunks of halving size, down to single faults.
 pub(super) fn passes() -> impl Iterator<Item = Pass> {
-    std::iter::once(usize::MAX).chain(halvings(MAX_CHUNK)).map(chunks)
+    std::iter::once(remove_all()).chain(halvings(MAX_CHUNK).map(remove_chunks))
 }
 
-/// Removes chunks of `size` consecutive faults, or all faults if `size` is `usize::MAX`.
-pub(super) fn chunks(size: usize) -> Pass {
-    Box::new(move |case, _| {
-        let count = case.file.faults.len();
-        if size > count && size < usize::MAX {
+/// Removes all faults at once.
+pub(super) fn remove_all() -> Pass {
+    Box::new(|case, _| {
+        if case.file.faults.is_empty() {
             return Vec::new();
         }
-        let starts = (0..count).step_by(size.min(count.max(1)));
-        let without = |from: usize| {
-            let mut case = case.clone();
-            case.file.faults.drain(from..from.saturating_add(size).min(count));
-            case
-        };
+        vec![case.with(|file| file.faults.clear())]
+    })
+}
+
+/// Removes chunks of `size` consecutive faults.
+pub(super) fn remove_chunks(size: usize) -> Pass {
+    Box::new(move |case, _| {
+        let count = case.file.faults.len();
+        if size > count {
+            return Vec::new();
+        }
+
         // Late chunks come first, because faults after the failure are never needed.
-        starts.rev().map(without).collect()
+        let mut candidates = Vec::new();
+        for start in (0..count).step_by(size).rev() {
+            let end = count.min(start + size);
+            let mut candidate = case.clone();
+            candidate.file.faults.drain(start..end);
+            candidates.push(candidate);
+        }
+        candidates
     })
 }
 
 /// Tries each candidate of another pass with this many other seeds, since a fault may be needed only by chance.
 pub(super) fn other_seeds(pass: Pass, seeds: u64) -> Pass {
     Box::new(move |case, context| {
-        let with = |case: Case| (1..=seeds).map(move |n| case.with_seed(case.seed.wrapping_add(n)));
-        pass(case, context).into_iter().flat_map(with).collect()
+        let mut candidates = Vec::new();
+        for candidate in pass(case, context) {
+            for offset in 1..=seeds {
+                candidates.push(candidate.with_seed(candidate.seed.wrapping_add(offset)));
+            }
+        }
+        candidates
     })
 }
 

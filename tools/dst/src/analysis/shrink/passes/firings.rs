@@ -1,5 +1,8 @@
-//! The passes that remove faults from the swarms and files of a cluster test. The scenario does not have those faults,
-//! but its key `firings` lists the ones that may occur.
+//! The passes that remove faults from a cluster test.
+//!
+//! A cluster test starts its swarms and its files of faults from its code, so its scenario has no `[[fault]]` entries
+//! to remove. A *firing* is one occurrence of such a fault. The scenario's key `firings` lists the firings that may
+//! occur, and these passes shorten that list.
 
 use seedbed::scenario::ScenarioFile;
 use toml::Value;
@@ -9,26 +12,36 @@ use super::{Pass, halvings};
 /// The key in `[run]`.
 pub(crate) const KEY: &str = "firings";
 
+/// The size of the largest chunk, in firings.
+const MAX_CHUNK: usize = 256;
+
+/// The firings that a scenario allows, or an empty list if it lacks the key.
 pub(crate) fn listed(file: &ScenarioFile) -> &[Value] {
     file.run.get(KEY).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
+/// Removes chunks of halving size, down to single firings.
 pub(super) fn passes() -> impl Iterator<Item = Pass> {
-    halvings(256).map(chunks)
+    halvings(MAX_CHUNK).map(remove_chunks)
 }
 
 /// Removes this many consecutive firings. Late ones go first, since that leaves the run before them as it is.
-fn chunks(size: usize) -> Pass {
+fn remove_chunks(size: usize) -> Pass {
     Box::new(move |case, _| {
-        let all = listed(&case.file);
-        let without = |from: usize| {
-            let rest = [&all[..from], &all[all.len().min(from + size)..]].concat();
-            case.with(|file| _ = file.run.insert(KEY.to_owned(), rest.into()))
-        };
-        // The next pass has the same candidate.
-        if size >= 2 * all.len() {
+        let firings = listed(&case.file);
+        // If half of this size covers the whole list, the next pass proposes the same candidate.
+        if size >= 2 * firings.len() {
             return Vec::new();
         }
-        (0..all.len()).step_by(size).rev().map(without).collect()
+
+        let mut candidates = Vec::new();
+        for start in (0..firings.len()).step_by(size).rev() {
+            let end = firings.len().min(start + size);
+            let remaining = [&firings[..start], &firings[end..]].concat();
+            let mut candidate = case.clone();
+            candidate.file.run.insert(KEY.to_owned(), remaining.into());
+            candidates.push(candidate);
+        }
+        candidates
     })
 }

@@ -54,19 +54,20 @@ pub(crate) fn opening() -> Vec<Pass> {
     all
 }
 
-/// Passes that change the seed. They run when the current seed allows no further reduction.
+/// Passes that change the seed. They run when the current seed allows no further reduction. Each number says how many
+/// other seeds are tried for a candidate.
 pub(crate) fn with_other_seeds() -> Vec<Pass> {
     vec![
         faults::other_seeds(Box::new(planted::switch_off), 8),
-        faults::other_seeds(faults::chunks(usize::MAX), 8),
-        faults::other_seeds(faults::chunks(1), 4),
+        faults::other_seeds(faults::remove_all(), 8),
+        faults::other_seeds(faults::remove_chunks(1), 4),
         faults::other_seeds(Box::new(nodes::fewer), 2),
     ]
 }
 
 /// The passes that remove one fault, node or preemption. A case that they cannot reduce is 1-minimal.
 pub(crate) fn single_removals() -> Vec<Pass> {
-    vec![faults::chunks(1), Box::new(nodes::fewer), Box::new(nodes::renumber), preemptions::chunks(1)]
+    vec![faults::remove_chunks(1), Box::new(nodes::fewer), Box::new(nodes::renumber), preemptions::remove_chunks(1)]
 }
 
 /// The passes that remove something, the most effective first.

@@ -4,7 +4,8 @@ use super::Context;
 use crate::analysis::shrink::case::Case;
 use crate::analysis::shrink::values::without_each;
 
-/// Switches off single planted bugs. A run that needs several usually needs all but one for its timing alone.
+/// Switches off single planted bugs. If a run has several, usually one causes the failure, and the others only affect
+/// the timing.
 pub(super) fn switch_off(case: &Case, _: &Context<'_>) -> Vec<Case> {
     if case.planted.len() < 2 {
         return Vec::new();

@@ -9,30 +9,45 @@ use crate::catalog::programs;
 
 /// Resets settings to their defaults: whole tables first, then single keys.
 pub(super) fn reset(case: &Case, context: &Context<'_>) -> Vec<Case> {
-    let is_builtin = programs::SYSTEMS.contains(&context.entry.description.name.as_str());
+    let mut all = reset_sections(case, context);
+    all.extend(reset_workloads(case));
+    all
+}
+
+/// Resets the settings in tables such as `[run]` and `[network]`.
+fn reset_sections(case: &Case, context: &Context<'_>) -> Vec<Case> {
+    let runs_programs = programs::SYSTEMS.contains(&context.entry.description.name.as_str());
     let mut all = Vec::new();
     for section in Section::ALL {
         // Without one of its arguments a program is another system, which may fail for another reason.
-        if !(section == Section::System && is_builtin) {
-            let tables = simpler_tables(section, case.section(section));
-            all.extend(tables.into_iter().map(|table| case.with_section(section, table)));
+        if section == Section::System && runs_programs {
+            continue;
+        }
+        for table in simpler_tables(section, case.section(section)) {
+            all.push(case.with_section(section, table));
         }
     }
 
     // A default must not bring back more nodes.
-    let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
-    let before = nodes(case);
-    all.retain(|simpler| nodes(simpler) <= before);
-    // Nor more faults.
-    all.retain(|simpler| simpler.file.run.get(firings::KEY) == case.file.run.get(firings::KEY));
+    let node_count = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
+    let nodes_before = node_count(case);
+    all.retain(|simpler| node_count(simpler) <= nodes_before);
 
-    // The defaults are too small for a test that no longer fails, and so runs to its end.
+    // Without its list of firings, a cluster test would get all its faults back.
+    let mut kept_keys = vec![firings::KEY];
     if context.entry.description.name == programs::TEST {
-        all.retain(|simpler| {
-            ["quiet", "event_budget"].iter().all(|key| simpler.file.run.get(*key) == case.file.run.get(*key))
-        });
+        // The defaults are too small for a test that no longer fails, and so runs to its end.
+        kept_keys.extend(["quiet", "event_budget"]);
     }
+    for key in kept_keys {
+        all.retain(|simpler| simpler.file.run.get(key) == case.file.run.get(key));
+    }
+    all
+}
 
+/// Resets single settings of the workloads.
+fn reset_workloads(case: &Case) -> Vec<Case> {
+    let mut all = Vec::new();
     for (index, workload) in case.file.workloads.iter().enumerate() {
         if workload.restart {
             all.push(case.with(|file| file.workloads[index].restart = false));
@@ -40,7 +55,7 @@ pub(super) fn reset(case: &Case, context: &Context<'_>) -> Vec<Case> {
         if workload.on.is_some() {
             all.push(case.with(|file| file.workloads[index].on = None));
         }
-        // Other passes set these two.
+        // The passes in `work` set `ops` and `omit`, so these must stay.
         for key in workload.args.keys().filter(|key| !["ops", "omit"].contains(&key.as_str())) {
             all.push(case.with(|file| file.workloads[index].args = without(&workload.args, key)));
         }

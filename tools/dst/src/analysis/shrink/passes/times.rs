@@ -47,6 +47,7 @@ impl Key {
     fn rounded(self, fault: &FaultEntry, unit: u64) -> Option<u64> {
         let before = self.get(fault)?;
         let after = (before + unit / 2) / unit * unit;
+        // A fault cannot last for no time.
         let is_possible = after > 0 || self != Key::For;
         (is_possible && digits(after) < digits(before)).then_some(after)
     }
@@ -55,6 +56,13 @@ impl Key {
 /// Rounds the times of the faults, first all at once and then each alone. It also tries each fault without `for`, so
 /// that the fault lasts until the heal.
 pub(super) fn round(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    let mut all = round_together(case);
+    all.extend(round_separately(case));
+    all
+}
+
+/// Returns a candidate for each unit, in which all times are rounded to that unit.
+fn round_together(case: &Case) -> Vec<Case> {
     let mut all = Vec::new();
     for unit in UNITS {
         let mut whole = case.clone();
@@ -69,6 +77,12 @@ pub(super) fn round(case: &Case, _: &Context<'_>) -> Vec<Case> {
             all.push(whole);
         }
     }
+    all
+}
+
+/// Returns candidates that each change one time of one fault.
+fn round_separately(case: &Case) -> Vec<Case> {
+    let mut all = Vec::new();
     for (index, fault) in case.file.faults.iter().enumerate() {
         if fault.lasts.is_some() {
             all.push(case.with(|file| file.faults[index].lasts = None));
@@ -102,19 +116,24 @@ fn digits(ns: u64) -> usize {
     ns.to_string().trim_end_matches('0').len()
 }
 
+/// The values to try for the `nth` of a trigger.
+const OCCURRENCES: [u64; 6] = [1, 2, 3, 5, 10, 20];
+
 /// Rounds numbers such as probabilities to one digit, or to two, and lets faults follow the first event instead of a
 /// later one.
 pub(super) fn numbers(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let mut all = case.with_faults(&rounded_floats);
     for (index, fault) in case.file.faults.iter().enumerate() {
-        let Some(when @ &When { nth: Some(nth), .. }) = fault.when.as_ref() else { continue };
-        for earlier in [1, 2, 3, 5, 10, 20].into_iter().filter(|earlier| *earlier < nth) {
+        let Some(when) = &fault.when else { continue };
+        let Some(nth) = when.nth else { continue };
+        for earlier in OCCURRENCES.into_iter().filter(|earlier| *earlier < nth) {
             let when = When { nth: (earlier > 1).then_some(earlier), ..when.clone() };
             all.push(case.with(|file| file.faults[index].when = Some(when)));
         }
     }
     for section in Section::ALL {
-        for table in edited(&Value::Table(case.section(section).clone()), &rounded_floats) {
+        let settings = Value::Table(case.section(section).clone());
+        for table in edited(&settings, &rounded_floats) {
             all.push(case.with_section(section, table.try_into().expect("it was a table")));
         }
     }

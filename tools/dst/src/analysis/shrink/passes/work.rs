@@ -16,10 +16,16 @@ pub(super) fn workloads(case: &Case, context: &Context<'_>) -> Vec<Case> {
         return Vec::new();
     }
     let suggested = &context.entry.description.suggested;
-    let length = |case: &Case| case.workloads_to_write(suggested).len();
-    let with = |workloads| case.with(|file| file.workloads = workloads);
-    let is_simpler = |other: &Case| length(other) < length(case) || length(other) == 0;
-    without_each(&case.file.workloads).rev().map(with).filter(is_simpler).collect()
+    let written_before = case.workloads_to_write(suggested).len();
+    let mut all = Vec::new();
+    for workloads in without_each(&case.file.workloads).rev() {
+        let candidate = case.with(|file| file.workloads = workloads);
+        let written = candidate.workloads_to_write(suggested).len();
+        if written < written_before || written == 0 {
+            all.push(candidate);
+        }
+    }
+    all
 }
 
 /// The numbers of operations to try.
@@ -31,11 +37,11 @@ pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Case> 
     let made = operations(context.report);
     let mut all = Vec::new();
     for (index, workload) in case.file.workloads.iter().enumerate() {
-        let most = match workload.args.get("ops").and_then(Value::as_integer) {
+        let current = match workload.args.get("ops").and_then(Value::as_integer) {
             None | Some(0) => made as i64,
             Some(ops) => ops,
         };
-        for ops in OPERATIONS.into_iter().filter(|ops| *ops < most) {
+        for ops in OPERATIONS.into_iter().filter(|ops| *ops < current) {
             let mut args = workload.args.clone();
             args.insert("ops".to_owned(), Value::Integer(ops));
             if instance.workload_args(&workload.name, args.clone()).is_err() {
@@ -47,16 +53,22 @@ pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Case> 
     all
 }
 
-/// Leaves out chunks of the operations of a workload that has `omit` among its arguments.
+/// Leaves out chunks of the operations of a workload that has `omit` among its arguments. That argument lists the
+/// positions of the operations to skip.
 pub(super) fn omitted_operations(case: &Case, context: &Context<'_>) -> Vec<Case> {
     let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
     let mut all = Vec::new();
     for (index, workload) in case.file.workloads.iter().enumerate() {
         let omitted = workload.args.get("omit").and_then(Value::as_array).cloned().unwrap_or_default();
-        let ops = workload.args.get("ops").and_then(Value::as_integer).filter(|ops| *ops > 0);
-        let positions = (0..ops.unwrap_or(operations(context.report) as i64)).map(Value::Integer);
+        let count = match workload.args.get("ops").and_then(Value::as_integer) {
+            Some(ops) if ops > 0 => ops,
+            _ => operations(context.report) as i64,
+        };
+        let positions = (0..count).map(Value::Integer);
         let kept = Vec::from_iter(positions.filter(|position| !omitted.contains(position)));
-        for chunk in halvings(kept.len().div_ceil(2).max(1)).flat_map(|size| kept.chunks(size)) {
+
+        let largest_chunk = kept.len().div_ceil(2).max(1);
+        for chunk in halvings(largest_chunk).flat_map(|size| kept.chunks(size)) {
             let mut omitted = [&omitted, chunk].concat();
             sort::by_key(&mut omitted, Value::as_integer);
             let mut args = workload.args.clone();
@@ -75,24 +87,35 @@ pub(crate) fn operations(report: &Report) -> u64 {
     ["ops_ok", "ops_failed", "ops_unknown"].into_iter().filter_map(|name| report.counters.get(name)).sum()
 }
 
-/// The lengths to try, in milliseconds.
+const NS_PER_MS: u64 = 1_000_000;
+
+/// The lengths of the main phase to try, in milliseconds.
 const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 20_000];
 
 /// Shortens the main phase, with and without scaling the times of the faults.
 pub(super) fn main_phase(case: &Case, _: &Context<'_>) -> Vec<Case> {
-    let current = main_ns(case);
-    let with = |ns: u64| {
-        let unscaled = with_main(case, ns);
-        let mut rescaled = unscaled.clone();
-        for fault in &mut rescaled.file.faults {
-            let Some(at) = fault.at.map(Time::nanos) else { continue };
-            let scaled = (u128::from(at) * u128::from(ns) / u128::from(current)) as u64;
-            // Whole milliseconds are precise enough for a guess.
-            fault.at = Some(Time::from_nanos(scaled / 1_000_000 * 1_000_000));
+    let mut all = Vec::new();
+    for length_ns in shorter_lengths(case) {
+        let unscaled = with_main(case, length_ns);
+        let scaled = with_scaled_faults(unscaled.clone(), main_ns(case), length_ns);
+        if scaled == unscaled {
+            all.push(unscaled);
+        } else {
+            all.extend([unscaled, scaled]);
         }
-        if rescaled == unscaled { vec![unscaled] } else { vec![unscaled, rescaled] }
-    };
-    shorter_lengths(case).flat_map(with).collect()
+    }
+    all
+}
+
+/// Moves the faults so that they keep their relative positions when the main phase changes its length.
+fn with_scaled_faults(mut case: Case, old_length_ns: u64, new_length_ns: u64) -> Case {
+    for fault in &mut case.file.faults {
+        let Some(at) = fault.at else { continue };
+        let scaled_ns = (u128::from(at.nanos()) * u128::from(new_length_ns) / u128::from(old_length_ns)) as u64;
+        // Whole milliseconds are precise enough for a guess.
+        fault.at = Some(Time::from_nanos(scaled_ns / NS_PER_MS * NS_PER_MS));
+    }
+    case
 }
 
 /// Ends the main phase earlier, and removes the faults that would begin after its end.
@@ -104,16 +127,19 @@ pub(super) fn truncation(case: &Case, _: &Context<'_>) -> Vec<Case> {
 }
 
 fn truncations(case: &Case) -> Vec<Case> {
-    let truncated = |ns: u64| {
-        let mut case = with_main(case, ns);
-        case.file.faults.retain(|fault| fault.at.is_none_or(|at| at.nanos() < ns));
-        case
-    };
-    // The passes for faults try the case without any, and `main_phase` the case with all.
-    let has_some_faults = |other: &Case| (1..case.file.faults.len()).contains(&other.file.faults.len());
-    shorter_lengths(case).map(truncated).filter(has_some_faults).collect()
+    let mut all = Vec::new();
+    for length_ns in shorter_lengths(case) {
+        let mut candidate = with_main(case, length_ns);
+        candidate.file.faults.retain(|fault| fault.at.is_none_or(|at| at.nanos() < length_ns));
+        // Other passes try the candidates that keep no fault or all faults.
+        if (1..case.file.faults.len()).contains(&candidate.file.faults.len()) {
+            all.push(candidate);
+        }
+    }
+    all
 }
 
+/// The length of the main phase.
 fn main_ns(case: &Case) -> u64 {
     let given = case.file.run.get("main").and_then(|main| main.as_str()?.parse::<Time>().ok());
     given.unwrap_or(RunTable::default().main).nanos()
@@ -122,9 +148,10 @@ fn main_ns(case: &Case) -> u64 {
 /// The [`LENGTHS`] below that of the main phase, in nanoseconds.
 fn shorter_lengths(case: &Case) -> impl Iterator<Item = u64> {
     let current = main_ns(case);
-    LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(move |ns| *ns < current)
+    LENGTHS.into_iter().map(|ms| ms * NS_PER_MS).filter(move |ns| *ns < current)
 }
 
+/// A copy of the case whose main phase has this length.
 fn with_main(case: &Case, ns: u64) -> Case {
     let mut case = case.clone();
     case.file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());

@@ -3,16 +3,20 @@
 //! | file | contents |
 //! |---|---|
 //! | `project` | runs Compose, and reads its output |
-//! | `findings` | the keys that are left out or refused |
+//! | `unsupported` | the keys that are left out or refused |
 //! | `suite`, `selection` | the service of the tests; the servers that are imported |
+//! | `junit` | makes the tests write a report |
+//! | `names` | the spelling of names, paths and texts in a scenario |
 //! | `role`, `volumes`, `dumps` | the role of a service, its files, and its dump |
 
 mod dumps;
-mod findings;
+mod junit;
+mod names;
 mod project;
 mod role;
 mod selection;
 mod suite;
+mod unsupported;
 mod volumes;
 
 use std::collections::BTreeSet;
@@ -20,15 +24,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-
 use seedbed::scenario::{Part, ScenarioFile};
 use toml::{Table, toml};
 
-use self::findings::Findings;
+use self::names::{CLIENT, role_name};
 use self::project::{Healthcheck, Project};
-use self::role::{CLIENT, Converter, role_name};
+use self::role::Converter;
+use self::selection::Extent;
 pub(super) use self::suite::SuiteArgs;
 use self::suite::{Origin, Suite};
+use self::unsupported::UnsupportedKeys;
 use super::programs::{SYSTEM, tomorrow};
 use crate::base::exit::BadInput;
 use crate::base::files;
@@ -45,6 +50,10 @@ const RUN: &str = "\
 Each group of `seeds_per_setup` runs starts the services only once. TLS certificates must be valid on the `date`.
 `quiet` is how long the services may take to recover and to pass the tests after the last fault.";
 
+/// The number of runs that share one start of the services. With a suite, one start should last for all its points.
+const SEEDS_PER_SETUP: i64 = 50;
+const SEEDS_PER_SETUP_WITH_SUITE: i64 = 1000;
+
 pub(super) fn is_compose_file(argument: &str) -> bool {
     [".yaml", ".yml", ".json"].iter().any(|extension| argument.ends_with(extension))
 }
@@ -56,39 +65,25 @@ pub(super) fn is_compose_file(argument: &str) -> bool {
 /// If Compose is missing or rejects the file, the command is no test suite, or a key is refused.
 pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Result<ScenarioFile> {
     let mut project = Project::read(file)?;
-    let mut findings = Findings::default();
+    let mut unsupported = UnsupportedKeys::default();
     let directory = files::directory(file);
-    let suite = Suite::of(&project, args, command)?;
-    let refused = refused_services(&project, directory);
-    // The service that builds an image may be left out.
-    let own = BTreeSet::from_iter(project.services.keys().filter(|name| project.is_application(name)).cloned());
-    selection::select(&mut project, suite.as_ref(), args.service().is_some(), &refused, &mut findings);
-    check_top_level(&project, &mut findings);
+    let suite = Suite::find(&project, args, command)?;
+    let suite = suite.as_ref();
 
-    let mut roles = Table::new();
-    if let Some(suite @ Suite { name, service, .. }) = &suite {
-        let converter = Converter { project: &project, directory, name, service, findings: &mut findings };
-        roles.insert(CLIENT.to_owned(), converter.client(suite).into());
-    }
-    let mut application = Vec::new();
-    for (name, service) in &project.services {
-        let origin = suite.as_ref().filter(|suite| suite.name == *name).map(|suite| suite.origin);
-        if origin == Some(Origin::OwnService) {
-            continue;
-        }
-        let role = role_name(name);
-        let keys =
-            Converter { project: &project, directory, name, service, findings: &mut findings }.server(suite.as_ref());
-        if own.contains(name) || origin.is_some() {
-            application.push(role.clone());
-        }
-        if roles.insert(role, keys.into()).is_some() {
-            findings.refuse(format!("services.{name}"), "its role would have the name of another; rename it");
-        }
-    }
-    if !findings.refusals.is_empty() {
-        let title =
-            format!("`{}` has keys that cannot be honoured{}", file.display(), findings::list(&findings.refusals));
+    // This precedes the selection, which may remove the service that builds a shared image.
+    let built = BTreeSet::from_iter(project.services.keys().filter(|name| project.is_application(name)).cloned());
+    let refused = refused_services(&project, directory);
+    let extent = if args.service().is_some() { Extent::RelatedToTests } else { Extent::AllServers };
+    selection::select(&mut project, suite, extent, &refused, &mut unsupported);
+    check_top_level(&project, &mut unsupported);
+
+    let mut roles = convert_services(&project, directory, suite, &built, &mut unsupported);
+    if !unsupported.refusals.is_empty() {
+        let title = format!(
+            "`{}` has keys that cannot be honoured{}",
+            file.display(),
+            unsupported::list(&unsupported.refusals)
+        );
         return Err(BadInput::error(
             title,
             "change or remove these keys or their services, in a copy of the file if need be",
@@ -96,22 +91,25 @@ pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Res
     }
 
     let mut remarks = Vec::new();
-    if !findings.notes.is_empty() {
-        remarks.push(format!("These keys were left out or approximated.{}", findings::list(&findings.notes)));
+    if !unsupported.notes.is_empty() {
+        remarks.push(format!("These keys were left out or approximated.{}", unsupported::list(&unsupported.notes)));
     }
     if suite.is_none() {
         remarks.push(NO_SUITE.to_owned());
-        roles.insert(CLIENT.to_owned(), placeholder_client(&project).into());
+        roles.tables.insert(CLIENT.to_owned(), placeholder_client(&project).into());
     }
+
+    let Roles { tables, application } = roles;
     let mut swarm = toml! { application = application };
-    swarm.extend(suite.iter().map(|suite| ("points".to_owned(), suite.points_per_swarm().into())));
+    if let Some(suite) = suite {
+        swarm.insert("points".to_owned(), suite.points_per_swarm().into());
+    }
     let date = tomorrow();
-    // One setup should last for all points of a suite.
-    let seeds_per_setup = if suite.is_some() { 1000 } else { 50 };
+    let seeds_per_setup = if suite.is_some() { SEEDS_PER_SETUP_WITH_SUITE } else { SEEDS_PER_SETUP };
     let setup_timeout = format!("{}s", setup_timeout(&project).as_secs());
     Ok(ScenarioFile {
         description: format!("The services of {}", file.display()),
-        system: toml! { name = SYSTEM roles = roles },
+        system: toml! { name = SYSTEM roles = tables },
         swarm: Some(swarm),
         run: toml! { setup_timeout = setup_timeout seeds_per_setup = seeds_per_setup quiet = "120s" date = date },
         comments: [(Part::System, remarks.join("\n")), (Part::Swarm, SWARM.into()), (Part::Run, RUN.into())].into(),
@@ -119,42 +117,85 @@ pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Res
     })
 }
 
+/// The roles of a scenario.
+#[derive(Default)]
+struct Roles {
+    /// The table of each role, by name.
+    tables: Table,
+    /// The names of the roles that run the user's own code.
+    application: Vec<String>,
+}
+
+/// Converts the suite and each server into a role. `built` names the services whose images the project builds.
+fn convert_services(
+    project: &Project,
+    directory: &Path,
+    suite: Option<&Suite>,
+    built: &BTreeSet<String>,
+    unsupported: &mut UnsupportedKeys,
+) -> Roles {
+    let mut roles = Roles::default();
+    if let Some(suite) = suite {
+        let converter = Converter { project, directory, name: &suite.name, service: &suite.service, unsupported };
+        roles.tables.insert(CLIENT.to_owned(), converter.client(suite).into());
+    }
+
+    for (name, service) in &project.services {
+        let own_suite = suite.filter(|suite| suite.name == *name);
+        if own_suite.is_some_and(|suite| suite.origin == Origin::OwnService) {
+            // This service has become the client.
+            continue;
+        }
+        let role = role_name(name);
+        if built.contains(name) || own_suite.is_some() {
+            roles.application.push(role.clone());
+        }
+        if roles.tables.contains_key(&role) {
+            unsupported.refuse(format!("services.{name}"), "its role would have the name of another; rename it");
+        }
+        let converter = Converter { project, directory, name, service, unsupported };
+        roles.tables.insert(role, converter.server(suite).into());
+    }
+    roles
+}
+
 /// Two minutes, and time for two health checks of each service, since each service may wait for the previous one.
 fn setup_timeout(project: &Project) -> Duration {
-    let of_image = Healthcheck::default();
-    let checks = project.services.values().map(|service| service.healthcheck.as_ref().unwrap_or(&of_image));
+    let default_check = Healthcheck::default();
+    let checks = project.services.values().map(|service| service.healthcheck.as_ref().unwrap_or(&default_check));
     Duration::from_secs(120) + checks.map(|check| 2 * check.first_interval().duration()).sum::<Duration>()
 }
 
-/// The services that have a key which cannot be honoured.
+/// Converts each service on trial, and returns the names of those that have a refused key.
 fn refused_services(project: &Project, directory: &Path) -> BTreeSet<String> {
     let mut refused = BTreeSet::new();
     for (name, service) in &project.services {
-        let mut findings = Findings::default();
-        Converter { project, directory, name, service, findings: &mut findings }.server(None);
-        if !findings.refusals.is_empty() {
+        let mut unsupported = UnsupportedKeys::default();
+        Converter { project, directory, name, service, unsupported: &mut unsupported }.server(None);
+        if !unsupported.refusals.is_empty() {
             refused.insert(name.clone());
         }
     }
     refused
 }
 
-fn check_top_level(project: &Project, findings: &mut Findings) {
-    findings.add("", "", &project.other);
+/// Notes or refuses the keys outside of the services.
+fn check_top_level(project: &Project, unsupported: &mut UnsupportedKeys) {
+    unsupported.add("", "", &project.other);
     for name in &project.unset {
-        findings.note(format!("${name}"), "the variable is not set, so Compose takes an empty string");
+        unsupported.note(format!("${name}"), "the variable is not set, so Compose takes an empty string");
     }
     if project.services.is_empty() {
-        findings.refuse("services".to_owned(), "no service would start; check COMPOSE_PROFILES");
+        unsupported.refuse("services".to_owned(), "no service would start; check COMPOSE_PROFILES");
     }
     for (name, network) in &project.networks {
-        if project.networks.len() > 1 || findings::set_keys(network).next().is_some() {
-            findings.note(format!("networks.{name}"), "all nodes are on one network, which has no other hosts");
+        if project.networks.len() > 1 || unsupported::significant_keys(network).next().is_some() {
+            unsupported.note(format!("networks.{name}"), "all nodes are on one network, which has no other hosts");
         }
     }
     for (name, volume) in &project.volumes {
-        for key in findings::set_keys(volume) {
-            findings.note(format!("volumes.{name}.{key}"), "each volume is a new directory on the disk of its node");
+        for key in unsupported::significant_keys(volume) {
+            unsupported.note(format!("volumes.{name}.{key}"), "each volume is a new directory on the disk of its node");
         }
     }
 }
@@ -162,11 +203,17 @@ fn check_top_level(project: &Project, findings: &mut Findings) {
 /// A client that connects to a published port, preferably of a service that the user builds. Without such a port, it
 /// only lets the services run.
 fn placeholder_client(project: &Project) -> Table {
-    let ports = project.services.iter().filter_map(|(name, service)| {
-        Some((service.build.is_none(), role_name(name), service.ports.iter().find(|it| it.protocol == "tcp")?.target))
-    });
-    match ports.min() {
-        Some((_, server, port)) => toml! { connect = { server = server, port = port } },
+    let mut built = Vec::new();
+    let mut others = Vec::new();
+    for (name, service) in &project.services {
+        let Some(port) = service.ports.iter().find(|port| port.protocol == "tcp") else { continue };
+        let addresses = if service.build.is_some() { &mut built } else { &mut others };
+        addresses.push((role_name(name), port.target));
+    }
+
+    let candidates = if built.is_empty() { others } else { built };
+    match candidates.into_iter().min() {
+        Some((server, port)) => toml! { connect = { server = server, port = port } },
         None => toml! { command = "sleep" args = ["10"] history.model = "none" },
     }
 }

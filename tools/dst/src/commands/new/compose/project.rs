@@ -7,15 +7,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-
 use regex_lite::Regex;
 use seedbed::Time;
 use serde::Deserialize;
 
 use crate::base::exit::BadInput;
 
+/// The keys of a table that are not converted, with their values.
 pub(super) type Other = BTreeMap<String, serde_json::Value>;
 
+/// A whole Compose file.
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Project {
@@ -23,8 +24,8 @@ pub(super) struct Project {
     pub services: BTreeMap<String, Service>,
     pub networks: BTreeMap<String, Other>,
     pub volumes: BTreeMap<String, Other>,
-    pub secrets: BTreeMap<String, Contents>,
-    pub configs: BTreeMap<String, Contents>,
+    pub secrets: BTreeMap<String, FileDefinition>,
+    pub configs: BTreeMap<String, FileDefinition>,
     /// The services that have none of the active profiles.
     #[serde(skip)]
     inactive: Vec<String>,
@@ -35,6 +36,7 @@ pub(super) struct Project {
     pub other: Other,
 }
 
+/// An entry of `services`. The fields have the names and meanings of the Compose specification.
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Service {
@@ -47,8 +49,8 @@ pub(super) struct Service {
     pub working_dir: Option<String>,
     pub volumes: Vec<Mount>,
     pub tmpfs: Vec<String>,
-    pub secrets: Vec<Grant>,
-    pub configs: Vec<Grant>,
+    pub secrets: Vec<FileReference>,
+    pub configs: Vec<FileReference>,
     pub depends_on: BTreeMap<String, Dependency>,
     pub healthcheck: Option<Healthcheck>,
     pub hostname: Option<String>,
@@ -67,6 +69,7 @@ pub(super) struct Service {
 }
 
 impl Service {
+    /// The TCP ports in `ports` and `expose`, sorted and without duplicates.
     pub(super) fn tcp_ports(&self) -> Vec<u32> {
         let published = self.ports.iter().filter(|port| port.protocol == "tcp").map(|port| port.target.into());
         let exposed = self.expose.iter().filter_map(|port| port.trim_end_matches("/tcp").parse::<u32>().ok());
@@ -78,6 +81,7 @@ impl Service {
     }
 }
 
+/// An entry of a service's `volumes`.
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Mount {
@@ -90,22 +94,23 @@ pub(super) struct Mount {
     pub other: Other,
 }
 
-/// A secret or a configuration file.
+/// An entry of the top-level `secrets` or `configs`.
 #[derive(Clone, Deserialize)]
-pub(super) struct Contents {
+pub(super) struct FileDefinition {
     pub file: Option<PathBuf>,
     pub content: Option<String>,
 }
 
-/// A service's use of such a file.
+/// An entry of a service's `secrets` or `configs`, whose `source` names a [`FileDefinition`].
 #[derive(Clone, Deserialize)]
-pub(super) struct Grant {
+pub(super) struct FileReference {
     pub source: String,
     pub target: Option<String>,
     #[serde(flatten)]
     pub other: Other,
 }
 
+/// An entry of `depends_on`.
 #[derive(Clone, Deserialize)]
 pub(super) struct Dependency {
     pub condition: Condition,
@@ -152,6 +157,7 @@ pub(super) fn unless_zero(duration: Option<Time>) -> Option<Time> {
     duration.filter(|duration| duration.nanos() > 0)
 }
 
+/// An entry of a service's `networks`.
 #[derive(Clone, Deserialize)]
 pub(super) struct Attachment {
     #[serde(default)]
@@ -188,20 +194,22 @@ impl Project {
         let text = fs::read_to_string(file)
             .map_err(|error| BadInput::error(format!("cannot read `{shown}`: {error}"), "correct the path"))?;
         // Compose has already applied the profiles to what it has printed.
-        if file.extension().is_some_and(|it| it == "json") {
+        if file.extension().is_some_and(|extension| extension == "json") {
             return Project::parse(file, &text);
         }
-        let all = config(file, &["--profile", "*", "config", "--format", "json"])?;
+
+        let all = run_compose(file, &["--profile", "*", "config", "--format", "json"])?;
         let mut project = Project::parse(file, &all.output)?;
         project.unset = all.unset;
         if project.services.values().any(|service| !service.profiles.is_empty()) {
             // Compose refuses this if an active service depends on an inactive one. No profile counts as active then.
-            let active = config(file, &["config", "--services"]).map(|printed| printed.output).unwrap_or_default();
-            let inactive = project
-                .services
-                .iter()
-                .filter(|(name, it)| !it.profiles.is_empty() && active.lines().all(|line| line != *name));
-            project.inactive = inactive.map(|(name, _)| name.clone()).collect();
+            let active = run_compose(file, &["config", "--services"]).map(|printed| printed.output).unwrap_or_default();
+            for (name, service) in &project.services {
+                let is_active = service.profiles.is_empty() || active.lines().any(|line| line == name);
+                if !is_active {
+                    project.inactive.push(name.clone());
+                }
+            }
         }
         Ok(project)
     }
@@ -229,24 +237,23 @@ impl Project {
 }
 
 /// What Compose has printed, and the variables that it has found unset.
-struct Printed {
+struct ComposeOutput {
     output: String,
     unset: Vec<String>,
 }
 
 /// Runs Compose on a file and its override file.
-fn config(file: &Path, args: &[&str]) -> Result<Printed> {
-    let mut compose = compose()?;
+fn run_compose(file: &Path, args: &[&str]) -> Result<ComposeOutput> {
+    let mut compose = find_compose()?;
     compose.arg("--file").arg(file);
-    if let Some(path) =
-        ["override.yaml", "override.yml"].map(|it| file.with_extension(it)).iter().find(|it| it.exists())
-    {
+    let overrides = [file.with_extension("override.yaml"), file.with_extension("override.yml")];
+    if let Some(path) = overrides.iter().find(|path| path.exists()) {
         compose.arg("--file").arg(path);
     }
     let output = compose.args(args).output()?;
     let messages = String::from_utf8_lossy(&output.stderr);
 
-    // Compose only warns, and takes an empty string.
+    // For an unset variable, Compose only warns, and takes an empty string.
     let warning = Regex::new(r#"(\w+)\\?" variable is not set"#).expect("the pattern is valid");
     let unset = Vec::from_iter(warning.captures_iter(&messages).map(|found| found[1].to_owned()));
     if !output.status.success() {
@@ -254,11 +261,11 @@ fn config(file: &Path, args: &[&str]) -> Result<Printed> {
         let title = format!("Compose rejects `{}`: {}", file.display(), errors.join("\n"));
         return Err(BadInput::error(title, "correct this, so that `docker compose config` accepts the file"));
     }
-    Ok(Printed { output: String::from_utf8(output.stdout)?, unset })
+    Ok(ComposeOutput { output: String::from_utf8(output.stdout)?, unset })
 }
 
 /// The command of Compose, which is either a plugin of Docker or an executable of its own.
-fn compose() -> Result<Command> {
+fn find_compose() -> Result<Command> {
     for (executable, args) in [("docker", &["compose"][..]), ("docker-compose", &[])] {
         // Compose 1 cannot print JSON.
         let version = Command::new(executable).args(args).args(["version", "--short"]).output();

@@ -1,49 +1,49 @@
-//! Converts a service into a role.
+//! Converts a service of a Compose file into a role of a scenario, which is a table `[system.roles.NAME]`.
+//!
+//! A service becomes either a [server](Converter::server) or, if it runs the tests, the [client](Converter::client).
+//! The keys that cannot be converted are collected in [`UnsupportedKeys`].
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
-use regex_lite::Regex;
 use seedbed::scenario::Presets;
-use seedbed::system::TARGET_KEYWORDS;
 use toml::{Table, Value, toml};
 
 use super::dumps;
-use super::findings::Findings;
+use super::names::{CLIENT, escape_braces, host_names, host_path, role_name};
 use super::project::{Condition, Healthcheck, Other, Project, Service, unless_zero};
 use super::suite::{Origin, Suite};
-
-pub(super) const CLIENT: &str = "client";
+use super::unsupported::UnsupportedKeys;
 
 /// The path of the script for a dump on its node.
 const DUMP: &str = "/seedbed/dump.sh";
 
+/// Converts the service `name` of a project.
 pub(super) struct Converter<'a> {
     pub project: &'a Project,
     /// The directory of the Compose file.
     pub directory: &'a Path,
     pub name: &'a str,
     pub service: &'a Service,
-    pub findings: &'a mut Findings,
+    pub unsupported: &'a mut UnsupportedKeys,
 }
 
 impl Converter<'_> {
+    /// The role of a server. `suite` is the test suite of the project, if it has one.
     pub(super) fn server(mut self, suite: Option<&Suite>) -> Table {
-        let mut role = self.common(&role_name(self.name));
-        let mut depends_on = Table::new();
-        for (name, dependency) in self.service.depends_on.iter().filter(|it| self.project.services.contains_key(it.0)) {
-            let condition = if dependency.condition == Condition::Started { "started" } else { "ready" };
-            depends_on.insert(role_name(name), condition.into());
-            self.add_findings("depends_on.", &dependency.other);
+        let mut role = self.common_keys(&role_name(self.name));
+        set(&mut role, "depends_on", self.dependencies());
+        set_if_some(&mut role, "ready", self.ready());
+        if self.restarts() {
+            set(&mut role, "restart_on_exit", true);
         }
-        set(&mut role, "depends_on", Some(depends_on));
-        set(&mut role, "ready", self.ready());
-        set(&mut role, "restart_on_exit", self.restarts().then_some(true));
-        set(&mut role, "terminal", Some(self.service.tty));
-        if suite.is_some_and(|suite| suite.origin == Origin::Exec && suite.name == self.name) {
-            set(&mut role, "publish", Some(self.service.tcp_ports()));
+        set(&mut role, "terminal", self.service.tty);
+
+        // The remaining keys serve the test suite.
+        let Some(suite) = suite else { return role };
+        if suite.origin == Origin::Exec && suite.name == self.name {
+            set(&mut role, "publish", self.service.tcp_ports());
         }
-        if let Some(script) = suite.and_then(|_| dumps::script_for(self.service)) {
+        if let Some(script) = dumps::script_for(self.service) {
             let mut files = self.files();
             let include = format!("{}/dumps/{script}", Presets::DIRECTORY);
             files.insert(DUMP.to_owned(), toml! { include = include }.into());
@@ -54,196 +54,239 @@ impl Converter<'_> {
 
     /// The role of the test suite. It needs no `depends_on`, since it starts when all servers are ready.
     pub(super) fn client(mut self, suite: &Suite) -> Table {
-        let mut role = self.common(CLIENT);
-        let report = Path::new(self.service.working_dir.as_deref().unwrap_or_default()).join(&suite.report);
-        if report.is_relative() {
-            self.findings.refuse(
-                self.key("command"),
-                "the path of the JUnit report must be absolute, unless `working_dir` is set",
-            );
-        }
+        let mut role = self.common_keys(CLIENT);
         if suite.origin == Origin::OwnService {
-            for (name, _) in self.project.services.iter().filter(|(_, it)| it.depends_on.contains_key(self.name)) {
-                self.findings.refuse(format!("services.{name}.depends_on"), "the tests start after all other services");
-            }
+            self.refuse_dependents();
         } else {
-            // These names belong to the server.
+            // The service is a server too, and its names belong to that server.
             role.remove("aliases");
         }
-        for (key, is_set) in [("restart", self.restarts()), ("healthcheck", self.service.healthcheck.is_some())] {
-            if is_set {
-                self.findings.note(self.key(key), "the scenario decides when the tests run");
-            }
+
+        let why = "the scenario decides when the tests run";
+        if self.restarts() {
+            self.note("restart", why);
         }
-        let report = report.display().to_string();
-        set(&mut role, "terminal", self.service.tty.then_some(true));
-        let mut tests = toml! { report = report };
-        if suite.origin == Origin::Exec {
-            let ports = self.project.services.get(self.name).map(Service::tcp_ports).unwrap_or_default();
-            if ports.is_empty() {
-                self.findings
-                    .note(self.key("expose"), "the tests reach only the ports in `ports` and `expose` on 127.0.0.1");
-            }
-            set(&mut tests, "forward", Some(Table::from_iter([(role_name(self.name), ports.into())])));
+        if self.service.healthcheck.is_some() {
+            self.note("healthcheck", why);
         }
-        set(&mut role, "tests", Some(tests));
+
+        if self.service.tty {
+            set(&mut role, "terminal", true);
+        }
+        set(&mut role, "tests", self.tests(suite));
         role
     }
 
+    /// Refuses each service that waits for the tests.
+    fn refuse_dependents(&mut self) {
+        for (name, service) in &self.project.services {
+            if service.depends_on.contains_key(self.name) {
+                self.unsupported
+                    .refuse(format!("services.{name}.depends_on"), "the tests start after all other services");
+            }
+        }
+    }
+
+    /// The client's table `tests`: the path of its report, and the ports that it reaches on the loopback address.
+    fn tests(&mut self, suite: &Suite) -> Table {
+        let report = Path::new(self.service.working_dir.as_deref().unwrap_or_default()).join(&suite.report);
+        if report.is_relative() {
+            self.refuse("command", "the path of the JUnit report must be absolute, unless `working_dir` is set");
+        }
+        let mut tests = Table::new();
+        set(&mut tests, "report", report.display().to_string());
+
+        if suite.origin == Origin::Exec {
+            let ports = self.project.services.get(self.name).map(Service::tcp_ports).unwrap_or_default();
+            if ports.is_empty() {
+                self.note("expose", "the tests reach only the ports in `ports` and `expose` on 127.0.0.1");
+            }
+            set(&mut tests, "forward", Table::from_iter([(role_name(self.name), ports.into())]));
+        }
+        tests
+    }
+
+    /// Notes that a key of the service is left out or approximated.
+    pub(super) fn note(&mut self, key: &str, why: &'static str) {
+        self.unsupported.note(self.key(key), why);
+    }
+
+    /// Refuses a key of the service, which stops the import.
+    pub(super) fn refuse(&mut self, key: &str, why: &'static str) {
+        self.unsupported.refuse(self.key(key), why);
+    }
+
     /// The full name of a key of the service.
-    pub(super) fn key(&self, key: &str) -> String {
+    fn key(&self, key: &str) -> String {
         format!("services.{}.{key}", self.name)
     }
 
-    pub(super) fn add_findings(&mut self, table: &str, other: &Other) {
-        self.findings.add(&self.key(""), table, other);
+    /// Notes or refuses the unconverted keys of a table of the service, such as `deploy.`.
+    pub(super) fn add_unsupported(&mut self, table: &str, other: &Other) {
+        self.unsupported.add(&self.key(""), table, other);
     }
 
-    fn common(&mut self, role_name: &str) -> Table {
+    /// Converts the keys that servers and the client have in common.
+    fn common_keys(&mut self, role_name: &str) -> Table {
         let service = self.service;
-        self.add_findings("", &service.other);
-        self.add_findings("deploy.", &service.deploy.other);
+        self.add_unsupported("", &service.other);
+        self.add_unsupported("deploy.", &service.deploy.other);
         if !service.ports.is_empty() {
-            self.findings.note(self.key("ports"), "nodes reach all ports of each other, and the host reaches none");
+            self.note("ports", "nodes reach all ports of each other, and the host reaches none");
         }
-        let image = match &service.image {
+
+        let mut role = Table::new();
+        set(&mut role, "image", self.image());
+
+        // Without an entry point, all words are arguments for the entry point of the image.
+        let mut words = service.entrypoint.iter().chain(&service.command).flatten();
+        if service.entrypoint.is_some() {
+            match words.next() {
+                Some(command) => set(&mut role, "command", command.clone()),
+                None => self.refuse("entrypoint", "an empty entry point needs a `command`"),
+            }
+        }
+        set(&mut role, "args", Vec::from_iter(words.map(|word| escape_braces(word))));
+
+        if service.replicas() != 1 {
+            set(&mut role, "count", service.replicas());
+        }
+        set(&mut role, "env", self.environment());
+        set_if_some(&mut role, "user", service.user.clone());
+        set_if_some(&mut role, "working_dir", service.working_dir.clone());
+        set_if_some(&mut role, "hostname", service.hostname.clone());
+        set(&mut role, "aliases", self.aliases(role_name));
+        set(&mut role, "files", self.files());
+        set(&mut role, "shared_volumes", self.shared_volumes());
+        role
+    }
+
+    fn image(&self) -> String {
+        match &self.service.image {
+            // The path is relative to the Compose file, and must become relative to the working directory.
             Some(path) if path.starts_with('.') => {
                 Path::new(".").join(host_path(&self.directory.join(path))).display().to_string()
             }
             Some(reference) => reference.clone(),
-            // This is the name that `docker compose build` gives it.
+            // This is the name that `docker compose build` gives the image.
             None => format!("{}-{}", self.project.name, self.name),
-        };
-        let mut env = Table::new();
-        for (name, value) in &service.environment {
-            match value {
-                Some(value) => _ = env.insert(name.clone(), literal(value).into()),
-                None => self.findings.note(self.key(&format!("environment.{name}")), "it has no value"),
-            }
         }
-
-        let mut role = toml! { image = image };
-        let mut words = service.entrypoint.iter().chain(&service.command).flatten();
-        if service.entrypoint.is_some() {
-            match words.next() {
-                Some(command) => set(&mut role, "command", Some(command.clone())),
-                None => self.findings.refuse(self.key("entrypoint"), "an empty entry point needs a `command`"),
-            }
-        }
-        set(&mut role, "args", Some(Vec::from_iter(words.map(|word| literal(word)))));
-        set(&mut role, "count", Some(service.replicas()).filter(|count| *count != 1));
-        set(&mut role, "env", Some(env));
-        set(&mut role, "user", service.user.clone());
-        set(&mut role, "working_dir", service.working_dir.clone());
-        set(&mut role, "hostname", service.hostname.clone());
-        set(&mut role, "aliases", Some(self.aliases(role_name)));
-        set(&mut role, "files", Some(self.files()));
-        set(&mut role, "shared_volumes", Some(self.shared_volumes()));
-        role
     }
 
+    fn environment(&mut self) -> Table {
+        let mut env = Table::new();
+        for (name, value) in &self.service.environment {
+            match value {
+                Some(value) => set(&mut env, name, escape_braces(value)),
+                None => self.note(&format!("environment.{name}"), "it has no value"),
+            }
+        }
+        env
+    }
+
+    /// The table `depends_on`, without the services that are not imported.
+    fn dependencies(&mut self) -> Table {
+        let mut depends_on = Table::new();
+        for (name, dependency) in &self.service.depends_on {
+            if !self.project.services.contains_key(name) {
+                continue;
+            }
+            let condition = if dependency.condition == Condition::Started { "started" } else { "ready" };
+            depends_on.insert(role_name(name), condition.into());
+            self.add_unsupported("depends_on.", &dependency.other);
+        }
+        depends_on
+    }
+
+    /// The names that must resolve to the role, besides its own name and its `hostname`.
     fn aliases(&mut self, role_name: &str) -> Vec<String> {
         for attachment in self.service.networks.values().flatten() {
-            self.add_findings("networks.", &attachment.other);
+            self.add_unsupported("networks.", &attachment.other);
         }
-        let mut names = names_of(self.project, self.name);
+        let mut names = host_names(self.project, self.name);
         // The name of the role resolves by itself, unless an alias of another service hides it.
         let mut others = self.project.services.keys().filter(|other| *other != self.name);
-        if !others.any(|other| names_of(self.project, other).contains(role_name)) {
+        if !others.any(|other| host_names(self.project, other).contains(role_name)) {
             names.remove(role_name);
         }
-        names.into_iter().filter(|&name| self.service.hostname.as_deref() != Some(name)).map(str::to_owned).collect()
+        if let Some(hostname) = &self.service.hostname {
+            names.remove(hostname.as_str());
+        }
+        names.into_iter().map(str::to_owned).collect()
     }
 
+    /// Whether another service waits for this one to meet a condition.
     fn is_awaited(&self, condition: Condition) -> bool {
-        self.project.services.values().filter_map(|it| it.depends_on.get(self.name)).any(|it| it.condition == condition)
+        let mut dependencies = self.project.services.values().filter_map(|other| other.depends_on.get(self.name));
+        dependencies.any(|dependency| dependency.condition == condition)
     }
 
+    /// The health check that is in effect, if any.
+    fn health_check(&self) -> Option<Healthcheck> {
+        match &self.service.healthcheck {
+            Some(check) if check.disable || check.test.first().is_some_and(|form| form == "NONE") => None,
+            Some(check) => Some(check.clone()),
+            // A check without a command stands for the check of the image.
+            None if self.is_awaited(Condition::Healthy) => Some(Healthcheck::default()),
+            None => None,
+        }
+    }
+
+    /// The key `ready`, which says when the services that depend on this one may start.
     fn ready(&mut self) -> Option<Value> {
-        let of_image = self.is_awaited(Condition::Healthy).then(Healthcheck::default);
-        let health = self.service.healthcheck.as_ref().or(of_image.as_ref());
-        let health = health.filter(|it| !it.disable && it.test.first().is_none_or(|form| form != "NONE"));
+        let health = self.health_check();
         if self.is_awaited(Condition::Completed) {
             if health.is_some() {
-                self.findings.note(self.key("healthcheck"), "a job is ready when it has exited");
+                self.note("healthcheck", "a job is ready when it has exited");
             }
             return Some("exit".into());
         }
-        if health.is_none() && self.is_awaited(Condition::Healthy) {
-            self.findings.refuse(self.key("healthcheck"), "it is disabled, but another service waits for it");
-        }
-        let health = health?;
-        self.add_findings("healthcheck.", &health.other);
+        let Some(health) = health else {
+            if self.is_awaited(Condition::Healthy) {
+                self.refuse("healthcheck", "it is disabled, but another service waits for it");
+            }
+            return None;
+        };
+        self.add_unsupported("healthcheck.", &health.other);
 
-        let run = health.test.split_first().map(|(form, words)| match form.as_str() {
-            "CMD-SHELL" => Value::from(literal(&words.join(" "))),
-            _ => Vec::from_iter(words.iter().map(|word| literal(word))).into(),
-        });
-        let interval = health.first_interval().to_string();
-        let mut check = toml! { retry = interval };
-        set(&mut check, "run", run);
-        set(&mut check, "timeout", unless_zero(health.timeout).map(|it| it.to_string()));
+        let mut check = Table::new();
+        set(&mut check, "retry", health.first_interval().to_string());
+        match health.test.split_first() {
+            Some((form, words)) if form == "CMD-SHELL" => set(&mut check, "run", escape_braces(&words.join(" "))),
+            Some((_, words)) => set(&mut check, "run", Vec::from_iter(words.iter().map(|word| escape_braces(word)))),
+            None => {}
+        }
+        set_if_some(&mut check, "timeout", unless_zero(health.timeout).map(|timeout| timeout.to_string()));
         Some(toml! { check = check }.into())
     }
 
+    /// Whether the service is restarted when it exits. The details of its policy that are lost get a note.
     fn restarts(&mut self) -> bool {
         let (key, policy) = match &self.service.deploy.restart_policy {
             Some(policy) => {
-                self.add_findings("deploy.restart_policy.", &policy.other);
+                self.add_unsupported("deploy.restart_policy.", &policy.other);
                 ("deploy.restart_policy", policy.condition.as_deref().unwrap_or("any"))
             }
             None => ("restart", self.service.restart.as_deref().unwrap_or("no")),
         };
         if policy.starts_with("on-failure") {
-            self.findings.note(self.key(key), "restarts have no limit, and a server also restarts after exit code 0");
+            self.note(key, "restarts have no limit, and a server also restarts after exit code 0");
         }
         !["no", "none"].contains(&policy)
     }
 }
 
-/// All names that Docker resolves to a service.
-pub(super) fn names_of<'a>(project: &'a Project, name: &'a str) -> BTreeSet<&'a str> {
-    let Some(service) = project.services.get(name) else { return BTreeSet::new() };
-    let aliases = service.networks.values().flatten().flat_map(|attachment| &attachment.aliases);
-    let links = project.services.values().flat_map(|other| &other.links);
-    let linked = links.filter_map(|link| link.strip_prefix(name)?.strip_prefix(':'));
-    let own = aliases.chain(&service.container_name).chain(&service.hostname);
-    own.map(String::as_str).chain(linked).chain([name]).collect()
-}
-
-/// The role of a service that is a server. `db-0` could also be a node, so it becomes `db_0`.
-pub(super) fn role_name(service: &str) -> String {
-    let name = pattern(r"\.|-(\d+)$").replace_all(service, "_$1");
-    let is_reserved = TARGET_KEYWORDS.iter().chain(&[CLIENT, "operator"]).any(|it| *it == name);
-    if is_reserved || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
-        format!("service_{name}")
-    } else {
-        name.into_owned()
+/// Sets a key, unless its value is an empty array or table.
+fn set(table: &mut Table, key: &str, value: impl Into<Value>) {
+    let value: Value = value.into();
+    let is_empty = value.as_array().is_some_and(Vec::is_empty) || value.as_table().is_some_and(Table::is_empty);
+    if !is_empty {
+        table.insert(key.to_owned(), value);
     }
 }
 
-/// Doubles the braces that a scenario would take for the start of a placeholder or of an escape.
-pub(super) fn literal(text: &str) -> String {
-    let special = pattern(r"^\{(\{|([\w.-]*\.)?[a-z][a-z0-9_]*[}:])");
-    let times = |at: usize| if special.is_match(&text[at..]) { 2 } else { 1 };
-    text.char_indices().flat_map(|(at, c)| std::iter::repeat_n(c, times(at))).collect()
-}
-
-fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("the pattern is valid")
-}
-
-/// A path of the host, which is relative if it lies in the working directory, so that other clones can use it.
-pub(super) fn host_path(path: &Path) -> String {
-    let path = std::path::absolute(path).unwrap_or(path.to_owned());
-    match std::env::current_dir().ok().and_then(|here| path.strip_prefix(here).ok()) {
-        Some(relative) if relative.as_os_str().is_empty() => ".".to_owned(),
-        relative => relative.unwrap_or(&path).display().to_string(),
+fn set_if_some(table: &mut Table, key: &str, value: Option<impl Into<Value>>) {
+    if let Some(value) = value {
+        set(table, key, value);
     }
-}
-
-/// Sets a key, unless its value is absent or empty.
-fn set(table: &mut Table, key: &str, value: Option<impl Into<Value>>) {
-    let is_empty = |it: &Value| it.as_array().is_some_and(Vec::is_empty) || it.as_table().is_some_and(Table::is_empty);
-    table.extend(value.map(Into::into).filter(|value| !is_empty(value)).map(|value| (key.to_owned(), value)));
 }

@@ -1,105 +1,148 @@
 //! Converts the volumes, secrets and configuration files of a service into the table `files`.
+//!
+//! That table has an entry for each path in the container: `{ host = PATH }` for files of the host, a string for a file
+//! with that text, or `{}` for a new directory.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use toml::{Table, Value, toml};
 
-use super::project::{Contents, Mount};
-use super::role::{Converter, host_path, literal};
+use super::names::{escape_braces, host_path};
+use super::project::{FileDefinition, FileReference, Mount};
+use super::role::Converter;
 
 /// The directories in which the host has its kernel's files and its daemons' sockets.
-const OF_RUNNING_HOST: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
+const KERNEL_DIRECTORIES: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
 
-const TIME_ZONE: [&str; 2] = ["/etc/localtime", "/etc/timezone"];
+const TIME_ZONE_FILES: [&str; 2] = ["/etc/localtime", "/etc/timezone"];
 
-const SHARED: &str = "each node has its own copy, and does not see the changes of the others";
+const NOTE_SHARED: &str = "each node has its own copy, and does not see the changes of the others";
 
-const IN_MEMORY: &str = "it becomes a directory on the disk, which survives a restart";
+const NOTE_TMPFS: &str = "it becomes a directory on the disk, which survives a restart";
 
-const HAS_OUTPUT: &str = "any new file here, even one from dst, can change what a seed does; mount a subdirectory";
+const NOTE_WORKING_DIRECTORY: &str =
+    "any new file here, even one from dst, can change what a seed does; mount a subdirectory";
 
 impl Converter<'_> {
+    /// The table `files` of the role.
     pub(super) fn files(&mut self) -> Table {
-        let project = self.project;
-        let service = self.service;
-        let absolute = |directory: &str, path: &str| Path::new(directory).join(path).display().to_string();
         let mut files = Table::new();
-        for mount in &service.volumes {
-            self.add_findings("volumes.", &mount.other);
-            let key = self.key(&format!("volumes ({})", mount.target));
-            match self.entry(mount, key.clone()) {
-                Ok(entry) => files.extend(entry.map(|entry| (absolute("/", &mount.target), entry.into()))),
-                Err(why) => self.findings.refuse(key, why),
+        for mount in &self.service.volumes {
+            self.add_unsupported("volumes.", &mount.other);
+            if let Some(entry) = self.convert_mount(mount) {
+                files.insert(absolute("/", &mount.target), entry.into());
             }
         }
-        for tmpfs in &service.tmpfs {
-            self.findings.note(self.key("tmpfs"), IN_MEMORY);
-            files.insert(tmpfs.split(':').next().unwrap_or_default().to_owned(), Table::new().into());
+        for tmpfs in &self.service.tmpfs {
+            self.note("tmpfs", NOTE_TMPFS);
+            // Options may follow the path, after a colon.
+            let path = tmpfs.split(':').next().unwrap_or_default();
+            files.insert(path.to_owned(), Table::new().into());
         }
 
-        let secrets = service.secrets.iter().map(|grant| (grant, "secrets.", &project.secrets, "/run/secrets"));
-        let configs = service.configs.iter().map(|grant| (grant, "configs.", &project.configs, "/"));
-        for (grant, table, declared, directory) in secrets.chain(configs) {
-            self.add_findings(table, &grant.other);
-            let entry: Value = match declared.get(&grant.source) {
-                Some(Contents { file: Some(file), .. }) if file.exists() => toml! { host = (host_path(file)) }.into(),
-                Some(Contents { content: Some(text), .. }) => literal(text).into(),
-                _ => {
-                    self.findings
-                        .refuse(format!("{table}{}", grant.source), "it needs an existing `file`, or `content`");
-                    continue;
-                }
+        let project = self.project;
+        let service = self.service;
+        files.extend(self.convert_references("secrets.", &service.secrets, &project.secrets, "/run/secrets"));
+        files.extend(self.convert_references("configs.", &service.configs, &project.configs, "/"));
+        files
+    }
+
+    /// The entries for the service's `secrets` or `configs`. Relative targets lie in `directory`.
+    fn convert_references(
+        &mut self,
+        table: &str,
+        references: &[FileReference],
+        definitions: &BTreeMap<String, FileDefinition>,
+        directory: &str,
+    ) -> Table {
+        let mut files = Table::new();
+        for FileReference { source, target, other } in references {
+            self.add_unsupported(table, other);
+            let Some(entry) = definitions.get(source).and_then(convert_definition) else {
+                self.unsupported.refuse(format!("{table}{source}"), "it needs an existing `file`, or `content`");
+                continue;
             };
-            files.insert(absolute(directory, grant.target.as_ref().unwrap_or(&grant.source)), entry);
+            files.insert(absolute(directory, target.as_ref().unwrap_or(source)), entry);
         }
         files
     }
 
     /// The name of each shared volume, by its path.
     pub(super) fn shared_volumes(&self) -> Table {
-        let shared = self.service.volumes.iter().filter(|mount| self.is_shared(mount));
+        let mut shared = Table::new();
+        for mount in &self.service.volumes {
+            if let Some(source) = &mount.source
+                && self.is_shared(mount)
+            {
+                shared.insert(mount.target.clone(), host_path(Path::new(source)).into());
+            }
+        }
         shared
-            .filter_map(|mount| Some((mount.target.clone(), host_path(mount.source.as_ref()?.as_ref()).into())))
-            .collect()
     }
 
-    /// The entry for a mount, if it gets one. An error is the reason for a refusal.
-    fn entry(&mut self, mount: &Mount, key: String) -> Result<Option<Table>, &'static str> {
-        let mut read_only = self.service.volumes.iter().filter(|it| it.read_only && it.kind == "bind");
-        if !mount.read_only && read_only.any(|outer| Path::new(&mount.target).starts_with(&outer.target)) {
-            return Err("a writable mount cannot lie within a read-only one");
+    /// The entry for a mount, or `None` if the mount is left out or refused.
+    fn convert_mount(&mut self, mount: &Mount) -> Option<Table> {
+        let key = &format!("volumes ({})", mount.target);
+        if !mount.read_only && self.is_within_read_only_bind(mount) {
+            self.refuse(key, "a writable mount cannot lie within a read-only one");
+            return None;
         }
-        let source = Path::new(mount.source.as_deref().unwrap_or_default());
+        if mount.kind == "bind" {
+            return self.convert_bind(mount, key);
+        }
+
         match mount.kind.as_str() {
-            "bind" if TIME_ZONE.map(Path::new).contains(&source) => {
-                self.findings.note(key, "a run must not depend on the host's time zone");
-                return Ok(None);
-            }
-            "bind" if source.parent().is_none() || OF_RUNNING_HOST.iter().any(|it| source.starts_with(it)) => {
-                return Err("a node has no access to the host's daemons, devices or kernel");
-            }
-            // Services that share existing files, such as their source code, usually only read them.
-            "bind" if has_contents(source) => {
-                let mut entry = toml! { host = (host_path(source)) };
-                if !mount.read_only {
-                    entry.extend(toml! { writable = true });
-                }
-                if std::env::current_dir().is_ok_and(|here| here.starts_with(source)) {
-                    self.findings.note(key.clone(), HAS_OUTPUT);
-                }
-                if self.is_shared(mount) {
-                    self.findings.note(key, SHARED);
-                }
-                return Ok(Some(entry));
-            }
-            "bind" | "volume" if self.is_shared(mount) => self.findings.note(key, SHARED),
-            "bind" => self.findings.note(key, "the host has no files there, so it becomes a new volume"),
-            "volume" if mount.read_only => self.findings.note(key, "a volume is always writable"),
+            "volume" if self.is_shared(mount) => self.note(key, NOTE_SHARED),
+            "volume" if mount.read_only => self.note(key, "a volume is always writable"),
             "volume" => {}
-            "tmpfs" => self.findings.note(key, IN_MEMORY),
-            _ => return Err("only the types `bind`, `volume` and `tmpfs` are supported"),
+            "tmpfs" => self.note(key, NOTE_TMPFS),
+            _ => {
+                self.refuse(key, "only the types `bind`, `volume` and `tmpfs` are supported");
+                return None;
+            }
         }
-        Ok(Some(Table::new()))
+        Some(Table::new())
+    }
+
+    /// As [`Converter::convert_mount`], for a path of the host. `key` names the mount in notes.
+    fn convert_bind(&mut self, mount: &Mount, key: &str) -> Option<Table> {
+        let source = Path::new(mount.source.as_deref().unwrap_or_default());
+        if TIME_ZONE_FILES.map(Path::new).contains(&source) {
+            self.note(key, "a run must not depend on the host's time zone");
+            return None;
+        }
+        let is_root = source.parent().is_none();
+        if is_root || KERNEL_DIRECTORIES.iter().any(|directory| source.starts_with(directory)) {
+            self.refuse(key, "a node has no access to the host's daemons, devices or kernel");
+            return None;
+        }
+
+        // Services that share existing files, such as their source code, usually only read them. So a note suffices.
+        let is_shared = self.is_shared(mount);
+        if is_shared {
+            self.note(key, NOTE_SHARED);
+        }
+        if !has_contents(source) {
+            if !is_shared {
+                self.note(key, "the host has no files there, so it becomes a new volume");
+            }
+            return Some(Table::new());
+        }
+
+        if std::env::current_dir().is_ok_and(|here| here.starts_with(source)) {
+            self.note(key, NOTE_WORKING_DIRECTORY);
+        }
+        let mut entry = toml! { host = (host_path(source)) };
+        if !mount.read_only {
+            entry.extend(toml! { writable = true });
+        }
+        Some(entry)
+    }
+
+    fn is_within_read_only_bind(&self, mount: &Mount) -> bool {
+        let mut read_only = self.service.volumes.iter().filter(|outer| outer.read_only && outer.kind == "bind");
+        read_only.any(|outer| Path::new(&mount.target).starts_with(&outer.target))
     }
 
     /// Whether the source of a mount is mounted more than once, and can be written.
@@ -107,7 +150,7 @@ impl Converter<'_> {
         let mut count = 0_u64;
         let mut is_written = false;
         for service in self.project.services.values() {
-            for other in service.volumes.iter().filter(|it| it.source.is_some() && it.source == mount.source) {
+            for other in service.volumes.iter().filter(|other| other.source.is_some() && other.source == mount.source) {
                 count += u64::from(service.replicas());
                 is_written |= !other.read_only;
             }
@@ -120,4 +163,18 @@ impl Converter<'_> {
 fn has_contents(path: &Path) -> bool {
     let mut entries = path.read_dir().into_iter().flatten().flatten();
     path.is_file() || entries.any(|entry| !entry.file_name().to_string_lossy().starts_with(".git"))
+}
+
+/// The entry for a secret or a configuration file, unless it has neither an existing file nor a text.
+fn convert_definition(definition: &FileDefinition) -> Option<Value> {
+    match definition {
+        FileDefinition { file: Some(file), .. } if file.exists() => Some(toml! { host = (host_path(file)) }.into()),
+        FileDefinition { content: Some(text), .. } => Some(escape_braces(text).into()),
+        _ => None,
+    }
+}
+
+/// Resolves a path in the container, which may be relative to `directory`.
+fn absolute(directory: &str, path: &str) -> String {
+    Path::new(directory).join(path).display().to_string()
 }

@@ -4,7 +4,7 @@
 const GUTTER = 104, AXIS = 22, FAULT_ROW = 15, FAULT_ROWS = 5;
 /** With more arrows in view than this, lanes show counts. */
 const MOST_ARROWS = 700;
-/** With more arrows in view than this, only those of the story, of blamed operations and of missed writes have labels. */
+/** With more arrows in view, only those of the narrative, of blamed operations and of missed writes have labels. */
 const MOST_NAMED = 120;
 /** A count stands for as many pixels. */
 const COLUMN = 3;
@@ -58,7 +58,7 @@ class Timeline {
     this.faultRows = 0;
     const told = new Set(run.opening?.events), { from, to } = run.arrows;
     this.toldArrows = [...to.keys()].filter((k) => told.has(from[k]) || told.has(to[k]));
-    // One lane for one node would save nothing, and without a node of its own a story has no bystanders.
+    // One lane for one node would save nothing, and without a node of its own a narrative has no bystanders.
     const others = [...run.nodes.keys()].filter((node) => run.opening?.nodes.length && !run.opening.nodes.includes(node));
     this.bystanders = new Set(others.length > 1 ? others : []);
     this.fold(true);
@@ -74,7 +74,7 @@ class Timeline {
     if (this.begin !== undefined) this.show(this.begin, this.end);
   }
 
-  /** Whether the nodes that take no part in the story share the last row, which shows only the ends of messages. */
+  /** Whether the nodes that take no part in the narrative share the last row, which shows only message ends. */
   fold(folded) {
     this.folded = folded ? this.bystanders : new Set();
     this.open = [...this.run.nodes.keys()].filter((node) => !this.isFolded(node));
@@ -355,14 +355,14 @@ class Timeline {
     return visible;
   }
 
-  /** Draws the messages in view, or only those of the story if there are too many. Returns whether it has drawn all. */
+  /** Draws the messages in view, or only the narrative's if there are too many. Returns whether it has drawn all. */
   messages(g) {
     const { run } = this, { from, to } = run.arrows, all = this.visibleArrows();
     const told = this.toldArrows.filter((k) => run.at[to[k]] >= this.begin && run.at[from[k]] <= this.end && (this.shown[from[k]] || this.shown[to[k]]));
     const visible = all ?? told, drop = run.kinds.indexOf("drop"), labels = [];
     // The data of programs takes more room than the name of a message.
     const named = visible.length <= (run.hasPrograms ? MOST_NAMED / 2 : MOST_NAMED), label = (i) => run.strings[run.messages.label[run.message[i] - 1]];
-    // The messages of the story and of the operations that the failure is about get the first choice of room.
+    // The messages of the narrative and of the operations that the failure is about get the first choice of room.
     const marked = this.markedInView.slice(0, 50);
     const isWithin = (i) => marked.some((op) => op.node === run.node[i] && op.from <= run.at[i] && run.at[i] <= op.to);
     const first = new Set([...visible.filter((k) => isWithin(from[k]) || isWithin(to[k])), ...told]);

@@ -5,6 +5,7 @@
 //! failures stay: a sweep that does not find a bug again has not shown that the bug is gone.
 
 mod directory;
+mod readme;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,14 +22,14 @@ use twox_hash::XxHash3_64;
 
 use crate::analysis::failing::FailingRun;
 use crate::analysis::shrink;
-use crate::base::{output, text};
-use crate::catalog::inputs::{self, Inputs};
+use crate::base::output;
+use crate::catalog::inputs::Inputs;
 use crate::catalog::saved::store::{self, Key};
 use crate::catalog::saved::{self, SavedRun};
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
-use crate::report::bundle::{self, DETAILS, FROZEN, MINIMAL, PAGE, SCENARIO};
-use crate::report::markup::{block, code};
+use crate::exec::subject::RunSubject;
+use crate::report::bundle::{self, MINIMAL, SCENARIO};
+use crate::report::markup::code;
 use crate::report::shrink::Output;
 use crate::sweep::bugs::bugs_of;
 use crate::sweep::failure::Failure;
@@ -63,27 +64,28 @@ impl Bundles {
     /// Repeats the run of each failure in a fresh process, writes its bundle, and records the path in the summary. A
     /// run that does not repeat, or a bundle that cannot be written, is added to the summary's errors. A signal ends
     /// the work, and leaves the [early](Bundles::write_early) bundles in place.
-    pub(crate) fn write(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) {
+    pub(crate) fn write(&self, summary: &mut Summary, subjects: &[RunSubject<'_>], batch: &Batch) {
         if let Err(error) = self.write_all(summary, subjects, batch) {
             summary.errors.push(format!("{error:#}"));
         }
     }
 
-    fn write_all(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) -> Result<()> {
+    fn write_all(&self, summary: &mut Summary, subjects: &[RunSubject<'_>], batch: &Batch) -> Result<()> {
         let may_shrink = !summary.interrupted;
         for failure in &mut summary.failures {
             let Some(subject) = subject_of(failure, subjects) else { continue };
-            summary.errors.extend(self.write_one(failure, subject, batch, may_shrink)?);
+            let problem = self.write_one(failure, subject, batch, may_shrink)?;
+            summary.errors.extend(problem);
             if batch.stop.is_interrupted() {
                 return Ok(());
             }
         }
 
         // An early bundle that has not been replaced by now belongs to a failure that is not in the final summary.
-        for (place, version) in &*self.early.borrow() {
-            if version_of(place) == Some(*version) {
-                directory::remove(place, &self.directory)
-                    .with_context(|| format!("cannot remove `{}`", place.display()))?;
+        for (destination, version) in &*self.early.borrow() {
+            if version_of(destination) == Some(*version) {
+                directory::remove(destination, &self.directory)
+                    .with_context(|| format!("cannot remove `{}`", destination.display()))?;
             }
         }
         Ok(())
@@ -97,43 +99,45 @@ impl Bundles {
     pub(crate) fn write_one(
         &self,
         failure: &mut Failure,
-        subject: &Subject<'_>,
+        subject: &RunSubject<'_>,
         batch: &Batch,
         may_shrink: bool,
     ) -> Result<Option<String>> {
-        // The bundles themselves may have changed a directory that the run lists.
-        let key =
-            Key::of_name(failure.scenario.as_ref(), failure.seed, failure.record.digest.as_deref().unwrap_or_default());
+        // Repeat the run with its saved inputs, because writing bundles may have changed a directory that it lists.
+        let digest = failure.record.digest.as_deref().unwrap_or_default();
+        let key = Key::of_name(failure.scenario.as_ref(), failure.seed, digest);
         store::with_inputs_of(&key, &*batch.observer, || self.shrink_and_write(failure, subject, batch, may_shrink))
     }
 
     fn shrink_and_write(
         &self,
         failure: &mut Failure,
-        subject: &Subject<'_>,
+        subject: &RunSubject<'_>,
         batch: &Batch,
         may_shrink: bool,
     ) -> Result<Option<String>> {
-        let place = self.directory.join(name(failure));
-        let mut shrunk = None;
+        let destination = self.directory.join(directory_name(failure));
+        let mut minimal_scenario = None;
+        failure.minimal = None;
         if self.shrinks && may_shrink && failure.shrink().is_some() {
-            match minimal(subject, failure, batch, &place.join(MINIMAL)) {
-                Ok(found) => shrunk = Some(found),
+            match shrink_run(subject, failure, batch, &destination.join(MINIMAL)) {
+                Ok((saved_run, replay_line)) => {
+                    minimal_scenario = Some(saved_run);
+                    failure.minimal = Some(replay_line);
+                }
                 Err(why) => batch.observer.say(&format!("not shrunk: {why:#}\n")),
             }
         }
-        let (minimal_scenario, replay) = shrunk.unzip();
-        failure.minimal = replay;
 
-        let written = bundle(&self.directory, &place, failure, subject, batch, minimal_scenario.as_ref());
+        let written = write_bundle(&self.directory, &destination, failure, subject, batch, minimal_scenario.as_ref());
         if written.is_err() || batch.stop.is_interrupted() {
             // The summary must not offer a command for a file that was not written.
             failure.minimal = None;
         } else {
-            failure.bundle = Some(place.display().to_string());
+            failure.bundle = Some(destination.display().to_string());
         }
-        let note = written.with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
-        Ok(note.map(|note| format!("{}: {note}", place.display())))
+        let note = written.with_context(|| format!("cannot write the bundle `{}`", destination.display()))?;
+        Ok(note.map(|note| format!("{}: {note}", destination.display())))
     }
 
     /// Writes a preliminary bundle while the sweep is still running, at most once for each failure. The first version
@@ -143,32 +147,36 @@ impl Bundles {
     /// # Errors
     ///
     /// If the bundle cannot be written.
-    pub(crate) fn write_early(&self, failure: &Failure, subjects: &[Subject<'_>], batch: Option<&Batch>) -> Result<()> {
-        let place = self.directory.join(name(failure));
+    pub(crate) fn write_early(
+        &self,
+        failure: &Failure,
+        subjects: &[RunSubject<'_>],
+        batch: Option<&Batch>,
+    ) -> Result<()> {
+        let destination = self.directory.join(directory_name(failure));
         let mut early = self.early.borrow_mut();
         let Some(subject) = subject_of(failure, subjects) else { return Ok(()) };
-        if early.contains_key(&place) {
+        if early.contains_key(&destination) {
             return Ok(());
         }
 
-        let new = begin(&self.directory, failure, subject)?;
+        let draft = create_draft(&self.directory, failure, subject)?;
         let note = "The sweep ended before it had written the files of the run.";
-
-        fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note)))?;
-        replace(new, &place, &self.directory)?;
+        fs::write(draft.path().join("README.md"), readme::render(failure, &destination, draft.path(), Some(note)))?;
+        replace(draft, &destination, &self.directory)?;
         if let Some(batch) = batch
             && !failure.kind.ends_process()
         {
-            bundle(&self.directory, &place, failure, subject, batch, None)?;
+            write_bundle(&self.directory, &destination, failure, subject, batch, None)?;
         }
-        if let Some(version) = version_of(&place) {
-            early.insert(place, version);
+        if let Some(version) = version_of(&destination) {
+            early.insert(destination, version);
         }
         Ok(())
     }
 }
 
-fn subject_of<'t, 'a>(failure: &Failure, subjects: &'t [Subject<'a>]) -> Option<&'t Subject<'a>> {
+fn subject_of<'t, 'a>(failure: &Failure, subjects: &'t [RunSubject<'a>]) -> Option<&'t RunSubject<'a>> {
     subjects.iter().find(|subject| subject.loaded.scenario.path() == failure.scenario)
 }
 
@@ -179,28 +187,29 @@ fn replay_table(failure: &Failure) -> Replay {
     replay
 }
 
-/// A new bundle with its scenario, under a temporary name.
-fn begin(out: &Path, failure: &Failure, subject: &Subject<'_>) -> io::Result<TempDir> {
-    let new = beside(out)?;
+/// Creates a bundle that has only its scenario, under a temporary name.
+fn create_draft(parent: &Path, failure: &Failure, subject: &RunSubject<'_>) -> io::Result<TempDir> {
+    let draft = beside(parent)?;
     fs::write(
-        new.path().join(SCENARIO),
+        draft.path().join(SCENARIO),
         saved::file::with_replay(subject.loaded.scenario.source(), &replay_table(failure)),
     )?;
-    Ok(new)
+    Ok(draft)
 }
 
 /// Shrinks the run of a failure. Returns the saved run for `file`, and its replay line.
-fn minimal(subject: &Subject<'_>, failure: &Failure, batch: &Batch, file: &Path) -> Result<(SavedRun, String)> {
+fn shrink_run(subject: &RunSubject<'_>, failure: &Failure, batch: &Batch, file: &Path) -> Result<(SavedRun, String)> {
     let task = subject.task();
     let failing = FailingRun::of(&task, failure.seed, batch)?;
     let whole = SavedRun::new(&task.scenario, task.system, replay_table(failure), &failing.report);
     let (original, shrunk) = shrink::smallest(failing, subject, batch, None, None)?;
     let output = Output { subject, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
-    Ok((output.saved_run(whole, Some(file), batch)?, output.replay(Some(file))))
+    let saved_run = output.saved_run(whole, Some(file), batch)?;
+    Ok((saved_run, output.replay(Some(file))))
 }
 
 /// The name of a failure's directory: readable, and different for different failures.
-fn name(failure: &Failure) -> String {
+fn directory_name(failure: &Failure) -> String {
     let Failure { system, signature, identity, .. } = failure;
     let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
@@ -209,109 +218,87 @@ fn name(failure: &Failure) -> String {
     format!("{slug}-{hash:08x}")
 }
 
-/// Repeats the run of a failure, and writes its bundle to `place` in the directory `out`. Returns a message if the run
-/// could not be repeated, was different, or its programs could not be stored.
-fn bundle(
-    out: &Path,
-    place: &Path,
+/// Repeats the run of a failure, and writes its bundle to `destination` in the directory `parent`. Returns a message if
+/// the run could not be repeated, was different, or its programs could not be stored.
+fn write_bundle(
+    parent: &Path,
+    destination: &Path,
     failure: &Failure,
-    subject: &Subject<'_>,
+    subject: &RunSubject<'_>,
     batch: &Batch,
     minimal: Option<&SavedRun>,
 ) -> Result<Option<String>> {
-    let new = begin(out, failure, subject)?;
-    let directory = new.path();
+    let draft = create_draft(parent, failure, subject)?;
+    let directory = draft.path();
     if let Some(minimal) = minimal {
         fs::write(directory.join(MINIMAL), saved::file::text(minimal))?;
     }
+
     // The files of the run go to a temporary directory first, so that a bundle never has only some of them.
     let run = beside(directory)?;
     let task = subject.task();
-    let note = match bundle::write(&task, &replay_table(failure), run.path(), batch) {
-        _ if batch.stop.is_interrupted() => return Ok(None),
+    let repeated = bundle::write(&task, &replay_table(failure), run.path(), batch);
+    if batch.stop.is_interrupted() {
+        return Ok(None);
+    }
+
+    let note = match repeated {
         Err(error) => Some(format!("The run could not be repeated: {error:#}")),
         Ok(report) => {
-            for file in fs::read_dir(run.path())? {
-                let file = file?;
-                fs::rename(file.path(), directory.join(file.file_name()))?;
-            }
-            match store_inputs(Inputs::of_run(task.system, &report), minimal, directory, out) {
+            move_files(run.path(), directory)?;
+            match store_inputs(Inputs::of_run(task.system, &report), minimal, directory, parent) {
                 Err(error) => Some(format!("The inputs could not be stored: {error:#}.")),
                 Ok(()) if failure.kind.ends_process() => Some(PARTIAL.to_owned()),
-                Ok(()) => difference(failure, &report),
+                Ok(()) => describe_difference(failure, &report),
             }
         }
     };
     drop(run);
 
-    fs::write(directory.join("README.md"), readme(failure, place, directory, note.as_deref()))?;
-    replace(new, place, out)?;
+    fs::write(directory.join("README.md"), readme::render(failure, destination, directory, note.as_deref()))?;
+    replace(draft, destination, parent)?;
     // The note about a run that ends its process is expected, and is not an error of the sweep.
     Ok(if failure.kind.ends_process() { None } else { note })
 }
 
-/// Copies the inputs of a run, and of its shrunk version, to a new bundle in `out`.
-fn store_inputs(inputs: Option<Inputs>, minimal: Option<&SavedRun>, bundle: &Path, out: &Path) -> Result<()> {
+fn move_files(from: &Path, to: &Path) -> io::Result<()> {
+    for file in fs::read_dir(from)? {
+        let file = file?;
+        fs::rename(file.path(), to.join(file.file_name()))?;
+    }
+    Ok(())
+}
+
+/// Copies the inputs of a run, and of its shrunk version, to a new bundle in `parent`.
+fn store_inputs(inputs: Option<Inputs>, minimal: Option<&SavedRun>, bundle: &Path, parent: &Path) -> Result<()> {
     let Some(mut inputs) = inputs else { return Ok(()) };
     if let Some(of_minimal) = minimal.and_then(|run| run.inputs.as_ref()) {
         inputs.files.include(&of_minimal.files);
     }
-    inputs.copy_to(bundle, &bundles_in(out))?;
+    inputs.copy_to(bundle, &bundles_in(parent))?;
     inputs.write(bundle)
 }
 
 /// Describes how the repeated run differs from the failure that the sweep has seen, if it does.
-fn difference(failure: &Failure, report: &Report) -> Option<String> {
-    let again = bugs_of(report).find(|it| it.identity == failure.identity).or(report.failure.as_ref());
-    let what = if again.map(|again| &again.identity) != Some(&failure.identity) {
-        match again {
-            None => "the run did not fail".to_owned(),
-            Some(again) => format!("the run failed with {}", code(&again.identity)),
-        }
-    } else if (again.map(|again| again.at_ns), report.events) != (failure.at_ns, failure.events) {
-        "the run failed in the same way, but not at the same time".to_owned()
-    } else {
+fn describe_difference(failure: &Failure, report: &Report) -> Option<String> {
+    let same_bug = bugs_of(report).find(|bug| bug.identity == failure.identity);
+    let repeated = same_bug.or(report.failure.as_ref());
+    let is_identical = repeated.is_some_and(|again| {
+        again.identity == failure.identity && Some(again.at_ns) == failure.at_ns && report.events == failure.events
+    });
+    if is_identical {
         return None;
+    }
+
+    let what = match repeated {
+        None => "the run did not fail".to_owned(),
+        Some(other) if other.identity != failure.identity => format!("the run failed with {}", code(&other.identity)),
+        Some(_) => "the run failed in the same way, but not at the same time".to_owned(),
     };
     Some(format!(
         "In the sweep this was {}, but when it was repeated {what}: it depends on more than its seed.",
         code(&failure.identity)
     ))
-}
-
-/// The README of a bundle whose files are still in `directory`, and will be moved to `place`.
-fn readme(failure: &Failure, place: &Path, directory: &Path, note: Option<&str>) -> String {
-    let Failure { signature, system, scenario, seed, explanation, replay, .. } = failure;
-    let mut text = format!("# {}\n\nSystem {system}, scenario {}, seed {seed}. ", code(signature), code(scenario));
-    text += &format!("To replay it:\n\n{}\n", block("console", replay));
-    let quoted = text::quoted(&place.display().to_string());
-    let commands = format!("{0} replay {quoted}\n{0} retest {quoted}", text::dst());
-    text += &format!("To replay it on another machine, and to test a fix:\n\n{}\n", block("console", &commands));
-    if let Some(note) = note {
-        text += &format!("{note}\n\n");
-    }
-    text += "| file | contents |\n|---|---|\n| `scenario.toml` | the saved run: its scenario, seed and digest |\n";
-    if let Some(minimal) = &failure.minimal {
-        text += &format!("| `{MINIMAL}` | the smallest scenario with the same failure: `{minimal}` |\n");
-    }
-    let files = [
-        ("trace.txt", "every event, one line each: time, node, kind"),
-        ("history.jsonl", "the invocations and responses of clients, one operation per line"),
-        (PAGE, "an HTML page with the narrative of the failure, and every event with its causes"),
-        (FROZEN, "the run with all draws fixed"),
-        ("report.json", "verdict, digests, faults and counters"),
-    ];
-    for (file, what) in files.iter().filter(|(file, _)| directory.join(file).exists()) {
-        text += &format!("| `{file}` | {what} |\n");
-    }
-    if directory.join(inputs::MANIFEST).exists() {
-        let what = "every file of the host that the run has read; **they may hold secrets**";
-        text += &format!("| `{}`, `{}/` | {what} |\n", inputs::MANIFEST, inputs::FILES);
-    }
-    if directory.join(DETAILS).exists() {
-        text += &format!("| `{DETAILS}` | the linearizability violation, as JSON |\n");
-    }
-    text + "\nThe check reported:\n\n" + &block("text", explanation)
 }
 
 #[cfg(test)]
@@ -326,12 +313,12 @@ mod tests {
     use crate::exec::worker::limits::Limits;
 
     #[test]
-    fn a_name_is_readable_and_its_own() {
-        let of = |system: &str, signature: &str, scenario: &str, seed| {
+    fn a_directory_name_is_readable_and_independent_of_scenario_and_seed() {
+        let name_in = |system: &str, signature: &str, scenario: &str, seed| {
             let failure = failure(signature, seed);
-            super::name(&Failure { system: system.to_owned(), scenario: scenario.to_owned(), ..failure })
+            directory_name(&Failure { system: system.to_owned(), scenario: scenario.to_owned(), ..failure })
         };
-        let name = |system, signature| of(system, signature, "a.toml", 1);
+        let name = |system, signature| name_in(system, signature, "a.toml", 1);
         let one =
             name("kv", "panic:src/server.rs:index out of bounds: the len is # but the index is #, which is too much");
         assert!(one.starts_with("panic-src-server-rs-index-out-of-bounds-"), "{one}");
@@ -339,7 +326,7 @@ mod tests {
         assert_ne!(name("kv", "linearizable"), name("kw", "linearizable"));
         assert_eq!(name("kv", "linearizable"), name("kv", "linearizable"));
         assert!(name("kv", "../..").starts_with("failure-"));
-        assert_eq!(name("kv", "expect:crash"), of("kv", "expect:crash", "b.toml", 2));
+        assert_eq!(name("kv", "expect:crash"), name_in("kv", "expect:crash", "b.toml", 2));
     }
 
     fn failure(signature: &str, seed: u64) -> Failure {
@@ -386,17 +373,18 @@ mod tests {
     fn a_run_that_ends_its_process_has_a_partial_trace() {
         let systems: [Box<dyn seedbed::DynSystem>; 1] = [Box::new(Idle)];
         let registry = Registry::new(&systems);
-        let out = tempfile::tempdir().unwrap();
-        let path = out.path().join("idle.toml");
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path().join("idle.toml");
         fs::write(&path, "[system]\nname = \"idle\"\n[run]\nmain = \"1s\"\n").unwrap();
         let loaded = scenarios::load_one(&path, &registry).unwrap();
-        let subject = Subject { loaded, planted: Vec::new() };
-        let place = out.path().join("hang");
+        let subject = RunSubject { loaded, planted: Vec::new() };
+        let destination = parent.path().join("hang");
         let batch = Batch::new(Workers::Threads, Limits::default(), Arc::new(Silent));
-        let note = bundle(out.path(), &place, &failure("process:hang", 3), &subject, &batch, None).unwrap();
+        let note =
+            write_bundle(parent.path(), &destination, &failure("process:hang", 3), &subject, &batch, None).unwrap();
         assert_eq!(note, None, "this is no error of the sweep");
-        assert!(place.join("trace.txt").exists());
-        let readme = fs::read_to_string(place.join("README.md")).unwrap();
+        assert!(destination.join("trace.txt").exists());
+        let readme = fs::read_to_string(destination.join("README.md")).unwrap();
         for text in ["cargo dst replay x.toml 3", PARTIAL, "last words"] {
             assert!(readme.contains(text), "{readme}");
         }

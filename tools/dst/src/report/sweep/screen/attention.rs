@@ -68,14 +68,14 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         Some(format!("{}: {} ({}): {}", row.path, vacuous.share_of(row.counts.runs), vacuous.signature, vacuous.replay))
     });
     let warnings = summary.warnings.iter().map(|warning| format!("warning: {}: {}", warning.system, warning.text));
-    let later = summary.only_later.iter().map(|Secondary { system, signature, count: runs }| {
+    let later = summary.secondary_failures.iter().map(|Secondary { system, signature, count: runs }| {
         format!("{system}: {signature} in {}, each time after another violation", count(*runs, "run"))
     });
     let declared = rows()
         .filter(|row| !row.is_mostly_vacuous)
         .filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
     let explained = |consequence| {
-        let all = summary.not_yet.iter().filter(|unmet| unmet.shortfall.consequence == consequence);
+        let all = summary.unenforced.iter().filter(|unmet| unmet.shortfall.consequence == consequence);
         all.map(|unmet| format!("{}: {}", unmet.scenario, unmet.shortfall.explanation)).collect()
     };
     let changed = summary.drifted.iter().filter(|drift| drift.further_seeds == FurtherSeeds::Passed);
@@ -89,7 +89,7 @@ fn topics(summary: &Summary) -> [Topic; 11] {
             row.path
         )
     });
-    let never = summary.never.iter().map(|never| format!("{}! {}  {}", never.kind, never.name, never.at));
+    let never = summary.missed_probes.iter().map(|never| format!("{}! {}  {}", never.kind, never.name, never.at));
 
     [
         Topic { most: usize::MAX, ..topic("check", "never evaluated", explained(Consequence::UnevaluatedCheck)) },

@@ -30,21 +30,32 @@ const LIMIT_LINES: usize = 5;
 /// The number of lines of an explanation that are shown for a release of a server, besides the last one.
 const EVIDENCE_LINES: usize = 8;
 
+/// The number of lines shown for the failure of an attempt: one that ends with the damage, and one on how to accept it.
+const ATTEMPT_LINES: usize = 2;
+
+/// The number of rows of the screen over which one long line of an explanation may wrap.
+const WRAPPED_ROWS: usize = 3;
+/// The same limit for the first and the last line of an explanation for a release of a server.
+const EVIDENCE_ROWS: usize = 5;
+
+/// The indent of the details of a bug, in columns.
+const INDENT: usize = 4;
+
 /// The sections, of which some may be empty.
 pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
     let limit = |limit| if is_verbose { usize::MAX } else { limit };
     vec![
         bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS)),
-        absent(summary, limit(MAX_ABSENT)),
+        absent_bugs(summary, limit(MAX_ABSENT)),
         findings(summary, width, limit(MAX_UNMET)),
         describe_searches("planted bugs", &summary.planted),
         describe_searches("canaries", &summary.canaries),
-        harness(summary, limit(MAX_HARNESS_FAILURES)),
+        harness_failures(summary, limit(MAX_HARNESS_FAILURES)),
     ]
 }
 
-/// The first `full` bugs in full, and the others up to `most` with their replay lines alone.
-fn bugs(summary: &Summary, width: usize, full: usize, most: usize) -> String {
+/// The first `full` bugs in full, and the others up to `max_shown` with their replay lines alone.
+fn bugs(summary: &Summary, width: usize, full: usize, max_shown: usize) -> String {
     let failures = &summary.failures;
     if failures.is_empty() {
         return String::new();
@@ -53,15 +64,20 @@ fn bugs(summary: &Summary, width: usize, full: usize, most: usize) -> String {
     text.extend(failures.iter().take(full).map(|failure| describe_bug(failure, summary, width)));
     if failures.len() > full {
         text += "\n";
-        for failure in failures.iter().take(most).skip(full) {
+        for failure in failures.iter().take(max_shown).skip(full) {
             text += &format!("{}    {}\n", title(failure, summary), failure.how_to_repeat().cyan());
         }
-        let more = if failures.len() > most { format!("and {} more; ", failures.len() - most) } else { String::new() };
+        let more = if failures.len() > max_shown {
+            format!("and {} more; ", failures.len() - max_shown)
+        } else {
+            String::new()
+        };
         text += &format!("  {more}--verbose shows all in full\n");
     }
     text
 }
 
+/// The line that names a bug, and says how often it has occurred.
 fn title(failure: &Failure, summary: &Summary) -> String {
     let how_often = match failure.scenarios.len() {
         1 => count(failure.count, "run"),
@@ -72,29 +88,13 @@ fn title(failure: &Failure, summary: &Summary) -> String {
     format!("  {}  {}, {how_often}{since}\n", name.red().bold(), failure.system)
 }
 
+/// Describes a bug in full: its shortest run, its explanation, and the commands with which to investigate it.
 fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
-    let Failure { kind, scenario, seed, .. } = failure;
+    let Failure { scenario, seed, .. } = failure;
     let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
     let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
-    // The reason for an unmet expectation and the message of a panic are at the end, so these texts get more room.
-    let tests_a_release = summary.scenarios.iter().any(|row| row.path == *scenario && row.tests_a_release());
-    let explanation = match kind {
-        _ if kind.counter().is_some() => paragraph(&failure.explanation, width),
-        FailureKind::Limit(_) => {
-            let lines = failure.explanation.lines().take(LIMIT_LINES);
-            lines.map(|line| paragraph(&text::one_line(3 * width, line), width)).collect()
-        }
-        // The sentence of an attempt ends with the damage, and the next line says how to accept that.
-        _ if failure.record.request.is_some() => failure
-            .explanation
-            .lines()
-            .take(2)
-            .map(|line| paragraph(&text::one_line(3 * width, line.trim()), width))
-            .collect(),
-        _ if tests_a_release => evidence(&failure.explanation, width),
-        FailureKind::Panic { .. } => paragraph(&text::one_line(3 * width, &failure.explanation), width),
-        _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
-    };
+    let explanation = abridge_explanation(failure, summary, width);
+
     let mut text = format!("\n{}    {place}\n{explanation}", title(failure, summary));
     text += &format!("    {}\n", failure.how_to_repeat().cyan());
     for next in failure.next_steps() {
@@ -107,30 +107,57 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
     text
 }
 
+/// Shortens the explanation of a failure, as a rule to one row. The reason for an unmet expectation and the message of
+/// a panic are at the end, so these and a few other kinds get more room.
+fn abridge_explanation(failure: &Failure, summary: &Summary, width: usize) -> String {
+    let explanation = &failure.explanation;
+    let is_unmet_expectation = failure.kind.counter().is_some();
+    let is_from_attempt = failure.record.request.is_some();
+    let tests_a_release = summary.scenarios.iter().any(|row| row.path == failure.scenario && row.tests_a_release());
+
+    if is_unmet_expectation {
+        paragraph(explanation, width)
+    } else if matches!(failure.kind, FailureKind::Limit(_)) {
+        explanation.lines().take(LIMIT_LINES).map(|line| wrap(line, WRAPPED_ROWS, width)).collect()
+    } else if is_from_attempt {
+        explanation.lines().take(ATTEMPT_LINES).map(|line| wrap(line.trim(), WRAPPED_ROWS, width)).collect()
+    } else if tests_a_release {
+        evidence(explanation, width)
+    } else if matches!(failure.kind, FailureKind::Panic { .. }) {
+        wrap(explanation, WRAPPED_ROWS, width)
+    } else {
+        single_row(explanation, width)
+    }
+}
+
 /// The beginning of an explanation, and its last line, which may name a known bug. The lines between the first and the
 /// last are data, so they are cut and not wrapped.
 fn evidence(explanation: &str, width: usize) -> String {
-    let sentence = |line: &str| paragraph(&text::one_line(5 * width, line), width);
     let mut lines = explanation.lines();
-    let mut text = sentence(lines.next().unwrap_or_default());
+    let first = lines.next().unwrap_or_default();
     let last = lines.next_back();
+
+    let mut text = wrap(first, EVIDENCE_ROWS, width);
     for line in lines.by_ref().take(EVIDENCE_LINES - 1) {
-        text += &format!("    {}\n", text::one_line(width - 4, line));
+        text += &single_row(line, width);
     }
-    if let omitted @ 1.. = lines.count() {
+    let omitted = lines.count();
+    if omitted > 0 {
         text += &format!("    [{} omitted]\n", count(omitted as u64, "line"));
     }
-    text.extend(last.map(sentence));
+    if let Some(last) = last {
+        text += &wrap(last, EVIDENCE_ROWS, width);
+    }
     text
 }
 
-/// The bugs of earlier commits that this sweep did not show. More than `most` of a kind are only counted.
-fn absent(summary: &Summary, most: usize) -> String {
+/// The bugs of earlier commits that this sweep did not show. More than `max_shown` of a kind are only counted.
+fn absent_bugs(summary: &Summary, max_shown: usize) -> String {
     let Some(trends) = &summary.trends else { return String::new() };
     let mut text = String::new();
     for (is_fixed, what) in [(true, "now fixed"), (false, "not seen, but not yet known to be fixed")] {
         let bugs: Vec<_> = words::absent(trends, is_fixed).collect();
-        if bugs.len() > most {
+        if bugs.len() > max_shown {
             text += &format!("  {} {what}; `merge --trends` lists them\n", count(bugs.len() as u64, "bug"));
             continue;
         }
@@ -141,28 +168,41 @@ fn absent(summary: &Summary, most: usize) -> String {
     if text.is_empty() { text } else { format!("{}\n{text}", "earlier bugs".bold()) }
 }
 
-/// Wraps a text to `width`, indented by four columns.
-fn paragraph(text: &str, width: usize) -> String {
-    text::list(width, "", 4, text.split(' ').map(str::to_owned), " ")
+/// Indents a text, and cuts it to one row.
+fn single_row(text: &str, width: usize) -> String {
+    format!("    {}\n", text::one_line(width - INDENT, text))
 }
 
-/// The findings under their headings, with at most `most` for each.
-fn findings(summary: &Summary, width: usize, most: usize) -> String {
-    let section = |all: &[Finding<'_>]| {
+/// Indents a text, cuts it to about this many rows, and wraps it.
+fn wrap(text: &str, rows: usize, width: usize) -> String {
+    paragraph(&text::one_line(rows * width, text), width)
+}
+
+/// Indents a whole text, and wraps it to `width`.
+fn paragraph(text: &str, width: usize) -> String {
+    text::list(width, "", INDENT, text.split(' ').map(str::to_owned), " ")
+}
+
+/// The findings under their headings, with at most `max_shown` for each.
+fn findings(summary: &Summary, width: usize, max_shown: usize) -> String {
+    let mut sections = Vec::new();
+    for all in summary.findings().chunk_by(|one, next| one.topic == next.topic) {
         let mut text = format!("{}\n", all[0].topic.heading(all.len()).red().bold());
-        for Finding { scenario, explanation, command, .. } in all.iter().take(most) {
+        for Finding { scenario, explanation, command, .. } in all.iter().take(max_shown) {
             text += &format!("\n  {scenario}\n{}    {}\n", paragraph(explanation, width), command.cyan());
         }
-        text + &omitted(all.len(), most)
-    };
-    Vec::from_iter(summary.findings().chunk_by(|one, next| one.topic == next.topic).map(section)).join("\n")
+        text += &omission_note(all.len(), max_shown);
+        sections.push(text);
+    }
+    sections.join("\n")
 }
 
-/// The line that ends a list of `all` items, of which only `most` are shown.
-fn omitted(all: usize, most: usize) -> String {
-    if all > most { format!("  and {} more; --verbose shows all\n", all - most) } else { String::new() }
+/// The line that ends a list of `all` items, of which only `max_shown` are shown.
+fn omission_note(all: usize, max_shown: usize) -> String {
+    if all > max_shown { format!("  and {} more; --verbose shows all\n", all - max_shown) } else { String::new() }
 }
 
+/// Says for each planted bug whether the sweep has found it.
 fn describe_searches(title: &str, searches: &[Search]) -> String {
     if searches.is_empty() {
         return String::new();
@@ -187,7 +227,8 @@ fn describe_searches(title: &str, searches: &[Search]) -> String {
     text
 }
 
-fn harness(summary: &Summary, most: usize) -> String {
+/// Describes the runs that were invalid, nondeterministic or impossible to make.
+fn harness_failures(summary: &Summary, max_shown: usize) -> String {
     let mut text = String::new();
     if let Some(RunError { scenario, seed, replay, .. }) = &summary.bad_scenario {
         let title = format!("{scenario} is invalid with seed {seed}, and the sweep ended there");
@@ -201,12 +242,12 @@ fn harness(summary: &Summary, most: usize) -> String {
             text += &format!("{}\n", title.red().bold());
         }
     }
-    for Harness { error, .. } in summary.harness.iter().take(most) {
+    for Harness { error, .. } in summary.harness_examples.iter().take(max_shown) {
         let place = format!("{} seed {}", error.scenario, error.seed);
         let what = text::clipped(text::EXCERPT_BYTES, &error.what).replace('\n', "\n    ");
         text += &format!("\n  {place}\n    {what}\n    {}\n", error.replay.cyan());
     }
-    if summary.harness.len() > most {
+    if summary.harness_examples.len() > max_shown {
         text += "  --verbose shows more\n";
     }
     text

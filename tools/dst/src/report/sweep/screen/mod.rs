@@ -23,74 +23,83 @@ use crate::sweep::summary::{ScenarioRow, Summary};
 /// The summary in `width` columns.
 pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> String {
     let mut sections = failures::sections(summary, width, is_verbose);
-    sections.push(systems(summary, width));
+
+    // What the sweep has done.
+    sections.push(systems_table(summary, width));
     sections.extend(summary.crash_states.map(|states| format!("{states}\n")));
-    sections.extend(messages(summary));
+    sections.extend(maelstrom_figures(summary));
     for row in &summary.scenarios {
         if row.tests_a_release() {
             sections.push(scope::guarantees(row, width));
         }
         sections.push(scope::known_bugs(row, width));
     }
-    sections.extend(summary.scenarios.iter().filter_map(|row| points(row, is_verbose)));
+    sections.extend(summary.scenarios.iter().filter_map(|row| progress_of_points(row, is_verbose)));
     if is_verbose {
         sections.extend(details::sections(summary, registry, width));
     }
     sections.extend(summary.code_coverage.iter().flat_map(|all| code_coverage::sections(all, width, is_verbose)));
+
+    // What the user should do next, and the verdict.
     sections.push(unexercised::text(&summary.unexercised, width, is_verbose));
     sections.push(unmatched::of_sweep(summary, is_verbose));
     sections.push(attention::text(summary, is_verbose));
     sections.extend(next_step(summary, registry));
     sections.push(verdict(summary, is_verbose));
+
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
 }
 
 /// A row for each system. The column of failed runs is there only if there are any.
-fn systems(summary: &Summary, width: usize) -> String {
+fn systems_table(summary: &Summary, width: usize) -> String {
     let has_failed = summary.scenarios.iter().any(|row| row.counts.failed > 0);
     let mut titles = vec!["system", "runs"];
     if has_failed {
         titles.push("failed");
     }
     titles.extend(["faults", "operations", "consistency", "recovery", "balance"]);
-    let rows = summary.systems.iter().map(|(name, system)| {
-        let rows = || summary.scenarios.iter().filter(|row| row.system == *name);
-        let sum = |of: fn(&ScenarioRow) -> u64| rows().map(of).sum::<u64>();
-        let mut cells = vec![Cell::new(name), Cell::new(sum(|row| row.counts.runs))];
+
+    let mut rows = Vec::new();
+    for (name, system) in &summary.systems {
+        let scenarios = Vec::from_iter(summary.scenarios.iter().filter(|row| row.system == *name));
+        let total = |figure: fn(&ScenarioRow) -> u64| scenarios.iter().copied().map(figure).sum::<u64>();
+        let mut cells = vec![Cell::new(name), Cell::new(total(|row| row.counts.runs))];
         if has_failed {
-            cells.push(colored(sum(|row| row.counts.failed), Color::Red));
+            cells.push(colored(total(|row| row.counts.failed), Color::Red));
         }
-        cells.extend([sum(ScenarioRow::faults), sum(ScenarioRow::operations)].map(Cell::new));
+        cells.push(Cell::new(total(ScenarioRow::faults)));
+        cells.push(Cell::new(total(ScenarioRow::operations)));
         cells.extend(system.metrics.headlines().map(Cell::new));
-        cells
-    });
-    numbers(&titles, rows, width) + &format!("{}\n", metrics::HEADLINES.dimmed())
+        rows.push(cells);
+    }
+    numbers(&titles, rows.into_iter(), width) + &format!("{}\n", metrics::HEADLINES.dimmed())
 }
 
 /// How far the sweep has come with the points of a test suite.
-fn points(row: &ScenarioRow, is_verbose: bool) -> Option<String> {
+fn progress_of_points(row: &ScenarioRow, is_verbose: bool) -> Option<String> {
     let points = row.points.as_ref()?;
     let mut text = format!("tried {} of {} in {}\n", points.tried, count(points.total as u64, "point"), row.path);
-    for (title, names) in [
-        ("met no fault yet", &points.undisturbed),
-        ("met no fault, for lack of calls between services", &points.without_points),
-    ] {
-        text += &match names.as_slice() {
-            [] => continue,
-            [first, _, _, ..] if !is_verbose => {
-                format!("  {title}: {first} and {} more (see --verbose)\n", names.len() - 1)
-            }
-            [only] => format!("  {title}: {only}\n"),
-            _ => format!("  {title}:\n    {}\n", names.join("\n    ")),
-        };
-    }
+    text += &list_requests("met no fault yet", &points.undisturbed, is_verbose);
+    text += &list_requests("met no fault, for lack of calls between services", &points.without_points, is_verbose);
     Some(text)
+}
+
+/// Lists the names of requests under a title. Three or more are listed only with `--verbose`.
+fn list_requests(title: &str, names: &[String], is_verbose: bool) -> String {
+    match names {
+        [] => String::new(),
+        [only] => format!("  {title}: {only}\n"),
+        [first, _, _, ..] if !is_verbose => {
+            format!("  {title}: {first} and {} more (see --verbose)\n", names.len() - 1)
+        }
+        _ => format!("  {title}:\n    {}\n", names.join("\n    ")),
+    }
 }
 
 /// For Maelstrom scenarios, the figures by which the Gossip Glomers challenges are graded, under Maelstrom's names for
 /// them.
-fn messages(summary: &Summary) -> Option<String> {
+fn maelstrom_figures(summary: &Summary) -> Option<String> {
     let rows = summary.scenarios.iter().filter(|row| row.system == "maelstrom");
     let operations: u64 = rows.map(ScenarioRow::operations).sum();
     if operations == 0 {
@@ -98,8 +107,11 @@ fn messages(summary: &Summary) -> Option<String> {
     }
     let sent = summary.counters.get("maelstrom.sent")?;
     let mut text = format!("msgs-per-op {:.2} among the servers", *sent as f64 / operations as f64);
-    let consistency = summary.systems.get("maelstrom").and_then(|system| system.metrics.consistency.as_ref());
-    if let Some(latency) = consistency.map(|it| &it.latency_ns).filter(|latency| latency.count > 0) {
+    if let Some(system) = summary.systems.get("maelstrom")
+        && let Some(consistency) = &system.metrics.consistency
+        && consistency.latency_ns.count > 0
+    {
+        let latency = &consistency.latency_ns;
         text += &format!("; stable-latencies: median {}, maximum {}", short(latency.p50), short(latency.max));
     }
     Some(text + "\n")
@@ -118,6 +130,14 @@ fn numbers(titles: &[&str], rows: impl Iterator<Item = Vec<Cell>>, width: usize)
     table::lines(table, 1, width)
 }
 
+/// A sweep that finds a planted bug. The derived order puts the sweep with the fewest seeds first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PlantedSearch<'a> {
+    seeds: u64,
+    scenario: &'a str,
+    bug: &'a str,
+}
+
 /// Suggests a command that finds a planted bug, the one that needs the fewest seeds. This is done only after a sweep of
 /// several systems has passed, which is usually a user's first sweep.
 fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<String> {
@@ -129,14 +149,19 @@ fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<String> {
         let name = Path::new(&row.path).file_stem().unwrap_or_default();
         for bug in registry.get(&row.system).iter().flat_map(|entry| &entry.description.planted) {
             let in_scenario = bug.found_by.iter().filter(|search| name == search.scenario.as_str());
-            searches.extend(in_scenario.map(|search| (search.within, &row.path, &bug.name)));
+            searches.extend(in_scenario.map(|search| PlantedSearch {
+                seeds: search.within,
+                scenario: &row.path,
+                bug: &bug.name,
+            }));
         }
     }
-    let (seeds, scenario, bug) = searches.into_iter().min()?;
+    let PlantedSearch { seeds, scenario, bug } = searches.into_iter().min()?;
     let command = format!("{} sweep {} --seeds {seeds} --planted {bug}", dst(), quoted(scenario));
     Some(format!("--verbose shows the details. To see a failure, enable a planted bug:\n  {command}\n"))
 }
 
+/// The last section: what was checked, the speed of the sweep, and its verdict.
 fn verdict(summary: &Summary, is_verbose: bool) -> String {
     let mut text = String::new();
     if let Some(shard) = summary.shard {
@@ -149,24 +174,32 @@ fn verdict(summary: &Summary, is_verbose: bool) -> String {
     if summary.verdict().exit() == Exit::Passed {
         text.extend(checked::lines(summary).into_iter().map(|line| line + "\n"));
     }
-    text.extend(checked::hidden(&summary.excuses).map(|line| line + "\n"));
+    text.extend(checked::hidden_anomalies(&summary.excuses).map(|line| line + "\n"));
     if is_verbose {
         text.extend(checked::excuses(&summary.excuses).map(|line| line + "\n"));
     }
-    let Summary { counts, virtual_seconds, wall_seconds: wall, cpu_seconds: cpu, jobs, .. } = summary;
-    let runs = counts.runs as f64;
-    let jobs_text = count(*jobs as u64, "job");
-    let rate = |amount: f64, seconds: f64| {
-        let rate = amount / seconds.max(f64::MIN_POSITIVE);
-        format!("{rate:.0$}", if rate < 10.0 { 2 } else { 0 })
-    };
-    let speed = format!("{wall:.1}s with {jobs_text}: {} runs/s", rate(runs, *wall));
-    let virtual_time = format!("{} virtual seconds per CPU-second", rate(*virtual_seconds, *cpu));
+    text += &speed(summary);
+
     let verdict = summary.conclusion();
     let verdict = match summary.verdict().exit() {
         Exit::Passed => verdict.green().bold().to_string(),
         Exit::Inconclusive => verdict.yellow().bold().to_string(),
         _ => verdict.red().bold().to_string(),
     };
-    text + &format!("{speed}, {virtual_time}\n{verdict}\n")
+    text + &verdict + "\n"
+}
+
+/// A line with the duration and the throughput of the sweep.
+fn speed(summary: &Summary) -> String {
+    let seconds = summary.wall_seconds;
+    let jobs = count(summary.jobs as u64, "job");
+    let runs = per_second(summary.counts.runs as f64, seconds);
+    let virtual_seconds = per_second(summary.virtual_seconds, summary.cpu_seconds);
+    format!("{seconds:.1}s with {jobs}: {runs} runs/s, {virtual_seconds} virtual seconds per CPU-second\n")
+}
+
+/// Formats a rate, with decimal places only if it is small.
+fn per_second(amount: f64, seconds: f64) -> String {
+    let rate = amount / seconds.max(f64::MIN_POSITIVE);
+    if rate < 10.0 { format!("{rate:.2}") } else { format!("{rate:.0}") }
 }

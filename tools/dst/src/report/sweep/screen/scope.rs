@@ -1,4 +1,5 @@
-//! What the verdict on a release of a server covers, and the known bugs that it has excused.
+//! Two sections of a sweep's summary that qualify its verdict: the guarantees of a server's release that were checked,
+//! and the known bugs that were excused.
 
 use owo_colors::OwoColorize;
 
@@ -10,6 +11,11 @@ use crate::sweep::summary::ScenarioRow;
 const GUARANTEES_COLUMN: usize = 9;
 
 const FAULTS_OFF: &str = "faults off:";
+/// The column in which the names of those faults begin: after an indent of two, the title and a space.
+const FAULTS_COLUMN: usize = 2 + FAULTS_OFF.len() + 1;
+
+/// The column in which the description of a known bug begins.
+const BUGS_COLUMN: usize = 4;
 
 /// The guarantees with the numbers of their runs, and the faults that were off.
 pub(super) fn guarantees(row: &ScenarioRow, width: usize) -> String {
@@ -19,11 +25,12 @@ pub(super) fn guarantees(row: &ScenarioRow, width: usize) -> String {
         text += &list(width, &format!("{runs:>5}"), GUARANTEES_COLUMN, names, "; ");
     }
     if !row.scope.faults_off.is_empty() {
-        text += &list(width, FAULTS_OFF, FAULTS_OFF.len() + 3, row.scope.faults_off.iter().cloned(), ", ");
+        text += &list(width, FAULTS_OFF, FAULTS_COLUMN, row.scope.faults_off.iter().cloned(), ", ");
     }
     text
 }
 
+/// A wrapped paragraph for each known bug that has occurred.
 pub(super) fn known_bugs(row: &ScenarioRow, width: usize) -> String {
     if row.scope.known_bugs.is_empty() {
         return String::new();
@@ -31,7 +38,7 @@ pub(super) fn known_bugs(row: &ScenarioRow, width: usize) -> String {
     let title = format!("known bugs in {}, which count as passed", row.path);
     let mut text = format!("{}\n", title.yellow().bold());
     for line in checked::known_bugs(row) {
-        text += &list(width, "-", 4, line.split(' ').map(str::to_owned), " ");
+        text += &list(width, "-", BUGS_COLUMN, line.split(' ').map(str::to_owned), " ");
     }
     text
 }

@@ -1,7 +1,7 @@
 //! Commands. The code of a row is a script for `sh`, which may use the functions of [`PRELUDE`].
 
 use super::Status::*;
-use super::{Defect, Oddity, check, rows, write};
+use super::{Defect, Oddity, Row, check, rows, write};
 
 const PRELUDE: &str = r#"
 is_simulated() { [ "$(uname -n)" = test-0 ]; }
@@ -43,7 +43,7 @@ const ODDITIES: &[Oddity] = &[
 fn the_status_is_right_in_each_row() {
     let directory = tempfile::tempdir().unwrap();
     let rows = Vec::from_iter(seeds::rows(rows(DEFECTS, ODDITIES), 6));
-    for (name, _, code) in &rows {
+    for Row { name, code, .. } in &rows {
         write(directory.path(), name, &format!("{PRELUDE}{code}\n"));
     }
     check(directory.path(), &rows, "-- sh ROW");

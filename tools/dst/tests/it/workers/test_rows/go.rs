@@ -2,7 +2,7 @@
 //! declarations, such as a `TestMain`, follow the body after a line that begins with `func`.
 
 use super::Status::*;
-use super::{Defect, Oddity, check, rows, write};
+use super::{Defect, Oddity, Row, check, rows, write};
 
 const PRELUDE: &str = r#"
 package row
@@ -100,7 +100,7 @@ pub(in crate::workers) fn check_all() {
     let module = tempfile::tempdir().unwrap();
     let rows = rows(DEFECTS, ODDITIES);
     write(module.path(), "go.mod", "module example.com/rows\n\ngo 1.18\n");
-    for (name, _, code) in &rows {
+    for Row { name, code, .. } in &rows {
         let lines: Vec<&str> = code.lines().collect();
         let end = lines.iter().position(|line| line.trim().starts_with("func ")).unwrap_or(lines.len());
         let [body, others] = [&lines[..end], &lines[end..]].map(|part| part.join("\n"));

@@ -1,9 +1,12 @@
-//! The planted bugs of `dst test`: tests with a defect, which must not pass, and legal oddities, which must.
+//! Tests the verdicts of `dst test` with tables of small tests. A *defect* is a broken test, which must not pass. An
+//! *oddity* is an unusual but correct test, which must. The modules `rust`, `command` and `go` each have both tables.
 //!
-//! `rust`, `command` and `go` each have the two tables. To add a row, give it a name that is unique in its file, the
-//! code of a test, and for a defect the [`Status`] that it must get. With `ROW=name` in its environment,
-//! `cargo test --test it the_status_is_right -- --include-ignored` runs only the rows of that name. Without that
-//! variable, it runs a sample of those for Rust and for commands.
+//! To add a row, give it a name that is unique in its file, the code of a test, and for a defect the [`Status`] that it
+//! must get. This command runs only the rows of one name. By default, `rust` and `command` check only a sample.
+//!
+//! ```sh
+//! ROW=name cargo test --test it the_status_is_right -- --include-ignored
+//! ```
 //!
 //! A test can tell that it is simulated from the host name `test-0`. It is run on the host if no seed passes, so it
 //! must end there within seconds, and write only to its working directory.
@@ -16,8 +19,9 @@ use std::path::Path;
 use std::{env, fs};
 
 use super::test::command;
+use super::{BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED};
 
-/// What `dst test` must make of a test.
+/// The result that `dst test` must report for a test.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Status {
     /// The exit code is 0.
@@ -36,12 +40,27 @@ type Defect = (&'static str, Status, &'static str);
 /// A name and the code.
 type Oddity = (&'static str, &'static str);
 
+/// A row of either table.
+struct Row {
+    name: &'static str,
+    status: Status,
+    code: &'static str,
+}
+
 /// The rows of both tables, or the one that `ROW` names.
-fn rows(defects: &[Defect], oddities: &[Oddity]) -> Vec<Defect> {
-    assert!(defects.iter().all(|(_, status, _)| *status != Status::Passes));
-    let all = defects.iter().copied().chain(oddities.iter().map(|&(name, code)| (name, Status::Passes, code)));
+fn rows(defects: &[Defect], oddities: &[Oddity]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for &(name, status, code) in defects {
+        assert_ne!(status, Status::Passes, "{name}");
+        rows.push(Row { name, status, code });
+    }
+    for &(name, code) in oddities {
+        rows.push(Row { name, status: Status::Passes, code });
+    }
+
     let only = env::var("ROW").unwrap_or_default();
-    all.filter(|(name, ..)| only.is_empty() || only == *name).collect()
+    rows.retain(|row| only.is_empty() || only == row.name);
+    rows
 }
 
 fn write(directory: &Path, file: &str, text: &str) {
@@ -50,34 +69,37 @@ fn write(directory: &Path, file: &str, text: &str) {
     fs::write(path, text).unwrap();
 }
 
-/// Runs `dst test` for each row, and fails with all that are wrong. `selection` are its further arguments, in which
-/// `ROW` stands for the name.
-fn check(directory: &Path, rows: &[Defect], selection: &str) {
+/// Runs `dst test` for each row, and then reports all rows with a wrong status. `selection` has the arguments that
+/// select a test, in which `ROW` stands for its name.
+fn check(directory: &Path, rows: &[Row], selection: &str) {
     check_groups(directory, rows.chunks(1), selection);
 }
 
-/// The same with one command for each group of rows. The rows of a larger group must all pass, or all fail.
-fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Defect]>, selection: &str) {
+/// Like [`check`], with one command for each group of rows. The rows of a group must all pass, or all fail.
+fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Row]>, selection: &str) {
     let mut wrong = Vec::new();
     for rows in groups {
-        let names = Vec::from_iter(rows.iter().map(|(name, ..)| *name)).join(" ");
+        let names = Vec::from_iter(rows.iter().map(|row| row.name)).join(" ");
         // A defect may show with only one seed in three.
-        let seeds = if rows[0].1 == Status::Passes { seeds::sample(2, 12) } else { 0..12 };
+        let seeds = if rows[0].status == Status::Passes { seeds::sample(2, 12) } else { 0..12 };
         let line =
             format!("test --seeds {seeds:?} --jobs 1 --virtual-timeout 10m {}", selection.replace("ROW", &names));
         let output = command(&line).current_dir(directory).output().unwrap();
         let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+
         let all_passed = format!("{} passed", rows.len());
-        for (name, status, _) in rows {
+        for Row { name, status, .. } in rows {
             let (code, text) = match *status {
-                Status::Passes => (0, &*all_passed),
-                Status::Fails(text) => (1, text),
-                Status::NotRun => (2, "expected a test to run"),
-                Status::Unknown(text) => (4, text),
+                Status::Passes => (PASSED, &*all_passed),
+                Status::Fails(text) => (BUG_FOUND, text),
+                Status::NotRun => (BAD_INPUT, "expected a test to run"),
+                Status::Unknown(text) => (INCONCLUSIVE, text),
             };
-            let own = if code == 1 && rows.len() > 1 { failure_of(name, &printed) } else { printed.clone() };
-            if output.status.code() != Some(code) || !own.contains(text) {
-                wrong.push(format!("==== {name}: expected {status:?}, found {}\n{own}", output.status));
+
+            // If several tests fail together, the text must be in the report of this one.
+            let report = if code == BUG_FOUND && rows.len() > 1 { failure_of(name, &printed) } else { printed.clone() };
+            if output.status.code() != Some(code) || !report.contains(text) {
+                wrong.push(format!("==== {name}: expected {status:?}, found {}\n{report}", output.status));
             }
         }
     }
@@ -86,9 +108,9 @@ fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Defect]>
 
 /// The result line and the report of one test in the output for a Rust package, or nothing if it has not failed.
 fn failure_of(name: &str, printed: &str) -> String {
-    let line = printed.lines().find(|line| line.starts_with(&format!("test {name} ... FAILED")));
-    let (Some(line), Some((_, rest))) = (line, printed.split_once(&format!("\n---- {name} stdout ----\n"))) else {
-        return String::new();
-    };
-    format!("{line}\n{}", rest.split("; to repeat this one:").next().unwrap())
+    let result_line = format!("test {name} ... FAILED");
+    let Some(line) = printed.lines().find(|line| line.starts_with(&result_line)) else { return String::new() };
+    let Some((_, rest)) = printed.split_once(&format!("\n---- {name} stdout ----\n")) else { return String::new() };
+    let report = rest.split("; to repeat this one:").next().unwrap();
+    format!("{line}\n{report}")
 }

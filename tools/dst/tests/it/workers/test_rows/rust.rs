@@ -2,7 +2,7 @@
 //! inner attributes, such as `#![should_panic]`, each on a line of its own.
 
 use super::Status::*;
-use super::{Defect, Oddity, check_groups, rows, write};
+use super::{Defect, Oddity, Row, check_groups, rows, write};
 
 const PRELUDE: &str = r#"
 #![cfg(test)]
@@ -139,7 +139,7 @@ fn the_status_is_right_in_each_row() {
     let package = tempfile::tempdir().unwrap();
     let mut rows = Vec::from_iter(seeds::rows(rows(DEFECTS, ODDITIES), 6));
     let mut source = PRELUDE.to_owned();
-    for (name, _, code) in &rows {
+    for Row { name, code, .. } in &rows {
         let (attributes, body): (Vec<_>, Vec<_>) = code.lines().partition(|line| line.trim().starts_with("#!["));
         let attributes = attributes.concat().replace("#![", "#[");
         source += &format!("#[test] {attributes}\nfn {name}() {{\n{}\n}}\n", body.join("\n"));
@@ -148,7 +148,8 @@ fn the_status_is_right_in_each_row() {
     let manifest = "package = { name = 'rows', edition = '2024' }\nprofile.dev.debug = false\n[workspace]\n";
     write(package.path(), "Cargo.toml", manifest);
     // Each command asks Cargo for the executable, which takes longer than the runs of a row.
-    rows.sort_by_key(|(_, status, _)| matches!(status, Fails(_)));
-    let groups = rows.chunk_by(|one, next| matches!((one.1, next.1), (Passes, Passes) | (Fails(_), Fails(_))));
+    rows.sort_by_key(|row| matches!(row.status, Fails(_)));
+    let groups =
+        rows.chunk_by(|one, next| matches!((one.status, next.status), (Passes, Passes) | (Fails(_), Fails(_))));
     check_groups(package.path(), groups, "--lib ROW -- --exact");
 }

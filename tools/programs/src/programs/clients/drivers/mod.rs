@@ -13,7 +13,7 @@ use check::jepsen::Value;
 use check::recording::{Failure, Function, Numbers};
 use seedbed::OpError;
 
-use super::log::Log;
+use super::shared::SharedState;
 use crate::programs::base::template::Values;
 use crate::programs::config::operations::{Kind, ModelOperations, Operations};
 use crate::programs::config::params::Params;
@@ -32,8 +32,17 @@ pub(super) struct Operation<'o> {
     pub old: Option<&'o str>,
 }
 
-/// A step of a transaction: a key, with the name of a value to append or else to be read.
-pub(super) type Step = (String, Option<String>);
+/// A step of a transaction.
+pub(crate) enum Step {
+    Read {
+        key: String,
+    },
+    /// Appends the value with this name to the list at the key.
+    Append {
+        key: String,
+        name: String,
+    },
+}
 
 /// What a server has answered to a successful operation.
 #[derive(Default)]
@@ -41,7 +50,7 @@ pub(crate) struct Answer {
     /// The result, with the names of values in place of the values.
     pub value: Value,
     pub numbers: Numbers,
-    /// The reply as it has come, for messages.
+    /// The original text of the reply, for messages.
     pub text: String,
 }
 
@@ -74,24 +83,27 @@ pub(crate) struct Change {
 
 /// Performs the operations of one client, one after another.
 pub(super) struct Driver<'a> {
+    /// The operations that the scenario provides.
     pub operations: &'a Operations,
-    pub of_model: &'static ModelOperations,
+    /// The scenario's model, and the names that it has for operations.
+    pub model_operations: &'static ModelOperations,
     pub session: Session<'a>,
     params: &'a Params,
-    log: Rc<Log>,
+    shared: Rc<SharedState>,
     /// The requests of `dequeue` that follow the delivery, if they have turned out to be its acknowledgement.
     implied_ack: &'a [Request],
 }
 
 impl<'a> Driver<'a> {
-    pub(super) fn new(params: &'a Rc<Params>, log: Rc<Log>) -> Driver<'a> {
-        let of_model = ModelOperations::of(log.settings.model()).expect("the model has been validated");
+    pub(super) fn new(params: &'a Rc<Params>, shared: Rc<SharedState>) -> Driver<'a> {
+        let model_operations =
+            ModelOperations::for_model(shared.settings.model()).expect("the model has been validated");
         Driver {
             operations: params.operations(),
-            of_model,
+            model_operations,
             session: Session::new(params, None),
             params,
-            log,
+            shared,
             implied_ack: &[],
         }
     }
@@ -108,7 +120,7 @@ impl<'a> Driver<'a> {
         operation: Operation<'_>,
         groups: &mut Values,
     ) -> Result<Answer, Unsuccessful> {
-        let kind = self.of_model.kind_of(operation.function);
+        let kind = self.model_operations.kind_of(operation.function);
         if self.operations.are_calls() {
             self.call(kind, operation).await
         } else {

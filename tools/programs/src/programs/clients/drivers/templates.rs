@@ -1,4 +1,7 @@
 //! Performs operations with the requests that the scenario has for them, and finds the values in the replies.
+//!
+//! An operation may consist of several requests, such as `BEGIN`, `SELECT` and `COMMIT`. They are sent in order on one
+//! link, and the result of a read is taken from the most relevant of their replies.
 
 use std::collections::BTreeSet;
 
@@ -9,108 +12,139 @@ use super::{Answer, Driver, Operation, Unsuccessful};
 use crate::programs::base::template::Values;
 use crate::programs::clients::values::{DIGITS, has_repeats, names_in, text};
 use crate::programs::config::operations::Kind;
+use crate::programs::config::request::Request;
 use crate::programs::session::Position;
 use crate::programs::wire::pattern::Extremes;
 use crate::programs::wire::{Problem, Reply, Unmatched, quoted};
 
+/// How likely a reply is to carry the result of its operation, in ascending order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Relevance {
+    Unrelated,
+    /// The reply has the group `value`, or may be truncated. A later reply, such as that to `COMMIT`, must not hide a
+    /// value that is damaged or cut off.
+    MayHaveValue,
+    HasValue,
+}
+
 impl Driver<'_> {
+    /// Sends the requests of an operation, and interprets the reply. `values` receives the arguments of the operation,
+    /// and the groups of the replies.
     pub(super) async fn send(
         &mut self,
         kind: Kind,
         operation: Operation<'_>,
         values: &mut Values,
     ) -> Result<Answer, Unsuccessful> {
-        let value = match operation.value {
-            Value::Nil => None,
-            // The dequeue has captured a group of this name.
-            _ if kind == Kind::Ack && values.contains_key("value") => None,
-            Value::String(name) => Some(self.log.padded(name)),
-            amount => Some(amount.to_string()),
-        };
-        let old = operation.old.map(|old| self.log.padded(old));
-        let arguments = [("key", Some(operation.key.to_owned())), ("value", value), ("old", old)];
-        values.extend(arguments.into_iter().filter_map(|(word, text)| Some((word.to_owned(), text?))));
-        values.entry("id".to_owned()).or_insert_with(|| format!("1{:0DIGITS$}", self.log.next_number()));
-        self.answer(kind, values).await
-    }
-
-    /// Sends the requests of an operation, and interprets the reply.
-    async fn answer(&mut self, kind: Kind, values: &mut Values) -> Result<Answer, Unsuccessful> {
+        self.add_arguments(kind, operation, values);
         let is_read = matches!(kind, Kind::Read | Kind::Get | Kind::Dequeue);
-        let answer = match self.send_requests(kind, values).await {
-            Ok(reply) => {
-                let value = if is_read { self.interpret(&reply) } else { Ok(Value::Nil) };
-                value.map(|value| Answer { value, text: reply.text, ..Answer::default() })
-            }
+        let reply = match self.send_requests(kind, values).await {
+            Ok(reply) => reply,
             Err(Unsuccessful { problem: Problem::Unmatched(reply), .. }) if is_read && reply.is_corrupt => {
-                Err(Problem::Wrong(reply.why))
+                return Err(self.reject_reply(kind, Problem::Wrong(reply.why)));
             }
             Err(unsuccessful) => return Err(unsuccessful),
         };
-        answer.map_err(|problem| {
-            self.session.close();
-            Unsuccessful::unknown(kind, problem)
-        })
+
+        let mut value = Value::Nil;
+        if is_read {
+            value = self.interpret(&reply).map_err(|problem| self.reject_reply(kind, problem))?;
+        }
+        Ok(Answer { value, text: reply.text, ..Answer::default() })
     }
 
-    /// Sends the requests of an operation, and returns the last reply that has a result.
+    /// Sets the placeholders `{key}`, `{value}`, `{old}` and `{id}`.
+    fn add_arguments(&self, kind: Kind, operation: Operation<'_>, values: &mut Values) {
+        values.insert("key".to_owned(), operation.key.to_owned());
+
+        // An acknowledgement keeps the group `value` that its dequeue has captured.
+        let is_captured = kind == Kind::Ack && values.contains_key("value");
+        if *operation.value != Value::Nil && !is_captured {
+            let value = match operation.value {
+                Value::String(name) => self.shared.padded(name),
+                amount => amount.to_string(),
+            };
+            values.insert("value".to_owned(), value);
+        }
+        if let Some(old) = operation.old {
+            values.insert("old".to_owned(), self.shared.padded(old));
+        }
+        values.entry("id".to_owned()).or_insert_with(|| format!("1{:0DIGITS$}", self.shared.next_number()));
+    }
+
+    /// Closes the link after a reply that is unusable, and leaves the outcome of the operation unknown.
+    fn reject_reply(&mut self, kind: Kind, problem: Problem) -> Unsuccessful {
+        self.session.close();
+        Unsuccessful::unknown(kind, problem)
+    }
+
+    /// Sends the requests of an operation, and returns the last of the most relevant replies.
     async fn send_requests(&mut self, kind: Kind, values: &mut Values) -> Result<Reply, Unsuccessful> {
         let is_ack = kind == Kind::Ack;
+        let may_imply_ack =
+            kind == Kind::Dequeue && self.shared.settings.is_eventual() && !self.operations.has(Kind::Ack);
         let implied_ack = std::mem::take(&mut self.implied_ack);
         // An error names the operation that has the request in the scenario.
         let (kind, requests) = match self.operations.get(kind) {
+            Some(requests) => (kind, requests.iter().as_slice()),
             None if is_ack => (Kind::Dequeue, implied_ack),
-            given => (kind, given.expect("only the given operations are drawn").iter().as_slice()),
+            None => unreachable!("only the given operations are drawn"),
         };
-        let may_imply_ack =
-            kind == Kind::Dequeue && !is_ack && self.log.settings.is_eventual() && !self.operations.has(Kind::Ack);
 
-        // A later reply, such as that to COMMIT, must not hide one whose value is damaged or cut off.
-        let is_counter = self.of_model.model == Model::Counter;
-        let has_value = |reply: &Reply| !is_counter && names_in(&reply.result).next().is_some();
-        let rank = |reply: &Reply| if has_value(reply) { 2 } else { u8::from(reply.has_group || reply.may_be_cut) };
-        let mut result = Reply::default();
+        let mut best = Reply::default();
         for (index, request) in requests.iter().enumerate() {
             let rest = &requests[index + 1..];
-            let is_referred_to = |reply: &Reply| reply.groups.keys().any(|group| rest.iter().any(|it| it.uses(group)));
+            // An acknowledgement must use the link of its dequeue.
             let position = if index == 0 && !is_ack { Position::First } else { Position::Later };
-            match self.session.request(request, values, position).await {
-                Ok(reply) if reply.is_empty => return Ok(reply),
-                Ok(reply) if may_imply_ack && has_value(&reply) && is_referred_to(&reply) => {
-                    self.implied_ack = rest;
-                    return Ok(reply);
-                }
-                Ok(reply) if rank(&reply) >= rank(&result) => result = reply,
-                Ok(_) => {}
+            let reply = match self.session.request(request, values, position).await {
+                Ok(reply) => reply,
                 Err(problem) => {
-                    // These two fail in the normal course of things.
-                    let is_usual = matches!((kind, &problem), (Kind::Cas | Kind::Acquire, Problem::Failed(_)));
+                    // These two operations often fail on a healthy server, so their link is kept.
+                    let is_usual = matches!(kind, Kind::Cas | Kind::Acquire) && matches!(problem, Problem::Failed(_));
                     if !is_usual || !rest.is_empty() {
                         self.session.close();
                     }
-                    let outcome = match problem {
-                        Problem::Failed(_) => OpError::Failed,
-                        // Otherwise an earlier request may have had its effect.
-                        Problem::Rejected(_) | Problem::NotSent(_) if index == 0 => OpError::Failed,
-                        _ => OpError::Unknown,
-                    };
-                    return Err(Unsuccessful { kind, problem, outcome });
+                    return Err(Unsuccessful { kind, outcome: outcome_after(&problem, index), problem });
                 }
+            };
+            if reply.is_empty {
+                return Ok(reply);
+            }
+
+            // If the remaining requests of a dequeue refer to the delivered message, they are its acknowledgement.
+            let relevance = self.relevance(&reply);
+            if may_imply_ack && relevance == Relevance::HasValue && refer_to(rest, &reply) {
+                self.implied_ack = rest;
+                return Ok(reply);
+            }
+            if relevance >= self.relevance(&best) {
+                best = reply;
             }
         }
-        Ok(result)
+        Ok(best)
+    }
+
+    fn relevance(&self, reply: &Reply) -> Relevance {
+        if self.model_operations.model != Model::Counter && names_in(&reply.result).next().is_some() {
+            Relevance::HasValue
+        } else if reply.has_group || reply.may_be_cut {
+            Relevance::MayHaveValue
+        } else {
+            Relevance::Unrelated
+        }
     }
 
     /// Converts the result of a read to a state of the model. An error says why it cannot be one.
     fn parse(&self, result: &str) -> Result<Value, String> {
-        if self.of_model.model == Model::Counter {
+        if self.model_operations.model == Model::Counter {
             let count = if result.is_empty() { Ok(0) } else { result.trim().parse() };
             return count.map(Value::Int).map_err(|_| "expected an integer as the group `value`".to_owned());
         }
-        let values = self.log.values.borrow();
+
+        let values = self.shared.values.borrow();
         values.verify(result)?;
         let distinct: BTreeSet<&str> = names_in(result).collect();
-        match self.of_model.model {
+        match self.model_operations.model {
             Model::Set if values.allows_repeats() => Ok(Value::Seq(distinct.into_iter().map(text).collect())),
             Model::Kv | Model::Set => Ok(Value::Seq(names_in(result).map(text).collect())),
             _ if distinct.len() > 1 || (has_repeats(result) && !values.allows_repeats()) => {
@@ -122,50 +156,69 @@ impl Driver<'_> {
 
     /// The state that the reply to a read shows.
     fn interpret(&self, reply: &Reply) -> Result<Value, Problem> {
-        let within = |why: &str| format!("{why} in {}", quoted(&reply.text));
-        if self.session.is_trial
-            && let Some(flaw) = self.template_flaw(reply)
-        {
-            return Err(Problem::Unmatched(Unmatched::new(within(flaw), &reply.text)));
+        let with_reply = |why: &str| format!("{why} in {}", quoted(&reply.text));
+        if self.session.is_smoke_test {
+            self.learn_from_smoke_test(reply)
+                .map_err(|flaw| Problem::Unmatched(Unmatched::new(with_reply(flaw), &reply.text)))?;
         }
 
         let value = self.parse(&reply.result);
         // If the object has only one value, and that is intact, a fault cannot have cut off anything that matters.
-        let has_one_value = matches!(self.of_model.model, Model::Register | Model::Queue);
+        let has_one_value = matches!(self.model_operations.model, Model::Register | Model::Queue);
         let is_whole = has_one_value && matches!(value, Ok(Value::String(_)));
         if reply.may_be_cut && !is_whole {
             return Err(Problem::NoReply(format!("a fault may have cut {}", quoted(&reply.text))));
         }
-        let value = value.map_err(|why| Problem::Wrong(within(&why)))?;
+        let value = value.map_err(|why| Problem::Wrong(with_reply(&why)))?;
 
-        let has_no_value = self.of_model.model != Model::Counter && names_in(&reply.result).next().is_none();
-        if reply.has_group && has_no_value && !self.log.values.borrow_mut().means_absent(&reply.result) {
-            let why =
-                within("expected a value or the usual reply for none (match any other with `empty`), found neither");
-            // Without a trial, it is not known which reply is the usual one.
-            let is_corrupt = self.params.has_tried.get();
-            return Err(if is_corrupt {
-                Problem::Wrong(why)
-            } else {
-                Problem::Unmatched(Unmatched::new(why, &reply.text))
-            });
+        let has_no_value = self.model_operations.model != Model::Counter && names_in(&reply.result).next().is_none();
+        if reply.has_group && has_no_value && !self.shared.values.borrow_mut().means_absent(&reply.result) {
+            let why = with_reply(
+                "expected a value or the usual reply for none (match any other with `empty`), found neither",
+            );
+            if self.params.has_tried.get() {
+                return Err(Problem::Wrong(why));
+            }
+            // Without a smoke test, it is not known which reply is the usual one.
+            return Err(Problem::Unmatched(Unmatched::new(why, &reply.text)));
         }
         Ok(value)
     }
 
-    /// Learns from a reply of the trial. Returns a defect of the template that could make a later read show too few or
-    /// too many values, even if the server is right.
-    fn template_flaw(&self, reply: &Reply) -> Option<&'static str> {
-        // Once a value has come back once, a repetition is the server's doing.
-        let is_list = self.of_model.model == Model::Kv;
-        let is_last_repeated = || names_in(&reply.result).last().is_some_and(|it| reply.result.matches(it).count() > 1);
-        if is_list && !self.log.values.borrow().has_learnt() && is_last_repeated() {
-            return Some("expected each value once (select them with a group `(?<value>..)`), but found one twice");
+    /// Learns the format of replies from a read of the smoke test. An error describes a flaw in the template that could make
+    /// a later read show too few or too many values, even if the server is right.
+    fn learn_from_smoke_test(&self, reply: &Reply) -> Result<(), &'static str> {
+        // Only the first reply with values can blame a repetition on the template. After that, the server is to blame.
+        let is_first = !self.shared.values.borrow().has_learnt();
+        if is_first
+            && self.model_operations.model == Model::Kv
+            && let Some(last) = names_in(&reply.result).last()
+            && reply.result.matches(last).count() > 1
+        {
+            return Err("expected each value once (select them with a group `(?<value>..)`), but found one twice");
         }
-        self.log.values.borrow_mut().learn(reply);
-        let differ =
-            |Extremes { piecemeal, at_once }: &Extremes| self.parse(piecemeal).ok() != self.parse(at_once).ok();
-        let is_open_ended = reply.extremes.as_ref().is_some_and(differ);
-        is_open_ended.then_some("`ok` must match the reply up to its end, but it matches before the last value")
+        self.shared.values.borrow_mut().learn(reply);
+
+        if let Some(Extremes { piecemeal, at_once }) = &reply.extremes
+            && self.parse(piecemeal).ok() != self.parse(at_once).ok()
+        {
+            return Err("`ok` must match the reply up to its end, but it matches before the last value");
+        }
+        Ok(())
     }
+}
+
+/// The outcome of an operation whose request at `index` has had a problem.
+fn outcome_after(problem: &Problem, index: usize) -> OpError {
+    match problem {
+        Problem::Failed(_) => OpError::Failed,
+        // At a later index, an earlier request may have had its effect.
+        Problem::Rejected(_) | Problem::NotSent(_) if index == 0 => OpError::Failed,
+        _ => OpError::Unknown,
+    }
+}
+
+/// Whether any of the requests uses a group of the reply as a placeholder.
+fn refer_to(requests: &[Request], reply: &Reply) -> bool {
+    reply.groups.keys().any(|group| requests.iter().any(|request| request.uses(group)))
 }

@@ -4,26 +4,39 @@ use check::jepsen::{Model, Value};
 use check::recording::{Function, Request};
 use seedbed::{OpError, time};
 
-use super::{Examination, compare_replicas};
+use super::{Access, Examination, compare_replicas, extend_quiet_on_success};
 use crate::programs::base::template::CLIENT;
 use crate::programs::base::{Backoff, PAUSE, record};
-use crate::programs::clients::drivers::Unsuccessful;
+use crate::programs::clients::drivers::{Step, Unsuccessful};
 use crate::programs::clients::invoker::Invoker;
 use crate::programs::clients::locks::Leftovers;
 use crate::programs::config::operations::Kind;
 use crate::programs::server;
 use crate::programs::wire::Problem;
 
-/// What a transaction does to which keys.
-type Steps = Vec<(Function, String)>;
-
 impl<'a> Examination<'a> {
+    pub(super) async fn exercise_until_success(&mut self, function: Function, key: &str) {
+        let backoff = Backoff::begin();
+        while extend_quiet_on_success(self.exercise(function, key)).await.is_err() {
+            backoff.wait().await;
+        }
+    }
+
+    /// Makes one attempt to show that an operation works on a key.
     pub(super) async fn exercise(&mut self, function: Function, key: &str) -> Result<(), Unsuccessful> {
+        if self.client.model == Model::Lock {
+            return self.acquire(key).await;
+        }
+        match function {
+            Function::Read | Function::Dequeue => self.client.read(key).await.map(drop),
+            Function::Enqueue | Function::Ack => self.enqueue(key).await,
+            _ => self.write_and_read_back(function, key).await,
+        }
+    }
+
+    async fn write_and_read_back(&mut self, function: Function, key: &str) -> Result<(), Unsuccessful> {
         let client = &mut self.client;
         match function {
-            _ if client.model == Model::Lock => return self.acquire(key).await,
-            Function::Read | Function::Dequeue => return client.read(key).await.map(drop),
-            Function::Enqueue | Function::Ack => return self.enqueue(key).await,
             Function::Cas => self.cas(key).await?,
             Function::Delete => {
                 client.write(client.writes()[0], key).await?;
@@ -31,11 +44,13 @@ impl<'a> Examination<'a> {
             }
             Function::Append if client.model == Model::ListAppend => {
                 let worked = self.shortest_transaction(|steps| steps.contains(&(function, key)));
-                self.transact(&worked.unwrap_or_else(|| vec![(function, key.to_owned())])).await?;
+                let steps = worked.unwrap_or_else(|| vec![Access::new(function, key)]);
+                self.transact(&steps).await?;
             }
             Function::Append => self.append_within_limit(key).await?,
             _ => _ = client.write(function, key).await?,
         }
+
         // At the level `eventual`, a read would not have to show the write yet.
         if !self.client.is_eventual() {
             self.read_back(function, key).await;
@@ -49,8 +64,8 @@ impl<'a> Examination<'a> {
         if let Some(limit) = client.params.roles[CLIENT].size_limit {
             let contents = client.read(key).await?.value;
             let names = contents.items().unwrap_or_default().iter().filter_map(Value::name);
-            let used: usize = names.map(|name| client.log.padded(name).len()).sum();
-            let longest = client.log.values.borrow().longest();
+            let used: usize = names.map(|name| client.shared.padded(name).len()).sum();
+            let longest = client.shared.values.borrow().longest();
             if used + longest > limit {
                 client.write(Function::Write, key).await?;
             }
@@ -60,16 +75,22 @@ impl<'a> Examination<'a> {
 
     /// Notes the last operation, and returns whether it is the first of its kind through its server.
     fn mark_examined(&mut self, function: Function) -> bool {
-        self.examined.insert((self.client.driver.session.entry().map(|server| server.id), function))
+        let server = self.client.driver.session.entry().map(|server| server.id);
+        self.examined.insert((server, function))
     }
 
-    /// For the first operation of its kind through a server, a client of the next server. A server that has split off
-    /// from the others gives itself away only if they are asked too.
+    /// Returns a second client, which uses the next server, if the last operation was the first of its kind through its
+    /// server. A split brain shows only if two servers are asked about the same key.
     fn rival(&mut self, function: Function) -> Option<Invoker<'a>> {
         let own = self.client.driver.session.entry()?.id;
         let servers = server::surviving(self.client.params);
         let next = servers.iter().find(|server| server.id > own).or(servers.first())?;
-        let mut rival = self.mark_examined(function).then(|| Invoker::new(self.client.params))?;
+        let is_first = self.mark_examined(function);
+        if !is_first {
+            return None;
+        }
+
+        let mut rival = Invoker::new(self.client.params);
         rival.driver.session.choose(next);
         Some(rival)
     }
@@ -88,28 +109,37 @@ impl<'a> Examination<'a> {
                 break;
             }
         }
+        if is_read {
+            return;
+        }
+
         let backoff = Backoff::begin();
-        while !is_read && self.client.read(key).await.is_err() {
+        while self.client.read(key).await.is_err() {
             backoff.wait().await;
         }
     }
 
     /// The steps of the shortest transaction of some form that has succeeded before the heal.
-    pub(super) fn shortest_transaction(&self, is_wanted: impl Fn(&[(Function, &str)]) -> bool) -> Option<Steps> {
+    pub(super) fn shortest_transaction(&self, is_wanted: impl Fn(&[(Function, &str)]) -> bool) -> Option<Vec<Access>> {
         record::with(|recording| {
             let earlier = recording.requests.iter().take_while(|request| request.invoked < self.recovery.began);
             let worked = earlier.filter(|request| request.success().is_some()).map(Request::accesses);
             let shortest = worked.filter(|steps| is_wanted(steps)).min_by_key(Vec::len)?;
-            Some(shortest.into_iter().map(|(function, key)| (function, key.to_owned())).collect())
+            Some(shortest.into_iter().map(|(function, key)| Access::new(function, key)).collect())
         })
     }
 
     /// Runs a transaction with these steps, and new values.
-    pub(super) async fn transact(&mut self, steps: &Steps) -> Result<(), Unsuccessful> {
-        let step = |(function, key): &(_, String)| {
-            (key.clone(), (*function == Function::Append).then(|| self.client.new_value()))
-        };
-        let steps = Vec::from_iter(steps.iter().map(step));
+    pub(super) async fn transact(&mut self, accesses: &[Access]) -> Result<(), Unsuccessful> {
+        let mut steps = Vec::new();
+        for access in accesses {
+            let key = access.key.clone();
+            let step = match access.function {
+                Function::Append => Step::Append { key, name: self.client.new_value() },
+                _ => Step::Read { key },
+            };
+            steps.push(step);
+        }
         self.client.transaction(&steps).await.map(drop)
     }
 
@@ -140,31 +170,35 @@ impl<'a> Examination<'a> {
 
     /// Acquires and releases a lock. If it is refused, this releases it for its former owners, for the next attempt.
     async fn acquire(&mut self, key: &str) -> Result<(), Unsuccessful> {
-        let (hold, mut result) = self.client.acquire(key).await;
-        if let Some(hold) = hold {
-            if result.is_ok()
-                && let Some(mut rival) = self.rival(Function::Acquire)
-            {
-                _ = rival.take_and_release(key).await;
-                // Replicas without any lock agree trivially. A lease might end during the comparison.
-                if !self.client.params.roles[CLIENT].leases {
-                    compare_replicas(self.client.params).await;
-                }
-            }
-            result = result.and(self.client.release(hold).await);
+        let Err(unsuccessful) = self.hold_against_rival(key).await else { return Ok(()) };
+        if !is_refusal(&unsuccessful) && !may_have_waited(&unsuccessful) {
+            return Err(unsuccessful);
         }
-        let refusal = match result {
-            Err(refusal) if is_refusal(&refusal) || may_have_waited(&refusal) => refusal,
-            result => return result,
-        };
+
         // A lock that nobody can release may stay held. Only the acquire's own `fail` says that it is held.
-        match (self.client.release_leftovers(key).await, &refusal.problem) {
-            (Leftovers::Unreleasable, Problem::Failed(_)) => {
-                self.recovery.stuck_locks.insert(key.to_owned());
-                Ok(())
-            }
-            _ => Err(refusal),
+        let leftovers = self.client.release_leftovers(key).await;
+        if matches!(leftovers, Leftovers::Unreleasable) && matches!(unsuccessful.problem, Problem::Failed(_)) {
+            self.recovery.stuck_locks.insert(key.to_owned());
+            return Ok(());
         }
+        Err(unsuccessful)
+    }
+
+    /// Acquires a lock, lets a rival ask for it too, and releases it. The checker notices if both have got it.
+    async fn hold_against_rival(&mut self, key: &str) -> Result<(), Unsuccessful> {
+        let (hold, acquired) = self.client.acquire(key).await;
+        let Some(hold) = hold else { return acquired };
+        if acquired.is_ok()
+            && let Some(mut rival) = self.rival(Function::Acquire)
+        {
+            _ = rival.take_and_release(key).await;
+            // The replicas are compared now, since they agree trivially without any lock. A lease might end meanwhile.
+            if !self.client.params.roles[CLIENT].leases {
+                compare_replicas(self.client.params).await;
+            }
+        }
+        let released = self.client.release(hold).await;
+        acquired.and(released)
     }
 
     /// Enqueues an element, dequeues until it appears, and then empties the queue.
@@ -173,12 +207,17 @@ impl<'a> Examination<'a> {
         if let Some(mut rival) = self.rival(Function::Enqueue) {
             // Only a second element shows the order.
             value = self.client.write(Function::Enqueue, key).await.unwrap_or(value);
-            // Empty replicas agree trivially.
+            // The replicas are compared now, since empty queues agree trivially.
             compare_replicas(self.client.params).await;
-            if rival.read(key).await.map_or_else(|it| it.outcome == OpError::Unknown, |found| found.value == value) {
+            let rival_may_have_it = match rival.read(key).await {
+                Ok(found) => found.value == value,
+                Err(unsuccessful) => unsuccessful.outcome == OpError::Unknown,
+            };
+            if rival_may_have_it {
                 return self.drain(key).await;
             }
         }
+
         // An element may take time to appear, and one that remains after the last drain would count as lost.
         let result = loop {
             match self.client.read(key).await {

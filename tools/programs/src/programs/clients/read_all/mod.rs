@@ -7,13 +7,15 @@
 //! | file | contents |
 //! |---|---|
 //! | `reads` | the reads of all keys, before and after the writes |
-//! | `rounds` | which operations it repeats, and on which servers |
-//! | `exercise` | one such operation, with the read of its effect |
+//! | `rounds` | the choice of the operations to repeat |
+//! | `duties` | the operations and steps that each single server still owes |
+//! | `exercise` | one operation, with the read of its effect |
 //!
 //! What the cluster as a whole must do is repeated until it succeeds, so the run fails with `liveness:final` if it does
 //! not. The other stages end in time, and leave the verdict to the checks. The limit `quiet` applies only to waiting:
 //! whatever has succeeded extends it by the time that it took, so that any number of keys fits.
 
+mod duties;
 mod exercise;
 mod reads;
 mod rounds;
@@ -74,31 +76,50 @@ pub(crate) async fn run(cx: Client<Params>, ReadAll { settle, brief }: ReadAll) 
     }
 }
 
+/// One kind of operation on one key.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Access {
+    key: String,
+    function: Function,
+}
+
+impl Access {
+    fn new(function: Function, key: &str) -> Access {
+        Access { key: key.to_owned(), function }
+    }
+}
+
+/// The state of the workload on one client.
 struct Examination<'a> {
     client: Invoker<'a>,
+    /// How long the replicas get to converge before they are read.
     settle: Duration,
+    /// The requirements on the servers. They are added to the recording at the end, for the check `servers`.
     recovery: Recovery,
     /// A client for each server that answers reads, if there are several servers.
     readers: Vec<(&'a Node, Invoker<'a>)>,
-    /// The servers and the kinds of write that have had the thorough examination, which only the first one gets.
+    /// The kinds of write that have gone through each server. Only the first of each kind is checked on all servers.
     examined: BTreeSet<(Option<NodeId>, Function)>,
 }
 
 impl Examination<'_> {
     async fn run(mut self, is_brief: bool) {
-        let log = self.client.log.clone();
+        let shared = self.client.shared.clone();
         let params = self.client.params;
-        // If several clients run this workload, the last one to finish its reads goes on alone. Before the heal,
-        // nothing more than the reads is promised.
         let is_healed = quiet_time_left().is_some();
-        let is_first = log.final_readers.replace(log.final_readers.get() + 1) == 0;
+        let is_first = shared.final_readers.get() == 0;
+
+        shared.final_readers.update(|readers| readers + 1);
         time::sleep(self.settle).await;
         if is_first && is_healed {
             compare_replicas(params).await;
         }
         self.read_before_writes(is_healed).await;
-        log.final_readers.update(|readers| readers - 1);
-        if log.final_readers.get() > 0 || !is_healed {
+        shared.final_readers.update(|readers| readers - 1);
+
+        // If several clients run this workload, the last one to finish its reads goes on alone. Before the heal,
+        // nothing more than the reads is promised.
+        if shared.final_readers.get() > 0 || !is_healed {
             return;
         }
         // A server that has not recovered needs the whole examination, which alone leads to a verdict on it.
@@ -111,12 +132,10 @@ impl Examination<'_> {
 
     /// Requires that the cluster accepts a write, and delivers it.
     async fn write_once(mut self) {
-        // A deletion may leave the data as it was.
-        if let Some((key, function)) = self.tried_writes().iter().find(|(_, function)| *function != Function::Delete) {
-            let backoff = Backoff::begin();
-            while unhurried(self.exercise(*function, key)).await.is_err() {
-                backoff.wait().await;
-            }
+        // A deletion is of no use here, since it may leave the data as it was.
+        let tried = self.tried_writes();
+        if let Some(Access { key, function }) = tried.iter().find(|write| write.function != Function::Delete) {
+            self.exercise_until_success(*function, key).await;
             // At a weak level, only the final reads would show a write that is lost.
             self.read_after_writes(std::slice::from_ref(key)).await;
             compare_replicas(self.client.params).await;
@@ -126,31 +145,34 @@ impl Examination<'_> {
 
     /// Waits until the subscriptions have delivered all changes so far, and ends them.
     async fn end_watches(&self) {
-        let log = &self.client.log;
+        let shared = &self.client.shared;
         let due = record::now();
-        within_quiet(watch::await_delivery(log, due)).await;
-        watch::record_due(log, Some(due));
-        log.ends_watches.notify_waiters();
+        within_quiet(watch::await_delivery(shared, due)).await;
+        watch::record_due(shared, Some(due));
+        shared.ends_watches.notify_waiters();
     }
 
     /// Requires that everything works again that has worked before.
     async fn repeat_everything(mut self) {
         let params = self.client.params;
         self.repeat_custom().await;
+
+        // The writes that build on the recovered data must come before the writes that replace it.
         let tried = self.tried_writes();
-        let mut functions = Vec::from_iter(BTreeSet::from_iter(tried.iter().map(|(_, function)| *function)));
-        // Those that build on the recovered data must come before those that replace it.
+        let distinct: BTreeSet<Function> = tried.iter().map(|write| write.function).collect();
+        let mut functions = Vec::from_iter(distinct);
         sort::by_key(&mut functions, |function| matches!(function, Function::Delete | Function::Write));
         for function in functions {
-            let keys = tried.iter().filter(|(_, its)| *its == function).map(|(key, _)| key.as_str());
+            let keys = tried.iter().filter(|write| write.function == function).map(|write| write.key.as_str());
             self.repeat_write(function, keys).await;
             compare_replicas(params).await;
         }
-        if let Some((key, _)) = tried.first() {
-            self.repeat_variants(key).await;
+        if let Some(write) = tried.first() {
+            self.repeat_variants(&write.key).await;
         }
+
         self.await_duties(|duty| !matches!(duty, Duty::Watch(_))).await;
-        within_quiet(self.await_steps()).await;
+        let have_steps_finished = within_quiet(self.await_steps()).await.is_some();
         within_quiet(self.repeat_unrecognized()).await;
 
         // A server may allow only so many subscriptions, so the old ones end before new ones are required.
@@ -158,10 +180,16 @@ impl Examination<'_> {
         self.await_duties(|duty| matches!(duty, Duty::Watch(_))).await;
 
         if !tried.is_empty() {
-            let keys = self.client.log.keys.borrow().all();
+            let keys = self.client.shared.keys.borrow().all();
             self.read_after_writes(&keys).await;
             self.await_duties(Duty::is_read).await;
             compare_replicas(params).await;
+        }
+
+        // An action may have had its first failure since the wait above, and must get the time to be retried. No wait
+        // may follow this one. If the first wait has timed out, the steps have had their time already.
+        if have_steps_finished {
+            within_quiet(self.await_unfinished_steps()).await;
         }
         self.update_servers();
         record::with(|recording| recording.recovery = Some(self.recovery));
@@ -169,25 +197,33 @@ impl Examination<'_> {
 }
 
 /// Runs an attempt whose time does not count towards `quiet` if it succeeds.
-async fn unhurried<T, E>(attempt: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+async fn extend_quiet_on_success<T, E>(attempt: impl Future<Output = Result<T, E>>) -> Result<T, E> {
     let began = time::now();
-    attempt.await.inspect(|_| extend_quiet(time::now() - began))
+    let result = attempt.await;
+    if result.is_ok() {
+        extend_quiet(time::now() - began);
+    }
+    result
 }
 
-/// Runs a stage until it ends, or until `quiet` is about to. The later stages get the same time again, so that a slow
-/// one costs them nothing, and one problem hides no other.
+/// Runs a stage until it ends, or returns `None` shortly before the limit `quiet`. The limit is then extended by the
+/// time that the stage has used, so that a problem in one stage does not hide a problem in a later one.
 pub(super) async fn within_quiet<T>(stage: impl Future<Output = T>) -> Option<T> {
     let given = quiet_time_left().unwrap_or_default();
     let limit = async {
-        while let Some(left) = quiet_time_left().and_then(|left| left.checked_sub(PAUSE)).filter(|it| !it.is_zero()) {
-            time::sleep(left).await;
+        // The stage may extend the limit during the sleep.
+        while let Some(left) = quiet_time_left()
+            && left > PAUSE
+        {
+            time::sleep(left - PAUSE).await;
         }
     };
     let result = select! {
         result = stage => Some(result),
         () = limit => None,
     };
-    extend_quiet(given.saturating_sub(quiet_time_left().unwrap_or_default()));
+    let left = quiet_time_left().unwrap_or_default();
+    extend_quiet(given.saturating_sub(left));
     result
 }
 
@@ -204,7 +240,10 @@ async fn compare_replicas(params: &Rc<Params>) {
             let agreement = round.agreement();
             rounds.push(round);
             match agreement {
-                Agreement::Equal => return event::observe_named(AGREED, toml::Table::new()),
+                Agreement::Equal => {
+                    event::observe_named(AGREED, toml::Table::new());
+                    return;
+                }
                 Agreement::Alone => return,
                 Agreement::Different | Agreement::Incomplete(_) => backoff.wait().await,
             }

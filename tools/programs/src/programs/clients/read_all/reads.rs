@@ -1,4 +1,7 @@
 //! The reads of all keys, before and after the writes of the final workload.
+//!
+//! At a weak consistency level, an ordinary read may be stale. A read with [`Purpose::FinalRead`] follows a pause in
+//! which the replicas can converge, and the checkers require it to show all writes.
 
 use check::jepsen::Model;
 use check::recording::service::Duty;
@@ -6,7 +9,7 @@ use check::recording::{Purpose, durability};
 use seedbed::system::extend_quiet;
 use seedbed::time;
 
-use super::{Examination, SETTLE, unhurried, within_quiet};
+use super::{Examination, SETTLE, extend_quiet_on_success, within_quiet};
 use crate::programs::base::template::Node;
 use crate::programs::base::{Backoff, PAUSE, record};
 use crate::programs::clients::invoker::Invoker;
@@ -22,7 +25,7 @@ const ATTEMPTS_PER_SERVER: usize = 5;
 impl<'a> Examination<'a> {
     /// Reads each key from some server, and from each that has served it before.
     pub(super) async fn read_before_writes(&mut self, is_healed: bool) {
-        let keys = self.client.log.keys.borrow().all();
+        let keys = self.client.shared.keys.borrow().all();
         if self.needs_final_reads() {
             self.client.purpose = Purpose::FinalRead;
         }
@@ -31,6 +34,7 @@ impl<'a> Examination<'a> {
             self.await_duties(Duty::is_read).await;
             self.await_redeliveries().await;
         }
+
         let params = self.client.params;
         for server in self.read_from_each_server(&keys).await {
             self.readers.push((server, Invoker::new(params)));
@@ -46,8 +50,9 @@ impl<'a> Examination<'a> {
             self.read_from_each_server(keys).await;
         }
         self.await_redeliveries().await;
+
         // A weak isolation level allows stale reads, but not for ever.
-        let is_stale = record::with(|recording| !durability::lost(recording, |read| read.invoked > began).is_empty());
+        let is_stale = record::with(|recording| !durability::check(recording, |read| read.invoked > began).is_empty());
         if is_stale || self.needs_final_reads() {
             let settle = if is_stale { self.settle.max(SETTLE) } else { self.settle };
             extend_quiet(settle);
@@ -61,17 +66,17 @@ impl<'a> Examination<'a> {
     /// Drains the queues until each message has been acknowledged, or the time is up. A broker withholds a message
     /// until it gives up on the consumer that has it.
     async fn await_redeliveries(&mut self) {
-        let owing = || record::with(|recording| queues::unacknowledged(recording));
+        let unacknowledged = || record::with(|recording| queues::unacknowledged(recording));
         let backoff = Backoff::begin();
         let drains = async {
-            while !owing().is_empty() {
+            while !unacknowledged().is_empty() {
                 backoff.wait().await;
-                for key in owing() {
+                for key in unacknowledged() {
                     _ = self.read_to_the_end(&key).await;
                 }
             }
         };
-        if !owing().is_empty() {
+        if !unacknowledged().is_empty() {
             within_quiet(drains).await;
         }
     }
@@ -81,10 +86,11 @@ impl<'a> Examination<'a> {
         self.client.is_eventual() && self.client.model != Model::Queue
     }
 
+    /// Reads each key from any server, until that succeeds.
     async fn read_each(&mut self, keys: &[String]) {
         for key in keys {
             let backoff = Backoff::begin();
-            while unhurried(self.read_to_the_end(key)).await.is_err() {
+            while extend_quiet_on_success(self.read_to_the_end(key)).await.is_err() {
                 backoff.wait().await;
             }
         }
@@ -94,26 +100,38 @@ impl<'a> Examination<'a> {
     /// Returns the servers that have answered.
     async fn read_from_each_server(&mut self, keys: &[String]) -> Vec<&'a Node> {
         let params = self.client.params;
-        let mut answering = Vec::new();
         let servers = server::surviving(params);
         // A read of a lock or of a queue changes it.
         if servers.len() < 2 || matches!(self.client.model, Model::Lock | Model::Queue) {
-            return answering;
+            return Vec::new();
         }
+
+        let mut answering = Vec::new();
         for server in servers {
-            // A server that is behind must get the time to catch up, since it is the likeliest to differ. One that need
-            // not serve at all is not worth the wait.
-            let mut failures_left = if params.connect().leader_only { 1 } else { ATTEMPTS_PER_SERVER };
-            self.client.driver.session.choose(server);
-            for key in keys.iter().step_by(keys.len().div_ceil(COMPARED_KEYS)) {
-                while failures_left > 0 && unhurried(self.client.read(key)).await.is_err() {
-                    failures_left -= 1;
-                    time::sleep(PAUSE).await;
-                    self.client.driver.session.choose(server);
-                }
+            let has_answered = self.read_sample(server, keys).await;
+            if has_answered {
+                answering.push(server);
             }
-            answering.extend((failures_left > 0).then_some(server));
         }
         answering
+    }
+
+    /// Reads at most [`COMPARED_KEYS`] evenly spaced keys from one server. Returns whether it has answered for all.
+    async fn read_sample(&mut self, server: &'a Node, keys: &[String]) -> bool {
+        // A server that is behind must get the time to catch up, since it is the likeliest to differ. One that need not
+        // serve at all is not worth the wait.
+        let mut failures_left = if self.client.params.connect().leader_only { 1 } else { ATTEMPTS_PER_SERVER };
+        self.client.driver.session.choose(server);
+        for key in keys.iter().step_by(keys.len().div_ceil(COMPARED_KEYS)) {
+            while extend_quiet_on_success(self.client.read(key)).await.is_err() {
+                time::sleep(PAUSE).await;
+                self.client.driver.session.choose(server);
+                failures_left -= 1;
+                if failures_left == 0 {
+                    return false;
+                }
+            }
+        }
+        true
     }
 }

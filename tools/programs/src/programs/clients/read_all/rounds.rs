@@ -1,55 +1,58 @@
-//! Chooses the operations that the final workload repeats, and the servers that must perform them.
+//! Chooses the operations that the final workload repeats.
+//!
+//! A server may recover only in part, so each kind of write is repeated on each key on which the clients have tried it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use check::jepsen::Model;
-use check::recording::service::{self, Duty};
+use check::recording::service::Duty;
 use check::recording::{Cause, Function, Moment, Purpose, Request, replies};
-use seedbed::time;
 
-use super::{Examination, unhurried, within_quiet};
-use crate::programs::base::template::{CLIENT, Node};
-use crate::programs::base::{Backoff, PAUSE, record};
-use crate::programs::clients::drivers::Unsuccessful;
-use crate::programs::clients::keys::key;
+use super::{Access, Examination, extend_quiet_on_success, within_quiet};
+use crate::programs::base::template::CLIENT;
+use crate::programs::base::{Backoff, record};
 use crate::programs::clients::values::Length;
 use crate::programs::config::operations::Kind;
 use crate::programs::server;
 
 /// How often an operation with unrecognized replies is repeated. If a third of its replies are unrecognized, most runs
-/// then see the three relapses that [`replies::understood`] requires.
+/// then see the three relapses that [`replies::check_understood`] requires.
 const REPETITIONS: usize = 20;
 
-impl<'a> Examination<'a> {
+impl Examination<'_> {
     /// The keys on which clients have tried each kind of write, with success or not.
-    pub(super) fn tried_writes(&self) -> BTreeSet<(String, Function)> {
+    pub(super) fn tried_writes(&self) -> BTreeSet<Access> {
         let is_earlier = |request: &&Request| request.invoked < self.recovery.began;
         let mut tried = record::with(|recording| accesses(recording.requests.iter().filter(is_earlier)));
-        tried.retain(|(_, it)| {
-            !matches!(it, Function::Read | Function::Dequeue | Function::Ack | Function::Drain | Function::Release)
-        });
-        // A short run may not have drawn each kind.
-        if let Some((key, _)) = tried.first().cloned() {
-            let others = [Kind::Cas, Kind::Delete].into_iter().filter(|kind| self.client.has(*kind));
-            let functions = self.client.writes().into_iter().chain(others.filter_map(Kind::function));
-            tried.extend(functions.map(|function| (key.clone(), function)));
+        tried.retain(|access| is_independent_write(access.function));
+
+        // A short run may not have drawn each kind, so the first key gets all of them.
+        let Some(first) = tried.first() else { return tried };
+        let key = first.key.clone();
+        for function in self.client.writes() {
+            tried.insert(Access::new(function, &key));
+        }
+        if self.client.has(Kind::Cas) {
+            tried.insert(Access::new(Function::Cas, &key));
+        }
+        if self.client.has(Kind::Delete) {
+            tried.insert(Access::new(Function::Delete, &key));
         }
         tried
     }
 
     /// Performs one kind of write on each server that owes it, and on each of these keys until it has succeeded.
     pub(super) async fn repeat_write(&mut self, function: Function, keys: impl Iterator<Item = &str>) {
-        let is_wanted = |duty: &Duty| matches!(duty, Duty::Operation(_, its) if *its == function);
+        let is_wanted = |duty: &Duty| matches!(duty, Duty::Operation(_, owed) if *owed == function);
         let began = record::now();
         // Most of the writes are duties, so one attempt at each of those comes first.
-        within_quiet(self.do_duties(&is_wanted)).await;
+        within_quiet(self.attempt_duties(&is_wanted)).await;
+
         let mut done = successes_since(began);
         for key in keys {
             let began = record::now();
-            let backoff = Backoff::begin();
-            while !done.contains(&(key.to_owned(), function)) && unhurried(self.exercise(function, key)).await.is_err()
-            {
-                backoff.wait().await;
+            if !done.contains(&Access::new(function, key)) {
+                self.exercise_until_success(function, key).await;
             }
             done.extend(successes_since(began));
         }
@@ -57,29 +60,34 @@ impl<'a> Examination<'a> {
     }
 
     /// Repeats the forms of operation that the other stages do not use, until each succeeds: the shortest values, and
-    /// transactions of several steps. One that runs alone has no reason to abort.
+    /// transactions of several steps.
     pub(super) async fn repeat_variants(&mut self, key: &str) {
         if !matches!(self.client.model, Model::Lock | Model::Counter) {
             self.client.length = Length::Least;
             for function in self.client.writes() {
-                let backoff = Backoff::begin();
-                while unhurried(self.exercise(function, key)).await.is_err() {
-                    backoff.wait().await;
-                }
+                self.exercise_until_success(function, key).await;
             }
             self.client.length = Length::Greatest;
         }
         if self.client.model == Model::ListAppend {
-            let has_several_keys = |steps: &[(_, &str)]| steps.iter().any(|(_, key)| *key != steps[0].1);
-            let appends = |steps: &[(_, &str)]| steps.iter().filter(|(it, _)| *it == Function::Append).count();
-            let worked =
-                [0, 1, 2].map(|count| self.shortest_transaction(|it| has_several_keys(it) && appends(it) == count));
-            let read_and_append = vec![(Function::Read, key.to_owned()), (Function::Append, key.to_owned())];
-            for steps in worked.into_iter().flatten().chain([read_and_append]) {
-                let backoff = Backoff::begin();
-                while unhurried(self.transact(&steps)).await.is_err() {
-                    backoff.wait().await;
-                }
+            self.repeat_transactions(key).await;
+        }
+    }
+
+    /// Repeats transactions on several keys with up to two appends, if such have succeeded before, and one that reads
+    /// `key` and appends to it. A transaction that runs alone has no reason to abort.
+    async fn repeat_transactions(&mut self, key: &str) {
+        let mut transactions = Vec::new();
+        for appends in 0..=2 {
+            let worked = self.shortest_transaction(|steps| has_several_keys(steps) && count_appends(steps) == appends);
+            transactions.extend(worked);
+        }
+        transactions.push(vec![Access::new(Function::Read, key), Access::new(Function::Append, key)]);
+
+        for steps in transactions {
+            let backoff = Backoff::begin();
+            while extend_quiet_on_success(self.transact(&steps)).await.is_err() {
+                backoff.wait().await;
             }
         }
     }
@@ -92,122 +100,59 @@ impl<'a> Examination<'a> {
             let backoff = Backoff::begin();
             for server in server::surviving(params) {
                 self.client.driver.session.return_to(server);
-                has_succeeded |= unhurried(self.client.custom(name, None)).await.is_ok();
+                has_succeeded |= extend_quiet_on_success(self.client.custom(name, None)).await.is_ok();
             }
-            while !has_succeeded && unhurried(self.client.custom(name, None)).await.is_err() {
+            while !has_succeeded && extend_quiet_on_success(self.client.custom(name, None)).await.is_err() {
                 backoff.wait().await;
             }
-        }
-    }
-
-    /// Notes which servers must serve. More may be lost as time goes on.
-    pub(super) fn update_servers(&mut self) {
-        let params = self.client.params;
-        let required = server::surviving(params).into_iter().filter(|_| !params.connect().leader_only);
-        self.recovery.servers = required.map(|server| server.name.clone()).collect();
-        let lost = params.nodes().iter().filter(|node| server::is_lost(node.id));
-        self.recovery.lost = lost.map(|node| node.name.clone()).collect();
-    }
-
-    /// Whether each server has answered the reads that it owes, and has completed its steps.
-    pub(super) fn have_all_recovered(&mut self) -> bool {
-        self.duties(&Duty::is_read).is_empty()
-            && record::with(|recording| service::unfinished_steps(recording, &self.recovery).is_empty())
-    }
-
-    /// Asks the servers for some kinds of duty, until none is left or the time is up.
-    pub(super) async fn await_duties(&mut self, is_wanted: impl Fn(&Duty) -> bool) {
-        let backoff = Backoff::begin();
-        let attempts = async {
-            while self.do_duties(&is_wanted).await && !self.duties(&is_wanted).is_empty() {
-                backoff.wait().await;
-            }
-        };
-        within_quiet(attempts).await;
-    }
-
-    /// The duties that are left, by the name of their server.
-    fn duties(&mut self, is_wanted: &dyn Fn(&Duty) -> bool) -> BTreeMap<Option<String>, Vec<Duty>> {
-        self.update_servers();
-        let all = record::with(|recording| service::duties(recording, &self.recovery)).into_iter();
-        let wanted = all.map(|(server, all)| (server.map(str::to_owned), all.into_iter().filter(is_wanted).collect()));
-        wanted.filter(|(_, duties): &(_, Vec<Duty>)| !duties.is_empty()).collect()
-    }
-
-    /// Asks each server for its duties, until one of them fails. Returns whether there were any.
-    async fn do_duties(&mut self, is_wanted: &dyn Fn(&Duty) -> bool) -> bool {
-        let all = self.duties(is_wanted);
-        for (server, duties) in &all {
-            let server = server.as_ref().map(|name| self.client.params.named(name)[0]);
-            // One transaction may meet several duties.
-            let mut done = BTreeSet::new();
-            for duty in duties {
-                let began = record::now();
-                let is_done = matches!(duty, Duty::Operation(key, it) if done.contains(&(key.clone(), *it)));
-                if !is_done && unhurried(self.do_duty(server, duty)).await.is_err() {
-                    break;
-                }
-                done.extend(successes_since(began).into_iter().filter(|(_, it)| *it == Function::Append));
-            }
-        }
-        !all.is_empty()
-    }
-
-    async fn do_duty(&mut self, server: Option<&'a Node>, duty: &Duty) -> Result<(), Unsuccessful> {
-        server.inspect(|server| self.client.driver.session.return_to(server));
-        match duty {
-            Duty::Operation(key, function) => self.exercise(*function, key).await,
-            Duty::Watch(watched) => self.client.try_watch(watched.as_ref().unwrap_or(&key(0))).await,
-            // A server may only read, or only write.
-            Duty::AnyOperation => {
-                if self.exercise(Function::Read, &key(0)).await.is_err() {
-                    server.inspect(|server| self.client.driver.session.choose(server));
-                    self.exercise(self.client.writes()[0], &key(0)).await?;
-                }
-                Ok(())
-            }
-        }
-    }
-
-    /// Waits for the steps that are still being repeated, or that a start of a server has not run yet.
-    pub(super) async fn await_steps(&mut self) {
-        // The attempt that is under way has yet to fail.
-        if record::with(|recording| {
-            recording.steps.iter().any(|step| step.completion.is_none() && step.setback.is_some())
-        }) {
-            time::sleep(self.client.params.connect().timeout.duration() + 2 * PAUSE).await;
-        }
-        let backoff = Backoff::begin();
-        while record::with(|recording| !service::unfinished_steps(recording, &self.recovery).is_empty()) {
-            backoff.wait().await;
-            self.update_servers();
         }
     }
 
     /// Repeats each kind of operation that has had an unrecognized reply, until the run has had too many relapses.
     pub(super) async fn repeat_unrecognized(&mut self) {
-        let is_unrecognized = |it: &&Request| {
-            it.purpose != Purpose::Trial && it.failure().is_some_and(|failure| failure.cause == Cause::Unrecognized)
-        };
-        let unrecognized = record::with(|recording| accesses(recording.requests.iter().filter(is_unrecognized)));
-        for (function, key) in BTreeMap::from_iter(unrecognized.into_iter().map(|(key, function)| (function, key))) {
+        let unrecognized =
+            record::with(|recording| accesses(recording.requests.iter().filter(|request| is_unrecognized(request))));
+        // One key is enough for each kind of operation.
+        let keys: BTreeMap<Function, String> =
+            unrecognized.into_iter().map(|access| (access.function, access.key)).collect();
+        for (function, key) in keys {
             for _ in 0..REPETITIONS {
-                if record::with(|recording| replies::understood(recording).undecided.is_some()) {
+                if record::with(|recording| replies::check_understood(recording).undecided.is_some()) {
                     return;
                 }
-                _ = unhurried(self.exercise(function, &key)).await;
+                _ = extend_quiet_on_success(self.exercise(function, &key)).await;
             }
         }
     }
 }
 
-/// The keys and the functions of some requests.
-fn accesses<'r>(requests: impl Iterator<Item = &'r Request>) -> BTreeSet<(String, Function)> {
-    requests.flat_map(Request::accesses).map(|(function, key)| (key.to_owned(), function)).collect()
+/// Whether an operation is a write that the workload can repeat by itself. An enqueue, for example, brings its own
+/// dequeue and acknowledgement.
+fn is_independent_write(function: Function) -> bool {
+    !matches!(function, Function::Read | Function::Dequeue | Function::Ack | Function::Drain | Function::Release)
 }
 
-/// What has succeeded since a moment.
-fn successes_since(began: Moment) -> BTreeSet<(String, Function)> {
+fn is_unrecognized(request: &Request) -> bool {
+    request.purpose != Purpose::SmokeTest
+        && request.failure().is_some_and(|failure| failure.cause == Cause::Unrecognized)
+}
+
+fn has_several_keys(steps: &[(Function, &str)]) -> bool {
+    let keys: BTreeSet<&str> = steps.iter().map(|(_, key)| *key).collect();
+    keys.len() > 1
+}
+
+fn count_appends(steps: &[(Function, &str)]) -> usize {
+    steps.iter().filter(|(function, _)| *function == Function::Append).count()
+}
+
+/// The keys and the functions of some requests.
+fn accesses<'r>(requests: impl Iterator<Item = &'r Request>) -> BTreeSet<Access> {
+    requests.flat_map(Request::accesses).map(|(function, key)| Access::new(function, key)).collect()
+}
+
+/// The accesses of the successful requests that have begun after a moment.
+pub(super) fn successes_since(began: Moment) -> BTreeSet<Access> {
     record::with(|recording| {
         let recent = recording.requests.iter().rev().take_while(|request| request.invoked > began);
         accesses(recent.filter(|request| request.success().is_some()))

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use check::recording::replicas;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
@@ -22,6 +23,7 @@ pub(super) struct Table {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Dump(BTreeMap<Table, BTreeMap<u64, u64>>);
 
+/// The numbers of rows that one table gains and loses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Change {
     pub gained: u64,
@@ -61,8 +63,12 @@ pub(super) async fn dump(params: Rc<Params>) -> Result<Dump, DumpError> {
     let mut dump = Dump::default();
     for server in params.replicas() {
         let error = |why| DumpError { role: server.role.clone(), why };
-        let lines = setup::dump(&params, server).await.map_err(error)?;
-        for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
+        let lines = match setup::dump(&params, server).await {
+            replicas::Dump::Lines(lines) => lines,
+            replicas::Dump::NotReplica => Vec::new(),
+            replicas::Dump::Failed(why) => return Err(error(why)),
+        };
+        for line in lines.iter().filter(|line| !line.is_empty()) {
             let parts = line.split_once([' ', '\t']);
             let (name, row) = parts.ok_or_else(|| error(format!("expected a table and a row, found {line:?}")))?;
             dump.add(Table { server: server.name.clone(), name: name.to_owned() }, row);
@@ -78,16 +84,22 @@ pub(super) fn varying_tables(before: &Dump, [first, second, later]: [&Dump; 3], 
     let between_baselines = second.since(before).differences(&first.since(before));
     let mut varying = BTreeSet::from_iter(between_baselines.into_iter().map(|difference| difference.table));
     varying.extend(later.since(second).0.into_keys());
+
     // A key with a random name is a table of its own, which has yet another name after the fault.
-    let is_new = |table: &&Table| !first.has(table) && !before.has(table);
-    let has_random_names = |server: &String| second.0.keys().filter(is_new).any(|table| table.server == *server);
-    varying.extend(found.0.keys().filter(is_new).filter(|table| has_random_names(&table.server)).cloned());
+    let is_new = |table: &Table| !first.has(table) && !before.has(table);
+    for table in found.0.keys().filter(|table| is_new(table)) {
+        let has_random_names = second.0.keys().any(|other| other.server == table.server && is_new(other));
+        if has_random_names {
+            varying.insert(table.clone());
+        }
+    }
     varying
 }
 
 impl Dump {
     fn add(&mut self, table: Table, row: &str) {
-        *self.0.entry(table).or_default().entry(XxHash3_64::oneshot(row.as_bytes())).or_default() += 1;
+        let rows = self.0.entry(table).or_default();
+        *rows.entry(XxHash3_64::oneshot(row.as_bytes())).or_default() += 1;
     }
 
     pub(super) fn has(&self, table: &Table) -> bool {
@@ -96,15 +108,26 @@ impl Dump {
 
     /// The number of rows that a table has here and lacks in another dump.
     fn surplus(&self, other: &Dump, table: &Table) -> u64 {
-        let count_in_other = |row| other.0.get(table).and_then(|rows| rows.get(row)).copied().unwrap_or(0);
-        self.0.get(table).into_iter().flatten().map(|(row, count)| count.saturating_sub(count_in_other(row))).sum()
+        let Some(rows) = self.0.get(table) else { return 0 };
+        rows.iter().map(|(row, count)| count.saturating_sub(other.count(table, *row))).sum()
+    }
+
+    /// How often a table has the row with this hash.
+    fn count(&self, table: &Table, row: u64) -> u64 {
+        let Some(rows) = self.0.get(table) else { return 0 };
+        rows.get(&row).copied().unwrap_or(0)
     }
 
     /// What has changed since an earlier dump.
     pub(super) fn since(&self, before: &Dump) -> Effect {
-        let change = |table| Change { gained: self.surplus(before, table), lost: before.surplus(self, table) };
-        let all = self.0.keys().chain(before.0.keys()).map(|table| (table.clone(), change(table)));
-        Effect(all.filter(|(_, change)| *change != Change::default()).collect())
+        let mut changes = BTreeMap::new();
+        for table in self.0.keys().chain(before.0.keys()) {
+            let change = Change { gained: self.surplus(before, table), lost: before.surplus(self, table) };
+            if change != Change::default() {
+                changes.insert(table.clone(), change);
+            }
+        }
+        Effect(changes)
     }
 }
 
@@ -115,14 +138,16 @@ impl Effect {
     }
 
     pub(super) fn differences(&self, usual: &Effect) -> Vec<Difference> {
-        let change = |effect: &Effect, table| effect.0.get(table).copied().unwrap_or_default();
         let tables = BTreeSet::from_iter(self.0.keys().chain(usual.0.keys()));
-        let all = tables.into_iter().map(|table| Difference {
-            table: table.clone(),
-            usual: change(usual, table),
-            found: change(self, table),
-        });
-        all.filter(|it| it.usual != it.found).collect()
+        let mut differences = Vec::new();
+        for table in tables {
+            let found = self.0.get(table).copied().unwrap_or_default();
+            let usual = usual.0.get(table).copied().unwrap_or_default();
+            if found != usual {
+                differences.push(Difference { table: table.clone(), usual, found });
+            }
+        }
+        differences
     }
 
     pub(super) fn compare(&self, usual: &Effect) -> Comparison {
@@ -131,7 +156,7 @@ impl Effect {
             Comparison::Usual
         } else if self.0.is_empty() {
             Comparison::Nothing
-        } else if self.differences(usual).iter().all(|it| is_unchanged(&it.table.server)) {
+        } else if self.differences(usual).iter().all(|difference| is_unchanged(&difference.table.server)) {
             Comparison::OnSomeServers
         } else {
             Comparison::Different
@@ -139,27 +164,39 @@ impl Effect {
     }
 }
 
+/// One of the two numbers of a [`Difference`].
+struct Count {
+    /// "gains" or "loses".
+    verb: &'static str,
+    found: u64,
+    usual: u64,
+}
+
 impl Difference {
-    /// "`orders` gains 2 rows instead of 1"
+    /// Returns a clause such as "`orders` gains 2 rows instead of 1".
     pub(super) fn describe(&self) -> String {
-        let clauses = self.counts().map(|(verb, found, usual)| {
-            format!("{verb} {found} {} instead of {usual}", if found == 1 { "row" } else { "rows" })
-        });
-        format!("`{}` {}", self.table.name, Vec::from_iter(clauses).join(" and "))
+        let mut clauses = Vec::new();
+        for Count { verb, found, usual } in self.unusual_counts() {
+            let noun = if found == 1 { "row" } else { "rows" };
+            clauses.push(format!("{verb} {found} {noun} instead of {usual}"));
+        }
+        format!("`{}` {}", self.table.name, clauses.join(" and "))
     }
 
-    /// What is the same for all differences with one cause: the table and the directions.
+    /// Returns a text such as "orders gains more". It has no numbers, so it is equal for differences with one cause.
     pub(super) fn kind(&self) -> String {
-        let directions = self
-            .counts()
-            .map(|(verb, found, usual)| format!(" {verb} {}", if found > usual { "more" } else { "fewer" }));
-        self.table.name.clone() + &String::from_iter(directions)
+        let mut kind = self.table.name.clone();
+        for Count { verb, found, usual } in self.unusual_counts() {
+            let direction = if found > usual { "more" } else { "fewer" };
+            kind += &format!(" {verb} {direction}");
+        }
+        kind
     }
 
-    /// The numbers that differ, each after its verb and before the usual one.
-    fn counts(&self) -> impl Iterator<Item = (&str, u64, u64)> {
-        let counts = [("gains", self.found.gained, self.usual.gained), ("loses", self.found.lost, self.usual.lost)];
-        counts.into_iter().filter(|(_, found, usual)| found != usual)
+    fn unusual_counts(&self) -> impl Iterator<Item = Count> {
+        let gained = Count { verb: "gains", found: self.found.gained, usual: self.usual.gained };
+        let lost = Count { verb: "loses", found: self.found.lost, usual: self.usual.lost };
+        [gained, lost].into_iter().filter(|count| count.found != count.usual)
     }
 }
 
@@ -167,8 +204,10 @@ impl Difference {
 mod tests {
     use super::*;
 
-    /// The servers, tables and rows of which the states are the subsets. One row can occur twice.
+    /// Rows as `[server, table, contents]`, of which one occurs twice. A *state* is a subset of them, as a bit mask.
     const ROWS: [[&str; 3]; 5] = [["a", "t", "1"], ["a", "t", "1"], ["a", "t", "2"], ["a", "u", "1"], ["b", "t", "1"]];
+
+    const STATES: usize = 1 << ROWS.len();
 
     fn rows(state: usize) -> Vec<[&'static str; 3]> {
         (0..ROWS.len()).filter(|bit| state >> bit & 1 == 1).map(|bit| ROWS[bit]).collect()
@@ -185,30 +224,41 @@ mod tests {
     /// The tables of the rows that one server gains and loses, found by crossing out the others one by one.
     fn crossed_out(before: usize, after: usize, server: &str) -> [Vec<&'static str>; 2] {
         let mut gained = rows(after);
-        let mut lost = rows(before);
-        lost.retain(|row| gained.iter().position(|it| it == row).map(|at| gained.remove(at)).is_none());
+        let mut lost = Vec::new();
+        for row in rows(before) {
+            match gained.iter().position(|other| *other == row) {
+                Some(index) => _ = gained.remove(index),
+                None => lost.push(row),
+            }
+        }
         [gained, lost].map(|rows| rows.iter().filter(|row| row[0] == server).map(|row| row[1]).collect())
+    }
+
+    /// Compares the effects that lead from the state `before` to the states `usual` and `found`, server by server.
+    fn reference(before: usize, usual: usize, found: usize) -> Comparison {
+        let servers = ["a", "b"];
+        let is_like =
+            |other: usize, server: &str| crossed_out(before, found, server) == crossed_out(before, other, server);
+        if servers.iter().all(|server| is_like(usual, server)) {
+            Comparison::Usual
+        } else if servers.iter().all(|server| is_like(before, server)) {
+            Comparison::Nothing
+        } else if servers.iter().all(|server| is_like(usual, server) || is_like(before, server)) {
+            Comparison::OnSomeServers
+        } else {
+            Comparison::Different
+        }
     }
 
     #[test]
     fn the_comparison_agrees_with_a_reference_for_all_small_states() {
-        let dumps = Vec::from_iter((0..32).map(dump_of));
-        for states in 0..32 * 32 * 32 {
-            let [before, usual, found] = [states % 32, states / 32 % 32, states / 1024];
-            let is_like = |other, server| crossed_out(before, found, server) == crossed_out(before, other, server);
-            let each_server_is_like = |others: &[usize]| {
-                ["a", "b"].into_iter().all(|server| others.iter().any(|other| is_like(*other, server)))
-            };
-            let expected = if each_server_is_like(&[usual]) {
-                Comparison::Usual
-            } else if each_server_is_like(&[before]) {
-                Comparison::Nothing
-            } else if each_server_is_like(&[usual, before]) {
-                Comparison::OnSomeServers
-            } else {
-                Comparison::Different
-            };
-            assert_eq!(dumps[found].since(&dumps[before]).compare(&dumps[usual].since(&dumps[before])), expected);
+        for before in 0..STATES {
+            let effects = Vec::from_iter((0..STATES).map(|after| dump_of(after).since(&dump_of(before))));
+            for (usual, usual_effect) in effects.iter().enumerate() {
+                for (found, found_effect) in effects.iter().enumerate() {
+                    assert_eq!(found_effect.compare(usual_effect), reference(before, usual, found));
+                }
+            }
         }
     }
 }

@@ -1,7 +1,5 @@
 //! One execution of the suite, from its command to the tests in its report.
 
-use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -20,6 +18,7 @@ use crate::programs::base::template::CLIENT;
 use crate::programs::clients::read_all::within_quiet;
 use crate::programs::config::params::Params;
 use crate::programs::setup;
+use crate::programs::wire::LastLines;
 
 /// How many lines of output explain a suite that has no proper result.
 const LAST_LINES: usize = 8;
@@ -33,9 +32,9 @@ impl Op for Tests {
     const KINDS: &'static [&'static str] = &["tests"];
 }
 
-/// Why an execution is no pass, although no test is known to have failed.
+/// Why an execution has not passed, although no test is known to have failed.
 pub(super) struct Incomplete {
-    /// The end of the signature.
+    /// The last part of the failure's signature, such as `timeout`.
     pub kind: &'static str,
     pub why: String,
 }
@@ -61,27 +60,24 @@ pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<
 
     // The runner reports the panics and crashes of its tests itself.
     let mut child = marks.install_plugin(params.program()).args(args).allow_crashes().spawn();
-    let last_lines = Rc::new(RefCell::new(VecDeque::new()));
-    let lines = last_lines.clone();
+    let last_lines = LastLines::new(LAST_LINES);
+    let watched_lines = last_lines.clone();
     let shared = params.clone();
     child.close_stdin();
     child.watch(move |line, _| {
         shared.observe(line);
-        let mut lines = lines.borrow_mut();
-        lines.push_back(format!("\n    {line}"));
-        if lines.len() > LAST_LINES {
-            lines.pop_front();
-        }
+        watched_lines.push(line);
     });
 
     let exit = select! {
         exit = await_exit(child, limit) => exit,
         () = marks.serve() => unreachable!("the listener stays open"),
     };
-    let result = match exit {
+    let mut result = match exit {
         Ok(code) => read_report(path, code).await,
         Err(limit) => Err(Incomplete { kind: "timeout", why: format!("the command did not end within {limit}") }),
     };
+
     let tests = result.as_deref().unwrap_or_default();
     match tests.iter().filter(|test| test.failure.is_none()).count() {
         0 => call.unknown(),
@@ -90,7 +86,12 @@ pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<
             call.ok(format!("{passed} of {} passed", tests.len()));
         }
     }
-    result.map_err(|it| Incomplete { why: it.why + &String::from_iter(last_lines.take()), ..it })
+    if let Err(incomplete) = &mut result {
+        for line in last_lines.take() {
+            incomplete.why += &format!("\n    {line}");
+        }
+    }
+    result
 }
 
 /// Returns the exit code of the suite, or else kills it and describes the limit that it has exceeded.
@@ -101,6 +102,7 @@ async fn await_exit(mut child: Child, limit: Option<Duration>) -> Result<i32, &'
     if setup_time_left().is_some() {
         return time::timeout_at(setup::deadline(), child.wait()).await.map_err(|_| "`setup_timeout` of [run]");
     }
+    // During the faults there is no limit. It begins with the heal.
     while quiet_time_left().is_none() {
         if let Ok(code) = time::timeout(PAUSE, child.wait()).await {
             return Ok(code);

@@ -1,7 +1,7 @@
 //! The ways in which a run can go on from the beginning of a request: without that request, with it, or with it and a
 //! fault. In each, the suite is then held until background work has settled, and the servers are dumped.
 //!
-//! All functions return `None` if the run has failed.
+//! A function that returns an `Option` returns `None` if the run has failed.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 use super::effects::{self, Dump, DumpError};
 use super::execution::Executed;
 use super::points::Point;
-use super::protocols::Status;
+use super::status::Status;
 use super::suite;
 use super::traffic::{self, Traffic, Trigger};
 use crate::programs::base::template::CLIENT;
 use crate::programs::config::params::Params;
 
-/// The numbers of the draws after the fault, and of those in the second baseline.
+/// The arguments of [`Attempt::reseed`], which give the run after its fault and the second baseline different draws.
 const AFTER_FAULT: u64 = 0;
 const SECOND_BASELINE: u64 = 1;
 
@@ -29,12 +29,13 @@ pub(super) type Dumped = Result<Dump, DumpError>;
 /// A suite that has just begun a request.
 pub(super) struct Experiment<'a> {
     pub params: &'a Rc<Params>,
+    /// The index of that request in the traffic.
     pub request: usize,
-    /// It gets the result of the execution.
+    /// Receives the result of the suite when that ends.
     pub executed: &'a RefCell<Option<Executed>>,
 }
 
-/// What has become of a request.
+/// The status of a disturbed request, and the data afterwards.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Observation {
     pub status: Status,
@@ -56,13 +57,14 @@ pub(super) fn on_client<T: 'static>(
     result.take()
 }
 
-/// As [`Attempt::run_until`]. From its fault on, the run has the draws of its own seed.
+/// As [`Attempt::run_until`]. Attempts share their random draws up to the fault, so this also switches to the draws of
+/// the run's own seed when the fault fires.
 pub(super) fn run_until(run: &Attempt<'_, '_>, limit: Duration, done: &dyn Fn() -> bool) -> Option<()> {
     let has_fired = || traffic::with(|traffic| traffic.firing().is_some());
-
     let is_reseeded = Cell::new(has_fired());
     run.run_until(limit, &|| {
-        if has_fired() && !is_reseeded.replace(true) {
+        if has_fired() && !is_reseeded.get() {
+            is_reseeded.set(true);
             run.reseed(AFTER_FAULT);
         }
         done()
@@ -79,6 +81,7 @@ impl Experiment<'_> {
         run_until(run, Duration::MAX, &|| self.executed.borrow().is_some() || traffic::with(|traffic| done(traffic)))
     }
 
+    /// Prepares the fault of a point, which then fires at its message.
     pub(super) fn arm(&self, run: &Attempt<'_, '_>, point: &Point) {
         let inject = run.prepare_fault(&point.injected(), point.lasts(self.recovery()));
         traffic::with(|traffic| {
@@ -86,7 +89,7 @@ impl Experiment<'_> {
         });
     }
 
-    /// Waits for `recovery`, and until the fault has been over for as long.
+    /// Waits for the scenario's `recovery` time, and then until the fault has been over for that long.
     pub(super) fn recover(&self, run: &Attempt<'_, '_>, point: &Point) -> Option<()> {
         run_until(run, self.recovery(), &|| false)?;
         let Some(firing) = traffic::with(|traffic| traffic.firing()) else { return Some(()) };
@@ -100,15 +103,19 @@ impl Experiment<'_> {
         self.dump_after(run, self.recovery())
     }
 
+    /// The data after the undisturbed request.
     pub(super) fn without_fault(&self, run: &Attempt<'_, '_>) -> Option<Dumped> {
         self.complete_request(run)?;
         self.dump_after(run, self.recovery())
     }
 
-    /// The same with other draws, and once more after as long again.
+    /// As [`Experiment::without_fault`] with other draws, followed by a later dump. Together they show which tables
+    /// depend on chance or on time.
     pub(super) fn second_baseline(&self, run: &Attempt<'_, '_>) -> Option<[Dumped; 2]> {
         run.reseed(SECOND_BASELINE);
-        Some([self.without_fault(run)?, self.dump_after(run, self.recovery())?])
+        let settled = self.without_fault(run)?;
+        let later = self.dump_after(run, self.recovery())?;
+        Some([settled, later])
     }
 
     /// Lets the request meet the fault, and its consequences settle.
@@ -124,6 +131,7 @@ impl Experiment<'_> {
         Some(Observation { status: traffic::with(|traffic| traffic.status(self.request)), dump })
     }
 
+    /// Runs the suite until it no longer waits for the request, and then stops it.
     fn complete_request(&self, run: &Attempt<'_, '_>) -> Option<()> {
         self.run_suite_until(run, &|traffic| {
             !traffic.is_open(self.request) || traffic.requests.len() > self.request + 1
@@ -135,6 +143,8 @@ impl Experiment<'_> {
     /// Stops the suite forever, and takes back its requests from an index on, which are still on their way.
     fn hold_suite(&self, run: &Attempt<'_, '_>, from: usize) {
         traffic::with(|traffic| {
+            // The plugin stops the suite at its next mark. Unless the application shares its process, the whole node is
+            // stopped too.
             traffic.is_held = true;
             if traffic.call_of(self.request).is_some() {
                 run.hold(client(self.params));

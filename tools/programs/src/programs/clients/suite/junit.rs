@@ -31,13 +31,11 @@ pub(super) fn parse(report: &str) -> Result<Vec<Test>, Box<dyn Error>> {
         match reader.read_event()? {
             Event::Start(element) if element.name().as_ref() == b"testcase" => {
                 let Some(test) = read_test(&mut reader, &element)? else { continue };
-                match tests.iter_mut().find(|earlier| earlier.name == test.name) {
-                    Some(earlier) => earlier.failure = earlier.failure.take().or(test.failure),
-                    None => tests.push(test),
-                }
+                add_or_merge(&mut tests, test);
             }
             Event::Start(element) if is_failure(&element) => {
-                return Err(format!("it has a failure outside any test: {}", message(&mut reader, &element)?).into());
+                let message = read_message(&mut reader, &element)?;
+                return Err(format!("it has a failure outside any test: {message}").into());
             }
             Event::Start(_) => depth += 1,
             Event::End(_) => depth -= 1,
@@ -47,11 +45,24 @@ pub(super) fn parse(report: &str) -> Result<Vec<Test>, Box<dyn Error>> {
         }
     }
 
-    // In Go, the failure of `TestA/x` also fails `TestA`, without a message. That is not another bug.
-    let failed: Vec<String> = tests.iter().filter(|it| it.failure.is_some()).map(|it| it.name.clone()).collect();
+    remove_failed_parents(&mut tests);
+    Ok(tests)
+}
+
+/// Adds a test. If its name has occurred before, the two count as one test, which keeps its first failure.
+fn add_or_merge(tests: &mut Vec<Test>, test: Test) {
+    match tests.iter_mut().find(|earlier| earlier.name == test.name) {
+        Some(earlier) if earlier.failure.is_none() => earlier.failure = test.failure,
+        Some(_) => {}
+        None => tests.push(test),
+    }
+}
+
+/// In Go, the failure of `TestA/x` also fails `TestA`, without a message. That is not another bug.
+fn remove_failed_parents(tests: &mut Vec<Test>) {
+    let failed = Vec::from_iter(tests.iter().filter(|test| test.failure.is_some()).map(|test| test.name.clone()));
     let has_failed_subtest = |test: &Test| failed.iter().any(|name| name.starts_with(&format!("{}/", test.name)));
     tests.retain(|test| test.failure.as_deref() != Some("") || !has_failed_subtest(test));
-    Ok(tests)
 }
 
 /// Reads the rest of a `testcase`. Returns `None` if the test was skipped.
@@ -68,7 +79,10 @@ fn read_test(reader: &mut Reader<&[u8]>, testcase: &BytesStart<'_>) -> Result<Op
     let mut may_fail = false;
     loop {
         match reader.read_event()? {
-            Event::Start(result) if is_failure(&result) => failure = failure.or(Some(message(reader, &result)?)),
+            Event::Start(result) if is_failure(&result) => {
+                let message = read_message(reader, &result)?;
+                failure = failure.or(Some(message));
+            }
             Event::Start(result) if result.name().as_ref() == b"skipped" => {
                 is_skipped = true;
                 // Node.js runs such a test, and expects it to fail.
@@ -79,8 +93,9 @@ fn read_test(reader: &mut Reader<&[u8]>, testcase: &BytesStart<'_>) -> Result<Op
             _ => {}
         }
     }
-    let counts = if failure.is_some() { !may_fail } else { !is_skipped };
-    Ok(counts.then_some(Test { name, failure }))
+
+    let is_ignored = if failure.is_some() { may_fail } else { is_skipped };
+    if is_ignored { Ok(None) } else { Ok(Some(Test { name, failure })) }
 }
 
 fn is_failure(element: &BytesStart<'_>) -> bool {
@@ -88,19 +103,29 @@ fn is_failure(element: &BytesStart<'_>) -> bool {
 }
 
 /// Reads the rest of a `failure` or an `error`, and returns the assertion that it reports.
-fn message(reader: &mut Reader<&[u8]>, failure: &BytesStart<'_>) -> Result<String, Box<dyn Error>> {
+fn read_message(reader: &mut Reader<&[u8]>, failure: &BytesStart<'_>) -> Result<String, Box<dyn Error>> {
     let summary = attribute(failure, "message")?;
     let body = reader.read_text(failure.name())?.decode()?;
     // Jest has no summary, and that of gotestsum is always the same.
-    let text = if summary.is_empty() || summary == "Failed" {
-        let cdata = body.trim().strip_prefix("<![CDATA[").and_then(|rest| rest.strip_suffix("]]>"));
-        cdata.map_or_else(|| unescape(&body).unwrap_or(body.clone()), Into::into)
-    } else {
-        summary.into()
-    };
+    let text = if summary.is_empty() || summary == "Failed" { plain_text(&body) } else { summary };
+
+    // Go surrounds the assertion with lines such as `=== RUN TestA`.
     let is_noise = |line: &str| line.is_empty() || line.starts_with("=== ") || line.starts_with("--- FAIL");
     let lines = text.lines().map(str::trim).filter(|line| !is_noise(line));
     Ok(lines.take(MESSAGE_LINES).collect::<Vec<_>>().join("\n  "))
+}
+
+/// Decodes the body of an element, which is either a CDATA section or text with escapes.
+fn plain_text(body: &str) -> String {
+    if let Some(rest) = body.trim().strip_prefix("<![CDATA[")
+        && let Some(text) = rest.strip_suffix("]]>")
+    {
+        return text.to_owned();
+    }
+    match unescape(body) {
+        Ok(text) => text.into_owned(),
+        Err(_) => body.to_owned(),
+    }
 }
 
 /// The value of an attribute, which is empty if the element lacks it.

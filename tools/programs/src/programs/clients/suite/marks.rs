@@ -14,7 +14,8 @@ use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 use super::junit::Test;
-use super::protocols::{self, Status};
+use super::protocols;
+use super::status::Status;
 use super::traffic::{self, Kind, Traffic};
 
 const DIRECTORY: &str = "/seedbed/pytest";
@@ -26,6 +27,8 @@ const FILES: [(&str, &str); 3] = [
     ("seedbed_pytest-1.dist-info/entry_points.txt", "[pytest11]\nseedbed = seedbed_pytest\n"),
 ];
 
+/// A line from the plugin, such as `{"mark": "test", "name": "test_order"}`. A `Request` ends with a `Response`, a
+/// `Return` or an `Exception`.
 #[derive(Deserialize)]
 #[serde(tag = "mark", rename_all = "snake_case")]
 enum Mark {
@@ -37,6 +40,7 @@ enum Mark {
     Exception { name: String },
 }
 
+/// The listener to which the plugin connects.
 pub(super) struct Marks(TcpListener);
 
 impl Marks {
@@ -65,7 +69,8 @@ async fn read_marks(stream: TcpStream) -> io::Result<()> {
     while let Some(line) = lines.next_line().await? {
         let mark: Mark = serde_json::from_str(&line)?;
         traffic::with(|traffic| mark.add_to(traffic));
-        // The director decides after this poll whether the suite goes on.
+
+        // The sleep ends this poll, so that the attempt can look at the mark and decide whether the suite goes on.
         attempt::halt();
         time::sleep(Duration::from_micros(1)).await;
         if traffic::with(|traffic| traffic.is_held) {
@@ -89,7 +94,7 @@ impl Mark {
                 traffic.begin_request(Kind::Marked { name: protocols::route(&method, &path), status: None })
             }
             Mark::Response { status, body } => {
-                end_request(traffic, |name| Status::of_http(name, status, body.as_bytes()))
+                end_request(traffic, |name| Status::from_http(name, status, body.as_bytes()))
             }
             Mark::Return => end_request(traffic, |_| Status::Answer("a result".to_owned())),
             Mark::Exception { name } => end_request(traffic, |_| Status::Error(name)),
@@ -97,6 +102,7 @@ impl Mark {
     }
 }
 
+/// Ends the latest marked request that is in progress. `end` computes its status from its name.
 fn end_request(traffic: &mut Traffic, end: impl FnOnce(&str) -> Status) {
     for request in traffic.requests.iter_mut().rev() {
         if let Kind::Marked { status: status @ None, name } = &mut request.kind {

@@ -1,28 +1,33 @@
 //! A client whose command is a test suite.
 //!
 //! A run uses it in one of two ways. With ordinary faults, the suite must pass in the setup, provides the load during
-//! the faults, and must pass again after the heal. An attempt executes it with one fault, and compares the result with
-//! that of an execution without.
+//! the faults, and must pass again after the heal. An *attempt* executes it with one fault, and compares the result
+//! with that of the *baseline*, which is an execution without faults. Whatever happens in the baseline is *usual*.
 //!
 //! | file | contents |
 //! |---|---|
-//! | `execution`, `junit` | one execution; its report |
-//! | `traffic`, `protocols`, `marks` | its requests and their calls; what their bytes mean; what the plugin for pytest adds |
+//! | `execution`, `junit` | one execution of the suite, and the parser of its report |
+//! | `traffic` | the requests of the suite, and the calls between services that they cause |
+//! | `protocols`, `status` | the names, classes and statuses of calls, as guessed from their bytes |
+//! | `marks` | the plugin for pytest, which reports tests and requests within the suite's process |
 //! | `verdict` | the failures of tests and of the application |
 //! | `workloads` | the runs with ordinary faults |
-//! | `baseline`, `points` | the execution without faults; the faults that are tried at its calls, and their order |
-//! | `effects` | what a request has changed in the dumps, and which changes are allowed |
-//! | `experiment`, `attempt` | one way in which a request can go on; the run that compares several |
+//! | `baseline`, `points` | the execution without faults, and the faults to try at its calls |
+//! | `effects` | the changes that a request makes to the dumps |
+//! | `experiment` | the continuations of a run from the beginning of a request |
+//! | `attempt`, `judge` | the course of an attempt, and the rules that it checks |
 
 mod attempt;
 mod baseline;
 mod effects;
 mod execution;
 mod experiment;
+mod judge;
 mod junit;
 mod marks;
 mod points;
 mod protocols;
+mod status;
 mod traffic;
 mod verdict;
 mod workloads;
@@ -34,14 +39,15 @@ use crate::programs::base::template::CLIENT;
 use crate::programs::config::params::Params;
 use crate::programs::config::suite::Suite;
 pub(crate) use execution::Tests;
+pub(super) use workloads::Progress;
 pub(crate) use workloads::{after_heal, during_faults};
 
-/// The default of `points` in `[swarm]`.  A mix of faults that costs as much as five attempts then gets a quarter of
+/// The default of `points` in `[swarm]`. A mix of faults that costs as much as five attempts then gets a quarter of
 /// the time.
 pub(crate) const POINTS_PER_SWARM: u8 = 15;
 
-/// A service without a health check counts as ready at once. The tests must not meet it while it starts, and the calls
-/// of its start must not be taken for points.
+/// The time that services get to start, since one without a health check counts as ready at once. The tests must not
+/// reach it while it starts, and the calls of its start must not be taken for points.
 const START_UP: Duration = Duration::from_secs(5);
 
 fn suite(params: &Params) -> &Suite {
@@ -52,8 +58,10 @@ fn suite(params: &Params) -> &Suite {
 pub(crate) async fn end_setup(params: &Rc<Params>) {
     if seedbed::attempt::is_wanted() {
         let params = params.clone();
-        return seedbed::attempt::direct(move |run| _ = attempt::direct(run, &params));
+        seedbed::attempt::direct(move |run| _ = attempt::direct(run, &params));
+        return;
     }
+
     if params.roles.iter().any(|(name, role)| name != CLIENT && role.image.is_some() && role.ready.is_none()) {
         seedbed::time::sleep(START_UP).await;
     }

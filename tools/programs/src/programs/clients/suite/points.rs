@@ -1,10 +1,13 @@
-//! The points of a suite: each is one fault at one message between services. Those that most often do damage come
-//! first.
+//! The points of a suite. A *point* is one fault at one [message](super::traffic) of the baseline, such as "the reply
+//! to the `COMMIT` in the third request is lost".
+//!
+//! The seeds of a sweep go through the points in order, so the points that are likeliest to expose a bug come first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use check::sort;
+use seedbed::NodeId;
 use seedbed::attempt::Nodes;
 use seedbed::fault::{self, MessageFault};
 use serde::{Deserialize, Serialize};
@@ -18,9 +21,11 @@ const STATUS: u16 = 503;
 /// How long a killed caller stays down.
 const RESTART: Duration = Duration::from_millis(100);
 
-/// A call counts as distinct in so many requests with one name. The second often meets the data of the first.
+/// Requests with one name tend to make the same calls. Such a call is *distinct* in this many of them, and *repeated*
+/// in the rest. The second request counts because it often meets the data of the first.
 const DISTINCT: usize = 2;
 
+/// The faults at a message. [`Point::describe`] has a sentence for each.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Fault {
     LostRequest,
@@ -57,42 +62,60 @@ enum Rank {
     Routine,
 }
 
-/// The messages that still occur when the suite has long ended.
+/// Identifies the calls that count as occurrences of the same call.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct CallKind {
+    caller: NodeId,
+    callee: NodeId,
+    name: String,
+}
+
+/// Returns the keys of periodic polls, which are the messages that still occur long after the suite has ended.
 pub(super) fn polls(traffic: &Traffic, idle_from: Duration) -> BTreeSet<&Key> {
-    traffic.messages.iter().filter(|it| it.at >= idle_from).map(|it| &it.key).collect()
+    traffic.messages.iter().filter(|message| message.at >= idle_from).map(|message| &message.key).collect()
 }
 
 /// Lists the points of a baseline. A handshake or a poll has them only at its first occurrence.
 pub(super) fn list(traffic: &Traffic, nodes: &Nodes, polls: &BTreeSet<&Key>) -> Vec<Point> {
-    let mut routine = BTreeSet::new();
-    let mut requests_with = BTreeMap::<_, BTreeSet<usize>>::new();
+    let mut seen_routine = BTreeSet::new();
+    // The requests in which each kind of call has occurred, by the name of these requests.
+    let mut occurrences = BTreeMap::<(String, CallKind), BTreeSet<usize>>::new();
     let mut ranked = Vec::new();
     for (index, message) in traffic.messages.iter().enumerate() {
         let Message { key, is_background, .. } = message;
         let call = &traffic.calls[message.call];
         let class = if *is_background && polls.contains(key) { Class::Routine } else { call.class() };
-        if class == Class::Routine && !routine.insert((key.caller, key.callee, key.reply.is_some(), call.name())) {
-            continue;
+        let kind = CallKind { caller: key.caller, callee: key.callee, name: call.name() };
+        if class == Class::Routine {
+            let is_reply = key.reply.is_some();
+            let is_first = seen_routine.insert((kind.clone(), is_reply));
+            if !is_first {
+                continue;
+            }
         }
 
         let request = cause(traffic, message);
-        let alike = requests_with.entry((traffic.name(request), key.caller, key.callee, call.name())).or_default();
-        alike.insert(request);
+        let similar_requests = occurrences.entry((traffic.name(request), kind)).or_default();
+        similar_requests.insert(request);
+        let is_distinct = similar_requests.len() <= DISTINCT;
+
         let earlier = &traffic.messages[traffic.requests[request].first_message..index];
-        let skipped = earlier.iter().filter(|it| it.key == *key).count();
+        let skipped = earlier.iter().filter(|other| other.key == *key).count();
         let is_http = protocols::http_name(&call.request).is_some();
         for fault in faults(key, is_http, nodes) {
             let point =
                 Point { request, key: key.clone(), skipped, is_background: *is_background, fault, call: call.name() };
-            ranked.push((rank(class, alike.len() <= DISTINCT, fault, is_http), point));
+            ranked.push((rank(class, is_distinct, fault, is_http), point));
         }
     }
-    // Within a rank, a snapshot only has to move forwards.
+
+    // Attempts share a snapshot of the suite. In this order, it only has to move forwards within a rank.
     sort::by_key(&mut ranked, |(rank, point)| (*rank, point.request));
     ranked.into_iter().map(|(_, point)| point).collect()
 }
 
-/// The request that has caused a message. A test often polls for the result of a job, and a poll queues none.
+/// The request that has caused a message. A background job is attributed to the latest write, since the reads after
+/// that write often only poll for the job's result.
 fn cause(traffic: &Traffic, message: &Message) -> usize {
     if !message.is_background || message.key.caller == traffic.server(message.request) {
         return message.request;
@@ -101,6 +124,7 @@ fn cause(traffic: &Traffic, message: &Message) -> usize {
     (0..=message.request).rev().find(|request| traffic.is_write(*request)).unwrap_or(message.request)
 }
 
+/// The faults that suit a message, and that the scenario allows on its nodes.
 fn faults(key: &Key, is_http: bool, nodes: &Nodes) -> impl Iterator<Item = Fault> {
     use Fault::*;
     let all: &[Fault] = match key.reply {

@@ -1,17 +1,23 @@
-//! What the bytes of a call mean, as far as their first words tell.
+//! Guesses the name and the class of a call between services from its first bytes.
 //!
-//! The status of HTTP/1 decides a verdict. All else only names calls and puts them in order, so a protocol that is
-//! unknown or encrypted still has its points.
-
-use std::fmt;
-
-use serde::{Deserialize, Serialize};
+//! HTTP/1, PostgreSQL, MySQL and Redis are recognized. A name, such as `INSERT INTO orders`, appears in reports, and a
+//! [`Class`] decides how early faults are tried at the call. Faults are also tried in a protocol that is unknown or
+//! encrypted.
+//!
+//! A message is split into *tokens* at punctuation. A token that may differ between executions, such as a number or a
+//! random name, is a *value*. The other tokens are *words*.
 
 /// The most bytes of a request or a reply that are looked at.
 pub(super) const KEPT_BYTES: usize = 4096;
 
 /// A longer word is taken for a random name.
 const MAX_WORD: usize = 24;
+
+/// The most tokens in a [`shape`].
+const SHAPE_TOKENS: usize = 24;
+
+/// The length of the header of a message of PostgreSQL or MySQL, including the byte for its type.
+const HEADER_BYTES: usize = 5;
 
 /// The commands of HTTP, SQL and Redis that change nothing.
 const READS: [&str; 27] = [
@@ -64,71 +70,16 @@ pub(super) enum Class {
     Routine,
 }
 
-/// What a request of the suite has been told.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Status {
-    /// A status of HTTP below 500, or the first word of another reply in text.
-    Answer(String),
-    /// The service has failed to serve.
-    Error(String),
-    /// A reply that is not understood, or none where the protocol may need none.
-    Unknown,
-}
-
-impl Status {
-    /// The status of the request with a name. `body` may begin with the headers.
-    pub(super) fn of_http(name: &str, code: u16, body: &[u8]) -> Status {
-        match code {
-            500.. => Status::Error(code.to_string()),
-            200 if name.contains("graphql") => Status::of_graphql(body),
-            _ => Status::Answer(code.to_string()),
-        }
-    }
-
-    /// GraphQL reports its errors in the body, which may be compressed or too long.
-    fn of_graphql(body: &[u8]) -> Status {
-        let compact = Vec::from_iter(body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()));
-        if contains(&compact, br#""errors":[{"#) {
-            Status::Error("200 with errors".to_owned())
-        } else if contains(&compact, br#""data":"#) && body.len() < KEPT_BYTES {
-            Status::Answer("200".to_owned())
-        } else {
-            Status::Unknown
-        }
-    }
-
-    pub(super) fn none() -> Status {
-        Status::Error("no reply".to_owned())
-    }
-
-    pub(super) fn of(request: &[u8], reply: &[u8]) -> Status {
-        if let Some(name) = http_name(request) {
-            return http_status(reply).map_or_else(Status::none, |code| Status::of_http(&name, code, reply));
-        }
-        match str::from_utf8(reply) {
-            Ok(text) if !text.is_empty() && !text.contains('\0') => {
-                Status::Answer(words(reply).next().map_or("a reply".to_owned(), |word| format!("`{word}`")))
-            }
-            _ => Status::Unknown,
-        }
-    }
-}
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Status::Answer(text) | Status::Error(text) => f.write_str(text),
-            Status::Unknown => f.write_str("an unknown status"),
-        }
-    }
-}
-
-fn contains(bytes: &[u8], part: &[u8]) -> bool {
+pub(super) fn contains(bytes: &[u8], part: &[u8]) -> bool {
     bytes.windows(part.len()).any(|window| window == part)
 }
 
+/// The code of a reply that begins like `HTTP/1.1 200`.
 pub(super) fn http_status(reply: &[u8]) -> Option<u16> {
-    str::from_utf8(reply.strip_prefix(b"HTTP/1.")?.get(2..5)?).ok()?.parse().ok()
+    let rest = reply.strip_prefix(b"HTTP/1.")?;
+    // The minor version and a space precede the three digits.
+    let code = str::from_utf8(rest.get(2..5)?).ok()?;
+    code.parse().ok()
 }
 
 /// The [`route`] of a request of HTTP/1.
@@ -136,16 +87,28 @@ pub(super) fn http_name(request: &[u8]) -> Option<String> {
     let mut parsed = httparse::Request::new(&mut []);
     // The first line is parsed before the lack of room for headers is noticed.
     _ = parsed.parse(request);
-    parsed.version?;
-    Some(route(parsed.method?, parsed.path?))
+    let httparse::Request { method: Some(method), path: Some(path), version: Some(_), .. } = parsed else {
+        return None;
+    };
+    Some(route(method, path))
 }
 
 /// A method and a path, without the query, and with `*` for each segment that looks like an identifier.
 pub(super) fn route(method: &str, target: &str) -> String {
-    let is_version = |segment: &str| segment.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
-    let segments = target.split('?').next().unwrap_or_default().split('/');
-    let segments = segments.map(|it| if is_version(it) || !(is_value(it) || it.contains('@')) { it } else { "*" });
-    format!("{method} {}", Vec::from_iter(segments).join("/"))
+    let path = target.split('?').next().unwrap_or_default();
+    let segments: Vec<&str> =
+        path.split('/').map(|segment| if is_identifier(segment) { "*" } else { segment }).collect();
+    format!("{method} {}", segments.join("/"))
+}
+
+/// Whether a segment of a path is a value or an email address. The version of an API, such as `v1`, is neither.
+fn is_identifier(segment: &str) -> bool {
+    let is_version = segment.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
+    !is_version && (is_value(segment) || segment.contains('@'))
+}
+
+fn is_word(token: &str) -> bool {
+    token.len() > 1 && !is_value(token)
 }
 
 fn is_value(word: &str) -> bool {
@@ -154,23 +117,28 @@ fn is_value(word: &str) -> bool {
 
 fn tokens(bytes: &[u8]) -> impl Iterator<Item = &str> {
     // The header of PostgreSQL or MySQL may end in a byte that is a letter.
-    let has_header = bytes.get(..5).is_some_and(|header| header.contains(&0));
-    let body = if has_header { &bytes[5..] } else { bytes };
+    let has_header = bytes.get(..HEADER_BYTES).is_some_and(|header| header.contains(&0));
+    let body = if has_header { &bytes[HEADER_BYTES..] } else { bytes };
     body.split(|byte| !byte.is_ascii_alphanumeric() && !b"_-".contains(byte))
         .filter_map(|word| str::from_utf8(word).ok())
 }
 
 /// The words of a message, without its values.
-fn words(bytes: &[u8]) -> impl Iterator<Item = &str> {
-    tokens(bytes).filter(|word| word.len() > 1 && !is_value(word))
+pub(super) fn words(bytes: &[u8]) -> impl Iterator<Item = &str> {
+    tokens(bytes).filter(|token| is_word(token))
 }
 
-/// What is the same for messages that differ only in their values. A zero stays, since it tells an idle poll from one
-/// that has found work.
+/// Returns a text that is equal for messages which differ only in their values. A zero is kept, since it distinguishes
+/// an idle poll from one that has found work.
 pub(super) fn shape(bytes: &[u8]) -> String {
-    let of_http = http_name(bytes).or_else(|| Some(http_status(bytes)?.to_string()));
-    let kept = tokens(bytes).filter(|word| *word == "0" || (word.len() > 1 && !is_value(word)));
-    of_http.unwrap_or_else(|| Vec::from_iter(kept.take(24)).join(" "))
+    if let Some(name) = http_name(bytes) {
+        return name;
+    }
+    if let Some(code) = http_status(bytes) {
+        return code.to_string();
+    }
+    let kept = tokens(bytes).filter(|token| *token == "0" || is_word(token));
+    Vec::from_iter(kept.take(SHAPE_TOKENS)).join(" ")
 }
 
 /// A short name for a request.
@@ -182,7 +150,11 @@ pub(super) fn name(request: &[u8]) -> String {
 
 /// The beginning of a statement that changes rows, such as `INSERT INTO orders`.
 pub(super) fn sql_write(request: &[u8]) -> Option<String> {
-    let (_, length) = SQL_WRITES.iter().find(|(verb, _)| begins_with(request, &[verb]) && request.contains(&0))?;
+    // The protocols of SQL servers are binary, unlike a `DELETE` of HTTP.
+    if !request.contains(&0) {
+        return None;
+    }
+    let (_, length) = SQL_WRITES.iter().find(|(verb, _)| begins_with(request, &[verb]))?;
     Some(Vec::from_iter(words(request).take(*length)).join(" "))
 }
 
@@ -191,27 +163,39 @@ pub(super) fn begins_with(request: &[u8], commands: &[&str]) -> bool {
 }
 
 pub(super) fn classify(request: &[u8], reply: &[u8]) -> Class {
+    // PostgreSQL answers the request for TLS with one byte, and a login with a message of type `R`.
     let is_postgres_login = reply.len() == 1 || reply.starts_with(b"R\0\0");
     // A reply to a command of MySQL has the sequence number 1, and those in the handshake have others.
     let is_mysql_login = matches!(reply, [1..=255, 0, 0, 2..=6, ..]);
     // The first word of a binary message may be any value.
     let is_greeting = !request.contains(&0) && begins_with(request, &HANDSHAKES);
-    if request.is_empty() || is_postgres_login || is_mysql_login || is_greeting {
-        return Class::Routine;
+    // A binary protocol ends a connection with a message that has no words, and gets no reply.
+    let is_farewell = reply.is_empty() && words(request).next().is_none();
+
+    if request.is_empty() || is_postgres_login || is_mysql_login || is_greeting || is_farewell {
+        Class::Routine
+    } else if is_write(request, reply) {
+        Class::Write
+    } else {
+        Class::Other
     }
-    let is_write = match reply {
+}
+
+/// Whether a call makes a change durable. In an unknown protocol, any call may do so.
+fn is_write(request: &[u8], reply: &[u8]) -> bool {
+    match reply {
+        // PostgreSQL names the command that it has completed, and then the state of the transaction.
         [message @ .., state] if message.ends_with(READY_FOR_QUERY) => {
             let mut tags = SQL_WRITES.iter().map(|(verb, _)| *verb).chain(["COMMIT"]);
             *state == b'I' && tags.any(|tag| contains(message, tag.as_bytes()))
         }
-        // An OK packet of MySQL has the number of rows. The lowest bit of its status is set within a transaction.
-        [_, 0, 0, 1, 0, 1..=250, 0..=250, status, ..] => status & 1 == 0,
-        [_, 0, 0, 1, kind, rows, ..] => begins_with(request, &["COMMIT"]) || (*kind == 0 && *rows > 0),
-        // This is the farewell of a binary protocol.
-        [] if words(request).next().is_none() => return Class::Routine,
+        // A packet of MySQL has three bytes of length, a sequence number and a kind. In an OK packet (kind 0), the
+        // number of changed rows and the last id follow, in one byte each if they are at most 250. The lowest bit of
+        // the status is set within a transaction.
+        [_length, 0, 0, 1, 0, 1..=250, 0..=250, status, ..] => status & 1 == 0,
+        [_length, 0, 0, 1, kind, rows, ..] => begins_with(request, &["COMMIT"]) || (*kind == 0 && *rows > 0),
         _ => !begins_with(request, &READS),
-    };
-    if is_write { Class::Write } else { Class::Other }
+    }
 }
 
 #[cfg(test)]
@@ -233,12 +217,5 @@ mod tests {
     fn a_request_of_http_is_named_without_its_values() {
         let request = b"PUT /api/v1/carts/cart-7f?x=1 HTTP/1.1\r\nHost: a\r\n\r\n";
         assert_eq!(name(request), "PUT /api/v1/carts/*");
-        assert_eq!(Status::of(request, b"HTTP/1.0 404 No\r\n"), Status::Answer("404".to_owned()));
-        let of_graphql = |body: &str| Status::of_http("POST /graphql", 200, body.as_bytes()).to_string();
-        assert_eq!(
-            [r#"{"data": 1}"#, r#"{"errors": [ {} ]}"#, "gzip"].map(of_graphql),
-            ["200", "200 with errors", "an unknown status"]
-        );
-        assert_eq!(Status::of(request, b""), Status::none());
     }
 }

@@ -1,11 +1,16 @@
-//! The requests of the suite and the calls between services, as the writes to TCP connections show them.
+//! Records the traffic of a test suite and of the application, by tapping all writes to TCP connections.
 //!
-//! A *call* is what the end that has opened a connection sends until the other end sends, with that reply. A *request*
-//! is a call of the suite itself, or else what the plugin has [marked](super::marks) as one. The calls that the client
-//! makes within a marked request are those of the application.
+//! - A *call* is one exchange on a connection: the bytes of the side that has opened it, and the reply to them.
+//! - A *request* is a call that the suite itself makes. If the application runs in the process of the suite, the plugin
+//!   for pytest [marks](super::marks) the requests instead, and the calls within them belong to the application.
+//! - A *message* is the first write in either direction of any other call. Faults are injected at messages.
+//!
+//! For example, the request `POST /orders` may cause the call `INSERT INTO orders` from the application to its
+//! database, which has two messages. All three are identified by their indices in the lists of [`Traffic`].
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use seedbed::attempt::{self, SeenWrite};
@@ -13,9 +18,10 @@ use seedbed::{Addr, NodeId, history};
 use serde::{Deserialize, Serialize};
 
 use super::junit::Test;
-use super::protocols::{self, KEPT_BYTES, Status};
+use super::protocols::{self, KEPT_BYTES};
+use super::status::Status;
 
-/// Of a request or a reply that is longer than [`KEPT_BYTES`], so many are kept at its end.
+/// A request or a reply that exceeds [`KEPT_BYTES`] loses its middle, and keeps this many bytes at its end.
 const TAIL_BYTES: usize = 64;
 
 thread_local! {
@@ -53,10 +59,8 @@ pub(super) struct Request {
 pub(super) enum Kind {
     /// The call with this index.
     Sent(usize),
-    Marked {
-        name: String,
-        status: Option<Status>,
-    },
+    /// A request that the plugin has marked. It has no status while it is in progress.
+    Marked { name: String, status: Option<Status> },
 }
 
 pub(super) struct Call {
@@ -77,18 +81,19 @@ pub(super) struct Message {
     pub call: usize,
     /// The latest request of the suite.
     pub request: usize,
-    /// Whether it is no part of the work for which that request is waiting.
+    /// Whether it belongs to work for which that request is not waiting, such as a queued job.
     pub is_background: bool,
     pub at: Duration,
 }
 
-/// What is the same for a message in executions that differ in their timing.
+/// Identifies a message across executions that differ in their timing.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Key {
     pub caller: NodeId,
     pub callee: NodeId,
+    /// The [shape](protocols::shape) of the caller's bytes.
     request: String,
-    /// Present if the message is the reply.
+    /// The shape of the reply, if the message is the reply.
     pub reply: Option<String>,
 }
 
@@ -106,6 +111,7 @@ pub(super) enum Trigger {
     Fired(Firing),
 }
 
+/// The moment at which the fault was injected.
 #[derive(Clone, Copy)]
 pub(super) struct Firing {
     pub at: Duration,
@@ -128,13 +134,20 @@ pub(super) fn with<T>(work: impl FnOnce(&mut Traffic) -> T) -> T {
     TRAFFIC.with_borrow_mut(work)
 }
 
+/// Records a write, and injects the fault if that is due. [`attempt::halt`] lets the attempt look at the new state.
 fn tap(write: &SeenWrite<'_>) {
     let is_interim = protocols::http_status(write.bytes) == Some(100);
     if write.from.node == write.to.node || is_interim {
         return;
     }
-    // A fault can cause further writes, so the traffic must not be borrowed then.
-    if let Some(inject) = with(|traffic| traffic.add_write(write).then(|| traffic.fire()).flatten()) {
+
+    let has_new_message = with(|traffic| traffic.add_write(write));
+    if !has_new_message {
+        return;
+    }
+    // A fault can cause further writes, so the traffic must not be borrowed when it is injected.
+    let due_fault = with(Traffic::advance_trigger);
+    if let Some(inject) = due_fault {
         inject();
         attempt::halt();
     }
@@ -144,9 +157,11 @@ impl Traffic {
     /// Returns whether the write has added a message.
     fn add_write(&mut self, write: &SeenWrite<'_>) -> bool {
         let (caller, callee) = if write.is_reply { (write.to, write.from) } else { (write.from, write.to) };
-        let previous = self.latest.get(&(caller, callee)).copied();
-        let continued = previous.filter(|call| write.is_reply || self.calls[*call].reply.is_empty());
-        let index = continued.unwrap_or_else(|| self.begin_call(caller, callee, write));
+        // A call lasts until the caller writes again after a reply.
+        let index = match self.latest.get(&(caller, callee)).copied() {
+            Some(latest) if write.is_reply || self.calls[latest].reply.is_empty() => latest,
+            _ => self.begin_call(caller, callee, write),
+        };
 
         let call = &mut self.calls[index];
         // A suite that has given up does not see the status.
@@ -161,26 +176,37 @@ impl Traffic {
         if bytes.len() > KEPT_BYTES {
             bytes.drain(KEPT_BYTES - TAIL_BYTES..bytes.len() - TAIL_BYTES);
         }
+
         if call.is_request {
             attempt::halt();
-        }
-        if call.is_request || !is_first || self.requests.is_empty() {
             return false;
         }
+        let is_message = is_first && !self.requests.is_empty();
+        if is_message {
+            self.add_message(index, write);
+        }
+        is_message
+    }
 
+    /// Records a write as a message of the call at `index`.
+    fn add_message(&mut self, index: usize, write: &SeenWrite<'_>) {
+        let call = &self.calls[index];
         let mut request = protocols::shape(&call.request);
-        if call.is_commit() {
-            request.extend(call.statement.as_deref());
+        // All commits look alike, so the statement that they commit tells them apart.
+        if call.is_commit()
+            && let Some(statement) = &call.statement
+        {
+            request += statement;
         }
         let reply = write.is_reply.then(|| protocols::shape(write.bytes));
-        self.messages.push(Message {
-            key: Key { caller: caller.node, callee: callee.node, request, reply },
+        let message = Message {
+            key: Key { caller: call.caller.node, callee: call.callee.node, request, reply },
             call: index,
             request: self.requests.len() - 1,
-            is_background: !self.is_serving(caller.node),
+            is_background: !self.is_serving(call.caller.node),
             at: Duration::from_nanos(history::now_ns()),
-        });
-        true
+        };
+        self.messages.push(message);
     }
 
     fn begin_call(&mut self, caller: Addr, callee: Addr, write: &SeenWrite<'_>) -> usize {
@@ -189,9 +215,16 @@ impl Traffic {
         if is_request && !write.is_reply {
             self.begin_request(Kind::Sent(index));
         }
-        let previous = self.latest.insert((caller, callee), index).map(|previous| &self.calls[previous]);
-        let pending = previous.filter(|call| !call.ends_transaction()).and_then(|call| call.statement.clone());
-        let statement = protocols::sql_write(write.bytes).or(pending);
+
+        // Within a transaction, a call inherits the statement of the previous call on its connection.
+        let mut statement = protocols::sql_write(write.bytes);
+        let previous = self.latest.insert((caller, callee), index);
+        if statement.is_none()
+            && let Some(previous) = previous
+            && !self.calls[previous].ends_transaction()
+        {
+            statement = self.calls[previous].statement.clone();
+        }
         self.calls.push(Call {
             caller,
             callee,
@@ -205,13 +238,18 @@ impl Traffic {
     }
 
     pub(super) fn begin_request(&mut self, kind: Kind) {
-        // Other protocols have requests without a reply.
-        let overlaps = (0..self.requests.len()).any(|it| self.is_open(it) && self.status(it) == Status::none());
+        // Only HTTP and marked requests can have this status. In other protocols, a request may need no reply.
+        let overlaps = self.indices().any(|index| self.is_open(index) && self.status(index) == Status::no_reply());
         self.requests.push(Request { kind, test: self.test.clone(), overlaps, first_message: self.messages.len() });
     }
 
-    /// Returns the fault if the latest message is the one that it waits for.
-    fn fire(&mut self) -> Option<Box<dyn FnOnce()>> {
+    /// The indices of all requests.
+    pub(super) fn indices(&self) -> Range<usize> {
+        0..self.requests.len()
+    }
+
+    /// Shows the latest message to the trigger. Returns the function that injects the fault, if that is due now.
+    fn advance_trigger(&mut self) -> Option<Box<dyn FnOnce()>> {
         let message = self.messages.last()?;
         match std::mem::take(&mut self.trigger) {
             Trigger::Armed { key, skipped: 0, inject } if key == message.key => {
@@ -232,12 +270,15 @@ impl Traffic {
 
     /// Whether the latest request is waiting for a node, directly or through other services.
     fn is_serving(&self, node: NodeId) -> bool {
-        let Some(latest) = self.requests.len().checked_sub(1).filter(|latest| self.is_open(*latest)) else {
+        let Some(latest) = self.requests.len().checked_sub(1) else { return false };
+        if !self.is_open(latest) {
             return false;
+        }
+        let is_open_call_to_node = |message: &Message| {
+            message.key.callee == node && !message.is_background && self.calls[message.call].reply.is_empty()
         };
-        let mut messages = self.messages[self.requests[latest].first_message..].iter();
-        self.server(latest) == node
-            || messages.any(|it| it.key.callee == node && !it.is_background && self.calls[it.call].reply.is_empty())
+        let messages = &self.messages[self.requests[latest].first_message..];
+        self.server(latest) == node || messages.iter().any(is_open_call_to_node)
     }
 
     /// Whether the suite may be waiting for the reply to a request.
@@ -258,7 +299,10 @@ impl Traffic {
 
     /// The node that serves a request.
     pub(super) fn server(&self, request: usize) -> NodeId {
-        self.call_of(request).map(|call| call.callee.node).or(self.client).expect("the traffic is being recorded")
+        match self.call_of(request) {
+            Some(call) => call.callee.node,
+            None => self.client.expect("the traffic is being recorded"),
+        }
     }
 
     pub(super) fn name(&self, request: usize) -> String {
@@ -270,8 +314,8 @@ impl Traffic {
 
     pub(super) fn status(&self, request: usize) -> Status {
         match &self.requests[request].kind {
-            Kind::Marked { status, .. } => status.clone().unwrap_or_else(Status::none),
-            Kind::Sent(call) => Status::of(&self.calls[*call].request, &self.calls[*call].reply),
+            Kind::Marked { status, .. } => status.clone().unwrap_or_else(Status::no_reply),
+            Kind::Sent(call) => Status::from_bytes(&self.calls[*call].request, &self.calls[*call].reply),
         }
     }
 
@@ -298,16 +342,18 @@ impl Call {
     }
 
     fn ends_transaction(&self) -> bool {
+        // A reply of PostgreSQL ends with `I` if no transaction is open.
         let is_autocommit = self.reply.ends_with(b"I") && self.class() == protocols::Class::Write;
         is_autocommit || protocols::begins_with(&self.request, &["COMMIT", "ROLLBACK"])
     }
 
     /// A short name. The execution of a prepared statement has only values, so it is named after that statement.
     pub(super) fn name(&self) -> String {
-        match self.statement.as_ref().filter(|_| self.class() == protocols::Class::Write) {
-            Some(statement) if self.is_commit() => format!("`COMMIT` of `{statement}`"),
-            Some(statement) => format!("`{statement}`"),
-            None => format!("`{}`", protocols::name(&self.request)),
+        let is_write = self.class() == protocols::Class::Write;
+        match &self.statement {
+            Some(statement) if is_write && self.is_commit() => format!("`COMMIT` of `{statement}`"),
+            Some(statement) if is_write => format!("`{statement}`"),
+            _ => format!("`{}`", protocols::name(&self.request)),
         }
     }
 }

@@ -12,14 +12,14 @@ use toolchains::test::suite::TEST;
 
 use super::execution::{Executed, Incomplete, execute};
 use super::junit::Test;
-use super::protocols::Status;
+use super::status::Status;
 use super::suite;
 use super::traffic::{self, Traffic};
 use crate::programs::config::params::Params;
 use crate::programs::config::suite::Suite;
 use crate::violations::report_failed_test;
 
-/// What the suite does without faults.
+/// The results of the suite without faults.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Usual {
     tests: Vec<String>,
@@ -31,15 +31,18 @@ pub(super) struct Usual {
 /// A test that has not passed, or an execution without a result.
 #[derive(Clone)]
 pub(super) struct Failed {
-    what: What,
+    part: Part,
     pub message: String,
     /// Whether a fault has made it fail at another place before, so that it may not have cleaned up.
     pub was_interrupted: bool,
 }
 
+/// The part of the suite that has failed.
 #[derive(Clone)]
-enum What {
+enum Part {
+    /// The test with this name.
     Test(String),
+    /// The execution as a whole, with the `kind` of its [`Incomplete`].
     Suite { kind: &'static str },
 }
 
@@ -62,6 +65,7 @@ pub(super) async fn require_pass(params: &Rc<Params>, args: &[String]) -> Option
             return None;
         }
     };
+
     let lacks_tolerant = suite.tolerant.is_some() && !tests.iter().any(|test| suite.is_tolerant(&test.name));
     if lacks_tolerant && *args == suite.during_faults {
         let error = Diagnostic::error("`tolerant` matches none of the tests that run during the faults");
@@ -69,42 +73,52 @@ pub(super) async fn require_pass(params: &Rc<Params>, args: &[String]) -> Option
         refuse(error.key("roles.client.tests.tolerant").help(help));
         return None;
     }
+
     report_without_faults(&failed_among(&tests));
-    let statuses =
-        traffic::with(|traffic| (0..traffic.requests.len()).map(|it| (traffic.name(it), traffic.status(it))).collect());
+    let statuses = traffic::with(|traffic| traffic.indices().map(|index| name_and_status(traffic, index)).collect());
     Some(Usual { tests: tests.into_iter().map(|test| test.name).collect(), duration: began.elapsed(), statuses })
 }
 
+fn name_and_status(traffic: &Traffic, request: usize) -> (String, Status) {
+    (traffic.name(request), traffic.status(request))
+}
+
 pub(super) fn failed_among(tests: &[Test]) -> Vec<Failed> {
-    tests.iter().filter_map(|test| Some(Failed::new(What::Test(test.name.clone()), test.failure.clone()?))).collect()
+    let mut failed = Vec::new();
+    for test in tests {
+        if let Some(message) = &test.failure {
+            failed.push(Failed::new(Part::Test(test.name.clone()), message.clone()));
+        }
+    }
+    failed
 }
 
 impl Usual {
-    /// Why an execution is no pass.
+    /// Returns the failures of an execution. A test that usually runs and is now missing counts as failed.
     pub(super) fn failures(&self, result: Executed) -> Vec<Failed> {
         let tests = match result {
             Ok(tests) => tests,
-            Err(Incomplete { kind, why }) => return vec![Failed::new(What::Suite { kind }, why)],
+            Err(Incomplete { kind, why }) => return vec![Failed::new(Part::Suite { kind }, why)],
         };
         let failed = failed_among(&tests);
-        // A runner may stop at a failure, and the name of a test may contain a random parameter.
+        // Missing names alone prove nothing: a runner may stop at a failure, and a name may contain a random parameter.
         if !failed.is_empty() || tests.len() >= self.tests.len() {
             return failed;
         }
         let missing = self.tests.iter().filter(|name| tests.iter().all(|test| test.name != **name));
         let message = "it passes without faults, but was skipped or is missing";
-        missing.map(|name| Failed::new(What::Test(name.clone()), message.to_owned())).collect()
+        missing.map(|name| Failed::new(Part::Test(name.clone()), message.to_owned())).collect()
     }
 
     /// Whether some request with the same name gets the same status without faults.
     pub(super) fn has_status_of(&self, traffic: &Traffic, request: usize) -> bool {
-        self.statuses.contains(&(traffic.name(request), traffic.status(request)))
+        self.statuses.contains(&name_and_status(traffic, request))
     }
 
     /// The first of the recorded requests from an index on that has got an unusual error.
     pub(super) fn outage(&self, params: &Params, from: usize) -> Option<Outage> {
         traffic::with(|traffic| {
-            let request = traffic.errors(from).find(|it| !self.has_status_of(traffic, *it))?;
+            let request = traffic.errors(from).find(|request| !self.has_status_of(traffic, *request))?;
             let role = params.nodes()[traffic.server(request).index()].role.clone();
             Some(Outage { role, symptom: format!("`{}` gets {}", traffic.name(request), traffic.status(request)) })
         })
@@ -112,22 +126,22 @@ impl Usual {
 }
 
 impl Failed {
-    fn new(what: What, message: String) -> Failed {
-        Failed { what, message, was_interrupted: false }
+    fn new(part: Part, message: String) -> Failed {
+        Failed { part, message, was_interrupted: false }
     }
 
     pub(super) fn name(&self) -> &str {
-        match &self.what {
-            What::Test(name) => name,
-            What::Suite { .. } => "the suite",
+        match &self.part {
+            Part::Test(name) => name,
+            Part::Suite { .. } => "the suite",
         }
     }
 
     pub(super) fn is_tolerant(&self, suite: &Suite) -> bool {
-        match &self.what {
-            What::Test(name) => suite.is_tolerant(name),
+        match &self.part {
+            Part::Test(name) => suite.is_tolerant(name),
             // The tolerant tests have not passed then.
-            What::Suite { .. } => suite.tolerant.is_some(),
+            Part::Suite { .. } => suite.tolerant.is_some(),
         }
     }
 }
@@ -142,7 +156,7 @@ impl Outage {
     }
 }
 
-/// `a`, or `a and 4 more tests`.
+/// Names at least one failure, as in `a`, `a and b` or `a and 4 more tests`.
 pub(super) fn names(failures: &[Failed]) -> String {
     match failures {
         [first, second] => format!("{} and {}", first.name(), second.name()),
@@ -160,14 +174,20 @@ pub(super) fn report_without_faults(failures: &[Failed]) {
     report_as(failures, "without any fault", ":without-faults");
 }
 
+/// `moment` completes the sentence "the test failed", and `suffix` ends the signature.
 fn report_as(failures: &[Failed], moment: &str, suffix: &str) {
     let mut seen = BTreeSet::new();
-    for Failed { what, message, was_interrupted } in failures.iter().filter(|it| seen.insert(&it.message)) {
-        let about = match what {
-            What::Test(name) => format!("{TEST}{name}{suffix}"),
-            What::Suite { kind } => format!("suite:{kind}{suffix}"),
+    for Failed { part, message, was_interrupted } in failures {
+        let is_new = seen.insert(message);
+        if !is_new {
+            continue;
+        }
+
+        let about = match part {
+            Part::Test(name) => format!("{TEST}{name}{suffix}"),
+            Part::Suite { kind } => format!("suite:{kind}{suffix}"),
         };
-        let alike = Vec::from_iter(failures.iter().filter(|it| it.message == *message).cloned());
+        let alike = Vec::from_iter(failures.iter().filter(|other| other.message == *message).cloned());
         let mut text = format!("{} failed {moment}: {message}", names(&alike));
         if *was_interrupted {
             text += "\n  a fault had interrupted this test before; if it does not clean up then, the test is to blame";

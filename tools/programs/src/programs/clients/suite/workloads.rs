@@ -1,6 +1,8 @@
 //! The suite in a run with ordinary faults.
+//!
+//! It must pass at the end of the setup. During the faults it is repeated as the load, and only its `tolerant` tests
+//! must pass. After the heal, all tests must pass again.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,26 +14,23 @@ use super::execution::{Executed, execute};
 use super::verdict::{self, Usual};
 use super::{suite, traffic};
 use crate::programs::base::PAUSE;
+use crate::programs::clients::shared::SharedState;
 use crate::programs::config::params::Params;
 
 /// The bound of the pause after each execution during the faults, in milliseconds. The last one is repeated. They grow
 /// because the start of a test runner costs a second of CPU time and hardly any virtual time.
 const MAX_PAUSES_MS: [u64; 7] = [500, 500, 500, 1000, 2000, 4000, 8000];
 
+/// The earlier results of the suite in this run, against which later executions are judged.
 #[derive(Default)]
-struct Progress {
+pub(crate) struct Progress {
     /// When the setup has ended, in virtual nanoseconds.
     set_up_ns: u64,
-    /// What both selections of tests have done in the setup.
+    /// The results of the two selections of tests in the setup.
     during_faults: Usual,
     after_heal: Usual,
     /// The first message of each test that has failed during the faults.
     interrupted: BTreeMap<String, String>,
-}
-
-thread_local! {
-    // Each run has a thread of its own.
-    static PROGRESS: RefCell<Progress> = RefCell::default();
 }
 
 /// Runs both selections of tests at the end of the setup. If they are the same, the second execution shows that the
@@ -41,17 +40,19 @@ pub(super) async fn try_without_faults(params: &Rc<Params>) {
     let Some(during_faults) = verdict::require_pass(params, &suite.during_faults).await else { return };
     let Some(after_heal) = verdict::require_pass(params, &suite.after_heal).await else { return };
     traffic::stop();
-    PROGRESS.set(Progress { set_up_ns: history::now_ns(), during_faults, after_heal, ..Progress::default() });
+    let progress = Progress { set_up_ns: history::now_ns(), during_faults, after_heal, ..Progress::default() };
+    *SharedState::current(params).suite.borrow_mut() = progress;
 }
 
 /// The workload `tests`: it repeats the suite until its phase ends. The last execution may finish, and so clean up.
 pub(crate) async fn during_faults(cx: Client<Params>, _: NoArgs) {
     let suite = suite(&cx.params);
+    let shared = SharedState::current(&cx.params);
     let mut bounds = MAX_PAUSES_MS.into_iter().map(Duration::from_millis);
     let mut bound = Duration::ZERO;
     while cx.running() && cx.params.is_set_up() {
         let result = execute(&cx.params, &suite.during_faults, None).await;
-        PROGRESS.with_borrow_mut(|progress| progress.judge_during_faults(&cx.params, result));
+        shared.suite.borrow_mut().judge_during_faults(&cx.params, result);
 
         bound = bounds.next().unwrap_or(bound);
         let end_of_phase = async {
@@ -66,15 +67,18 @@ pub(crate) async fn during_faults(cx: Client<Params>, _: NoArgs) {
 /// The workload `tests-after-heal`. It makes only one attempt, since a test may repair what it has found.
 pub(crate) async fn after_heal(cx: Client<Params>, _: NoArgs) {
     let suite = suite(&cx.params);
-    extend_quiet(suite.recovery.duration() + 2 * PROGRESS.with_borrow(|progress| progress.after_heal.duration));
+    let shared = SharedState::current(&cx.params);
+    let usual_duration = shared.suite.borrow().after_heal.duration;
+    extend_quiet(suite.recovery.duration() + 2 * usual_duration);
     time::sleep(suite.recovery.duration()).await;
+
     traffic::record(cx.params.this().id);
     let result = execute(&cx.params, &suite.after_heal, None).await;
-    PROGRESS.with_borrow(|progress| progress.judge_after_heal(&cx.params, result));
+    shared.suite.borrow().judge_after_heal(&cx.params, result);
 }
 
 impl Progress {
-    /// A run may have no fault, or none yet. The restart of a server in the setup does not count as one.
+    /// Whether the run has had no fault so far. The restart of a server in the setup does not count as one.
     fn is_unharmed(&self) -> bool {
         fault_free_since().is_some_and(|since| since <= self.set_up_ns)
     }
@@ -84,7 +88,9 @@ impl Progress {
         if self.is_unharmed() {
             return verdict::report_without_faults(&failures);
         }
-        let (tolerant, excused): (Vec<_>, Vec<_>) = failures.into_iter().partition(|it| it.is_tolerant(suite(params)));
+
+        let (tolerant, excused): (Vec<_>, Vec<_>) =
+            failures.into_iter().partition(|failure| failure.is_tolerant(suite(params)));
         verdict::report(&tolerant, "during the faults");
         for failure in excused {
             note_excuse(Excuse::TestDuringFaults);
@@ -102,6 +108,8 @@ impl Progress {
         {
             return outage.report("after the heal", &failures);
         }
+
+        // A test that has failed differently before may now be tripping over the data that it left behind then.
         for failure in &mut failures {
             failure.was_interrupted =
                 self.interrupted.get(failure.name()).is_some_and(|first| *first != failure.message);

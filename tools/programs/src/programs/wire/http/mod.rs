@@ -16,6 +16,9 @@ pub(crate) use response::Response;
 use response::{Context, Malformed};
 use target::Target;
 
+/// The buffer has room for at least this many bytes at each read.
+const READ_BYTES: usize = 1 << 14;
+
 /// A request.
 pub(crate) struct Message {
     method: String,
@@ -33,7 +36,7 @@ pub(crate) enum NoResponse {
 }
 
 impl Message {
-    /// Reads the value of the key `http`.
+    /// Parses the value of the key `http`: a line such as `GET /x`, followed by a line for each header.
     pub(crate) fn new(text: &str, body: Option<String>) -> Result<Message, String> {
         let mut lines = text.lines().filter(|line| !line.is_empty());
         let first = lines.next().unwrap_or_default();
@@ -76,8 +79,13 @@ impl Message {
 
         // A header in the template replaces the default of the same name.
         defaults.retain(|(name, _)| !self.headers.iter().any(|header| begins_with(header, name)));
-        let defaults = defaults.into_iter().map(|(name, value)| format!("{name} {value}"));
-        let headers: String = defaults.chain(self.headers.iter().cloned()).map(|header| header + "\r\n").collect();
+        let mut headers = String::new();
+        for (name, value) in defaults {
+            headers += &format!("{name} {value}\r\n");
+        }
+        for header in &self.headers {
+            headers += &format!("{header}\r\n");
+        }
         format!("{} {} HTTP/1.1\r\n{headers}\r\n{body}", self.method, self.target.path)
     }
 
@@ -93,7 +101,7 @@ impl Message {
         // responded, the read below reports the end of the connection.
         _ = stream.write_all(self.encode(host).as_bytes()).await;
         loop {
-            received.reserve(1 << 14);
+            received.reserve(READ_BYTES);
             let read = stream.read_buf(received).await;
             // Only an orderly close ends a body that has no length. A reset does not (RFC 9112, section 8).
             let context = Context { is_head: self.method == "HEAD", is_closed: matches!(read, Ok(0)) };
@@ -101,6 +109,7 @@ impl Message {
             if let Some(response) = parsed {
                 return Ok(response);
             }
+
             match read {
                 Ok(1..) => {}
                 _ if !received.is_empty() => return Err(NoResponse::Invalid("the response is incomplete")),
@@ -121,14 +130,21 @@ impl Message {
             (301 | 302 | 307 | 308, _) => false,
             _ => return None,
         };
-        let target = self.target.resolve(host, response.header("location")?)?;
+        let location = response.header("location")?;
+        let target = self.target.resolve(host, location)?;
         let leaves_host = target.authority.as_ref().is_some_and(|(name, port)| format!("{name}:{port}") != host);
-        let is_obsolete = |header: &String| {
-            (leaves_host && begins_with(header, "host:")) || (becomes_get && begins_with(header, "content-"))
-        };
-        let headers = self.headers.iter().filter(|header| !is_obsolete(header)).cloned().collect();
-        let (method, body) = if becomes_get { ("GET", None) } else { (self.method.as_str(), self.body.clone()) };
-        Some(Message { method: method.to_owned(), target, headers, body })
+
+        let mut next =
+            Message { method: self.method.clone(), target, headers: self.headers.clone(), body: self.body.clone() };
+        if leaves_host {
+            next.headers.retain(|header| !begins_with(header, "host:"));
+        }
+        if becomes_get {
+            next.method = "GET".to_owned();
+            next.body = None;
+            next.headers.retain(|header| !begins_with(header, "content-"));
+        }
+        Some(next)
     }
 }
 

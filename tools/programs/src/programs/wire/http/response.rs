@@ -50,27 +50,32 @@ impl Response {
                 break response;
             }
         };
+
         let framing = response.framing(context)?;
         let framed = match framing {
             Framing::Length(len) => bytes.split_at_checked(len).map(|(body, rest)| (body.to_vec(), rest)),
             Framing::Chunked => join_chunks(bytes)?,
-            Framing::UntilClose => context.is_closed.then(|| (bytes.to_vec(), &[][..])),
+            Framing::UntilClose if context.is_closed => Some((bytes.to_vec(), &[][..])),
+            Framing::UntilClose => None,
         };
         let Some((body, rest)) = framed else { return Ok(None) };
         // Old servers end a body with a line break that its length omits (section 2.2).
         if !rest.trim_ascii().is_empty() {
             return Err(Malformed("further bytes follow the response"));
         }
+
         response.lacks_length = framing == Framing::UntilClose;
         response.keeps_alive &= !context.is_closed;
-        response.body = String::from_utf8_lossy(&response.decode(body)?).into_owned();
+        let body = response.decode(body)?;
+        response.body = String::from_utf8_lossy(&body).into_owned();
         Ok(Some(response))
     }
 
     /// A response without its body, and the length of its head.
     fn parse_head(bytes: &[u8]) -> Result<Option<(Response, usize)>, Malformed> {
         // The number of fields has no limit, but each takes a line.
-        let mut fields = vec![httparse::EMPTY_HEADER; bytes.iter().filter(|byte| **byte == b'\n').count()];
+        let line_count = bytes.iter().filter(|byte| **byte == b'\n').count();
+        let mut fields = vec![httparse::EMPTY_HEADER; line_count];
         let mut head = httparse::Response::new(&mut fields);
         let parsed = httparse::ParserConfig::default()
             .allow_multiple_spaces_in_response_status_delimiters(true) // Section 4.
@@ -80,15 +85,12 @@ impl Response {
         let Status::Complete(len) = parsed.map_err(|_| Malformed("the response is not HTTP/1"))? else {
             return Ok(None);
         };
-        let unfolded = |field: &httparse::Header<'_>| {
-            let lines: Vec<_> = String::from_utf8_lossy(field.value).lines().map(|it| it.trim().to_owned()).collect();
-            (field.name.to_owned(), lines.join(" ").trim().to_owned())
-        };
+
         let status = head.code.expect("a complete head has a status");
         let mut response = Response {
             status,
             status_line: format!("{status} {}", head.reason.unwrap_or_default()),
-            headers: head.headers.iter().map(unfolded).collect(),
+            headers: head.headers.iter().map(|field| (field.name.to_owned(), unfold(field.value))).collect(),
             body: String::new(),
             lacks_length: false,
             keeps_alive: false,
@@ -104,13 +106,18 @@ impl Response {
         if let Some(coding) = self.list("transfer-encoding").last() {
             return Ok(if coding == "chunked" { Framing::Chunked } else { Framing::UntilClose });
         }
+
         // A length may be repeated, also within one field.
-        let mut lengths = self.list("content-length").map(|len| len.parse().ok());
-        match lengths.next() {
-            None => Ok(Framing::UntilClose),
-            Some(Some(first)) if lengths.all(|other| other == Some(first)) => Ok(Framing::Length(first)),
-            Some(_) => Err(Malformed("the response has an invalid Content-Length")),
+        const INVALID: Malformed = Malformed("the response has an invalid Content-Length");
+        let mut length = None;
+        for text in self.list("content-length") {
+            let given: usize = text.parse().map_err(|_| INVALID)?;
+            if length.is_some_and(|earlier| earlier != given) {
+                return Err(INVALID);
+            }
+            length = Some(given);
         }
+        Ok(length.map_or(Framing::UntilClose, Framing::Length))
     }
 
     /// Removes the codings of a body that is no longer chunked. They are listed in the order of their application.
@@ -149,7 +156,7 @@ impl Response {
         elements.filter(|element| !element.is_empty()).map(str::to_ascii_lowercase)
     }
 
-    /// What the patterns see: the status, the headers, an empty line and the body.
+    /// The text that the patterns search: the status, the headers, an empty line and the body.
     pub(crate) fn text(&self) -> String {
         let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         format!("{}\r\n{headers}\r\n{}", self.status_line, self.body)
@@ -159,6 +166,13 @@ impl Response {
     pub(crate) fn summary(&self) -> String {
         format!("{} {}", self.status_line, self.body)
     }
+}
+
+/// Joins the lines of a field's value with spaces (section 5.2).
+fn unfold(value: &[u8]) -> String {
+    let value = String::from_utf8_lossy(value);
+    let lines: Vec<&str> = value.lines().map(str::trim).collect();
+    lines.join(" ").trim().to_owned()
 }
 
 /// A body, and the bytes that follow it.
@@ -176,7 +190,10 @@ fn join_chunks(mut bytes: &[u8]) -> Result<Option<Framed<'_>>, Malformed> {
         if len == 0 {
             break;
         }
-        match bytes.split_at_checked(usize::try_from(len).map_err(|_| INVALID)?) {
+
+        // The data of a chunk is followed by a line break.
+        let len = usize::try_from(len).map_err(|_| INVALID)?;
+        match bytes.split_at_checked(len) {
             Some((chunk, [b'\r', b'\n', rest @ ..])) => {
                 body.extend(chunk);
                 bytes = rest;
@@ -185,6 +202,7 @@ fn join_chunks(mut bytes: &[u8]) -> Result<Option<Framed<'_>>, Malformed> {
             Some(_) => return Err(INVALID),
         }
     }
+
     // The trailer ends with an empty line.
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
         bytes = &bytes[line.len()..];
@@ -221,9 +239,8 @@ mod tests {
                 assert!((0..text.len()).all(|len| parse(&text.as_bytes()[..len]).unwrap().is_none()), "{text}");
                 let response = parse(text.as_bytes()).unwrap().unwrap();
                 assert_eq!((response.summary().as_str(), response.keeps_alive), ("200 OK hello", keeps_alive));
-                assert!(
-                    parse(format!("{text}\r\n").as_bytes()).is_ok() && parse(format!("{text}x").as_bytes()).is_err()
-                );
+                assert!(parse(format!("{text}\r\n").as_bytes()).is_ok());
+                assert!(parse(format!("{text}x").as_bytes()).is_err());
             }
         }
     }

@@ -14,12 +14,14 @@ pub(crate) struct Target {
 impl Target {
     /// Reads the target in a template. The path is sent as it is written, even if it is not valid in a URI.
     pub(super) fn parse(text: &str) -> Option<Target> {
-        let Some(url) = text.strip_prefix("http://") else {
-            return text.starts_with('/').then(|| Target { authority: None, path: text.to_owned() });
-        };
+        if text.starts_with('/') {
+            return Some(Target { authority: None, path: text.to_owned() });
+        }
+        let url = text.strip_prefix("http://")?;
         let (authority, path) = url.split_once('/').unwrap_or((url, ""));
         let (host, port) = authority.rsplit_once(':').unwrap_or((authority, "80"));
-        Some(Target { authority: Some((host.to_owned(), port.parse().ok()?)), path: format!("/{path}") })
+        let port = port.parse().ok()?;
+        Some(Target { authority: Some((host.to_owned(), port)), path: format!("/{path}") })
     }
 
     /// Resolves a URI reference against this target on `host` (RFC 3986, section 5). The result has an authority. It
@@ -31,10 +33,21 @@ impl Target {
         let base = UriAbsoluteStr::new(&base).ok()?;
         let reference = UriReferenceStr::new(&reference).ok()?;
         let resolved = reference.resolve_against(base).to_string();
-        let uri = UriStr::new(&resolved).ok().filter(|uri| uri.scheme_str().eq_ignore_ascii_case("http"))?;
+        Target::from_absolute_uri(&resolved)
+    }
+
+    fn from_absolute_uri(text: &str) -> Option<Target> {
+        let uri = UriStr::new(text).ok()?;
+        if !uri.scheme_str().eq_ignore_ascii_case("http") {
+            return None;
+        }
         let authority = uri.authority_components()?;
+
         // An empty port stands for the default, and an empty path for the root (RFC 9110, section 4.2.3).
-        let port = authority.port().filter(|port| !port.is_empty()).unwrap_or("80").parse().ok()?;
+        let port = match authority.port() {
+            None | Some("") => 80,
+            Some(port) => port.parse().ok()?,
+        };
         let path = if uri.path_str().is_empty() { "/" } else { uri.path_str() };
         let query = uri.query_str().map(|query| format!("?{query}")).unwrap_or_default();
         Some(Target { authority: Some((authority.host().to_owned(), port)), path: format!("{path}{query}") })

@@ -1,0 +1,191 @@
+//! Builds a history event by event, and pairs each completion with the open invocation of its process.
+//!
+//! A file may also have only completions. Each operation is then assumed to begin as soon as its process is idle.
+
+use super::{BadEvent, Completion, Event, History, Location, Pair, START};
+use crate::ParseError;
+use crate::hash::FixedMap;
+use crate::jepsen::Value;
+use crate::jepsen::syntax::Place;
+use crate::lines::Ended;
+
+/// The history so far, and the state of each process.
+#[derive(Default)]
+pub(in crate::jepsen) struct Pairing {
+    pub history: History,
+    /// The state of each process, by its `:process`.
+    processes: FixedMap<Value, ProcessState>,
+}
+
+struct ProcessState {
+    number: u32,
+    /// The index of its open operation.
+    open: Option<usize>,
+    /// The earliest position of its next invocation.
+    idle_from: u64,
+}
+
+/// The `:type` of an event.
+#[derive(Clone, Copy, PartialEq)]
+enum EventType {
+    Invocation,
+    Completion(Ended),
+}
+
+impl EventType {
+    fn parse(kind: &Value) -> Result<EventType, String> {
+        match kind.name() {
+            Some("invoke") => Ok(EventType::Invocation),
+            Some("ok") => Ok(EventType::Completion(Ended::Ok)),
+            Some("fail") => Ok(EventType::Completion(Ended::Failed)),
+            Some("info") => Ok(EventType::Completion(Ended::Unknown)),
+            _ => Err(kind.expected("`:type` to be `:invoke`, `:ok`, `:fail` or `:info`")),
+        }
+    }
+}
+
+/// The fields of an event, as the file has them.
+#[derive(Default)]
+struct Fields {
+    kind: Value,
+    process: Value,
+    f: Value,
+    time: Value,
+    value: Value,
+    rest: Vec<(Value, Value)>,
+}
+
+impl Fields {
+    fn parse(event: Value) -> Result<Fields, String> {
+        // Clojure prints a record as a map with a tag.
+        let event = if let Value::Tagged(record) = event { record.1 } else { event };
+        let Value::Map(all) = event else { return Err(event.expected("an event: a map with `:type`")) };
+
+        let mut fields = Fields::default();
+        for (key, field) in all {
+            match key.name() {
+                Some("type") => fields.kind = field,
+                Some("process") => fields.process = field,
+                Some("f") => fields.f = field,
+                Some("time") => fields.time = field,
+                Some("value") => fields.value = field,
+                Some("index" | "error" | "exception") => {}
+                _ => fields.rest.push((key, field)),
+            }
+        }
+        Ok(fields)
+    }
+}
+
+impl Pairing {
+    /// Adds the next event of the file.
+    pub(in crate::jepsen) fn add(&mut self, place: Place, event: Value) -> Result<(), String> {
+        let Pairing { history, processes } = self;
+        let Fields { kind, process: name, f, time, value, rest } = Fields::parse(event)?;
+        let kind = EventType::parse(&kind)?;
+        if name.name() == Some("nemesis") {
+            history.skipped += 1;
+            return Ok(());
+        }
+
+        let position = START + place.offset as u64;
+        let time = time.natural().ok();
+        history.locations.push(Location { position, line: place.line as u32, column: place.column as u32, time });
+
+        let f: Box<str> = if f.is_nil() { Box::default() } else { f.to_plain_text().into() };
+        let event = Event { position, value, rest: Value::Map(rest.into()) };
+        let process = processes.entry(name.clone()).or_insert_with(|| history.add_process(&name));
+        match kind {
+            EventType::Invocation => history.add_invocation(process, f, event)?,
+            EventType::Completion(ended) => history.add_completion(process, f, Completion { ended, event })?,
+        }
+        process.idle_from = position + 1;
+
+        // An unknown operation may still take effect, so later events with this name belong to a new process.
+        if kind == EventType::Completion(Ended::Unknown) {
+            processes.remove(&name);
+        }
+        Ok(())
+    }
+
+    /// Returns the history, after checking that either all completions of clients have an invocation or none has.
+    pub(super) fn finish(self) -> Result<History, ParseError> {
+        let mut history = self.history;
+        if !history.has_invocations {
+            return Ok(history);
+        }
+
+        let unpaired: Vec<Pair> = history.pairs.extract_if(.., |pair| !pair.has_invocation()).collect();
+        for pair in unpaired {
+            // As in Jepsen, a process that is not a number may report `:info` events, as the nemesis does.
+            let is_named = history.processes[pair.process as usize].name().is_some();
+            let is_info = matches!(pair.completion, Some(Completion { ended: Ended::Unknown, .. }));
+            if !is_named || !is_info {
+                let message = "a completion without an invocation".to_owned();
+                return Err(history.error(BadEvent { position: pair.invocation.position, message }));
+            }
+            history.skipped += 1;
+        }
+        Ok(history)
+    }
+}
+
+impl History {
+    fn add_process(&mut self, name: &Value) -> ProcessState {
+        let number = self.processes.len() as u32;
+        self.processes.push(name.clone());
+        ProcessState { number, open: None, idle_from: START - 1 }
+    }
+
+    fn add_invocation(&mut self, process: &mut ProcessState, f: Box<str>, invocation: Event) -> Result<(), String> {
+        if let Some(open) = process.open.take() {
+            let name = self.processes[process.number as usize].short();
+            let since = self.place(self.pairs[open].invoked);
+            return Err(format!(
+                "process {name} invokes an operation while its operation from {since} is open; give concurrent \
+                 operations different `:process`es"
+            ));
+        }
+
+        self.has_invocations = true;
+        process.open = Some(self.pairs.len());
+        let invoked = invocation.position;
+        self.pairs.push(Pair { process: process.number, f, invoked, invocation, completion: None });
+        Ok(())
+    }
+
+    fn add_completion(
+        &mut self,
+        process: &mut ProcessState,
+        f: Box<str>,
+        completion: Completion,
+    ) -> Result<(), String> {
+        if let Some(open) = process.open.take() {
+            self.check_completion(&self.pairs[open], &f, &completion.event)?;
+            self.pairs[open].completion = Some(completion);
+        } else {
+            self.pairs.push(Pair {
+                process: process.number,
+                f,
+                invoked: process.idle_from,
+                invocation: completion.event.clone(),
+                completion: Some(completion),
+            });
+        }
+        Ok(())
+    }
+
+    /// Checks that a completion has the function and the key of its invocation, as far as both have them.
+    fn check_completion(&self, open: &Pair, f: &str, completion: &Event) -> Result<(), String> {
+        if !f.is_empty() && !open.f.is_empty() && *f != *open.f {
+            let since = self.place(open.invoked);
+            return Err(format!("expected the completion of `:{}` from {since}, found `:{f}`", open.f));
+        }
+        match (open.invocation.rest.field("key"), completion.rest.field("key")) {
+            (Some(key), Some(other)) if key != other && !key.is_nil() => {
+                Err(other.expected(&format!("the `:key` `{}` of the invocation", key.short())))
+            }
+            _ => Ok(()),
+        }
+    }
+}

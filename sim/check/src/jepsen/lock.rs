@@ -1,0 +1,33 @@
+//! Parses the operations of a lock, whose `:value` is the owner.
+//!
+//! In a history without owners, all operations have the owner `nil`, so any process may release, as in Knossos.
+
+use super::history::{BadEvent, Call, operations};
+use super::objects::{Object, Operations};
+use crate::models::{Lock, LockOp, LockRet};
+
+impl<'h> Object<'_, 'h> {
+    pub(super) fn lock(&self) -> Result<Operations<Lock>, BadEvent> {
+        operations(self.calls, |call| self.parse_lock_op(call), parse_result)
+    }
+
+    fn parse_lock_op(&self, call: &Call<'h>) -> Result<LockOp, String> {
+        let owner = self.legend.code(call.input);
+        match call.f() {
+            "acquire" => Ok(LockOp::Acquire { owner }),
+            "try-acquire" | "try_acquire" => Ok(LockOp::TryAcquire { owner }),
+            "release" => Ok(LockOp::Release { owner }),
+            _ => Err(call.unexpected_function("`:acquire`, `:try-acquire` or `:release`")),
+        }
+    }
+}
+
+fn parse_result(op: &LockOp, call: &Call<'_>) -> Result<LockRet, String> {
+    match op {
+        LockOp::Acquire { .. } if call.returns_false() => {
+            Err("an `:acquire` cannot return `false`: use `:fail` or `:try-acquire`".to_owned())
+        }
+        LockOp::Acquire { .. } => Ok(LockRet::Done),
+        _ => Ok(LockRet::Succeeded(!call.returns_false())),
+    }
+}

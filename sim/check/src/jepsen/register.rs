@@ -1,0 +1,53 @@
+//! Parses the operations of a register: `:read`, `:write`, and `:cas` with the value `[old new]`.
+
+use super::Value;
+use super::history::{BadEvent, Call, operations};
+use super::objects::{Object, Operations};
+use crate::models::{Register, RegisterOp, RegisterRet};
+
+impl<'h> Object<'_, 'h> {
+    pub(super) fn register(&self) -> Result<Operations<Register>, BadEvent> {
+        // The model cannot write or expect "no value". Where a history does, `nil` is a value that is written first.
+        let mut initial = self.options.initial.as_ref();
+        if initial.is_none() && self.calls.iter().any(has_nil_argument) {
+            initial = Some(&Value::Nil);
+        }
+
+        let parse_result = |op: &RegisterOp, call: &Call<'h>| match op {
+            RegisterOp::Read if initial.is_some() => Ok(RegisterRet::Value(Some(self.code(call.output)))),
+            RegisterOp::Read => Ok(RegisterRet::Value(self.optional(call.output))),
+            RegisterOp::Write { .. } => Self::check_echo(call, RegisterRet::Done),
+            RegisterOp::Cas { .. } if call.returns_false() => Ok(RegisterRet::Swapped(false)),
+            RegisterOp::Cas { .. } => Self::check_echo(call, RegisterRet::Swapped(true)),
+        };
+        let mut all = operations(self.calls, |call| self.parse_register_op(call), parse_result)?;
+
+        if let Some(value) = initial {
+            let write = RegisterOp::Write { value: self.code(value) };
+            Self::add_initial_operations(&mut all, [(write, RegisterRet::Done)]);
+        }
+        Ok(all)
+    }
+
+    fn parse_register_op(&self, call: &Call<'h>) -> Result<RegisterOp, String> {
+        let argument = call.argument();
+        match call.f() {
+            "read" => Ok(RegisterOp::Read),
+            "write" => Ok(RegisterOp::Write { value: self.code(argument) }),
+            "cas" => {
+                let [old, new] = argument.pair().ok_or_else(|| argument.expected("`:value [old new]`"))?;
+                Ok(RegisterOp::Cas { expected: self.code(old), new: self.code(new) })
+            }
+            _ => Err(call.unexpected_function("`:read`, `:write` or `:cas`")),
+        }
+    }
+}
+
+/// Whether an operation writes or expects `nil`.
+fn has_nil_argument(call: &Call<'_>) -> bool {
+    match call.f() {
+        "write" => call.argument().is_nil(),
+        "cas" => call.argument().pair().is_some_and(|[old, new]| old.is_nil() || new.is_nil()),
+        _ => false,
+    }
+}

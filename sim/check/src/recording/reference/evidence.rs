@@ -1,0 +1,77 @@
+//! The facts that both references read directly from the replies and the notifications.
+
+use std::collections::BTreeMap;
+
+use super::*;
+
+/// The numbers of each key and written value.
+pub(super) type NumbersByValue = BTreeMap<(usize, i64), Numbers>;
+
+/// Each watch with the notifications that count. A watch that may repeat changes may also begin too early, so its early
+/// notifications are left out.
+pub(super) fn deliveries(events: &[Event]) -> Vec<(&Watch, Vec<&Change>)> {
+    let mut all = subscriptions(events);
+    for (watch, changes) in &mut all {
+        if watch.allows_duplicates {
+            changes.retain(|change| !is_early(watch, change));
+        }
+    }
+    all
+}
+
+/// The notifications that count, of all watches.
+pub(super) fn notifications(events: &[Event]) -> impl Iterator<Item = &Change> {
+    deliveries(events).into_iter().flat_map(|(_, changes)| changes)
+}
+
+/// Whether a notification precedes the number at which its watch was to begin.
+pub(super) fn is_early(watch: &Watch, change: &Change) -> bool {
+    let Some((scale, from)) = watch.from else { return false };
+    change.numbers.on(scale).is_some_and(|number| number < from)
+}
+
+/// Whether a watch must deliver the changes of all keys in one order, and not only those of each key.
+pub(super) fn orders_all_keys(watch: &Watch, changes: &[&Change]) -> bool {
+    changes.iter().all(|change| change.numbers.revision.is_some()) || matches!(watch.from, Some((Scale::Revision, _)))
+}
+
+/// Collects the numbers of each value. Returns `None` if two replies or notifications disagree about them.
+pub(super) fn numbers_by_value(events: &[Event], model: Model) -> Option<NumbersByValue> {
+    let mut all = NumbersByValue::new();
+    let mut merge = |key: usize, value: i64, numbers: Numbers| {
+        let known = all.entry((key, value)).or_default();
+        *known = known.merge(numbers)?;
+        Some(())
+    };
+
+    for op in ops(events) {
+        let Ok(numbers) = op.result else { continue };
+        if let Some(value) = op.written() {
+            merge(op.key, value, numbers)?;
+        } else if model != Model::Set
+            && let Some(latest) = op.values.last()
+        {
+            // The revision in a read belongs to the whole store, and not to the value.
+            merge(op.key, *latest, Numbers { revision: None, ..numbers })?;
+        }
+    }
+    for change in notifications(events) {
+        if let Some(value) = change.value {
+            merge(change.key, value, change.numbers)?;
+        }
+    }
+    Some(all)
+}
+
+/// Whether a client has learnt before some time that an operation has taken effect.
+pub(super) fn is_known_by(events: &[Event], op: &Op, time: u64) -> bool {
+    if op.result.is_ok() && op.ended < time {
+        return true;
+    }
+    let Some(value) = op.written() else { return false };
+
+    let mut reads =
+        ops(events).filter(|read| read.function == Function::Read && read.key == op.key && read.result.is_ok());
+    let was_read = reads.any(|read| read.values.contains(&value) && op.invoked < read.ended && read.ended < time);
+    was_read || notifications(events).any(|change| change.matches(op) && change.at < time)
+}

@@ -1,0 +1,121 @@
+//! Separates the failures that the scenario lists under `known` from those that fail the run.
+//!
+//! An entry *excuses* a failure if the signature matches and the run meets the entry's conditions, unless the entry has
+//! `avoid`. The failure is *harmless* if the entry has `continue_after`. Otherwise it may have damaged the system, and
+//! later failures are taken to be its consequences.
+
+use std::collections::BTreeSet;
+
+use check::sort;
+use seedbed_core::base::{Failure, FailureKind};
+use seedbed_core::world;
+
+use super::ended::Ended;
+use crate::scenario::{Circumstances, Known, KnownBug};
+use crate::system::releases;
+
+/// The entries of `known`, with the facts about one run on which their conditions depend.
+struct KnownFailures<'a> {
+    entries: &'a [Known],
+    run: Circumstances<'a>,
+}
+
+impl Ended<'_> {
+    /// Sorts the failures, and removes the known ones. Returns these, and the bugs that their entries describe.
+    pub(super) fn take_known(&self, failures: &mut Vec<Failure>) -> (Vec<Failure>, BTreeSet<KnownBug>) {
+        let list = self.known_failures();
+
+        // The world has tolerated some violations by their signature alone. Only now can their conditions be tested.
+        let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
+        failures.extend(known.extract_if(.., |failure| !list.is_harmless(failure)));
+
+        // A harmless violation must not hide a later one that has the same signature, but other fields.
+        let mut repetitions = world::with(|world| std::mem::take(&mut world.failures.repetitions));
+        for harmless in &known {
+            let later = repetitions.remove(&harmless.signature).unwrap_or_default();
+            failures.extend(later.into_iter().find(|failure| !list.is_harmless(failure)));
+        }
+
+        // The earliest violation gives the run its signature. `unknown` is not a violation, so it sorts last.
+        sort::by_key(failures, |failure| (failure.kind.is_inconclusive(), failure.at_ns));
+        if let Some(first) = failures.first()
+            && list.excusing_entry(first).is_some()
+            && !list.is_harmless(first)
+        {
+            self.drop_consequences(failures);
+        }
+        known.extend(failures.extract_if(.., |failure| list.excusing_entry(failure).is_some()));
+
+        keep_first_differences(failures);
+        for failure in failures {
+            if let Some(remark) = list.describe_resemblance(failure) {
+                failure.explanation += &format!("\n{remark}");
+            }
+        }
+
+        let entries = known.iter().filter_map(|failure| list.excusing_entry(failure));
+        let bugs = entries.filter_map(Known::described_bug).cloned().collect();
+        keep_first_differences(&mut known);
+        (known, bugs)
+    }
+
+    fn known_failures(&self) -> KnownFailures<'_> {
+        let plan = &self.prepared.run.plan;
+        let entries = &plan.expect.known;
+        let needs_settings = entries.iter().any(|entry| !entry.with.is_empty());
+        let settings = if needs_settings { plan.settings(self.prepared.instance.as_ref()) } else { toml::Table::new() };
+        KnownFailures { entries, run: Circumstances { counters: &self.counters, settings, releases: releases() } }
+    }
+
+    /// Drops the failures after the first, which may be its consequences. Further violations of the same check stay,
+    /// because a check tells its own violations apart.
+    fn drop_consequences(&self, failures: &mut Vec<Failure>) {
+        let later = failures.split_off(1);
+        if let Some(check) = self.check_that_found(&failures[0]) {
+            failures.extend(later.into_iter().filter(|failure| self.check_that_found(failure) == Some(check)));
+        }
+    }
+
+    fn check_that_found(&self, failure: &Failure) -> Option<&'static str> {
+        let FailureKind::Violation { oracle, .. } = &failure.kind else { return None };
+        self.prepared.instance.checks().into_iter().map(|check| check.name).find(|name| name == oracle)
+    }
+}
+
+/// A check reports each difference between dumps, since only some of them may be known. A report needs only the first
+/// one of each signature.
+fn keep_first_differences(failures: &mut Vec<Failure>) {
+    let mut signatures = BTreeSet::new();
+    failures.retain(|failure| failure.mentions.lines.is_empty() || signatures.insert(failure.signature.clone()));
+}
+
+impl KnownFailures<'_> {
+    fn excuses(&self, entry: &Known, failure: &Failure) -> bool {
+        entry.avoid.is_none() && entry.matches(failure, &self.run)
+    }
+
+    fn excusing_entry(&self, failure: &Failure) -> Option<&Known> {
+        self.entries.iter().find(|entry| self.excuses(entry, failure))
+    }
+
+    fn is_harmless(&self, failure: &Failure) -> bool {
+        self.entries.iter().any(|entry| !entry.ends_run && self.excuses(entry, failure))
+    }
+
+    /// For a failure that is not excused, names the known bug that it may be, or says how it differs from the known bug
+    /// with the same signature.
+    fn describe_resemblance(&self, failure: &Failure) -> Option<String> {
+        // The pattern `*` stands for any wrong result, but not for a crash or a hang.
+        let is_wrong_result = matches!(failure.kind, FailureKind::Violation { .. } | FailureKind::Assertion { .. });
+        let mut candidates = self.entries.iter().filter(|entry| is_wrong_result || entry.signature != "*");
+        let suspect = candidates.find(|entry| entry.matches(failure, &self.run));
+        if let Some(Known { bug, avoid: Some(setting), .. }) = suspect {
+            let remark = format!("this may be a known bug, which cannot be told from a new one: {bug}");
+            return Some(format!("{remark}; to leave out its cause, set {setting}"));
+        }
+
+        let similar = self.entries.iter().find(|entry| entry.avoid.is_none() && entry.names(failure))?;
+        let condition = similar.unmet_condition(failure, &self.run)?;
+        Some(format!("this may be a new bug: the known one needs {condition}"))
+    }
+}

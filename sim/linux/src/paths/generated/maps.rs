@@ -1,0 +1,92 @@
+//! Generates the files of `/proc/PID` that describe the memory of a process: `maps`, `smaps` and `statm`.
+
+use std::ops::Range;
+use std::path::Path;
+
+use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
+use loader::{AddressSpace, Area, Backing, PAGE};
+
+use crate::abi::RESIDENT;
+use crate::paths::linker::PRELOADED;
+use crate::paths::mounts;
+use crate::process::{Process, Thread};
+
+/// The total size of all mappings, in bytes.
+pub(super) fn virtual_size(thread: &Thread) -> usize {
+    let memory = thread.process.memory();
+    let Some(space) = memory.space() else { return 0 };
+    space.visible_areas().map(|(range, _)| range.len()).sum()
+}
+
+pub(super) fn statm(thread: &Thread) -> String {
+    format!("{} {} 0 0 0 0 0\n", virtual_size(thread) / PAGE, RESIDENT / PAGE)
+}
+
+pub(super) fn maps(thread: &Thread) -> String {
+    let memory = thread.process.memory();
+    let Some(space) = memory.space() else { return String::new() };
+    space.visible_areas().map(|(range, area)| describe_mapping(&thread.process, &space, range, area)).collect()
+}
+
+/// Every process reports the same resident size, which is attributed to its lowest mappings.
+pub(super) fn smaps(thread: &Thread) -> String {
+    let memory = thread.process.memory();
+    let Some(space) = memory.space() else { return String::new() };
+
+    let mut text = String::new();
+    let mut unattributed = RESIDENT;
+    for (range, area) in space.visible_areas() {
+        let resident = range.len().min(unattributed);
+        unattributed -= resident;
+
+        text += &describe_mapping(&thread.process, &space, range, area);
+        text += &format!("Size: {} kB\n", range.len() / 1024);
+        for name in ["Rss", "Pss", "Private_Dirty", "Referenced"] {
+            text += &format!("{name}: {} kB\n", resident / 1024);
+        }
+        for name in ["Shared_Clean", "Shared_Dirty", "Private_Clean", "Swap"] {
+            text += &format!("{name}: 0 kB\n");
+        }
+    }
+    text
+}
+
+/// One line of `maps`, such as `400000-452000 r-xp 00000000 00:00 0 /usr/bin/cat`.
+fn describe_mapping(process: &Process, space: &AddressSpace, range: &Range<usize>, area: &Area) -> String {
+    // The clean pages of a shared mapping are write-protected only on the host.
+    let protection = process.memory().mappings.at(range.start).map_or(area.protection, |mapping| mapping.protection);
+    let mut permissions = String::new();
+    for (right, letter) in [(PROT_READ, 'r'), (PROT_WRITE, 'w'), (PROT_EXEC, 'x')] {
+        permissions.push(if protection & right == 0 { '-' } else { letter });
+    }
+    permissions.push(if area.is_shared { 's' } else { 'p' });
+
+    let offset = match area.backing {
+        Backing::File { origin, .. } => range.start.wrapping_sub(origin),
+        _ => 0,
+    };
+    let name = match &area.backing {
+        Backing::Stack => "[stack]".to_owned(),
+        Backing::Anonymous if range.contains(&space.heap().start) => "[heap]".to_owned(),
+        Backing::Anonymous | Backing::Reserved => String::new(),
+        Backing::File { name, .. } => path_on_node(process, range.start, name),
+    };
+    format!("{:x}-{:x} {permissions} {offset:08x} 00:00 0 {name}\n", range.start, range.end)
+}
+
+/// The path that the program sees for the file that is mapped at an address. `name` is the loader's name for the file.
+fn path_on_node(process: &Process, address: usize, name: &str) -> String {
+    let exe = process.exe();
+    let path = Path::new(name);
+    if path == exe.file.contents.path() {
+        format!("/{}", exe.file.path)
+    } else if name.is_empty() {
+        PRELOADED.to_owned()
+    } else if process.memory().mappings.at(address).is_some() {
+        // It is a file of the node, so this is already the path that the program knows.
+        name.to_owned()
+    } else {
+        let program = process.program();
+        mounts::path_of_mapped(program, &program.host.original_of(path))
+    }
+}

@@ -1,0 +1,304 @@
+//! Checks the code blocks of the README and of the book. A page's blocks are taken in order, in one directory:
+//!
+//! | block | test |
+//! |---|---|
+//! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
+//! | a command in it that runs `gdb`, a large scenario or an example program | is run only by an ignored test |
+//! | the same, on the pages of the course and of the shop | is run by an ignored test, in a copy of their example |
+//! | `console shop`, in the README | is run after the page of the shop |
+//! | `toml`, `c` | is written to the file that its first line names, for later commands |
+//! | `console installed`, and a file such as `go installed` | the same, but by an ignored test, in an empty directory |
+//! | `rust` | is an excerpt of the template of `dst new system`, of an example program, or of a cluster test |
+//! | `yaml` | is an excerpt of its nightly workflow |
+//! | `text` | is a diagram |
+//! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
+//!
+//! A line `...` stands for omitted lines, and `…` for a part of a line. The word `SEED` in a command stands for the
+//! run that the last failure has offered for a replay, and `TIME` for the time of that failure. The README shows
+//! the numbers of one such run, which another build of Redis would change, so any numbers match them. The references
+//! are tested beside the code that they describe.
+
+mod links;
+mod shell;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use regex_lite::Regex;
+
+use self::shell::{Shell, alias_for, assert_shows, example};
+use crate::{files, root, scratch};
+
+const BOOK: &str = "tools/book";
+
+// The pages that have tests of their own.
+const SHOP: &str = "tools/book/tutorial/compose.md";
+const COURSE: &str = "tools/book/guides/course.md";
+const NEW_CRATE: &str = "tools/book/tutorial/protocol.md";
+
+// The texts that mark a command which only an ignored test runs.
+const APPS: &str = "scenarios/apps/";
+const GDB: &str = "gdb ";
+const LARGE: &str = "scenarios/large/";
+
+/// The suffix of the kind of a block that uses the installed `dst`, as in `console installed`.
+const INSTALLED: &str = " installed";
+
+/// The first line of a block that is an excerpt of a file of the repository begins with one of these.
+const EXCERPTED: [&str; 5] =
+    ["# scenarios/apps/", "# scenarios/presets/", "# scenarios/servers/", "# systems/", "# tools/"];
+
+/// The README, and the pages of the book that are not references.
+pub(crate) fn pages() -> Vec<PathBuf> {
+    let references = references();
+    let book = files(&root().join(BOOK), "md").into_iter().filter(|page| !references.contains(page));
+    [root().join("README.md")].into_iter().chain(book).collect()
+}
+
+pub(crate) fn references() -> Vec<PathBuf> {
+    files(&root().join(BOOK).join("reference"), "md")
+}
+
+#[test]
+fn every_code_block_matches_the_real_output_or_source() {
+    let pages = pages().into_iter().filter(|page| !page.ends_with(COURSE) && !page.ends_with(SHOP));
+    let commands: usize = pages.map(|page| check_page(&fs::read_to_string(page).unwrap())).sum();
+    assert!(commands >= 20, "{commands}");
+}
+
+#[test]
+#[ignore = "needs Redis: .ci/run readme"]
+fn the_blocks_of_the_readme_are_real() {
+    assert_eq!(check_installed(&root().join("README.md"), without_numbers), 2);
+}
+
+/// The variable `DST_PAGE` selects the pages whose paths contain its value.
+#[test]
+#[ignore = "needs Redis and Go: .ci/run tutorials"]
+fn tutorial_blocks_of_an_installed_dst_are_real() {
+    let selected = std::env::var("DST_PAGE").unwrap_or_default();
+    let mut pages = pages();
+    pages.retain(|page| !page.ends_with("README.md") && !page.ends_with(NEW_CRATE));
+    pages.retain(|page| page.to_string_lossy().contains(&selected));
+    let commands: usize = pages.iter().map(|page| check_installed(page, str::to_owned)).sum();
+    let minimum = if selected.is_empty() { 20 } else { 1 };
+    assert!(commands >= minimum, "{commands}");
+}
+
+#[test]
+#[ignore = "builds the simulator again: .ci/run installed"]
+fn the_blocks_of_a_new_crate_are_real() {
+    assert!(check_installed(&root().join(NEW_CRATE), str::to_owned) >= 8);
+}
+
+/// `cargo test` has built the template as an example. With the name of the template in place of the tutorial's, that
+/// program stands for `cargo dst` in the new crate.
+#[test]
+#[ignore = "sweeps 600 seeds: .ci/run tutorials"]
+fn tutorial_blocks_of_a_new_crate_are_those_of_the_template() {
+    let text = fs::read_to_string(root().join(NEW_CRATE)).unwrap().replace("my_lock", "first_lock");
+
+    let directory = tempfile::tempdir().unwrap();
+    let mut shell = Shell::new(directory.path(), alias_for(&example("first_lock")));
+    // The longer name moves the columns of tables.
+    shell.normalize = |line| Vec::from_iter(line.split_whitespace()).join(" ");
+    assert!(shell.check_installed_blocks(&text) >= 8);
+}
+
+/// Checks the `installed` blocks of a page in an empty directory, and returns the number of commands.
+fn check_installed(page: &Path, normalize: fn(&str) -> String) -> usize {
+    // What a page installs goes to a directory of the test, and the crates that it builds share their target directory.
+    let install_root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("installed");
+    let prelude = format!(
+        "export CARGO_INSTALL_ROOT='{}'; \
+         export CARGO_TARGET_DIR=$CARGO_INSTALL_ROOT/target PATH=$PATH:$CARGO_INSTALL_ROOT/bin; ",
+        install_root.display()
+    );
+    let directory = tempfile::tempdir().unwrap();
+    let mut shell = Shell::new(directory.path(), prelude);
+    shell.normalize = normalize;
+    shell.check_installed_blocks(&fs::read_to_string(page).unwrap())
+}
+
+fn without_numbers(line: &str) -> String {
+    Regex::new(r"\d+").unwrap().replace_all(line, "0").into_owned()
+}
+
+#[test]
+#[ignore = "builds the example programs: .ci/run tutorials"]
+fn tutorial_commands_with_example_programs_print_what_the_book_shows() {
+    check_commands(root(), |command| command.contains(APPS));
+}
+
+#[test]
+#[ignore = "needs gdb: .ci/run gdb"]
+fn gdb_prints_what_the_book_shows() {
+    check_commands(scratch().path(), |command| command.starts_with(GDB));
+}
+
+#[test]
+#[ignore = "a run takes seconds: .ci/run scenarios"]
+fn large_scenarios_print_what_the_book_shows() {
+    check_commands(scratch().path(), |command| command.contains(LARGE));
+}
+
+/// Checks the selected commands of all pages in a directory.
+fn check_commands(directory: &Path, is_selected: fn(&str) -> bool) {
+    let mut commands = 0;
+    for text in pages().iter().map(|page| fs::read_to_string(page).unwrap()) {
+        for (command, shown) in text.split("```").flat_map(steps).filter(|(command, _)| is_selected(command)) {
+            Shell::in_a_clone(directory).check(command, shown);
+            commands += 1;
+        }
+    }
+    assert!(commands > 0);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run tutorials"]
+fn tutorial_blocks_of_the_course_are_real() {
+    let example = root().join("systems/apps/go-raft");
+    let copy = tempfile::tempdir().unwrap();
+    for file in [files(&example, "go"), vec![example.join("go.mod")]].concat() {
+        fs::copy(&file, copy.path().join(file.file_name().unwrap())).unwrap();
+    }
+    let text = fs::read_to_string(root().join(COURSE)).unwrap();
+    let mut shell = Shell::in_a_clone(copy.path());
+    let mut commands = 0;
+    for block in blocks(&text) {
+        match block {
+            ("console", body) => commands += shell.check_block(body),
+            ("go", body) => {
+                let planted = fs::read_to_string(example.join("start_planted.go")).unwrap();
+                assert_shows("start_planted.go", &planted, body, str::to_owned);
+            }
+            (kind, _) => panic!("no test for a block of the kind `{kind}`"),
+        }
+    }
+    assert!(commands >= 5, "{commands}");
+}
+
+/// Copies the shop to a directory, and returns a shell there.
+fn shop_in(directory: &Path) -> Shell {
+    let mut shell = Shell::in_a_clone(directory);
+    let example = root().join("systems/apps/shop");
+    // Someone may have followed the tutorial in the original.
+    shell.check(&format!("cp -R '{}'/* . && rm -rf scenarios small.toml", example.display()), "");
+    shell
+}
+
+#[test]
+#[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run shop"]
+fn the_blocks_of_the_shop_are_real() {
+    let copy = tempfile::tempdir().unwrap();
+    let mut shell = shop_in(copy.path());
+    let text = fs::read_to_string(root().join(SHOP)).unwrap();
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+
+    let readme_blocks = blocks(&readme).filter(|(kind, _)| *kind == "console shop");
+    let consoles = blocks(&text).filter(|(kind, _)| *kind == "console").chain(readme_blocks);
+    let commands: usize = consoles.map(|(_, body)| shell.check_block(body)).sum();
+    assert!(commands >= 10, "{commands}");
+}
+
+/// One bug can fail all tests. So each of the bugs that the tutorial does not follow must also be found alone.
+#[test]
+#[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run programs_shop"]
+fn each_bug_of_the_shop_is_found_alone() {
+    let copy = tempfile::tempdir().unwrap();
+    let mut shell = shop_in(copy.path());
+    shell.check("./build-images && echo IMAGES=./target/images >.env", "");
+    let others = [
+        ("stale-price", "wrong-result:POST /set-price"),
+        ("lost-job", "wrong-effect:POST /checkout:shipments"),
+        ("old-address", "no-recovery:api"),
+    ];
+    for (bug, signature) in others {
+        shell.check(&format!("PLANTED={bug} dst new scenario compose.yaml {bug}"), "...\n");
+        let expected = format!("...\n  program:{signature}  programs, …\n...\nFAIL, …\n");
+        shell.check(&format!("dst sweep scenarios/programs/{bug}.toml --seeds 160 --fail-fast"), &expected);
+    }
+    shell.check("PLANTED=none dst new scenario compose.yaml none", "...\n");
+    shell.check("dst sweep scenarios/programs/none.toml --seeds 200", "...\nPASS: 200 runs, 200 passed, …\n");
+}
+
+/// The kind and the body of each code block of a page.
+fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap())
+}
+
+/// Each command of a block, with the output that is shown.
+fn steps(block: &str) -> impl Iterator<Item = (&str, &str)> {
+    // The first part of the split precedes the first prompt, unless the block begins with one.
+    let mut parts = block.split("\n$ ");
+    let first = parts.next().and_then(|part| part.strip_prefix("$ "));
+    first.into_iter().chain(parts).map(|step| step.split_once('\n').unwrap_or((step, "")))
+}
+
+/// Writes a block to the file that the comment in its first line names.
+fn write_file(directory: &Path, body: &str) {
+    fs::write(directory.join(file_name(body)), body).unwrap();
+}
+
+fn file_name(body: &str) -> &str {
+    let first = body.lines().next().unwrap();
+    first.strip_prefix("# ").or(first.strip_prefix("// ")).expect("a comment with the name of the file")
+}
+
+/// Checks the blocks of a page that need nothing but a clone, and returns the number of commands.
+fn check_page(text: &str) -> usize {
+    let directory = scratch();
+    let mut shell = Shell::in_a_clone(directory.path());
+    let mut commands = 0;
+    for block in blocks(text) {
+        match block {
+            (kind, _) if kind.ends_with(INSTALLED) => {}
+            ("console", body) => commands += shell.check_block(body),
+            // A small scenario, which `examples` sweeps.
+            ("toml", body) if body.starts_with("# cargo dst ") => {}
+            // A part of a scenario for installed servers, or of its client, which `.ci/run` sweeps.
+            ("toml" | "python", body) if EXCERPTED.iter().any(|start| body.starts_with(start)) => {
+                let (file, shown) = body["# ".len()..].split_once('\n').unwrap();
+                let real = fs::read_to_string(root().join(file)).unwrap();
+                assert_shows(file, &real, shown, str::to_owned);
+            }
+            ("toml" | "c", body) => {
+                let file = file_name(body);
+                assert!(text.lines().any(|line| line.starts_with("$ ") && line.contains(file)), "{file} is not used");
+                write_file(&shell.directory, body);
+            }
+            (kind @ ("rust" | "yaml"), body) => {
+                let file = source_of_excerpt(text, kind, body);
+                let real = fs::read_to_string(root().join(file)).unwrap();
+                assert_shows(file, &real, body, |line| line.trim().to_owned());
+            }
+            ("sh" | "console shop" | "text", _) => {}
+            (kind, _) => panic!("no test for a block of the kind `{kind}`"),
+        }
+    }
+    commands
+}
+
+/// The file from which a block of Rust or YAML on this page is taken.
+fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
+    match kind {
+        "rust" if body.contains("Program::") => "tools/dst/examples/ticking.rs",
+        "rust" if body.contains("#[cluster]") => "tools/book/tutorial/rust-service.md",
+        "rust" if body.contains("Trigger::") => "sim/cluster/tests/it/faults.rs",
+        "rust" if page.starts_with("# Writing cluster tests") => "sim/cluster/tests/it/nodes.rs",
+        "rust" => "tools/dst/template/main.rs",
+        _ => "tools/dst/template/nightly.yml",
+    }
+}
+
+#[test]
+#[should_panic(expected = "does not have the line\nfirst")]
+fn lines_out_of_order_are_noticed() {
+    check_page("```console\n$ printf 'first\\nsecond\\n'\nsec…\n...\nfirst\n```");
+}
+
+#[test]
+fn the_readme_has_at_most_150_lines() {
+    let lines = fs::read_to_string(root().join("README.md")).unwrap().lines().count();
+    assert!(lines <= 150, "{lines}");
+}

@@ -1,0 +1,134 @@
+//! The rules for faults and their effects. A narrative includes all faults, because a shrunk run has only those that
+//! its failure needs.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use check::sort;
+use seedbed::Mutation;
+use seedbed::trace::{Down, Kind, Payload, Record, Unsynced};
+
+use super::facts::Facts;
+use super::groups::{Group, group_by, interleave, singletons};
+use crate::report::explain::losses;
+
+/// More faults than this would fill the narrative. Only a run that has not been shrunk has so many.
+pub(super) const MAX_FAULTS: usize = 20;
+/// The maximum number of commands and outputs that are selected for the actions on programs.
+const MAX_ACTION_NOTES: usize = 4;
+/// The maximum number of requests that are selected for each action of a native system.
+const MAX_REQUESTS_PER_ACTION: usize = 2;
+
+/// The faults, those nearest to the damage first.
+pub(super) fn injected(facts: &Facts<'_>) -> Vec<Group> {
+    let mut faults = Vec::from_iter(facts.faults());
+    sort::by_key(&mut faults, |span| span.distance(facts.damaged_ns()));
+    singletons(faults.iter().take(MAX_FAULTS).map(|span| span.event))
+}
+
+/// The requests that actions have made. An action draws its arguments while it runs, so only its requests show them.
+pub(super) fn action_requests(facts: &Facts<'_>) -> Vec<Group> {
+    // An action on a program records its command and the output as notes that belong to no client.
+    let notes = facts.latest_events(|record| {
+        let is_note = matches!(record.payload, Payload::Request { .. } | Payload::Reply { .. });
+        is_note && !facts.is_on_client(record) && facts.faults().any(|fault| fault.from <= record.at_ns)
+    });
+    let mut events: Vec<usize> = notes.take(MAX_ACTION_NOTES).collect();
+
+    // An action of a native system is a task that sends messages.
+    let by_fault = Vec::from_iter(injected(facts).iter().map(|group| requests_of_task(facts, group[0])));
+    events.extend(interleave(&by_fault, MAX_REQUESTS_PER_ACTION));
+    singletons(events)
+}
+
+/// The distinct messages of the task that a fault has started, if any. The longest come first, because the shorter ones
+/// usually only open a session or ask for the state.
+fn requests_of_task(facts: &Facts<'_>, fault: usize) -> Vec<usize> {
+    // Keep the last of equal requests, which is the one that has reached the right server.
+    let mut last_by_content = BTreeMap::new();
+    for event in events_of_task(facts, fault) {
+        if let Some(message) = facts.run.records[event].message()
+            && message.segment.is_none()
+            && message.lost.is_none()
+        {
+            last_by_content.insert(&message.content, event);
+        }
+    }
+
+    let mut requests = Vec::from_iter(last_by_content);
+    sort::by_key(&mut requests, |(content, _)| Reverse(content.len()));
+    requests.into_iter().map(|(_, event)| event).collect()
+}
+
+/// The first poll of the task that a fault has started, and all events on the same node that follow from that poll.
+fn events_of_task(facts: &Facts<'_>, fault: usize) -> BTreeSet<usize> {
+    let records = &facts.run.records;
+    // The first poll of the task is the only one whose sole cause is the fault.
+    let is_start = |&event: &usize| records[event].kind == Kind::Poll && records[event].causes == [fault as u64];
+    let Some(start) = (fault..facts.failure_event).find(is_start) else { return BTreeSet::new() };
+
+    let mut events = BTreeSet::from([start]);
+    for (event, record) in facts.records_in_order().skip(start) {
+        let is_on_same_node = record.node == records[start].node;
+        if is_on_same_node && record.causes.iter().any(|&cause| events.contains(&(cause as usize))) {
+            events.insert(event);
+        }
+    }
+    events
+}
+
+/// The effects of faults inside the nodes: lost data, failed disk operations, failpoints and exits. They are included
+/// however long ago they occurred, because damaged data has no effect until it is read.
+pub(super) fn consequences(facts: &Facts<'_>) -> Vec<Group> {
+    let records = &facts.run.records;
+    let mut crashes = losses::crashes(facts.run);
+    crashes.retain(|crash| crash.summary < facts.failure_event);
+
+    // The summary of a crash is left out, because the lost files have sentences of their own.
+    let summaries = BTreeSet::from_iter(crashes.iter().map(|crash| crash.summary));
+    let mut effects: Vec<usize> = facts.latest_events(|record| effect_name(record).is_some()).collect();
+    effects.retain(|event| !summaries.contains(event));
+
+    // The effects on the failing node come first.
+    sort::by_key(&mut effects, |&event| records[event].node.as_deref() != facts.failing_node);
+    let by_name = group_by(effects, |&event| effect_name(&records[event]));
+    interleave(&[lost_files(facts, crashes), by_name], MAX_FAULTS)
+}
+
+/// If a record is a disk fault, an exit or a failpoint, returns the name that it shares with its repetitions.
+fn effect_name(record: &Record) -> Option<&str> {
+    match &record.payload {
+        Payload::DiskFault { kind, .. } => Some(kind),
+        Payload::Down(Down::Exited) => Some(&record.text),
+        Payload::None if is_failpoint(record) => Some(&record.text),
+        _ => None,
+    }
+}
+
+/// Mutations are recorded like failpoints. They do not count, because a narrative must not give planted bugs away.
+fn is_failpoint(record: &Record) -> bool {
+    record.kind == Kind::Fault && record.node.is_some() && Mutation::named(&record.text).is_none()
+}
+
+/// The files that each node has lost in one crash: its first crash after the damage, or else its last one before. The
+/// nodes of a cluster often lose the same files, which then share a sentence.
+fn lost_files(facts: &Facts<'_>, mut crashes: Vec<losses::Crash<'_>>) -> Vec<Group> {
+    let damaged_ns = facts.damaged_ns();
+    sort::by_key(&mut crashes, |crash| (crash.at_ns < damaged_ns, crash.at_ns.abs_diff(damaged_ns)));
+
+    let mut losses_by_node: Vec<Vec<usize>> = Vec::new();
+    for crashes_of_node in group_by(crashes, |crash| crash.node) {
+        let nearest = &crashes_of_node[0];
+        losses_by_node.push(nearest.losses.iter().map(|loss| loss.event).collect());
+    }
+    group_by(interleave(&losses_by_node, MAX_FAULTS), |&event| lost_item(&facts.run.records[event]))
+}
+
+/// Names what a crash has lost: the path of a file, or a change to a directory.
+fn lost_item(record: &Record) -> Option<String> {
+    let Payload::Unsynced(lost) = &record.payload else { return None };
+    match &**lost {
+        Unsynced::Data { path, .. } => Some(path.clone()),
+        Unsynced::Name { .. } => Some(lost.to_string()),
+    }
+}

@@ -1,0 +1,181 @@
+//! The *narrative* of a failure: the few events that explain the failure, in order, each described by a sentence.
+//!
+//! A failure has thousands of causes. A *rule* is a function that proposes some of them, such as the faults or the lost
+//! messages, and `selection` fills the narrative from the rules in order of priority. The rules are the same for every
+//! system, and use only what the run has recorded and what the check has reported. None knows a protocol or the log
+//! messages of a particular server.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `facts`, `cited`, `disturbances` | the input of the rules: the failure, its operations, lost and late messages |
+//! | `selection` | the order of the rules, and the number of sentences that each may add |
+//! | `groups` | similar events, which share a sentence |
+//! | `faults`, `deliveries`, `operations`, `topics`, `steps`, `logs`, `threads`, `trail` | the rules |
+//! | `application` | the rules for an application with a test suite |
+//! | `calls`, `interactions`, `clues` | the input of the rules for an application |
+//! | `inspection` | the command that looks inside the run |
+//! | `opening` | the window and the nodes that the page shows first |
+//! | `sentences`, `call_sentences`, `values`, `times`, `headline`, `addresses` | the wording |
+
+mod addresses;
+mod application;
+mod call_sentences;
+mod calls;
+mod cited;
+mod clues;
+mod deliveries;
+mod disturbances;
+mod facts;
+mod faults;
+mod groups;
+mod headline;
+mod inspection;
+mod interactions;
+mod logs;
+pub(super) mod opening;
+mod operations;
+mod selection;
+mod sentences;
+mod steps;
+mod threads;
+pub(super) mod times;
+mod topics;
+mod trail;
+mod values;
+
+use seedbed::Stamp;
+
+use super::linearization::escaped;
+use crate::base::text;
+use crate::exec::recording::Recording;
+use application::Application;
+use facts::Facts;
+use groups::Group;
+use opening::Opening;
+use sentences::Sentence;
+use times::Precision;
+
+/// The narrative of a run.
+#[derive(Default)]
+pub(crate) struct Narrative {
+    /// The verdict, the scenario and the seed.
+    title: String,
+    /// The lines in which the check explains the failure.
+    explanation: Vec<String>,
+    /// A few lines that name the missed write, and say which events the timeline omits.
+    headline: Vec<String>,
+    /// The timeline.
+    sentences: Vec<Sentence>,
+    /// The lines after the timeline, such as the stacks of goroutines and the legend of IP addresses.
+    notes: Vec<String>,
+    /// The last lines in a terminal, which refer to the HTML page.
+    footer: String,
+    /// The initial view of the HTML page.
+    pub(super) opening: Option<Opening>,
+}
+
+impl Narrative {
+    /// Selects and describes the events that explain the failure of a run.
+    pub(crate) fn new(run: &Recording) -> Narrative {
+        let run_name = format!("{} seed {}", run.report.scenario, run.report.seed);
+        let Some(facts) = Facts::gather(run) else {
+            let footer =
+                "The run passed, so there is no failure to explain. Omit --text to see the run as an HTML page.";
+            return Narrative { title: format!("PASS: {run_name}"), footer: footer.to_owned(), ..Narrative::default() };
+        };
+        let application = Application::analyse(&facts);
+        let application = application.as_ref();
+
+        let groups = selection::select(&facts, application);
+        let precision = Precision::separating(groups.iter().map(|group| run.records[group[0]].at_ns));
+        let sentences: Vec<Sentence> =
+            groups.iter().map(|group| Sentence::new(&facts, application, group, precision)).collect();
+
+        let verdict = if facts.has_verdict() { "FAIL" } else { "UNKNOWN" };
+        let all_events = text::count(run.records.len() as u64, "recorded event");
+        Narrative {
+            title: format!("{verdict} {} at {}: {run_name}", facts.failure.signature, Stamp(facts.failure.at_ns)),
+            explanation: headline::explanation(&facts, precision),
+            headline: headline::lines(&facts, &groups, precision),
+            notes: notes(&facts, application, &groups, &sentences, precision),
+            sentences,
+            footer: format!("An HTML page shows all {all_events}:\n  {}", run.command("explain")),
+            opening: Some(Opening::choose(&facts, &groups)),
+        }
+    }
+
+    /// Renders the narrative for a terminal, in at most 60 lines plus the stacks of goroutines.
+    pub(crate) fn text(&self) -> String {
+        let mut text = format!("{}\n", self.title);
+        for line in &self.explanation {
+            text += &format!("  {line}\n");
+        }
+        if !self.headline.is_empty() {
+            text += &format!("\n{}\n", self.headline.join("\n"));
+        }
+
+        if let Some(last) = self.sentences.last() {
+            text += "\nevents that led to the failure\n";
+            let width = last.time.len();
+            for sentence in &self.sentences {
+                let mark = if sentence.is_loss { "x" } else { " " };
+                text += &format!("{mark}  {:>width$}  {}\n", sentence.time, sentence.text);
+            }
+        }
+
+        text += "\n";
+        for note in &self.notes {
+            text += &format!("{note}\n");
+        }
+        text + &format!("{}\n", self.footer)
+    }
+
+    /// Renders the narrative for the HTML page, where a click on a sentence selects its event.
+    pub(crate) fn html(&self) -> String {
+        let mut html = "<ol>".to_owned();
+        if !self.headline.is_empty() {
+            html += &format!("<li class=\"head lost\">{}</li>", escaped(&self.headline.join(" ")));
+        }
+        // Only the first lines of the explanation are shown here, since the page has other tabs for its details.
+        for line in self.explanation.iter().take_while(|line| !line.starts_with([' ', '.'])) {
+            html += &format!("<li class=\"head\">{}</li>", escaped(line));
+        }
+        for Sentence { event, time, text, is_loss } in &self.sentences {
+            let class = if *is_loss { " class=\"lost\"" } else { "" };
+            html +=
+                &format!("<li{class} data-event=\"{event}\"><time>{time}</time><span>{}</span></li>", escaped(text));
+        }
+        html + &format!("<li><pre>{}</pre></li></ol>", escaped(&self.notes.join("\n")))
+    }
+}
+
+/// Returns the lines that follow the timeline.
+fn notes(
+    facts: &Facts<'_>,
+    application: Option<&Application<'_>>,
+    groups: &[Group],
+    sentences: &[Sentence],
+    precision: Precision,
+) -> Vec<String> {
+    let run = facts.run;
+    let mut notes = threads::goroutine_stacks(run, facts.failure_event);
+    if let Some(application) = application {
+        notes.extend(call_sentences::list_missing_calls(application, application.main_suspect()));
+    }
+    if run.has_programs() {
+        let texts = sentences.iter().map(|sentence| sentence.text.as_str());
+        notes.extend(addresses::legend(run, texts, precision));
+    }
+
+    // Declined requests rarely explain the failure of a test suite that has passed before the faults.
+    let programs = &run.report.programs;
+    let is_suite_under_faults = application.is_some() && facts.faults().next().is_some();
+    if !programs.declined.is_empty() && !is_suite_under_faults {
+        let declined: Vec<&str> = programs.declined.iter().map(String::as_str).collect();
+        notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
+    }
+
+    notes.extend(programs.hints.iter().cloned());
+    notes.extend(inspection::suggestion(facts, application, groups));
+    notes
+}

@@ -1,0 +1,215 @@
+//! Fills a narrative with events, by applying the rules in order of priority.
+//!
+//! Each rule proposes groups of events, the most informative first. The number of groups that are taken from each rule
+//! is limited, which leaves room for the later rules. For example, `add_up_to(6, deliveries::disturbed(facts))` spends
+//! at most six sentences on lost and late messages.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedbed::trace::Kind;
+use toolchains::test::CLUSTER_BEGAN;
+use toolchains::test::suite::is_suite_failure;
+
+use super::application::Application;
+use super::facts::Facts;
+use super::groups::{Group, singletons};
+use super::interactions::Interaction;
+use super::{deliveries, faults, logs, operations, steps, threads, topics, trail};
+use crate::catalog::programs;
+
+/// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
+const MAX_SENTENCES: usize = 38;
+/// An application also needs room for the comparison with a request without faults.
+const MAX_APPLICATION_SENTENCES: usize = 32;
+/// An application's run with at most this many faults has probably been shrunk, and needs them all.
+const FEW_FAULTS: usize = 6;
+/// The number of faults that are shown if an application's run has more.
+const NEAREST_FAULTS: usize = 3;
+/// The number of interactions that are shown after the one that an attempt has disturbed.
+const LATER_INTERACTIONS: usize = 3;
+
+/// Selects the events of the narrative, and returns them in the order of the run.
+pub(super) fn select(facts: &Facts<'_>, application: Option<&Application<'_>>) -> Vec<Group> {
+    let capacity = if application.is_some() { MAX_APPLICATION_SENTENCES } else { MAX_SENTENCES };
+    let mut selection = Selection { facts, capacity, groups: BTreeMap::new(), covered: BTreeSet::new() };
+    selection.add(vec![facts.failure_event]);
+    match application {
+        None => selection.fill_for_system(),
+        Some(application) => match application.disturbed_interaction() {
+            Some(disturbed) => selection.fill_for_attempt(application, disturbed),
+            None => selection.fill_for_application(application),
+        },
+    }
+    selection.groups.into_values().collect()
+}
+
+/// The events that have been selected so far.
+struct Selection<'f, 'a> {
+    facts: &'f Facts<'a>,
+    /// The maximum number of groups. Each group becomes one sentence.
+    capacity: usize,
+    /// The groups, by the event that their sentence describes.
+    groups: BTreeMap<usize, Group>,
+    /// The events that a sentence describes or counts, as returned by [`canonical_event`].
+    covered: BTreeSet<usize>,
+}
+
+impl Selection<'_, '_> {
+    /// Applies the rules for any run without an application's test suite.
+    fn fill_for_system(&mut self) {
+        let facts = self.facts;
+        self.add_up_to(faults::MAX_FAULTS, faults::injected(facts));
+        self.add_up_to(10, faults::action_requests(facts));
+        self.add_up_to(threads::FEW_PREEMPTIONS, threads::preemptions(facts));
+        self.add_up_to(8, faults::consequences(facts));
+        self.add_up_to(6, deliveries::disturbed(facts));
+        self.add_up_to(16, operations::outlines(facts));
+        self.add_up_to(10, trail::steps(facts));
+
+        if facts.is_single_node_test() {
+            self.add_up_to(MAX_SENTENCES, logs::test_output(facts));
+        } else if facts.run.report.system == programs::TEST {
+            self.fill_for_cluster_test();
+        } else if facts.run.has_programs() {
+            self.fill_for_programs();
+        } else {
+            self.fill_for_native_system();
+        }
+
+        if !facts.has_verdict() {
+            // No check points to an event, so the narrative shows what the clients did last.
+            self.add_up_to(6, singletons(facts.latest_events(|record| record.kind == Kind::Op)));
+        }
+    }
+
+    fn fill_for_cluster_test(&mut self) {
+        let facts = self.facts;
+        // A trigger, a wait or an invariant may have reacted to any event that the test's own code has emitted.
+        let is_emitted = |name: &str| name != CLUSTER_BEGAN && !name.starts_with("sim.");
+        let emitted = facts.latest_events(|record| record.event().is_some_and(|event| is_emitted(&event.name)));
+        self.add_up_to(5, singletons(emitted));
+        self.add_up_to(12, logs::test_output(facts));
+        self.add_up_to(12, operations::exchanges(facts));
+    }
+
+    fn fill_for_programs(&mut self) {
+        let facts = self.facts;
+        // The roles of all nodes are equally relevant.
+        self.add_up_to(8, steps::roles(facts, |_| 1));
+        self.add_up_to(6, steps::observed_events(facts));
+        self.add_up_to(10, logs::last_lines(facts));
+        self.add_up_to(10, logs::unusual_lines(facts));
+        self.add_up_to(12, operations::exchanges(facts));
+    }
+
+    fn fill_for_native_system(&mut self) {
+        let facts = self.facts;
+        self.add_up_to(4, steps::observed_events(facts));
+        self.add_up_to(4, topics::file_operations(facts));
+        self.add_up_to(12, topics::mentions(facts));
+        self.add_up_to(6, steps::causal_chain(facts));
+
+        // The role of a node is more relevant the more often the narrative has mentioned the node so far.
+        let mentioned = Vec::from_iter(self.groups.keys().flat_map(|event| facts.nodes_of(*event)));
+        self.add_up_to(3, steps::roles(facts, |node| mentioned.iter().filter(|name| **name == node).count()));
+
+        self.add_up_to(6, operations::exchanges(facts));
+        self.add_up_to(4, steps::reactions(facts));
+        self.add_up_to(14, steps::last_steps_of_suspects(facts));
+    }
+
+    /// Applies the rules for an attempt, which is a run of a test suite with a single fault in a known interaction.
+    fn fill_for_attempt(&mut self, application: &Application<'_>, disturbed: &Interaction) {
+        self.add_up_to(1, application.nearest_faults(disturbed));
+        self.add_up_to(18, application.events(disturbed));
+        for later in application.interactions_after(disturbed).take(LATER_INTERACTIONS) {
+            self.add_up_to(4, application.events(later));
+        }
+    }
+
+    /// Applies the rules for a test suite under any number of faults. An application survives most of its faults, so
+    /// the requests have priority here. The module `application` defines *witness* and *suspect*.
+    fn fill_for_application(&mut self, application: &Application<'_>) {
+        let facts = self.facts;
+        let witness = application.witness();
+        self.add_up_to(8, application.events(witness));
+        // Without a clue, the witness is the request that a fault has hit, and the next one may show the damage.
+        if application.has_no_clue()
+            && let Some(next) = application.interactions_after(witness).next()
+        {
+            self.add_up_to(4, application.events(next));
+        }
+
+        let suspects = application.suspects();
+        if let Some(first) = suspects.first() {
+            self.add_up_to(14, application.events(first));
+        }
+        let main_suspect = suspects.first().copied().unwrap_or(witness);
+        self.add_up_to(2, application.delayed_calls(main_suspect));
+
+        let mut nearest_faults = application.nearest_faults(main_suspect);
+        if nearest_faults.len() > FEW_FAULTS {
+            nearest_faults.truncate(NEAREST_FAULTS);
+        }
+        self.add_up_to(nearest_faults.len(), nearest_faults);
+
+        // Lost data and exits may matter much later, unlike a failed lookup.
+        let mut consequences = faults::consequences(facts);
+        consequences.retain(|group| facts.run.records[group[0]].kind != Kind::Fault);
+        self.add_up_to(2, consequences);
+        self.add_up_to(2, threads::preemptions(facts));
+        if !is_suite_failure(&facts.failure.kind) {
+            self.add_up_to(6, logs::last_lines(facts));
+        }
+
+        // Further suspects are added only in full, because a fragment would look as if calls were missing.
+        for interaction in suspects.iter().skip(1) {
+            let events = application.events(interaction);
+            if self.groups.len() + events.len() <= self.capacity {
+                self.add_up_to(events.len(), events);
+            }
+        }
+    }
+
+    /// Adds the first `count` groups that the narrative does not have yet, as far as its capacity allows.
+    fn add_up_to(&mut self, count: usize, groups: Vec<Group>) {
+        let limit = self.capacity.min(self.groups.len() + count);
+        for group in groups {
+            if self.groups.len() >= limit {
+                break;
+            }
+            self.add(group);
+        }
+    }
+
+    /// Adds a group, unless it follows the failure or another sentence covers it.
+    fn add(&mut self, group: Group) {
+        let facts = self.facts;
+        let event = group[0];
+        if event > facts.failure_event {
+            return;
+        }
+
+        let is_new = self.covered.insert(canonical_event(facts, event));
+        if facts.disturbances.contains_key(&event) {
+            // A loss or a delay gets a sentence even if the sending has one. The rest of the group is not marked as
+            // covered: those messages differ in their contents, so another rule may still select one of them.
+            self.groups.entry(event).or_insert(group);
+        } else if is_new {
+            self.covered.extend(group.iter().map(|&similar| canonical_event(facts, similar)));
+            self.groups.entry(event).or_insert(group);
+        }
+    }
+}
+
+/// Maps the arrival or loss of a message to its sending, because one sentence covers both. Any other event, and the
+/// arrival of a duplicate, stands for itself.
+fn canonical_event(facts: &Facts<'_>, event: usize) -> usize {
+    let records = &facts.run.records;
+    let is_duplicate = facts.disturbances.get(&event).is_some_and(|disturbance| disturbance.is_duplicate);
+    if is_duplicate || !matches!(records[event].kind, Kind::Recv | Kind::Drop) {
+        return event;
+    }
+    let mut causes = records[event].causes.iter().map(|&cause| cause as usize);
+    causes.find(|&cause| records[cause].kind == Kind::Send).unwrap_or(event)
+}

@@ -1,0 +1,261 @@
+//! The sentence for an event, whichever rule has selected it.
+
+use std::collections::BTreeSet;
+
+use seedbed::history::{Ended, Line};
+use seedbed::trace::{Kind, Message, Payload, Record};
+
+use super::application::Application;
+use super::disturbances::Disturbance;
+use super::facts::Facts;
+use super::groups::Group;
+use super::times::{Precision, with_short_durations};
+use super::values::{clip_value, content, with_short_hashes};
+use super::{call_sentences, logs, operations, threads};
+use crate::base::text;
+use crate::report::explain::spans::{Span, SpanKind};
+use crate::report::explain::{exchange, labels, output};
+
+/// The description of one event.
+pub(super) struct Sentence {
+    pub event: usize,
+    /// The time of the event, as it is printed.
+    pub time: String,
+    pub text: String,
+    /// Whether a message, a write or unsynced data was lost.
+    pub is_loss: bool,
+}
+
+impl Sentence {
+    /// Describes the first event of a group, and counts the others.
+    pub(super) fn new(
+        facts: &Facts<'_>,
+        application: Option<&Application<'_>>,
+        group: &Group,
+        precision: Precision,
+    ) -> Sentence {
+        let event = group[0];
+        let record = &facts.run.records[event];
+        let time = precision.format(record.at_ns);
+
+        if let Some(application) = application
+            && let Some(call) = application.calls.iter().find(|call| call.request.event == event || call.end() == event)
+        {
+            let text = call_sentences::describe_event(application, call, event) + &repetitions(facts, group, precision);
+            return Sentence { event, time, text, is_loss: event == call.end() && call.has_failed() };
+        }
+
+        let text = if event == facts.failure_event {
+            describe_failure(facts)
+        } else {
+            describe_event(facts, event, precision) + &repetitions(facts, group, precision)
+        };
+        let is_loss = completes_missed_write(facts, event)
+            || record.kind == Kind::Drop
+            || matches!(record.payload, Payload::Unsynced(_));
+        Sentence { event, time, text, is_loss }
+    }
+}
+
+/// Returns the last sentence of a narrative.
+fn describe_failure(facts: &Facts<'_>) -> String {
+    if !facts.has_verdict() {
+        return "the run ends without a verdict".to_owned();
+    }
+    let verdict = format!("the check `{}` fails", facts.failure.signature);
+    match describe_operation(facts, facts.failure_event) {
+        Some(operation) => format!("{operation}; {verdict}"),
+        None => verdict,
+    }
+}
+
+/// Describes an event as a part of a cited operation if possible, and otherwise by its record alone.
+fn describe_event(facts: &Facts<'_>, event: usize, precision: Precision) -> String {
+    let mut text = describe_operation(facts, event)
+        .or_else(|| describe_request_or_reply(facts, event))
+        .unwrap_or_else(|| describe_record(facts, event, precision));
+    // The failing value may lie beyond the bytes that the text quotes.
+    if let Some(value) = facts.trail.get(&event)
+        && !text.contains(value.as_str())
+    {
+        text += &format!("; it contains `{}`", clip_value(value));
+    }
+    text
+}
+
+fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision) -> String {
+    let record = &facts.run.records[event];
+    let node = record.node.as_deref().unwrap_or_default();
+    let summary = clip_value(&with_short_hashes(&record.text));
+    let span = facts.spans.iter().find(|span| span.event == event);
+    // No duration is given for an instant, or for a span that lasts until the end of the run.
+    let duration = match span {
+        Some(span) if span.from < span.to && span.to < facts.run.report.virtual_ns => {
+            format!(" for {}", text::short(span.to - span.from))
+        }
+        _ => String::new(),
+    };
+
+    match &record.payload {
+        Payload::Fault(fault) => format!("fault: {}{duration}", with_short_durations(&fault.description)),
+        Payload::Down(_) => format!("{node} is down{duration}: {}", record.text),
+        Payload::Event(_) => match span {
+            Some(role) => describe_new_role(facts, node, role),
+            None => format!("{node} reports {summary}"),
+        },
+        Payload::Message(message) => describe_message(facts, event, message),
+        Payload::Unsynced(lost) => {
+            format!("{node}'s disk: crash lost {}", precision.truncate_times(&lost.to_string()))
+        }
+        Payload::DiskFault { description, .. } => format!("{node}'s disk: {}", with_short_hashes(description)),
+        Payload::Preemption(preemption) => threads::describe_preemption(node, preemption),
+        Payload::Request { text, to: Some(to) } => format!("{node} sends `{}` to {to}", clip_value(text)),
+        Payload::Request { text, to: None } => format!("{node} issues `{}`", clip_value(text)),
+        Payload::Reply { text } => format!("{node} gets: {}", clip_value(text)),
+        Payload::Output { line, .. } => {
+            let stream = if output::is_stderr(record) { "stderr" } else { "stdout" };
+            let prints =
+                if facts.is_single_node_test() { "the test prints" } else { &format!("{node} prints to {stream}") };
+            format!("{prints}: {}", clip_value(logs::without_time(line.trim())))
+        }
+        _ if record.kind == Kind::Disk => format!("{node}'s disk: {summary}"),
+        _ => format!("fault: {summary} on {node}"),
+    }
+}
+
+fn describe_new_role(facts: &Facts<'_>, node: &str, role: &Span) -> String {
+    let mut text = format!("{node} becomes {}", role.text);
+    // This is not claimed for programs, because the recorded causes do not cover the memory that their threads share.
+    if let Some(failing_node) = facts.failing_node
+        && !facts.may_matter(node, role.event)
+        && !facts.run.has_programs()
+    {
+        text += &format!("; {failing_node} does not know of it");
+    }
+    text
+}
+
+/// Describes an event if it is the invocation or the completion of a cited operation.
+fn describe_operation(facts: &Facts<'_>, event: usize) -> Option<String> {
+    let op = cited_operation_at(facts, event)?;
+    let line = &facts.history[op];
+    let client = &line.node;
+    let input = clip_value(&line.input);
+    if exchange::is_invocation(&facts.run.records[event]) {
+        let remark = if cannot_be_linearized(facts, line) { ", which cannot be linearized" } else { "" };
+        return Some(format!("{client} begins {input}{remark}"));
+    }
+
+    let mut text = match (&line.output, line.outcome) {
+        (Some(output), _) => format!("{client}'s {input} returns {}", clip_value(output)),
+        (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
+        _ => format!("{client} gives up, and does not know whether {input} happened"),
+    };
+    if let Some(damage) = &facts.damage
+        && op == damage.main_write
+    {
+        text += &format!("; this is the {} write", damage.fate());
+    }
+    Some(text)
+}
+
+/// The cited operation that is invoked or completed at an event.
+fn cited_operation_at(facts: &Facts<'_>, event: usize) -> Option<usize> {
+    if facts.run.records[event].kind != Kind::Op {
+        return None;
+    }
+    facts.cited.iter().copied().find(|&op| operations::boundaries(facts, op).contains(&event))
+}
+
+fn completes_missed_write(facts: &Facts<'_>, event: usize) -> bool {
+    let Some(damage) = &facts.damage else { return false };
+    cited_operation_at(facts, event) == Some(damage.main_write) && !exchange::is_invocation(&facts.run.records[event])
+}
+
+fn cannot_be_linearized(facts: &Facts<'_>, line: &Line) -> bool {
+    let Some(explanation) = facts.failure.linearization() else { return false };
+    let mut illegal = explanation.operations.iter().filter(|step| step.place.is_none());
+    illegal.any(|step| step.process == line.process && step.invoked_ns == line.invoked_ns)
+}
+
+/// Describes an event if it is an undisturbed request or reply of a cited operation over TCP.
+fn describe_request_or_reply(facts: &Facts<'_>, event: usize) -> Option<String> {
+    if facts.disturbances.contains_key(&event) {
+        return None;
+    }
+    let mut messages = facts.cited.iter().flat_map(|&op| exchange::requests_and_replies(facts.run, &facts.history[op]));
+    let message = messages.find(|message| message.event == event)?;
+    let client = facts.run.records[event].node.as_deref()?;
+    let server = message.server?;
+
+    let text = clip_value(&message.text);
+    if !message.is_request {
+        Some(format!("{server} answers {client}: {text}"))
+    } else if message.is_note() {
+        Some(format!("{client} sends `{text}` to {server}"))
+    } else {
+        // The excerpt of a segment has its own quotes.
+        Some(format!("{client} sends {text} to {server}"))
+    }
+}
+
+/// Describes the sending, the arrival or the loss of a message.
+fn describe_message(facts: &Facts<'_>, event: usize, message: &Message) -> String {
+    let record = &facts.run.records[event];
+    let from = facts.node_name(message.from);
+    let to = facts.node_name(message.to);
+    let what = match exchange::excerpt(message) {
+        Some(_) => format!("data `{}`", labels::segment_label(message)),
+        None => clip_value(&with_short_hashes(&content(facts, record))),
+    };
+    match (&message.lost, facts.disturbances.get(&event)) {
+        (Some(why), _) => format!("{from}'s {what} to {to} is lost: {why}"),
+        (None, Some(disturbance)) => {
+            format!("{to} receives {what} from {from}{}", circumstances(facts, record, disturbance))
+        }
+        _ if record.kind == Kind::Recv => format!("{to} receives {what} from {from}"),
+        _ => format!("{from} sends {what} to {to}"),
+    }
+}
+
+/// The end of the sentence for a late or duplicate message, such as:
+/// ` again, 2.18s after it was sent, behind 12 later messages; in between, server-0 went down`
+fn circumstances(facts: &Facts<'_>, arrival: &Record, disturbance: &Disturbance) -> String {
+    let mut text = if disturbance.is_duplicate { " again" } else { "" }.to_owned();
+    if disturbance.is_late {
+        text +=
+            &format!(", {} after it was sent", text::short(arrival.at_ns - facts.run.records[disturbance.sent].at_ns));
+    }
+    if disturbance.overtaken_by > 0 {
+        text += &format!(", behind {}", text::count(disturbance.overtaken_by as u64, "later message"));
+    }
+    if let Some(Span { kind, node: Some(node), text: role, .. }) =
+        disturbance.change_in_transit.map(|span| &facts.spans[span])
+    {
+        let change = if *kind == SpanKind::Role { &format!("became {role}") } else { "went down" };
+        text += &format!("; in between, {} {change}", facts.run.nodes[*node]);
+    }
+    text
+}
+
+/// Counts the other events of a group, as in ` (likewise server-1, server-2)` or ` (12 more from 1.200s to 1.800s)`.
+fn repetitions(facts: &Facts<'_>, group: &Group, precision: Precision) -> String {
+    let similar = &group[1..];
+    let (Some(&first), Some(&last)) = (similar.iter().min(), similar.iter().max()) else { return String::new() };
+
+    // If each repetition is on another node, the names say more than the times.
+    let described_nodes = facts.nodes_of(group[0]);
+    let mut other_nodes = BTreeSet::from_iter(similar.iter().flat_map(|&event| facts.nodes_of(event)));
+    other_nodes.retain(|node| !described_nodes.contains(node));
+    if other_nodes.len() == similar.len() {
+        return format!(" (likewise {})", Vec::from_iter(other_nodes).join(", "));
+    }
+
+    let from = precision.format(facts.run.records[first].at_ns);
+    let to = precision.format(facts.run.records[last].at_ns);
+    if from == to {
+        format!(" ({} more at {from})", similar.len())
+    } else {
+        format!(" ({} more from {from} to {to})", similar.len())
+    }
+}

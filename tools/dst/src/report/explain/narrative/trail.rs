@@ -1,0 +1,201 @@
+//! The *trail* of a failing value: the messages and disk writes of programs that contain it.
+//!
+//! A *failing value* is one that was lost, was wrongly returned, or appears in a failed assertion.
+//! Workloads write unique values, so a search of the bytes finds them without knowing a protocol or a file format.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use check::sort;
+use seedbed::Addr;
+use seedbed::trace::{Kind, Message, Payload};
+use serde_json::Value;
+
+use super::facts::Facts;
+use super::groups::{Group, group_by};
+
+/// A shorter value would be found by chance.
+const MIN_LENGTH: usize = 3;
+/// From this length on, a value also counts within a longer word, as it is in padding or in a binary format.
+const UNMISTAKABLE_LENGTH: usize = 8;
+
+/// A value, and the time from which it matters.
+struct FailingValue {
+    text: String,
+    since_ns: u64,
+}
+
+/// The writes, arrivals and losses that contain a failing value, each with that value.
+pub(super) fn find(facts: &Facts<'_>) -> BTreeMap<usize, String> {
+    let mut trail = BTreeMap::new();
+    if !facts.run.has_programs() {
+        return trail;
+    }
+    let values = if facts.is_from_history_checker() { values_of_operations(facts) } else { values_of_assertion(facts) };
+    for value in values.iter().filter(|value| value.text.len() >= MIN_LENGTH) {
+        for event in events_containing(facts, value) {
+            trail.entry(event).or_insert_with(|| value.text.clone());
+        }
+    }
+    trail
+}
+
+/// Events of the trail share a sentence if they agree in all of these fields.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SentenceKey<'a> {
+    priority: Priority,
+    kind: Kind,
+    nodes: Vec<&'a str>,
+    value: &'a str,
+}
+
+/// The classes of events in a trail, the most informative first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    DiskWrite,
+    /// A message during the operation that has this position among the cited operations.
+    MessageDuring(usize),
+    OtherMessage,
+}
+
+/// Selects the first write of a value on each disk, and then its first passage over each link.
+pub(super) fn steps(facts: &Facts<'_>) -> Vec<Group> {
+    let mut groups = group_by(facts.trail.keys().copied(), |&event| SentenceKey {
+        priority: priority(facts, event),
+        kind: facts.run.records[event].kind,
+        nodes: facts.nodes_of(event),
+        value: &facts.trail[&event],
+    });
+    sort::by_key(&mut groups, |group| priority(facts, group[0]));
+    groups
+}
+
+fn priority(facts: &Facts<'_>, event: usize) -> Priority {
+    if facts.run.records[event].kind == Kind::Disk {
+        return Priority::DiskWrite;
+    }
+    match facts.cited.iter().position(|&op| facts.is_during(op, event)) {
+        Some(position) => Priority::MessageDuring(position),
+        None => Priority::OtherMessage,
+    }
+}
+
+/// The value of the missed write, and the one that the failing operation has returned.
+fn values_of_operations(facts: &Facts<'_>) -> Vec<FailingValue> {
+    let mut values = Vec::new();
+    if let Some(damage) = &facts.damage {
+        let write = &facts.history[damage.main_write];
+        // The written value is unique. An argument that an earlier operation has used too is something else: a key, the
+        // name of a step, or the value that a `cas` expects.
+        let earlier = facts.history[..damage.main_write].iter().flat_map(|line| scalars(&line.argument));
+        let earlier = BTreeSet::from_iter(earlier);
+        if let Some(text) = scalars(&write.argument).into_iter().rfind(|text| !earlier.contains(text)) {
+            values.push(FailingValue { text, since_ns: write.invoked_ns });
+        }
+    }
+
+    if let Some(&op) = facts.cited.first()
+        && let [text] = &scalars(&facts.history[op].result)[..]
+    {
+        // A stale value was right at first, so it only matters who has supplied it to this operation.
+        let since_ns = if facts.damage.is_some() { facts.history[op].invoked_ns } else { 0 };
+        values.push(FailingValue { text: text.clone(), since_ns });
+    }
+    values
+}
+
+/// The first string on each side of a failed `assert_eq!`. On a single node, these have nowhere to travel.
+fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
+    if facts.run.nodes.len() == 1 {
+        return Vec::new();
+    }
+    let lines = facts.failure.explanation.lines().map(str::trim_start);
+    let sides = lines.filter(|line| line.starts_with("left: ") || line.starts_with("right: "));
+    let strings = sides.filter_map(|side| side.split('"').nth(1));
+    strings.map(|text| FailingValue { text: text.to_owned(), since_ns: 0 }).collect()
+}
+
+/// The strings and numbers within a value, as text.
+pub(super) fn scalars(value: &Value) -> Vec<String> {
+    match value {
+        Value::String(text) => vec![text.clone()],
+        Value::Number(number) => vec![number.to_string()],
+        Value::Array(items) => items.iter().flat_map(scalars).collect(),
+        Value::Object(fields) => fields.values().flat_map(scalars).collect(),
+        Value::Null | Value::Bool(_) => Vec::new(),
+    }
+}
+
+/// The disk writes, and the arrivals and losses of messages, that contain a value.
+fn events_containing(facts: &Facts<'_>, value: &FailingValue) -> Vec<usize> {
+    let mut events = Vec::new();
+    // Only the record of the sending has the bytes of a message, so the numbers of those with the value are kept.
+    let mut carriers = BTreeSet::new();
+    let mut tails = StreamTails::default();
+    for (event, record) in facts.records_in_order().filter(|(_, record)| record.at_ns >= value.since_ns) {
+        match &record.payload {
+            Payload::Written { text } if contains(text.as_bytes(), &value.text) => events.push(event),
+            Payload::Message(message) if record.kind == Kind::Send => {
+                let bytes = tails.join(message, value.text.len() - 1);
+                if contains(&bytes, &value.text) {
+                    carriers.insert(message.number);
+                }
+            }
+            Payload::Message(message) if carriers.contains(&message.number) => {
+                // A reply to a client is described together with its operation.
+                let is_for_client = facts.clients.contains(facts.node_name(message.to));
+                if !is_for_client && !facts.unobservable.contains(&event) {
+                    events.push(event);
+                }
+            }
+            _ => {}
+        }
+    }
+    events
+}
+
+/// The last bytes of the TCP segments seen so far. They are needed to find a value that is split between segments.
+#[derive(Default)]
+struct StreamTails {
+    /// For each sender and receiver, the bytes that precede a sequence number.
+    streams: BTreeMap<(Addr, Addr), BTreeMap<u32, Vec<u8>>>,
+}
+
+impl StreamTails {
+    /// Returns the payload of a message, preceded by the tail of the previous segment if there is one. The last
+    /// `tail_length` bytes are kept for the next segment.
+    fn join(&mut self, message: &Message, tail_length: usize) -> Vec<u8> {
+        let Some(segment) = message.segment else { return message.payload.clone() };
+        let tails = self.streams.entry((message.from, message.to)).or_default();
+        let mut bytes = tails.get(&segment.seq).cloned().unwrap_or_default();
+        bytes.extend(&message.payload);
+
+        let tail_start = bytes.len().saturating_sub(tail_length);
+        tails.insert(segment.seq.wrapping_add(segment.len), bytes[tail_start..].to_vec());
+        bytes
+    }
+}
+
+/// Whether some bytes contain a value. A short value must be a word of its own, and an empty one is never found.
+pub(super) fn contains(bytes: &[u8], value: &str) -> bool {
+    if value.is_empty() {
+        return false;
+    }
+    let is_word = |at: usize| {
+        let neighbours = [bytes[..at].last(), bytes.get(at + value.len())];
+        !neighbours.into_iter().flatten().any(u8::is_ascii_alphanumeric)
+    };
+    let mut windows = bytes.windows(value.len()).enumerate();
+    windows.any(|(at, window)| window == value.as_bytes() && (value.len() >= UNMISTAKABLE_LENGTH || is_word(at)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::contains;
+
+    #[test]
+    fn only_a_long_value_is_found_within_a_word() {
+        assert!(contains(b"STORE k new\n", "new"));
+        assert!(!contains(b"renew newer", "new"));
+        assert!(contains(b"\x0cv00002003835", "v0000200"));
+    }
+}

@@ -1,0 +1,51 @@
+//! The `README.md` of a bundle: the commands that replay its run, a table of its files, and the check's explanation.
+
+use std::path::Path;
+
+use crate::base::text;
+use crate::catalog::inputs;
+use crate::report::bundle::{DETAILS, FROZEN, MINIMAL, PAGE};
+use crate::report::markup::{block, code};
+use crate::sweep::failure::Failure;
+
+/// The README of a bundle whose files are still in `directory`, and will be moved to `destination`.
+pub(super) fn render(failure: &Failure, destination: &Path, directory: &Path, note: Option<&str>) -> String {
+    let Failure { signature, system, scenario, seed, explanation, replay, .. } = failure;
+    let mut text = format!("# {}\n\nSystem {system}, scenario {}, seed {seed}. ", code(signature), code(scenario));
+    text += &format!("To replay it:\n\n{}\n", block("console", replay));
+    let quoted = text::quoted(&destination.display().to_string());
+    let commands = format!("{0} replay {quoted}\n{0} retest {quoted}", text::dst());
+    text += &format!("To replay it on another machine, and to test a fix:\n\n{}\n", block("console", &commands));
+    if let Some(note) = note {
+        text += &format!("{note}\n\n");
+    }
+    text += &table_of_files(failure, directory);
+    text + "\nThe check reported:\n\n" + &block("text", explanation)
+}
+
+/// Describes the files that exist in `directory`.
+fn table_of_files(failure: &Failure, directory: &Path) -> String {
+    let mut text = "| file | contents |\n|---|---|\n".to_owned();
+    text += "| `scenario.toml` | the saved run: its scenario, seed and digest |\n";
+    if let Some(minimal) = &failure.minimal {
+        text += &format!("| `{MINIMAL}` | the smallest scenario with the same failure: `{minimal}` |\n");
+    }
+    let files = [
+        ("trace.txt", "every event, one line each: time, node, kind"),
+        ("history.jsonl", "the invocations and responses of clients, one operation per line"),
+        (PAGE, "an HTML page with the narrative of the failure, and every event with its causes"),
+        (FROZEN, "the run with all draws fixed"),
+        ("report.json", "verdict, digests, faults and counters"),
+    ];
+    for (file, what) in files.iter().filter(|(file, _)| directory.join(file).exists()) {
+        text += &format!("| `{file}` | {what} |\n");
+    }
+    if directory.join(inputs::MANIFEST).exists() {
+        let what = "every file of the host that the run has read; **they may hold secrets**";
+        text += &format!("| `{}`, `{}/` | {what} |\n", inputs::MANIFEST, inputs::FILES);
+    }
+    if directory.join(DETAILS).exists() {
+        text += &format!("| `{DETAILS}` | the linearizability violation, as JSON |\n");
+    }
+    text
+}

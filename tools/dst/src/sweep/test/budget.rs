@@ -1,0 +1,147 @@
+//! Decides how many seeds a test gets, in total and in each round.
+//!
+//! Unless the user gives `--seeds` or `--for`, the limit is counted in [*work*](crate::analysis::work), a measure of
+//! CPU time that is the same on every host. A test therefore gets the same seeds on a fast host and on a slow one.
+
+use std::ops::{Range, RangeInclusive};
+use std::time::Instant;
+
+use toolchains::test::runner::Runner;
+
+use super::driver::TestDriver;
+use super::suite::{Case, SEEDS_PER_START};
+use super::tally::TestTally;
+use crate::analysis::work::{WORK_OF_START, is_presumed_deadlock};
+
+/// The default number of seeds.
+const SEEDS: u64 = 100;
+
+/// Without `--seeds`, the tests of a suite share this much work. A test gets no further seed once it has used its
+/// share. A unit of work takes about 4 µs of CPU time, so this is about 20 s.
+const WORK_OF_SUITE: u64 = 5_000_000;
+
+/// The bounds on the share of one test, which correspond to 0.8 s and 10 s.
+const WORK_OF_TEST: RangeInclusive<u64> = 200_000..=2_500_000;
+
+/// The number of runs that must all fail before a request that the simulator declined is accepted as their cause. With
+/// the upper number, a real bug that fails four seeds in five is misjudged once in a hundred times. Once a test has
+/// used up its work, the lower number suffices.
+const RUNS_FOR_UNSUPPORTED: RangeInclusive<usize> = 5..=20;
+
+/// The number of seeds of a test in which they have had nothing to vary. It is more than one, because even such a test
+/// sees the number of processors and the time.
+const SEEDS_WITHOUT_CHOICE: usize = 3;
+
+/// The number of different starts that the default seeds have if they share them.
+const STARTS: usize = SEEDS as usize / SEEDS_PER_START as usize;
+
+/// The number of seeds that a test has had after each of the first rounds. Each later round has [`SEEDS`] more.
+const SEEDS_OF_ROUNDS: [u64; 4] = [SEEDS_WITHOUT_CHOICE as u64, 10, 30, SEEDS];
+
+/// If this many seeds seem to be deadlocked and none has passed, the test is probably just long.
+const RUNS_FOR_PRESUMPTION: usize = 6;
+
+impl TestDriver<'_> {
+    /// The seeds that a test may get.
+    pub(super) fn seeds(&self) -> Range<u64> {
+        if self.seeds.is_none() && self.deadline.is_some() { 0..u64::MAX } else { self.usual_seeds() }
+    }
+
+    /// The seeds that a test may get if there is no deadline.
+    pub(super) fn usual_seeds(&self) -> Range<u64> {
+        self.seeds.clone().unwrap_or(0..SEEDS)
+    }
+
+    /// The seeds that have not been run yet.
+    pub(super) fn remaining_seeds(&self, tally: &TestTally) -> Range<u64> {
+        let seeds = self.seeds();
+        seeds.start + tally.runs as u64..seeds.end
+    }
+
+    /// The work that one case may do without `--seeds`.
+    fn budget(&self) -> u64 {
+        (WORK_OF_SUITE / self.cases.max(1) as u64).clamp(*WORK_OF_TEST.start(), *WORK_OF_TEST.end())
+    }
+
+    /// Whether the next of the requested seeds is to be run, in this round or a later one.
+    pub(super) fn wants_more(&self, case: Case<'_>, tally: &TestTally) -> bool {
+        // Each run is charged for its start, although a shared start is made only once. That work is given back.
+        let starts = if case.shares_start { tally.work_of_starts } else { 0 };
+        let saved = starts - starts / SEEDS_PER_START as u64;
+        let is_affordable = tally.work < self.budget() + saved;
+
+        if tally.has_timed_out {
+            // The test has failed. What remains to be seen is whether any seed passes.
+            tally.passed == 0 && tally.runs < *RUNS_FOR_UNSUPPORTED.end() && is_affordable
+        } else if tally.passed == 0 && tally.failed.iter().any(is_presumed_deadlock) {
+            tally.runs < RUNS_FOR_PRESUMPTION
+        } else if tally.runs > 0 && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            false
+        } else if self.seeds.is_some() {
+            true
+        } else if !has_choices(case, tally) {
+            tally.runs < SEEDS_WITHOUT_CHOICE
+        } else if self.deadline.is_some() {
+            // More failures would add nothing but memory.
+            tally.kept() < SEEDS as usize
+        } else if has_only_a_long_start(case, tally) {
+            tally.runs < STARTS && is_affordable
+        } else {
+            is_affordable
+        }
+    }
+
+    /// Whether all runs so far have failed after declined requests, but are too few to blame these requests. Another
+    /// seed is then run, even if it was not requested.
+    pub(super) fn needs_more_evidence(&self, tally: &TestTally) -> bool {
+        let needed = if tally.work < self.budget() { RUNS_FOR_UNSUPPORTED.end() } else { RUNS_FOR_UNSUPPORTED.start() };
+        tally.may_be_unsupported() && tally.runs < *needed
+    }
+
+    /// The seeds that may be run while [`TestDriver::needs_more_evidence`] holds.
+    pub(super) fn seeds_for_evidence(&self, tally: &TestTally) -> Range<u64> {
+        let next = self.remaining_seeds(tally).start;
+        next..next.saturating_add(*RUNS_FOR_UNSUPPORTED.end() as u64)
+    }
+
+    /// The round with which a test begins. If there is no other test to take turns with, it skips the short rounds.
+    pub(super) fn first_round(&self) -> usize {
+        if self.cases == 1 { SEEDS_OF_ROUNDS.len() - 1 } else { 0 }
+    }
+
+    /// The seeds that have not been run yet, up to the end of a round.
+    pub(super) fn seeds_of_round(&self, round: usize, tally: &TestTally) -> Range<u64> {
+        let total = match SEEDS_OF_ROUNDS.get(round) {
+            Some(&total) => total,
+            None => {
+                let later_rounds = (round + 1 - SEEDS_OF_ROUNDS.len()) as u64;
+                SEEDS + later_rounds * SEEDS
+            }
+        };
+        let end = self.seeds().start.saturating_add(total);
+        let remaining = self.remaining_seeds(tally);
+        remaining.start..remaining.end.min(end)
+    }
+
+    /// Whether a test may do more work in a round. With a deadline the tests share the time, so a test with long runs
+    /// gets fewer of them than the others.
+    pub(super) fn has_work_left_in_round(&self, round: usize, tally: &TestTally) -> bool {
+        let shares_time = self.deadline.is_some() && self.cases != 1;
+        !shares_time || tally.work < WORK_OF_TEST.start() * (round as u64 + 1)
+    }
+}
+
+/// Whether further seeds could give a test another run. The runtime of any command may have drawn something, and a run
+/// that has not passed may have ended before the test's first choice.
+pub(super) fn has_choices(case: Case<'_>, tally: &TestTally) -> bool {
+    let has_ended_normally = tally.passed + tally.skipped == tally.runs;
+    tally.has_schedules || tally.has_drawn || !has_ended_normally || case.suite.runner == Runner::Command
+}
+
+/// Whether a command ends before its first choice of a schedule, after so much work that seeds would share that start.
+/// The seeds of one start would then all have the same run.
+fn has_only_a_long_start(case: Case<'_>, tally: &TestTally) -> bool {
+    // Each run is charged `WORK_OF_START` beside its own work.
+    let is_long = tally.work > 2 * WORK_OF_START * tally.runs as u64;
+    case.suite.runner == Runner::Command && !tally.has_schedules && is_long
+}

@@ -1,0 +1,42 @@
+//! The page of `dst explain` for the failures of `dst test` and of cluster tests, in a real browser.
+
+use std::process::Command;
+
+use super::test::{command, failed_run, run};
+use super::{STORE, program};
+use crate::browser::assert_page_explains;
+
+const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+
+/// The exit code of `cargo test` if a test fails.
+const TEST_FAILED: i32 = 101;
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_page_explains_a_failure_of_dst_test_in_a_browser() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut dst_test = command("test --seeds 1 -- sh -c");
+    dst_test.arg("echo as planned; exit 1").current_dir(&directory);
+    let report = run(&mut dst_test, 1);
+
+    let (scenario, seed) = failed_run(&report);
+    assert_page_explains(&["the test prints: as planned"], |page| {
+        run(command(&format!("explain {scenario} {seed} -o {page}")).current_dir(&directory), 0);
+    });
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_page_explains_a_cluster_test_in_a_browser() {
+    // The tests of `sim/cluster` include some that fail on purpose.
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["test", "--package", "seedbed-test", "--test", "it"]).current_dir(WORKSPACE);
+    cargo.args(["--", "--ignored", "--exact", "reports::failing_tests::asserts"]);
+    cargo.env("DST", program()).env("DST_STORE", STORE);
+    let report = run(&mut cargo, TEST_FAILED);
+
+    let (scenario, seed) = failed_run(&report);
+    assert_page_explains(&["as planned"], |page| {
+        run(command(&format!("explain {scenario} {seed} -o {page}")).current_dir(WORKSPACE), 0);
+    });
+}

@@ -1,0 +1,115 @@
+//! The first rule of an attempt: a request that gets its usual status must have its usual effect on the data, and any
+//! other request must have that effect or none.
+//!
+//! The fault is first tried in a lookahead, which leaves the run as it was. Only if the rule is broken does the run
+//! itself repeat the experiment, so that its trace shows the damage.
+
+use seedbed::attempt::Attempt;
+use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse};
+use toolchains::test::suite::{EFFECT, WRONG_EFFECT};
+
+use super::Judge;
+use crate::programs::clients::suite::effects::{self, Comparison, Difference, Dump, DumpError, Effect};
+use crate::programs::clients::suite::experiment::{Dumped, Observation};
+use crate::programs::clients::suite::points::Fault;
+use crate::programs::clients::suite::status::Status;
+use crate::programs::clients::suite::suite;
+use crate::violations::report_violation_at;
+
+impl Judge<'_> {
+    /// Checks the rule, given the dumps before the request and after its undisturbed execution. The check is skipped if
+    /// any dump fails.
+    pub(in super::super) fn check_effect(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; 2]) -> Option<()> {
+        let Some([before, after]) = self.require_dumps(run, dumps) else { return Some(()) };
+        let usual = after.since(&before);
+        let Observation { status, dump } = run.look_ahead(|run| self.experiment.with_fault(run, self.point))?;
+        let Some([found]) = self.require_dumps(run, [dump]) else { return Some(()) };
+        note_attempts(ObligationKind::Check, EFFECT, 1);
+        note_effects(ObligationKind::Check, EFFECT, 1);
+        if self.is_allowed(&status, found.since(&before).compare(&usual)) {
+            return Some(());
+        }
+
+        // The difference may have nothing to do with the fault. A second baseline shows which tables vary anyway.
+        let dumps = run.look_ahead(|run| self.experiment.second_baseline(run))?;
+        let Some([second, later]) = self.require_dumps(run, dumps) else { return Some(()) };
+        let ignored = effects::varying_tables(&before, [&after, &second, &later], &found);
+        for table in ignored.iter().filter(|table| before.has(table)) {
+            run.warn(format!(
+                "`{}` is not compared, since it also varies without faults; see `tests.exempt`",
+                table.name
+            ));
+        }
+        let expected = usual.without(&ignored);
+        let found = found.since(&before).without(&ignored);
+        self.compare_effects(run, &status, &found, &expected)
+    }
+
+    /// Accepts an effect, warns of it, or reports it as a violation.
+    fn compare_effects(
+        &self,
+        run: &mut Attempt<'_, '_>,
+        status: &Status,
+        found: &Effect,
+        expected: &Effect,
+    ) -> Option<()> {
+        let comparison = found.compare(expected);
+        if self.is_allowed(status, comparison) {
+            return Some(());
+        }
+
+        let differences = found.differences(expected);
+        // By default, a failed request need not be atomic across a kill of its caller, or across several servers.
+        let is_hard_to_avoid = self.point.fault == Fault::KilledCaller || comparison == Comparison::OnSomeServers;
+        if !self.is_usual(status) && is_hard_to_avoid && !suite(self.params).atomic {
+            note_excuse(Excuse::PartialEffect);
+            run.warn(format!(
+                "a failed `{}` can have a partial effect, in which {}; `tests.atomic` forbids that",
+                self.request_name(),
+                differences[0].describe()
+            ));
+            return Some(());
+        }
+
+        self.experiment.disturb(run, self.point)?;
+        self.report_effect(run, status, &differences)
+    }
+
+    /// Returns the dumps, or else warns that one has failed, as it may if the held suite has locked a table.
+    fn require_dumps<const N: usize>(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; N]) -> Option<[Dump; N]> {
+        if let Some(Err(DumpError { role, .. })) = dumps.iter().find(|dump| dump.is_err()) {
+            run.warn(format!(
+                "the effect of `{}` was not compared, since a dump of {role} failed",
+                self.request_name()
+            ));
+            return None;
+        }
+        Some(dumps.map(Result::unwrap_or_default))
+    }
+
+    fn report_effect(&self, run: &Attempt<'_, '_>, status: &Status, differences: &[Difference]) -> Option<()> {
+        let mut descriptions = Vec::new();
+        let mut patterns = Vec::new();
+        let mut kinds = Vec::new();
+        for difference in differences {
+            descriptions.push(difference.describe());
+            patterns.push(format!("'^{}$'", regex_lite::escape(&difference.table.name)));
+            kinds.push(difference.kind());
+        }
+
+        let conjunction = if self.is_usual(status) { "but" } else { "and has neither its usual effect nor none:" };
+        let text = format!(
+            "{}, {conjunction} {}\n  if that does no harm, add this to the role `client`: tests.exempt = [{}]",
+            self.describe(status),
+            descriptions.join(", and "),
+            patterns.join(", "),
+        );
+        let about = format!("{WRONG_EFFECT}{}:{}", self.request_name(), differences[0].table.name);
+        let place = kinds.join(",");
+        self.report(run, move || report_violation_at(&about, Some(&place), text))
+    }
+
+    fn is_allowed(&self, status: &Status, comparison: Comparison) -> bool {
+        comparison == Comparison::Usual || (comparison == Comparison::Nothing && !self.is_usual(status))
+    }
+}

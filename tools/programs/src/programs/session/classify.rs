@@ -1,0 +1,122 @@
+//! Classifies a reply by the patterns of its request (`ok`, `empty` and `fail`), and by those of the table `connect`
+//! (`redirect`, `fail` and `unknown`).
+
+use super::{Answer, Session};
+use crate::programs::base::template::Scope;
+use crate::programs::config::request::Request;
+use crate::programs::wire::pattern::{Match, ReplyPattern};
+use crate::programs::wire::unmatched::repaired;
+use crate::programs::wire::{Problem, Reply, Unmatched, quoted};
+
+/// What it means if a pattern matches a reply. If several match, and nothing else decides, the first in this order
+/// wins.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Meaning {
+    Redirect,
+    Empty,
+    Ok,
+    /// The pattern `fail` of the request.
+    Fail,
+    /// The pattern `connect.fail`.
+    Reject,
+    Unknown,
+}
+
+/// A match of one pattern in a reply.
+pub(super) struct Classified {
+    pub meaning: Meaning,
+    pub found: Match,
+}
+
+impl Classified {
+    /// Accepts the whole reply to a request that has no pattern `ok`.
+    pub(super) fn accept_all(text: &str) -> Classified {
+        Classified { meaning: Meaning::Ok, found: Match::whole(text) }
+    }
+}
+
+impl<'a> Session<'a> {
+    /// Classifies a complete reply. The patterns search `text`, and messages quote `shown`.
+    ///
+    /// `default` is the outcome that the exit code or the HTTP status implies. If it is an error, `ok` cannot override
+    /// it, but the other patterns can, unless the command has timed out.
+    pub(super) fn judge(
+        &mut self,
+        request: &Request,
+        scope: Scope<'_>,
+        text: &str,
+        shown: &str,
+        default: Result<(), Problem>,
+    ) -> Result<Answer<'a>, Problem> {
+        for classified in self.matches(request, text, scope) {
+            let applies = match &default {
+                Ok(()) => true,
+                Err(Problem::Unmatched(_)) => classified.meaning != Meaning::Ok,
+                Err(_) => false,
+            };
+            if applies {
+                return self.answer(classified, text, shown);
+            }
+        }
+
+        default?;
+        match &request.ok {
+            Some(ok) => Err(mismatch(ok, scope, text, shown)),
+            None => self.answer(Classified::accept_all(text), text, shown),
+        }
+    }
+
+    /// Returns a match for each pattern that has one, in the order of their meanings.
+    pub(super) fn matches(&self, request: &Request, text: &str, scope: Scope<'_>) -> Vec<Classified> {
+        let connect = self.params.connect();
+        let patterns = [
+            (Meaning::Redirect, &connect.redirect),
+            (Meaning::Empty, &request.empty),
+            (Meaning::Ok, &request.ok),
+            (Meaning::Fail, &request.fail),
+            (Meaning::Reject, &connect.fail),
+            (Meaning::Unknown, &connect.unknown),
+        ];
+
+        let mut all = Vec::new();
+        for (meaning, pattern) in patterns {
+            let is_from_connect = matches!(meaning, Meaning::Redirect | Meaning::Reject | Meaning::Unknown);
+            if self.is_local && is_from_connect {
+                continue;
+            }
+            if let Some(pattern) = pattern
+                && let Some(found) = pattern.find(text, scope)
+            {
+                all.push(Classified { meaning, found });
+            }
+        }
+        all
+    }
+
+    /// Turns the winning match into the outcome of the request. It was found in `text`, and messages quote `shown`.
+    pub(super) fn answer(&mut self, winner: Classified, text: &str, shown: &str) -> Result<Answer<'a>, Problem> {
+        let Classified { meaning, found } = winner;
+        let mut reply = Reply { text: shown.to_owned(), ..Reply::default() };
+        match meaning {
+            Meaning::Redirect => self.address_in(&found.groups).map(Answer::Redirected),
+            Meaning::Empty => Ok(Answer::Accepted(Reply { is_empty: true, ..reply })),
+            Meaning::Ok => {
+                reply.result = found.result(text);
+                reply.has_group = found.groups.contains_key("value");
+                reply.is_delimited = reply.has_group;
+                reply.groups = found.groups;
+                Ok(Answer::Accepted(reply))
+            }
+            Meaning::Fail => Err(Problem::Failed(reply.text)),
+            Meaning::Reject => Err(Problem::Rejected(reply.text)),
+            Meaning::Unknown => Err(Problem::Ambiguous(reply.text)),
+        }
+    }
+}
+
+/// The problem of a reply that no pattern matches. The patterns have searched `text`, and messages quote `shown`.
+pub(super) fn mismatch(ok: &ReplyPattern, scope: Scope<'_>, text: &str, shown: &str) -> Problem {
+    let why = format!("expected a reply that matches {}, found {}", quoted(ok.as_str()), quoted(shown));
+    let is_corrupt = repaired(text).is_some_and(|repaired| ok.find(&repaired, scope).is_some());
+    Problem::Unmatched(Unmatched { is_corrupt, ..Unmatched::new(why, shown) })
+}

@@ -1,0 +1,137 @@
+//! The workloads of the system `test`.
+//!
+//! `run` executes the test and reports its verdict. If `start` precedes it in the setup phase, the test is started
+//! there and suspended before its schedule depends on the seed, so that many seeds can share that work.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use seedbed::history::{self, Op};
+use seedbed::sync::oneshot;
+use seedbed::{Client, NoArgs};
+use seedbed_linux::program::Child;
+use serde::Serialize;
+use toolchains::test::runner::{Ending, Judge, Runner, Verdict};
+use toolchains::test::{FAILED, LEAKED, PANICKED, name_of_tests};
+
+use super::cluster::TestCluster;
+use super::transcript::{Bug, Transcript};
+use super::{Params, program};
+use crate::violations::{report_violation, report_violation_at};
+
+/// The one operation of a run: the test with this name.
+#[derive(Clone, Debug, Hash, Serialize)]
+pub(super) struct Run(String);
+
+impl Op for Run {
+    /// The exit code.
+    type Ret = i32;
+    const KINDS: &'static [&'static str] = &["test"];
+}
+
+/// A test executable that is running.
+struct RunningTest {
+    child: Child,
+    readers: Rc<RefCell<Readers>>,
+    /// The test stays suspended until this sender is dropped.
+    hold: Option<oneshot::Sender<()>>,
+}
+
+/// The two consumers of the output of a test.
+struct Readers {
+    /// Decides whether the test has passed.
+    judge: Box<dyn Judge>,
+    /// Keeps the lines for the report of a failure.
+    transcript: Transcript,
+}
+
+seedbed::node_local! {
+    /// The test that the setup phase has started.
+    static STARTED: Cell<Option<RunningTest>> = Cell::new(None);
+}
+
+impl RunningTest {
+    fn spawn(params: &Params) -> RunningTest {
+        let judge = params.runner.judge(&params.tests);
+        let transcript = Transcript::new(params.runner);
+        let readers = Rc::new(RefCell::new(Readers { judge, transcript }));
+
+        let mut child = program(params).spawn();
+        child.close_stdin();
+
+        let for_output = readers.clone();
+        child.watch(move |line, _| {
+            let Readers { judge, transcript } = &mut *for_output.borrow_mut();
+            judge.read(line);
+            transcript.push(line);
+        });
+        let for_failures = readers.clone();
+        child.watch_failures(move || for_failures.borrow_mut().transcript.mark_failure());
+        RunningTest { child, readers, hold: None }
+    }
+}
+
+/// The workload `start`: it runs the test for as long as all seeds would give it the same schedule.
+pub(super) async fn start(cx: Client<Params>, _: NoArgs) {
+    let mut started = RunningTest::spawn(&cx.params);
+    started.hold = started.child.hold_before_schedule().await;
+    STARTED.with(|kept| kept.set(Some(started)));
+}
+
+/// The workload `run`: it runs the test, or the rest of it, and reports the verdict of its runner.
+pub(super) async fn run(cx: Client<Params>, _: NoArgs) {
+    let Params { target, tests, .. } = &*cx.params;
+    let test = name_of_tests(tests);
+    let call = history::invoke(Run(test.clone()));
+
+    // Any Rust test may turn out to be a cluster test.
+    let cluster = TestCluster::new(cx.params.clone());
+    if cx.params.runner == Runner::Cargo {
+        cluster.clone().serve();
+    }
+
+    let RunningTest { mut child, readers, hold } =
+        STARTED.with(Cell::take).unwrap_or_else(|| RunningTest::spawn(&cx.params));
+    drop(hold);
+    let code = child.wait().await;
+
+    let Readers { judge, transcript } = &*readers.borrow();
+    // Only the runner can fail the run. A panic alone does not, because a test may be expected to panic.
+    let verdict = judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() });
+    // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
+    if let Verdict::Skipped(why) = verdict {
+        call.note_error(why);
+        call.fail();
+        return;
+    }
+    call.ok(code);
+
+    let leak = child.leak();
+    match verdict {
+        Verdict::Passed => {
+            if let Some(leak) = leak {
+                report_violation(LEAKED, format!("the test {leak}"));
+            }
+        }
+        Verdict::Skipped(_) => {}
+        Verdict::Missing => report_violation("missing", format!("`{target}` has no test `{test}`")),
+        Verdict::Failed(about, what) => report_failure(about, &what, transcript, &cluster),
+    }
+}
+
+/// Reports each bug in the output of a failed test. `about` and `what` are the fields of [`Verdict::Failed`].
+fn report_failure(about: &str, what: &str, transcript: &Transcript, cluster: &TestCluster) {
+    let bugs = match about {
+        FAILED => transcript.bugs(),
+        PANICKED => vec![transcript.as_one_bug()],
+        // The place that a test has reached at its time limit is a matter of chance, and does not identify the bug.
+        _ => vec![Bug { place: None, ..transcript.as_one_bug() }],
+    };
+    for Bug { place, test, output } in bugs {
+        let headline = match test {
+            Some(test) => format!("the test {what} after {test} had failed"),
+            None => format!("the test {what}"),
+        };
+        report_violation_at(about, place.as_deref(), format!("{headline}\n{output}{}", cluster.last_output()));
+    }
+}
