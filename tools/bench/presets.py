@@ -30,6 +30,9 @@ def sweep(dst, preset, flags):
         scenario.write(SCENARIO.format(preset=json.dumps(preset)))
         scenario.flush()
         ended = subprocess.run([dst, "sweep", scenario.name, "--jobs=1", "--json", *flags], stdout=subprocess.PIPE)
+    if not ended.stdout.strip():
+        # There is no summary, and `dst` has printed the reason to its standard error.
+        sys.exit(ended.returncode)
     return json.loads(ended.stdout.splitlines()[-1])
 
 
@@ -38,6 +41,8 @@ def main():
     summary = sweep(dst, preset, flags)
     seconds = summary["cpu_seconds"]
     counters = summary["counters"]
+
+    # The swarm's rules start both faults and actions, such as a backup. The actions are reported separately.
     injections = sum(count for name, count in counters.items() if name.startswith("rule.swarm-"))
     faults = injections - counters.get("action", 0)
     obligations = summary["scenarios"][0]["obligations"]

@@ -2,6 +2,10 @@
 
 Seedbed checks the operations of the model. The `Guarantee` objects of the other modules are the further promises, which
 this client checks.
+
+Seedbed calls the method that is named like each operation or action, on one instance for each concurrent session. A
+method raises `Fail` if it has certainly had no effect, and `Unknown` if it may have had one. `is_final` is true after
+the *heal*, which ends all faults. A *pair* is etcd's record of a key, with its value and its revisions.
 """
 
 import os
@@ -37,7 +41,8 @@ class Etcd(Operator):
 
     #: The revision of the last response to any session.
     last_revision = 1
-    #: Whether the final workload has begun its reads. They follow the dumps that show what the faults have left.
+    #: Whether Seedbed has compared the members' dumps after the heal. It does so before the final workload reads, so
+    #: the first such read sets this flag. From then on, `dump` omits the metadata.
     has_compared_members = False
 
     def ask(self, path, **request):
@@ -97,6 +102,7 @@ class Etcd(Operator):
         covers_all = self.random.random() < 0.8
         keys = MODEL_KEYS if covers_all else {"key": key.encode()}
         options = grammar.some(0.4, prev_kv=True, progress_notify=True)
+        # Seedbed gets the events of this first watch. For etcd, the start revision 0 means the present.
         requests = [{**keys, "start_revision": start or 0, **options}]
 
         # Some streams have further watches or a progress request, and some are not read for a while.
@@ -113,6 +119,7 @@ class Etcd(Operator):
             if response.get("canceled"):
                 raise Fail(response)
             if response.get("created"):
+                # The first reply confirms the watch, and names its key if it has only one.
                 yield Reply() if covers_all else Reply(key=key)
                 if is_slow:
                     time.sleep(self.random.uniform(0.1, 2))
@@ -186,7 +193,6 @@ class Etcd(Operator):
         """Returns the state of this member.
 
         The metadata takes many requests, so it is not read again after each write of the final workload.
-
         """
         state = etcd_dump.data(self.gateway)
         if Etcd.has_compared_members:

@@ -126,6 +126,7 @@ class Grammar:
 
         # A transaction may change a key only once, so the puts and the deletions divide the keys between them.
         border = self.random.randrange(1, len(self.keys))
+        # Chance decides which of the two parts is for the puts.
         to_put, to_delete = self.random.sample([self.keys[:border], self.keys[border:]], 2)
         self.random.shuffle(to_put)
 
@@ -153,7 +154,7 @@ class Grammar:
         }
 
     def watch(self):
-        # This covers the keys of all operations, but not those of the action `load`.
+        # The operations use keys from `c` on. The key `ballast`, which the action `load` writes, sorts before them.
         everything = {"key": b"c", "range_end": OPEN_END}
         request = self.pick(self.interval(self.keys), span(self.prefix), everything, everything)
         request |= self.some(0.4, prev_kv=True, fragment=True, progress_notify=True)

@@ -10,6 +10,8 @@ from etcd_gateway import FOREVER, pairs, put, span
 from seedbed import Fail, Guarantee
 
 LEASE_LASTS = Guarantee("the keys of a lease stay for its time to live", needs=["lease"])
+
+# `needs` lists the operations that oblige a run to check a guarantee. With none, only a call of `expect` does.
 RENEWAL_LASTS = Guarantee("the keys of a renewed lease stay for its time to live", needs=[])
 LEASE_ENDS = Guarantee("the keys of a lease vanish together, and for good", needs=["lease"])
 LEASE_EXPIRES = Guarantee("a lease that is not renewed expires", needs=[])
@@ -49,6 +51,7 @@ class Lease:
     def renew(self, gateway):
         began = time.monotonic()
         for response in gateway.stream("lease/keepalive", {"ID": self.id}):
+            # A response without a TTL means that the lease has already ended.
             if response.get("TTL", 0) > 0 and self.ttl < FOREVER:
                 RENEWAL_LASTS.expect()
                 self.guarantee = RENEWAL_LASTS
@@ -61,7 +64,7 @@ class Lease:
 
     def examine(self, gateway):
         """Reads the keys, and checks them against what is known about the lease."""
-        # Other sessions may change these fields during the request.
+        # Other sessions may change these fields during the read. Only what was known before it began binds the server.
         had_ended = self.has_ended
         earliest_expiry = self.earliest_expiry
         guarantee = self.guarantee
@@ -75,7 +78,8 @@ class Lease:
         if self.may_be_revoked:
             return
 
-        # Keys that are missing after the end of the TTL do not show how long they have stayed.
+        # Missing keys are a violation only before the earliest expiry. Later, the read does not show when they
+        # vanished, so it does not count as a check.
         time_left = earliest_expiry - time.monotonic()
         if count > 0 or time_left > 0:
             guarantee.check(count > 0, lease=self.id, early_by=time_left)
@@ -120,7 +124,10 @@ def use_any(gateway, random):
 
 
 def examine_all(gateway):
-    """After the heal, examines each lease once, and grants a new one."""
+    """After the heal, examines each lease once, and grants a new one for the next call.
+
+    If a lease has yet to expire, this raises `Fail`, and Seedbed's next attempt continues with the same lease.
+    """
     while unexamined:
         lease = unexamined[-1]
         lease.examine(gateway)

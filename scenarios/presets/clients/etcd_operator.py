@@ -105,13 +105,14 @@ class Operator(seedbed.Client):
         self.connect()
         self.ask("maintenance/transfer-leadership", targetID=self.random.choice(list(names)))
 
-    # The steps that replace a member.
+    # The steps that replace a member, in their order. After `begin_replacement`, each can safely be repeated.
 
     def begin_replacement(self):
         """Succeeds at most once in a run, and only if the other members can go on without the replaced one."""
         if len(self.ask("cluster/member/list")["members"]) < 3:
             raise Fail("the cluster is too small")
 
+        # The key `replaced` records the first attempt. Its version is 0 as long as it does not exist.
         is_first = {"key": b"replaced", "target": "VERSION", "version": 0}
         response = self.ask("kv/txn", compare=[is_first], success=[put(b"replaced", b"yes")])
         if not response.get("succeeded"):

@@ -1,4 +1,8 @@
-"""The operation `query`, which compares etcd's responses to random requests with those of etcd_reference.py."""
+"""The operation `query`, which compares etcd's responses to random requests with those of etcd_reference.py.
+
+A *pair* is etcd's record of a key, with its value and its revisions. The reference also gets the actual response, but
+uses it only where etcd may choose the order of the pairs.
+"""
 
 from etcd_gateway import Refused, brief, pairs, revision, span
 from etcd_grammar import Grammar
@@ -52,12 +56,13 @@ def transact(gateway, request):
     response = gateway.ask("kv/txn", **request)
     txn_revision = revision(response)
 
+    # `pairs(response, 0)` is the result of the first of these reads, and `pairs(response, -1)` that of the last.
     reference = Transaction(pairs(response, 0), txn_revision, pairs_by_revision)
     found = without_headers(response)
     expected = reference.txn(request, found)
     check_equal(TRANSACTIONS, expected, found, request=request)
 
-    # Only a transaction that changes something creates a revision.
+    # Only a transaction that changes something creates a revision. The checks of the watches need its changes too.
     if reference.changes:
         acknowledged[txn_revision] = reference.changes
         record_revision(txn_revision - 1, reference.before)

@@ -52,6 +52,7 @@ def select(pairs, request, found):
     selected.sort(key=lambda pair: positions.get(pair["key"], len(positions)))
     target = request.get("sort_target", "KEY")
     order = request.get("sort_order", "NONE")
+    # Without a sort order, keys ascend. For any other target, the server's order is then accepted.
     if order != "NONE" or target == "KEY":
         selected.sort(key=lambda pair: field(pair, target), reverse=order == "DESCEND")
 

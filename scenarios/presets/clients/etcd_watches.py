@@ -20,7 +20,8 @@ PERIODIC = Guarantee("a periodic notification follows the events up to its revis
 MODEL_WATCH = 0
 ALL_WATCHES = -1
 
-# For each revision, the new values of its keys, with `None` for a deletion. All sessions share this.
+# For each revision, the new values of its keys, with `None` for a deletion. All sessions share this, and add each write
+# that etcd has acknowledged to them.
 acknowledged: dict[int, dict] = {}
 
 
@@ -41,7 +42,7 @@ class Watch:
         self.position = None
         #: The delivered changes of each revision that `check_selection` has not compared yet.
         self.unchecked = {}
-        #: The revision of the last notification of each kind, under the key `PROGRESS` or `PERIODIC`.
+        #: For each of the guarantees `PROGRESS` and `PERIODIC`, the revision of the last notification of that kind.
         self.announced = {}
         #: The pair of the last event of each key.
         self.latest = {}
@@ -66,6 +67,7 @@ class Watch:
         self.announced[guarantee] = revision(response)
 
     def receive_events(self, events):
+        # Events at or before `position` are repetitions, which the checks below would misread.
         new_events = [event for event in events if event["kv"]["mod_revision"] > self.position]
         for event in new_events:
             pair = event["kv"]
@@ -78,7 +80,8 @@ class Watch:
                 self.check_event(event, self.latest[pair["key"]])
             self.latest[pair["key"]] = pair
 
-            # The watch has delivered nothing for the revisions that it has skipped, which must be checked too.
+            # If the watch jumps from revision 5 to 8, it claims that 6 and 7 have no change for it. Empty lists let
+            # `check_selection` verify that claim.
             for passed in range(self.position + 1, mod_revision + 1):
                 self.unchecked[passed] = []
             self.unchecked.setdefault(mod_revision, []).append((pair["key"], new_value(event)))
@@ -128,9 +131,14 @@ def subscribe(gateway, requests, asks_for_progress):
 
     for response in gateway.stream("watch", *messages):
         index = response.get("watch_id", 0)
+
+        # etcd refuses a watch by reporting it as both created and canceled. The caller must learn of any refusal.
         is_refusal = response.get("created") and response.get("canceled")
         if index == MODEL_WATCH or is_refusal:
             yield response
+
+        # Each watch checks its own events. Seedbed checks the selection of the first, and this module that of the
+        # others.
         if index == ALL_WATCHES:
             for watch in watches:
                 watch.announce(PROGRESS, response)

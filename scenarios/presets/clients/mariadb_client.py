@@ -106,6 +106,7 @@ class MariaDb(sql.Client):
         self.sockets.append(stream)
         stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
 
+        # With this flag, an UPDATE counts the rows that it has matched, as sql.py expects, and not only changed ones.
         matched_rows = pymysql.constants.CLIENT.FOUND_ROWS
         options = {"autocommit": True, "client_flag": matched_rows, "ssl_disabled": True, "defer_connect": True}
         connection = pymysql.connect(database="test", **LOGIN, **options)
@@ -132,7 +133,7 @@ class MariaDb(sql.Client):
         if number in OUTAGES or not self.cursor.connection.open:
             return Unknown
         if number == LOCK_TIMEOUT:
-            # The lock may be that of an abandoned transaction.
+            # An abandoned prepared transaction may hold the lock. This makes the next `recover` commit any such.
             self.has_recovered = False
         # An index is missing while an action builds it again.
         if number in CONFLICTS or number == NO_SUCH_INDEX:
@@ -140,6 +141,7 @@ class MariaDb(sql.Client):
         return sql.Violation if number in VIOLATIONS else sql.Rejected
 
     def begin(self, level, name):
+        """Begins a transaction. One that is to commit in two phases has a name, and is an XA transaction."""
         if level != self.isolation:
             self.run(f"SET TRANSACTION ISOLATION LEVEL {level}")
         self.run(f"XA START '{name}'" if name else "BEGIN")
@@ -180,7 +182,8 @@ class MariaDb(sql.Client):
         except sql.Conflict:
             return
         is_corrupt = any("corrupt" in text.lower() for *_, text in report)
-        # The server reports a check that it has refused in a row, and not with an error.
+        # If the report says neither that a table is corrupt nor OK, the server has refused the check, which proves
+        # nothing.
         if is_corrupt or any(text == "OK" for *_, text in report):
             sql.INTACT.check(not is_corrupt, report=report)
 

@@ -3,6 +3,10 @@
 Seedbed checks the operations of the model. The `Guarantee` objects are the further promises, which this client checks.
 The arguments are the names of the members, and the election timeout in milliseconds. The environment may have a login
 in `DB_USER` and `DB_PASSWORD`, and a `WRITE_CONCERN`.
+
+Seedbed calls the method that is named like each operation or action, on one instance for each concurrent session. A
+method raises `Fail` if it has certainly had no effect, and `Unknown` if it may have had one. `is_final` is true after
+the *heal*, which ends all faults.
 """
 
 import contextlib
@@ -63,6 +67,8 @@ def shared_client(host=None):
 
 def check_tokens(document, written, token):
     """Checks a document that was read after a write had appended `token`, and had returned the document `written`."""
+    # Each write increments `count` and appends one token. So after two later writes, `token` must be third from the
+    # end. The document keeps only its latest tokens, and the caller reports a count that has decreased.
     tokens = document["tokens"]
     later_writes = document["count"] - written["count"]
     if 0 <= later_writes < KEPT_TOKENS:
@@ -75,6 +81,7 @@ class MongoDB(seedbed.Client):
 
     def connect(self):
         self.is_closed = False
+        # `cluster` follows the primary, and `member` stays with this session's host. The operations use `client`.
         self.cluster = shared_client()
         self.member = shared_client(self.host)
         # The driver soon abandons a deposed primary. To test such a server too, some sessions connect to it directly.
@@ -116,7 +123,8 @@ class MongoDB(seedbed.Client):
         with contextlib.suppress(OperationFailure):
             self.configure("setParameter", shutdownTimeoutMillisForSignaledShutdown=500)
 
-    # The model `register`. A write that changes nothing is not replicated, so a deposed primary can acknowledge it.
+    # The model `register`. A write that changes nothing is not replicated, so a deposed primary can acknowledge it
+    # from stale data. `cas` and `delete` therefore never trust such a reply.
 
     def read(self, key):
         registers = self.db.get_collection("registers", read_concern=ReadConcern("linearizable"))
@@ -145,7 +153,10 @@ class MongoDB(seedbed.Client):
     # The model `list-append`.
 
     def transaction(self, body):
-        """Returns the result of `body(session)` in a transaction. The driver calls it again after an abort."""
+        """Returns the result of `body(session)` in a transaction. The driver calls `body` again after an abort.
+
+        An error leaves the outcome unknown only if the last attempt has reached its commit.
+        """
         attempts = 0
         may_be_committed = False
 

@@ -10,6 +10,10 @@ Each stream serves its own operations:
     KV_store   `update`, through the key-value store
     notes      `remove`, which deletes and purges messages
     scratch    `command`, which sends random requests
+
+Seedbed calls the method that is named like each operation or action, on one instance for each concurrent session. A
+method raises `Fail` if it has certainly had no effect, and `Unknown` if it may have had one. `is_final` is true after
+the *heal*, which ends all faults.
 """
 
 import asyncio
@@ -232,7 +236,8 @@ class JetStream(seedbed.Client):
     async def consume(self):
         """Publishes a job, and fetches some. After the heal, it succeeds once all jobs have been delivered."""
         job = self.token().encode()
-        # Another session may receive the job before this one learns its number.
+        # Another session may receive and acknowledge the job before this one learns its number. So the job is entered
+        # first, and gets its number only if it is still open.
         open_jobs[job] = 0
         ack = await self.js.publish(f"jobs.{self.random.randrange(3)}", job)
         if job in open_jobs:
@@ -265,6 +270,7 @@ class JetStream(seedbed.Client):
     async def handle_job(self, message, fetch_began):
         """Acknowledges a job. Before the heal, some jobs are rejected or ignored, so that they are delivered again."""
         job = message.data
+        # A second delivery is wrong only if the acknowledgement was confirmed before this fetch began.
         was_done = job in done_jobs and done_jobs[job] < fetch_began
         ACKS.check(not was_done, message=message.metadata)
 
@@ -284,7 +290,7 @@ class JetStream(seedbed.Client):
             entry = await store.get(key)
             old = entry.revision
         except js_errors.KeyNotFoundError:
-            old = 0
+            old = 0  # For the server, this revision means that the key must not exist.
 
         earlier = updates[key].copy()
         try:
@@ -292,7 +298,9 @@ class JetStream(seedbed.Client):
         except js_errors.KeyWrongLastSequenceError:
             return f"{key} is no longer at {old}"
 
-        # If the ranges of two updates overlap, one of them has replaced a revision that it did not expect.
+        # An update from revision 3 to 7 claims that the key had no revision in between. So a *rival*, an update with an
+        # overlapping range such as 3 to 5, shows that the server has accepted a stale revision. The report says whether
+        # all rivals were concurrent with this update.
         rivals = [other for other in updates[key] if other.start < new and old < other.stop]
         are_concurrent = bool(rivals) and not any(rival in earlier for rival in rivals)
         details = {"key": key, "expected": old, "revision": new, "rivals": rivals, "are_concurrent": are_concurrent}
@@ -331,6 +339,7 @@ class JetStream(seedbed.Client):
         return f"{way} {sequence}"
 
     async def check_notes(self):
+        """Checks that no note is present after a confirmed removal, or absent without a requested one."""
         known = notes.copy()
         info = await self.info("notes", subjects_filter=">")
         present = info.state.subjects or {}
@@ -350,7 +359,8 @@ class JetStream(seedbed.Client):
         subject = f"{stream}.{choose('abc')}"
         data = bytes(choose([0, 10, 1000]))
         config = {"name": stream, "subjects": [f"{stream}.*"], "num_replicas": REPLICAS, "allow_rollup_hdrs": True}
-        config |= choose([{}, {"max_msgs": number}, {"max_msgs_per_subject": 2}, {"max_bytes": 3000}])
+        limit = choose([{}, {"max_msgs": number}, {"max_msgs_per_subject": 2}, {"max_bytes": 3000}])
+        config |= limit if LIMITS_CHANGE else {"max_msgs_per_subject": 2}
         headers = choose([{"Nats-Rollup": "sub"}, {"Nats-Msg-Id": str(number)}, {"Nats-Expected-Last-Sequence": "3"}])
         purge_options = choose([{}, {"subject": subject}, {"keep": 2}, {"seq": number}])
 
@@ -387,6 +397,7 @@ class JetStream(seedbed.Client):
         reports = {}
         for name in sorted(names):
             info = await self.info(name)
+            # `info.cluster.replicas` lists the followers of the stream. There may be no leader at the moment.
             is_replica = REPLICAS == 1 or any(peer.name == self.host for peer in info.cluster.replicas or [])
             host = self.host if is_replica else info.cluster.leader
             if host and host not in reports:

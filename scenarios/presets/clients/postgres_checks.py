@@ -61,8 +61,11 @@ FROM family WHERE relispartition"""
 
 
 def without_shortcuts(query):
-    """Hides the conditions from the planner, which then evaluates them for each row of each partition."""
-    # The rule `where` puts this comment before the parenthesis of each condition.
+    """Hides the conditions from the planner, which then evaluates them for each row of each partition.
+
+    The grammar writes each condition as `/*filter*/(a = 1)`. This makes it `coalesce(a = 1)`, which has the same value,
+    but for which the planner can neither use an index nor skip a partition.
+    """
     return query.replace("/*filter*/", "coalesce")
 
 
@@ -77,7 +80,11 @@ def abbreviate(statement):
 
 
 class DrawnTables:
-    """The operations `command`, `query` and `reorganize`, as a mixin for `postgres_client.Postgres`."""
+    """The operations `command`, `query` and `reorganize`, as a mixin for `postgres_client.Postgres`.
+
+    That class provides `run`, which returns the rows of a statement or raises its error; `attempt`, which tolerates a
+    refusal; and `on_any_server`, which may send a block's statements to the standby.
+    """
 
     def load_grammar(self, table):
         """The grammar for the present columns of a table, or `None` if it has none."""
@@ -93,6 +100,7 @@ class DrawnTables:
 
         The setup creates no table, so that each run has other types and indexes.
         """
+        # After the heal, prefer a table that has been through the faults.
         present = self.present_tables() if self.is_final else []
         table = self.random.choice(present or TABLES)
         return self.load_grammar(table) or self.create_table(table)
@@ -119,7 +127,10 @@ class DrawnTables:
 
     @contextlib.contextmanager
     def locking(self, tables, mode):
-        """A transaction whose locks precede its snapshot, since TRUNCATE and ALTER TABLE do not preserve older ones."""
+        """Runs a block in a transaction that locks the tables before it takes its snapshot.
+
+        Otherwise a concurrent TRUNCATE or ALTER TABLE could make a table appear empty to the snapshot.
+        """
         try:
             self.run(f"BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK {', '.join(tables)} IN {mode} MODE")
         except sql.Rejected as error:
@@ -160,7 +171,8 @@ class DrawnTables:
         queries = [grammar.draw("$query") for _ in range(QUERIES_PER_PLAN)]
         plan = grammar.draw("$plan")
 
-        # One statement for all queries saves round trips, which cost more than the queries do.
+        # One statement for all queries saves round trips, which cost more than the queries do. It returns one row, with
+        # the digest of each query in a column.
         batch = f"SELECT {', '.join(map(digest, queries))}"
         [expected] = self.run_with_plan(grammar.draw("$plain_plan"), without_shortcuts(batch))
         [found] = self.run_with_plan(plan, batch)
@@ -198,6 +210,7 @@ class DrawnTables:
     def reorganize(self):
         """Compares a table before and after statements that keep its rows, or that are rolled back."""
         grammar = self.provide_table()
+        # The last alternative makes arbitrary changes, and rolls back to the savepoint that is set below.
         statements = grammar.draw("{$reorganization|$reorganization|$*statement; $*write; ROLLBACK TO before}")
         contents = f"SELECT {digest(f'TABLE {grammar.table}')}"
 

@@ -28,6 +28,8 @@ BALLAST = int(os.environ.get("BALLAST", "0"))
 DIALECT = {"text": "text", "serial": "serial", "share": "FOR SHARE", "upsert": "ON CONFLICT (k) DO UPDATE SET"}
 
 # The indexes of the entries, each with a condition that only it serves. The last two come with the constraints.
+# The indexes are on different expressions, such as `tag + 2`, so that the condition determines the planner's choice.
+# In a condition, `{0}` and `{1}` are a lower and an upper bound.
 INDEXES = {
     "btree": sql.Index("(tag $order) $btree_options", "tag BETWEEN {0} AND {1}"),
     "partial": sql.Index(
@@ -81,6 +83,7 @@ class Postgres(DrawnTables, sql.Client):
     def connect(self):
         #: The cursor on the standby, which `on_standby` opens on demand.
         self.standby = None
+        # There is only one server to try if there is no standby, or if this session's host is the standby.
         if STANDBY in (None, self.host):
             self.cursor = self.open(host=self.host)
         else:
@@ -90,11 +93,13 @@ class Postgres(DrawnTables, sql.Client):
 
     def open(self, **address):
         """Opens a connection, and returns its cursor."""
+        # Statements without BEGIN need the default level. With a standby, the model's transactions always have a BEGIN.
         level = sql.ISOLATION.replace(" ", r"\ ")
         options = f"-c default_transaction_isolation={level}" if not STANDBY else ""
         plain = {"sslmode": "disable", "gssencmode": "disable", "client_encoding": "UTF8"}
         connection = psycopg2.connect(dbname="postgres", connect_timeout=2, options=options, **plain, **address)
         connection.autocommit = True
+        # `close` interrupts a request through this copy of the socket.
         self.sockets.append(socket.socket(fileno=os.dup(connection.fileno())))
         return connection.cursor()
 
@@ -114,7 +119,7 @@ class Postgres(DrawnTables, sql.Client):
         if self.cursor.connection.closed or not code or code.startswith(OUTAGE_CLASSES):
             return Unknown
         if code == LOCK_NOT_AVAILABLE:
-            # The lock may be that of an abandoned transaction.
+            # An abandoned prepared transaction may hold the lock. This makes the next `recover` commit any such.
             self.has_recovered = False
         if code in CONFLICTS:
             return sql.Conflict
@@ -137,6 +142,7 @@ class Postgres(DrawnTables, sql.Client):
         except sql.Rejected as error:
             if "prepared transactions are disabled" not in str(error):
                 raise
+            # Turn two-phase commits off for all sessions, and have this transaction rolled back.
             Postgres.two_phase = 0
             raise sql.Conflict(error) from error
 
@@ -220,7 +226,7 @@ class Postgres(DrawnTables, sql.Client):
 
         with self.on_any_server():
             self.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
-            # This query leaves no lock, so the table may be rewritten under the snapshot.
+            # `run_with_plan` releases its locks, so an action may rewrite the table before the cursor reads it.
             expected = self.run_with_plan(self.draw("$plain_plan"), query)
             self.linger()
             results = self.fetch_slowly(plan, cursor, query)
@@ -256,6 +262,7 @@ class Postgres(DrawnTables, sql.Client):
             with self.on_standby():
                 if self.run("SELECT pg_is_in_recovery()") == [(False,)]:
                     return None
+            # `connect` has chosen any server that accepts writes, but the dump must come from this host.
             self.cursor = self.open(host=self.host)
         return postgres_dump.dump(self)
 
@@ -289,9 +296,9 @@ class Postgres(DrawnTables, sql.Client):
             self.maintain_table("REINDEX TABLE $concurrently $t")
             return
         name = self.random.choice(EXPLICIT_INDEXES)
-        how = self.random.choice(["", "CONCURRENTLY", "CONCURRENTLY"])
-        drop = f"DROP INDEX {how} IF EXISTS entries_{name}"
-        create = f"CREATE INDEX {how} entries_{name} ON entries {INDEXES[name].definition}"
+        concurrently = self.random.choice(["", "CONCURRENTLY", "CONCURRENTLY"])
+        drop = f"DROP INDEX {concurrently} IF EXISTS entries_{name}"
+        create = f"CREATE INDEX {concurrently} entries_{name} ON entries {INDEXES[name].definition}"
         self.maintain_table(drop, create, table="entries")
 
 

@@ -1,4 +1,8 @@
-"""The data types of PostgreSQL from which columns are drawn. postgres_grammar.py explains the notation."""
+"""The data types of PostgreSQL from which columns are drawn. postgres_grammar.py explains the notation.
+
+In a template, `{A|B|}` is a random choice, and `@11 A` is an alternative that needs release 11. `$c` is the column,
+`$value` is a value of its type, and most other names are rules of postgres_rules.py. The edge cases are plain literals.
+"""
 
 
 class Type:

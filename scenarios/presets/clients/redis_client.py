@@ -49,7 +49,10 @@ def call(connection, *command):
 
 
 def doubled(numbers):
-    """Lists each number twice, so that it is its own score for ZADD, and its own value for HSET."""
+    """Lists each number twice, so that it is its own score for ZADD, and its own value for HSET.
+
+    SADD ignores the repetitions, so the same arguments serve all three commands.
+    """
     return [number for number in numbers for _ in range(2)]
 
 
@@ -115,10 +118,12 @@ class Single(Session):
         key = f"e{self.random.getrandbits(64)}"
         millis = self.random.choice([1, 20, 300, 2000, 3_600_000])
         write = self.run_timed("SET", key, 1, "PX", millis)
+        # The time to live has begun at some moment during the write, so the expiry is known only as an interval.
         earliest = write.began + (millis - TOLERANCE_MS) / 1000
         latest = write.ended + (millis + TOLERANCE_MS) / 1000
         deadlines.append(Deadline(key, earliest, latest))
 
+        # The key must exist if the read ends before that interval, and must be gone if the read begins after it.
         deadline = self.random.choice(deadlines[-20:])
         read = self.run_timed("EXISTS", deadline.key)
         details = {"key": deadline.key, "exists": read.reply, "at": read.began, "due": deadline.latest}
@@ -139,7 +144,11 @@ class Single(Session):
 
     @contextlib.contextmanager
     def scratch(self):
-        """Provides a new key, and one connection that the driver does not replace, so no restart goes unnoticed."""
+        """Provides a new key, and a single connection.
+
+        A restart of the server breaks that connection, and so ends the operation. The driver's pool would reconnect
+        silently, and a scan would continue with an invalid cursor.
+        """
         key = f"scratch{self.random.getrandbits(64)}"
         with self.server.client() as client:
             yield key, client.connection
@@ -149,6 +158,7 @@ class Single(Session):
         """Scans a collection slowly. Some elements stay, while the others are added and removed between the pages."""
         add, remove, scan = self.random.choice(COLLECTIONS)
         size = self.random.randint(1, ELEMENTS)
+        # Most elements are transient, so that the server resizes the collection during a scan of several pages.
         permanent = range(size // 8 + 1)
         transient = range(permanent.stop, permanent.stop + size)
         page_size = size // 6 + 1

@@ -7,7 +7,7 @@ with the database and the key, as in `db1 hash0 field 'f'`, so that a difference
 import time
 import zlib
 
-# A dump leaves out what expires within this time.
+# A dump leaves out the keys and fields that expire within this time, since they may vanish between two dumps.
 SOON_MS = 600_000
 
 # It also leaves out the encoding, the memory and the idle time of a key, and these fields of `XINFO STREAM`.
@@ -118,6 +118,7 @@ def stream_facts(report, prefix=""):
             for entry_id, fields in value:
                 yield f"entry {entry_id}", fields
         elif name == "pending":
+            # A group's list names the consumer that owns each entry. A consumer's own list omits that field.
             for entry_id, *owner, delivered_at, deliveries in value:
                 yield f"{prefix}pending {entry_id}", owner
                 yield f"{prefix}pending {entry_id} delivery", {"at": delivered_at, "count": deliveries}

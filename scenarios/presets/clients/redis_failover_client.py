@@ -20,7 +20,8 @@ PREFIX = Guarantee("a failover keeps a prefix of the writes, and splits no scrip
 # With Sentinel, how many replicas must confirm an `add` before it counts as acknowledged.
 WAIT_FOR = int(os.environ.get("WAIT_FOR", 0))
 
-# Appends a token and its position to a list, and returns the list.
+# Appends a token and its position to a list, and returns the list. The inner RPUSH appends the token and returns the
+# new length, which the outer one appends.
 APPEND = """
 redis.call('RPUSH', KEYS[1], redis.call('RPUSH', KEYS[1], ARGV[1]))
 return redis.call('LRANGE', KEYS[1], 0, -1)"""
@@ -39,6 +40,7 @@ class Replicated(Session):
     def replicate(self):
         """Appends to a journal, checks its contents, and finds out whether all replicas have stored the new entry."""
         token = f"t{self.random.getrandbits(48):x}"
+        # Other sessions may add tokens meanwhile, which this read of the journal need not contain.
         required = stored.copy()
         pipeline = self.driver(self.primary_of(JOURNAL)).pipeline(transaction=False)
         pipeline.eval(APPEND, 1, JOURNAL, token)
@@ -48,6 +50,7 @@ class Replicated(Session):
         journal, confirmations, replication, persistence = pipeline.execute()
         check_journal(journal, required)
 
+        # Later reads must contain the token only if every server has it on disk, since any of them may become primary.
         replicas = [replication[f"slave{index}"]["ip"] for index in range(replication["connected_slaves"])]
         if min(confirmations, len(replicas)) < self.replicas:
             return f"{token} has reached {confirmations} replicas"

@@ -190,7 +190,7 @@ def draw_word(random, word, kind):
         case "value" if random.random() < 0.15:
             return draw_long_value(random)
         case "seconds" | "millis" if kind == "hash" and not HASHES_EXPIRE:
-            return random.choice(POOLS[word][-2:])
+            return random.choice(POOLS[word][-2:])  # Only the times that outlast the run.
         case "at-seconds":
             return int(time.time()) + draw_word(random, "seconds", kind)
         case "at-millis":

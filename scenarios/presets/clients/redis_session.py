@@ -12,7 +12,8 @@ redis = seedbed.driver("redis", debian="python3-redis", pypi="redis")
 PASSWORD = os.environ.get("REDIS_PASSWORD")
 LOGIN = {"username": os.environ.get("REDIS_USER"), "password": PASSWORD} if PASSWORD else {}
 
-# The words in the reply to `COMMAND DOCS` for each command, or none if the server lacks it. All sessions share this.
+# The words in the reply to `COMMAND DOCS` for each command. The set is empty if the server lacks the command. All
+# sessions share this cache.
 documented: dict[str, set[str]] = {}
 
 
@@ -86,9 +87,9 @@ class Session(seedbed.Client):
             if "already in progress" not in str(error):
                 raise
 
-        # Other jobs may keep the server busy forever. But it has only one child process at a time, and this job runs in
-        # the current child or the next, so any later fork shows that the job has ended.
-
+        # Waiting until the server is idle could take forever, since other jobs may follow. But each job runs in a child
+        # process, and there is only one child at a time. This job has the current child, or the next one if it was
+        # queued. So it has also ended once the server has forked twice more.
         report = self.server.info()
         last_fork = report["total_forks"] + 1
         while is_busy(report) and report["total_forks"] <= last_fork:

@@ -8,6 +8,13 @@ The tables are:
     tickets    a row for each two-phase commit, and a sequence; `ticket` checks both
 
 The environment has the isolation level in `ISOLATION`, and the fraction of two-phase commits in `TWO_PHASE`.
+
+Seedbed calls the method that is named like each operation or action, on one instance for each concurrent session. A
+method raises `Fail` if it has certainly had no effect, and `Unknown` if it may have had one. `is_final` is true after
+the *heal*, which ends all faults.
+
+A two-phase commit first *prepares* a named transaction, and then commits it. If its session ends in between, the
+transaction is *abandoned*: it keeps its locks until `Client.recover` commits it from another session.
 """
 
 import collections
@@ -149,7 +156,7 @@ class Client(seedbed.Client):
         try:
             self.cursor.execute(statement)
         except self.driver_error as error:
-            # Any other error is no evidence that the data is intact.
+            # Only a violation is reported here. An error of another kind must not count as a passed check.
             if self.is_corruption(error):
                 INTACT.check(False, statement=statement[:LONGEST_LINE], error=error)
             error_class = self.classify(error)
@@ -209,6 +216,7 @@ class Client(seedbed.Client):
             self.begin(level or self.isolation, name)
             result = work()
             if is_two_phase:
+                # `ticket` looks for this row, to check that the prepared transaction was not lost.
                 self.run(f"INSERT INTO tickets (name) VALUES ('{name}')")
             self.pause()
             if may_vary and self.random.random() < 0.05:
@@ -243,6 +251,7 @@ class Client(seedbed.Client):
             try:
                 self.run(self.commit_prepared.format(name))
             except Conflict as error:
+                # The transaction stays prepared, so another session may still commit it.
                 raise Unknown(error) from error
         finally:
             coordinated.remove(name)
@@ -254,6 +263,10 @@ class Client(seedbed.Client):
     # The model `list-append`.
 
     def txn(self, steps):
+        """Performs steps such as `["append", "k000", "v1"]` and `["r", "k000", None]` atomically.
+
+        Returns the steps with the lists that were read, or `False` if the transaction was rolled back.
+        """
         self.recover()
         if len(steps) > 1 or not self.may_autocommit:
             return self.transact(lambda: [self.step_in_transaction(*step) for step in steps])
@@ -322,7 +335,11 @@ class Client(seedbed.Client):
         return self.random.choice(CHANGES)
 
     def change(self):
-        """Makes one change within a savepoint, and returns its description."""
+        """Makes one change within a savepoint, and returns its description.
+
+        Two changes in three are statements of `CHANGES`, and the others move an amount between two entries. A change is
+        rolled back if it violates a constraint, or if the move is not completed.
+        """
         row = self.draw_row()
         other = self.draw_row()
         amount = self.random.randrange(1, 100)
@@ -416,6 +433,7 @@ class Client(seedbed.Client):
 
     def reserve(self):
         """Reserves or releases one of two tags. Under serializability, a tag never has two reservations."""
+        # No ordinary entry has these tags, and the ranges that `toggle_reservation` searches do not overlap.
         tag = self.random.choice([ROWS, ROWS + 10])
         tag_indexes = [name for name, index in self.indexes.items() if "tag" in index.condition]
         index = self.random.choice(tag_indexes)
@@ -443,7 +461,9 @@ class Client(seedbed.Client):
         self.recover()
         name = f"t{self.random.getrandbits(48)}"
         highest = max(committed_numbers)
-        # The server lists a transaction as prepared until its row is visible, so the list is read before the rows.
+
+        # Prepared transactions are never rolled back. So one that the server no longer lists must have committed, and
+        # must have its row. The list is read before the rows, since a transaction may commit in between.
         expected = promised.copy() - self.prepared()
         if expected:
             PREPARED.expect()

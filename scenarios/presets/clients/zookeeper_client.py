@@ -12,6 +12,11 @@ Besides a node for each register, the tree has these nodes:
     /left, /right   are always written together, by `multi`
     /members        has the ephemeral nodes of `member`
     /scratch        has the nodes of `command`
+
+Seedbed calls the method that is named like each operation or action, on one instance for each concurrent session. A
+method raises `Fail` if it has certainly had no effect, and `Unknown` if it may have had one. `is_final` is true after
+the *heal*, which ends all faults. The driver's `get` returns a node's value and its *stat*, which has its versions and
+zxids.
 """
 
 import logging
@@ -187,6 +192,9 @@ class ZooKeeper(seedbed.Client):
         multi.check("/deletions", deletions.version)
         multi.set_data(key, value.encode(), stat.version)
         check, result = multi.commit()
+
+        # Each write has a new value, so a changed node no longer has `old`. But a changed /deletions may concern
+        # another key, so it says nothing about the comparison.
         if isinstance(result, errors.BadVersionError):
             return False
         if check is not True:
@@ -206,6 +214,7 @@ class ZooKeeper(seedbed.Client):
                 requests.append(self.zk.exists_async("/clock"))
         stats = self.results(*requests)
 
+        # A write must get a higher zxid than the request before it, and a read must not return a lower one.
         zxids = [self.seen_zxid] + [stat.mzxid for stat in stats]
         for is_write, stat in zip(writes, stats, strict=True):
             if is_write:
@@ -272,7 +281,8 @@ class ZooKeeper(seedbed.Client):
             SEQUENTIAL.check(number > highest and number not in numbers, number=number, highest=highest)
             numbers.append(number)
 
-        # The write shows that the session has outlived the read.
+        # A missing node is wrong only if the session was alive at the read. The barrier after the read proves that,
+        # since the write of an expired session would fail.
         path = self.ephemeral
         stat, _ = self.zk.retry(lambda: self.results(self.zk.exists_async(path), self.barrier()))
         EPHEMERAL_LASTS.check(stat and stat.ephemeralOwner == self.session, path=path, stat=stat)
@@ -391,7 +401,8 @@ class ZooKeeper(seedbed.Client):
         stranger.stop()
         stranger.close()
 
-        # A server may be configured to end such a session, so any error counts as a refusal. Silence proves nothing.
+        # Any error counts as a refusal, since a server may be configured to end such a session. But stopping the driver
+        # also fails the request, which proves nothing. So only a success counts after that.
         if is_answered or request.successful():
             LOGIN.check(not request.successful(), server=self.host)
 
@@ -402,7 +413,9 @@ class ZooKeeper(seedbed.Client):
         self.zk.reconfig(joining, leaving, new_members=None, from_config=int(version, 16))
 
     def leave(self):
-        """Removes the member, or makes it an observer."""
+        """Removes the member, or makes it an observer. As the manual advises, an ensemble keeps three voters."""
+        if len(SERVERS) <= 3:
+            return
         if self.random.choice([True, False]):
             self.reconfigure(leaving="0")
         else:

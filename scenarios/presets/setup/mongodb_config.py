@@ -19,7 +19,7 @@ def read(path):
         lines = [line.rstrip() for line in file if line.strip() and not line.lstrip().startswith(("#", "---"))]
 
     options = {}
-    name_parts = {}  # The parts of the current full name, by their indentation.
+    name_parts = {}  # The parts of the current full name by their indentation, such as {0: "storage", 2: "dbPath"}.
     name = None
     for line in lines:
         option = OPTION.fullmatch(line)

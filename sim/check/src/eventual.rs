@@ -171,6 +171,7 @@ impl CounterCheck<'_> {
         self.finals.contains(&read.completed)
     }
 
+    /// `begun` has the sums of all subsets of the additions that began before the read ended.
     fn check_final_read(&self, read: &Read<i128>, begun: &Sums, conclusion: &mut Conclusion) {
         let certain = total_before(self.additions, read.invoked);
         let optional = self.sums_between(read.invoked, read.completed);
@@ -195,6 +196,7 @@ impl CounterCheck<'_> {
             return false;
         }
         if self.is_final(earlier) {
+            // The earlier read was up to date, so it can lack only the additions that had not completed before it.
             !self.sums_between(earlier.invoked, read.completed).contains(difference)
         } else {
             // The earlier read may be stale, and so may lack any addition.
@@ -223,37 +225,48 @@ fn total_before(additions: &[Addition], time: u64) -> i128 {
 
 /// Returns an upper bound on the number of successful additions that the last read of a counter may lack, because
 /// additions with an unknown outcome make up for them. A count does not show which additions it includes.
+///
+/// For example, three increments succeed, two have an unknown outcome, and the last read returns 4. One unknown
+/// increment is needed to explain the surplus of 1. The other may have replaced a lost increment, so the bound is 1.
 pub fn hidden_losses(all: &[Operation<CounterOp, CounterRet>]) -> usize {
     let Some(read) = counter_reads(all).max() else { return 0 };
     let additions = Vec::from_iter(counter_additions(all).filter(|addition| addition.invoked < read.completed));
     let surplus = read.found - total_before(&additions, read.invoked);
 
     // Only an addition with the same sign can make up for a lost one.
-    let mut losses = 0;
-    for sign in [1, -1] {
-        let mut successful = Vec::new();
-        let mut concurrent = 0;
-        let mut unknown = 0;
-        for addition in additions.iter().filter(|addition| addition.amount.signum() == sign) {
-            let amount = addition.amount.abs();
-            if addition.completed < read.invoked {
-                successful.push(amount);
-            } else if addition.completed == NEVER {
-                unknown += amount;
-            } else {
-                concurrent += amount;
-            }
-        }
+    let increments = additions.iter().filter(|addition| addition.amount > 0);
+    let decrements = additions.iter().filter(|addition| addition.amount < 0);
+    count_replaceable(increments, &read, surplus) + count_replaceable(decrements, &read, -surplus)
+}
 
-        // This part of the unknown amounts is not needed to explain the read. It hides the most losses if it stands in
-        // for the smallest additions.
-        let mut spare = i128::min(unknown, unknown + concurrent - sign * surplus);
-        sort::ascending(&mut successful);
-        for amount in successful {
-            if amount <= spare {
-                spare -= amount;
-                losses += 1;
-            }
+/// Counts the successful additions that unknown ones could replace. All `additions` have the same sign, and `surplus`
+/// is the amount by which the read exceeds the successful additions in that direction.
+fn count_replaceable<'a>(additions: impl Iterator<Item = &'a Addition>, read: &Read<i128>, surplus: i128) -> usize {
+    let mut successful = Vec::new();
+    let mut concurrent: i128 = 0;
+    let mut unknown: i128 = 0;
+    for addition in additions {
+        let amount = addition.amount.abs();
+        if addition.completed < read.invoked {
+            successful.push(amount);
+        } else if addition.completed == NEVER {
+            unknown += amount;
+        } else {
+            concurrent += amount;
+        }
+    }
+
+    // The unknown additions must supply the part of the surplus that the concurrent ones cannot.
+    let needed = i128::max(surplus - concurrent, 0);
+    let mut spare = unknown - needed;
+
+    // The rest hides the most losses if it stands in for the smallest additions.
+    sort::ascending(&mut successful);
+    let mut losses = 0;
+    for amount in successful {
+        if amount <= spare {
+            spare -= amount;
+            losses += 1;
         }
     }
     losses

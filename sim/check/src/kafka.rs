@@ -338,51 +338,85 @@ impl<'a> Judge<'a> {
 mod tests {
     use super::*;
 
+    /// A send that is acknowledged with `offset`. The message also serves as the time of the invocation.
     fn send(process: u32, msg: u64, offset: i64) -> Operation<LogOp, LogRet> {
         Operation::ok(process, msg..msg + 1, LogOp::Send { key: "k".into(), msg }, LogRet::Offset(offset))
     }
 
+    /// A poll from the offset `from` on, which returns these pairs of an offset and a message.
     fn poll(invoked: u64, from: i64, messages: &[(i64, u64)]) -> Operation<LogOp, LogRet> {
         let op = LogOp::Poll { offsets: [("k".into(), from)].into() };
         Operation::ok(9, invoked..invoked + 1, op, LogRet::Messages([("k".into(), messages.to_vec())].into()))
     }
 
-    /// Checks two sends, which get the offsets 10 and 20, followed by `more`. Polls from the time 100 on are final.
-    /// Returns the first explanation, or `pass`.
-    fn verdict(more: &[Operation<LogOp, LogRet>]) -> String {
-        let found = check(&[&[send(0, 1, 10), send(0, 2, 20)], more].concat(), &|invoked| invoked >= 100);
-        let first = found.violations.into_iter().next().map(|violation| violation.explanation);
-        first.or(found.undecided).unwrap_or_else(|| "pass".to_owned())
+    /// Polls from this time on are final.
+    const FINAL: u64 = 100;
+
+    /// Checks a history in which process 0 sends message 1 to offset 10 and message 2 to offset 20, followed by `more`.
+    fn check_after_two_sends(more: &[Operation<LogOp, LogRet>]) -> Conclusion {
+        let mut history = vec![send(0, 1, 10), send(0, 2, 20)];
+        history.extend_from_slice(more);
+        check(&history, &|invoked| invoked >= FINAL)
+    }
+
+    /// Asserts that the first violation of [`check_after_two_sends`] has `expected` in its explanation.
+    #[track_caller]
+    fn assert_violation(more: &[Operation<LogOp, LogRet>], expected: &str) {
+        let conclusion = check_after_two_sends(more);
+        assert!(conclusion.violations[0].explanation.contains(expected), "{conclusion:?}");
     }
 
     #[test]
     fn polls_may_lag_and_may_show_a_send_whose_outcome_is_unknown() {
         let unknown = Operation::unknown(1, 3, LogOp::Send { key: "k".into(), msg: 3 });
-        assert_eq!(
-            verdict(&[unknown, poll(5, 0, &[]), poll(6, 0, &[(10, 1)]), poll(7, 11, &[(15, 3), (20, 2)])]),
-            "pass"
-        );
+        let stale = poll(5, 0, &[]);
+        let partial = poll(6, 0, &[(10, 1)]);
+        let rest = poll(7, 11, &[(15, 3), (20, 2)]);
+        assert_eq!(check_after_two_sends(&[unknown, stale, partial, rest]), Conclusion::default());
     }
 
     #[test]
-    fn each_anomaly_is_found() {
-        let failed = Operation::failed(1, 3..4, LogOp::Send { key: "k".into(), msg: 3 });
-        let unasked = Operation { op: LogOp::Poll { offsets: Offsets::new() }, ..poll(5, 0, &[(30, 9)]) };
-        for (more, expected) in [
-            (vec![unasked], "9, which had not been sent"),
-            (vec![send(1, 3, 20)], "the offset 20 has the message 2"),
-            (vec![send(0, 3, 15)], "received offset 15 at"),
-            (vec![poll(5, 0, &[(10, 1), (11, 1)])], "the message 1 has the offsets 10 and 11"),
-            (vec![failed, poll(5, 21, &[(30, 3)])], "3, which had not been sent"),
-            (vec![poll(5, 0, &[(20, 2)])], "skipped 10"),
-            (vec![poll(5, 0, &[(20, 2), (10, 1)])], "20 out of order"),
-            (vec![poll(5, 11, &[(10, 1), (20, 2)])], "10 out of order"),
-            (vec![poll(5, 0, &[(10, 1)]), poll(100, 11, &[])], "no final poll returned it"),
-            (vec![poll(5, 0, &[(10, 1), (20, 2)]), poll(100, 0, &[])], "no final poll returned it"),
-            (vec![poll(5, 21, &[(30, 7)]), send(1, 7, 30)], "7, which had not been sent"),
-            (vec![poll(5, 0, &[(10, 1)]), poll(99, 11, &[])], "no final poll shows"),
-        ] {
-            assert!(verdict(&more).contains(expected), "{expected}: {}", verdict(&more));
-        }
+    fn a_polled_message_must_have_been_sent() {
+        let poll_of_no_key = Operation { op: LogOp::Poll { offsets: Offsets::new() }, ..poll(5, 0, &[(30, 9)]) };
+        assert_violation(&[poll_of_no_key], "9, which had not been sent");
+
+        let failed_send = Operation::failed(1, 3..4, LogOp::Send { key: "k".into(), msg: 3 });
+        assert_violation(&[failed_send, poll(5, 21, &[(30, 3)])], "3, which had not been sent");
+
+        let later_send = send(1, 7, 30);
+        assert_violation(&[poll(5, 21, &[(30, 7)]), later_send], "7, which had not been sent");
+    }
+
+    #[test]
+    fn offsets_and_messages_correspond_one_to_one() {
+        assert_violation(&[send(1, 3, 20)], "the offset 20 has the message 2");
+        assert_violation(&[poll(5, 0, &[(10, 1), (11, 1)])], "the message 1 has the offsets 10 and 11");
+    }
+
+    #[test]
+    fn the_offsets_of_one_sender_ascend() {
+        assert_violation(&[send(0, 3, 15)], "received offset 15 at");
+    }
+
+    #[test]
+    fn a_poll_returns_the_log_in_order_from_its_offset() {
+        assert_violation(&[poll(5, 0, &[(20, 2)])], "skipped 10");
+        assert_violation(&[poll(5, 0, &[(20, 2), (10, 1)])], "20 out of order");
+        // Offset 10 precedes the requested offset 11.
+        assert_violation(&[poll(5, 11, &[(10, 1), (20, 2)])], "10 out of order");
+    }
+
+    #[test]
+    fn an_empty_final_poll_shows_a_loss() {
+        assert_violation(&[poll(5, 0, &[(10, 1)]), poll(FINAL, 11, &[])], "no final poll returned it");
+        // It does not help that an earlier poll has returned both messages.
+        assert_violation(&[poll(5, 0, &[(10, 1), (20, 2)]), poll(FINAL, 0, &[])], "no final poll returned it");
+    }
+
+    #[test]
+    fn an_empty_poll_that_is_not_final_leaves_a_loss_undecided() {
+        let conclusion = check_after_two_sends(&[poll(5, 0, &[(10, 1)]), poll(FINAL - 1, 11, &[])]);
+        assert!(conclusion.violations.is_empty());
+        assert!(conclusion.undecided.unwrap().contains("no final poll shows"));
     }
 }

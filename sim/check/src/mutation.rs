@@ -19,6 +19,9 @@ const UNMUTATED_EVERY: u64 = 8;
 /// The number of histories from which one cell of a [`table`] is computed.
 const HISTORIES_PER_CELL: u64 = 500;
 
+/// The error of a mutation if a history has nothing that it could change.
+pub(crate) struct NotApplicable;
+
 /// A random number generator (SplitMix64), which gives the same numbers in every process.
 pub(crate) struct Draws(pub u64);
 
@@ -33,19 +36,19 @@ impl Draws {
         self.below(n) == 0
     }
 
-    /// One of the items, unless there is none.
-    pub(crate) fn pick<T>(&mut self, items: impl IntoIterator<Item = T>) -> Option<T> {
+    /// Draws one of the items, for a mutation to change. Fails if there is none.
+    pub(crate) fn pick<T>(&mut self, items: impl IntoIterator<Item = T>) -> Result<T, NotApplicable> {
         let mut items = Vec::from_iter(items);
         if items.is_empty() {
-            return None;
+            return Err(NotApplicable);
         }
         let index = self.below(items.len());
-        Some(items.swap_remove(index))
+        Ok(items.swap_remove(index))
     }
 }
 
-/// A named change of a history. It returns `None` if the history has nothing to which it applies.
-pub(crate) type Mutation<E> = (&'static str, fn(&mut Vec<E>, &mut Draws) -> Option<()>);
+/// The name of a mutation, and the function that applies it to a history.
+pub(crate) type Mutation<E> = (&'static str, fn(&mut Vec<E>, &mut Draws) -> Result<(), NotApplicable>);
 
 /// A checker at one level, with its reference.
 pub(crate) trait Checker {
@@ -80,7 +83,7 @@ fn mutated<C: Checker>(checker: &C, mutations: &[&Mutation<C::Event>], draws: &m
     let correct = checker.generate(draws);
     let mut history = correct.clone();
     for (_, mutate) in mutations {
-        mutate(&mut history, draws)?;
+        mutate(&mut history, draws).ok()?;
     }
     (history != correct && checker.is_well_formed(&history)).then_some(history)
 }
@@ -98,7 +101,8 @@ fn draw_mutated<C: Checker>(checker: &C, count: u64, draws: &mut Draws) -> Vec<C
     }
 }
 
-/// Asserts that a checker agrees with its reference on `few` mutated histories, or on `all` in a search.
+/// Asserts that a checker agrees with its reference on `few` mutated histories, or on `all` if the long
+/// tests are enabled with `DST_SEARCH`.
 pub(crate) fn compare<C: Checker>(checker: &C, few: u64, all: u64) {
     let name = checker.name();
     // The levels of one model get different histories.
@@ -108,6 +112,7 @@ pub(crate) fn compare<C: Checker>(checker: &C, few: u64, all: u64) {
     let mut failed = 0;
     let mut undecided = 0;
     for seed in seeds::sample(few, all) {
+        // The state of `Draws` is a counter, so the seed goes into its upper half to keep the sequences apart.
         let draws = &mut Draws(seed.rotate_left(32) ^ (salt >> 1));
         if seed.is_multiple_of(UNMUTATED_EVERY) {
             let correct = checker.generate(draws);
@@ -144,20 +149,30 @@ pub(crate) fn table<C: Checker>(checkers: &[C]) -> String {
 /// Whether the reference rejects a mutation never (N), sometimes (S) or always (A). The cell is empty if the mutation
 /// never applies.
 fn table_cell<C: Checker>(checker: &C, mutation: &Mutation<C::Event>) -> &'static str {
-    let mut cell = "";
+    let mut was_accepted = false;
+    let mut was_rejected = false;
     for seed in 0..HISTORIES_PER_CELL {
         let Some(history) = mutated(checker, &[mutation], &mut Draws(seed << 32)) else { continue };
-        let letter = if checker.is_legal(&history) { "N" } else { "A" };
-        if !cell.is_empty() && cell != letter {
-            return "S";
+        if checker.is_legal(&history) {
+            was_accepted = true;
+        } else {
+            was_rejected = true;
         }
-        cell = letter;
+        if was_accepted && was_rejected {
+            break;
+        }
     }
-    cell
+
+    match (was_accepted, was_rejected) {
+        (true, false) => "N",
+        (true, true) => "S",
+        (false, true) => "A",
+        (false, false) => "",
+    }
 }
 
 /// Compares a generated part of the book's page of checkers with the table, or rewrites it if `DST_RECORD` is set.
-/// Tables need many histories, so only a search compares them.
+/// Tables need many histories, so they are compared only if `DST_SEARCH` is set.
 pub(crate) fn assert_in_book(part: &str, table: impl FnOnce() -> String) {
     let is_recording = env::var_os("DST_RECORD").is_some();
     if !is_recording && !seeds::is_search() {

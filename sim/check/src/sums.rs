@@ -72,6 +72,7 @@ mod tests {
     #[test]
     fn beyond_the_budget_only_the_bounds_remain() {
         let exact = Sums::from_amounts(&[10, -3], 100);
+        // A budget of 4 for two amounts allows two ranges, but the sums need four.
         let bounded = Sums::from_amounts(&[10, -3], 4);
         assert_eq!(Vec::from_iter((-9..20).filter(|sum| exact.contains(*sum))), [-3, 0, 7, 10]);
         assert!((-9..20).filter(|sum| bounded.contains(*sum)).eq(-3..=10));

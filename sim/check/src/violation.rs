@@ -122,12 +122,25 @@ impl Violation {
         self.mentions.times_ns.push(completed_ns);
         self
     }
+
+    /// A sort key that puts a violation without a time last.
+    fn sort_time(&self) -> u64 {
+        self.at_ns.unwrap_or(u64::MAX)
+    }
+
+    /// Whether two violations are of the same kind, so that it is enough to report one.
+    fn repeats(&self, other: &Violation) -> bool {
+        self.about == other.about && self.mentions.lines == other.mentions.lines
+    }
 }
 
 /// The violations that one check has found: the earliest of each [subject](Violation::about), in order of time.
 ///
 /// A check reports every kind of violation, so that one which a scenario knows hides no other. A violation without a
 /// time comes last, and those with equal times keep the order in which they were added.
+///
+/// Differences between dumps of data are an exception: one subject may have several, if their
+/// [lines](Mentions::lines) differ. A scenario recognizes a known difference by these lines.
 ///
 /// ```
 /// use seedbed_check::{Violation, Violations};
@@ -140,17 +153,14 @@ impl Violation {
 pub struct Violations(Vec<Violation>);
 
 impl Violations {
-    /// Adds a violation, unless one with the same subject is at least as early. Differences between dumps are kept
-    /// apart by their [lines](Mentions::lines), by which a scenario recognizes the known ones.
+    /// Adds a violation. Of two violations with the same subject and the same lines, only the earlier one is kept.
     pub fn add(&mut self, violation: Violation) {
-        let time = |one: &Violation| one.at_ns.unwrap_or(u64::MAX);
-        let place = self.0.partition_point(|other| time(other) <= time(&violation));
-        let is_same =
-            |other: &Violation| other.about == violation.about && other.mentions.lines == violation.mentions.lines;
-        if !self.0[..place].iter().any(is_same) {
-            self.0.retain(|later| !is_same(later));
-            self.0.insert(place, violation);
+        let index = self.0.partition_point(|other| other.sort_time() <= violation.sort_time());
+        if self.0[..index].iter().any(|earlier| violation.repeats(earlier)) {
+            return;
         }
+        self.0.retain(|later| !later.repeats(&violation));
+        self.0.insert(index, violation);
     }
 }
 

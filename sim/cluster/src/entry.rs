@@ -64,11 +64,16 @@ impl Test {
 
     #[track_caller]
     pub fn run<R: Outcome<Kind>, Kind>(&self, body: fn(Cluster) -> R) {
+        // Case 1 of the module comment: this process runs on the host.
         if !channel::is_simulated() {
             host::run(self);
             return;
         }
+
+        // Case 3: the call does not return in the process of a node.
         node::run_and_exit_if_node();
+
+        // Case 2: this process is the client. `hello` must be its first request.
         channel::call(json!({ "hello": { "version": channel::VERSION } }));
 
         let (_, name) = self.crate_and_name();

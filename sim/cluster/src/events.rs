@@ -19,6 +19,8 @@ use crate::{Cluster, Node, channel};
 /// The virtual time for which a test waits for an event.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The user's closures are called while this lock is held, so that each invariant sees the events in order, and no two
+/// waits take the same event. The lock is not reentrant, so those closures must not wait for events or add invariants.
 static LOG: Mutex<Log> = Mutex::new(Log { events: Vec::new(), invariants: Vec::new() });
 /// Notified whenever events have been added to the log.
 static HAS_GROWN: Notify = Notify::const_new();
@@ -39,6 +41,7 @@ struct Event {
 struct Invariant {
     /// The name of its type of event.
     name: &'static str,
+    /// The source line that has declared the invariant.
     place: &'static Location<'static>,
     check: Box<dyn FnMut(&Event) + Send>,
 }
@@ -101,7 +104,8 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
     owned.or(panic.downcast_ref::<&str>().copied()).unwrap_or("it panicked")
 }
 
-/// Adds the new events to the log, and passes them to the invariants. With `wait`, there is at least one.
+/// Adds the new events to the log, and passes them to the invariants. If `wait` is true, this blocks until
+/// the simulator has a new event.
 fn fetch(wait: bool) {
     let from = lock_log().events.len();
     let fetched = channel::call(json!({ "events": { "from": from, "wait": wait } }));
@@ -161,6 +165,9 @@ impl Cluster {
     /// Returns the earliest [emitted](emit) event that is wanted, and that no other wait has returned. That may be one
     /// from before this call.
     ///
+    /// `is_wanted` runs while the log of events is locked. It must not wait for an event or add an
+    /// [invariant](Cluster::invariant), which would deadlock. While it blocks, all other waits and invariants do too.
+    ///
     /// # Panics
     ///
     /// If there is none within a virtual minute.
@@ -197,6 +204,10 @@ impl Cluster {
 
     /// Calls `check` with each [emitted](emit) event of a type, from all nodes and in the order of their occurrence. A
     /// panic in it ends the run. The test also fails if there is no such event.
+    ///
+    /// `check` runs while the log of events is locked, usually on a background thread. It must not
+    /// [wait for an event](Cluster::wait_for) or add an invariant, and must not take a lock that the test holds during
+    /// such a call. Each of these would deadlock.
     ///
     /// ```
     /// # fn test(cluster: seedbed_test::Cluster) {

@@ -1,4 +1,7 @@
 //! The faults of a scenario file as calls. Each becomes an entry of `[[fault]]`.
+//!
+//! A method such as `crash` builds an *action*, which is the value of the key `do`. The [`Injector`] adds its timing to
+//! form a *rule*, which is the whole entry. The simulator answers with the number that a [`Fault`] holds.
 
 use std::panic::Location;
 use std::sync::{Mutex, PoisonError};
@@ -106,13 +109,13 @@ impl Injector {
     #[track_caller]
     pub fn hold(&self, one: impl Nodes, other: impl Nodes) -> Fault {
         let clog = |from, to| json!({ "clog": { "from": from, "to": to } });
-        self.request(&[clog(one.names(), other.names()), clog(other.names(), one.names())])
+        self.send_rules(&[clog(one.names(), other.names()), clog(other.names(), one.names())])
     }
 
     /// Resets the TCP connections between two sets of nodes, if there are any.
     #[track_caller]
     pub fn reset(&self, one: impl Nodes, other: impl Nodes) -> Fault {
-        self.request(&[json!({ "reset": { "from": one.names(), "to": other.names() } })])
+        self.send_rules(&[json!({ "reset": { "from": one.names(), "to": other.names() } })])
     }
 
     /// Cuts the power, so that unsynced data may be lost. The nodes boot when the fault is healed.
@@ -282,6 +285,7 @@ impl Injector {
     #[track_caller]
     pub fn disk(&self, nodes: impl Nodes, Disk(mut set): Disk) -> Fault {
         let mut fault = json!({ "nodes": nodes.names() });
+        // In a scenario, `files` is a key of the fault itself, and not one of the settings of the disk.
         if let Some(files) = set.remove("files") {
             fault["files"] = files;
         }
@@ -295,10 +299,10 @@ impl Injector {
         self.lasting(within).inject(json!({ "swizzle": nodes.names() }))
     }
 
-    /// Requests a fault. If it should act at once, this panics unless it has done so.
+    /// Sends one action to the simulator. If it should act at once, this panics unless it has done so.
     #[track_caller]
     fn inject(&self, action: Value) -> Fault {
-        let fault = self.request(&[action]);
+        let fault = self.send_rules(&[action]);
         if self.acts_at_once()
             && let Some(why) = fault.why_not_fired()
         {
@@ -324,9 +328,10 @@ impl Injector {
         rule
     }
 
-    /// Sends the actions to the simulator, as faults that are healed together.
+    /// Sends the actions to the simulator, as faults that are healed together. Unlike `inject`, this does not
+    /// check that an immediate fault has fired. A deferred fault is checked by [`finish`].
     #[track_caller]
-    fn request(&self, actions: &[Value]) -> Fault {
+    fn send_rules(&self, actions: &[Value]) -> Fault {
         let place = Location::caller();
         let mut rules = Vec::new();
         for action in actions {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::{Test, channel};
 
+/// The flag of `dst test` whose value is `VERSION:DESCRIPTION`: the version of the protocol, and the test as JSON.
 const FLAG: &str = "--cluster-test";
 
 // The exit codes of `dst`.
@@ -77,6 +78,7 @@ fn simulate(test: &Test) -> Result<String, String> {
     match output.status.code() {
         Some(0) => Ok(report.into_owned()),
         Some(EXIT_BUG_FOUND | EXIT_INCONCLUSIVE) if !report.is_empty() => Err(report.into_owned()),
+        // A `dst` that lacks the flag, or has another version of the protocol, names the flag in its error.
         Some(EXIT_BAD_INPUT) if errors.contains(FLAG) => {
             Err(format!("the test needs another version of `dst`; {help}"))
         }
@@ -87,7 +89,9 @@ fn simulate(test: &Test) -> Result<String, String> {
 /// The seeds to run. The variables `DST_SEED` and `DST_SEEDS` override the number in the attribute of the test.
 fn seeds(default_count: u64) -> Result<Range<u64>, String> {
     let seed = number_from_env("DST_SEED")?;
-    let count = number_from_env("DST_SEEDS")?.unwrap_or(if seed.is_some() { 1 } else { default_count });
+    // `DST_SEED` alone asks for that one seed.
+    let implied_count = if seed.is_some() { 1 } else { default_count };
+    let count = number_from_env("DST_SEEDS")?.unwrap_or(implied_count);
     let first = seed.unwrap_or(0);
     match first.checked_add(count) {
         Some(end) if count > 0 => Ok(first..end),

@@ -1,5 +1,9 @@
 //! Loads a program as execve(2) does: maps the executable and its dynamic linker, and builds the initial stack that the
 //! System V ABI for x86-64 specifies in section 3.4.
+//!
+//! All programs live in the simulator's own process. If two of them need the same addresses, as after a fork, their
+//! mappings are moved in and out at each *switch* between them. Each mapping adds to the cost of a switch, so several
+//! choices in this file serve to keep them few. Errors of the type `i32` are errnos.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -113,6 +117,7 @@ impl AddressSpace {
         let base = self.load_executable(exec, &elf)?;
         let executable = Placement::new(&elf, base);
         let linker = self.load_linker(exec)?;
+        // Libraries that are mapped from now on get their breakpoints from this selection.
         self.selection = Some(exec.breakpoints.clone());
 
         let auxiliary = auxiliary_vector(exec, &elf, executable, linker);
@@ -158,9 +163,10 @@ impl AddressSpace {
         let elf = linker.elf()?;
         let range = self.reserve(elf.end()).map_err(|errno| exec.load_error(errno))?;
         let base = range.start;
-        self.load(linker, &elf, base, None).map_err(|errno| linker.cannot_map(errno))?;
+        self.map_segments(linker, &elf, base, None).map_err(|errno| linker.cannot_map(errno))?;
 
-        // The dynamic linker of musl is also its C library, so its system calls are those of the program.
+        // System calls from the range `layout.linker` are left out of the trace and the digest. The dynamic linker of
+        // musl is also its C library, and makes the program's own calls, so it gets an empty range.
         let is_musl = exec.executable.interpreter()?.is_some_and(|path| path.contains("ld-musl"));
         self.layout.linker = if is_musl { 0..0 } else { range };
         Ok(Some(Placement::new(&elf, base)))
@@ -185,28 +191,31 @@ impl AddressSpace {
             Some(meter) if !file.is_in_memory => Some(OneShots::of(meter, file)?),
             _ => None,
         };
-        let load = |space: &mut AddressSpace, base| {
-            space.load(file, elf, base, one_shots.as_ref())?;
+        let map_and_patch = |space: &mut AddressSpace, base| {
+            space.map_segments(file, elf, base, one_shots.as_ref())?;
             if let Some(sites) = file.go_sites() {
                 space.patch_go(base, base + elf.end(), sites)?;
             }
             space.set_breakpoints_in_executable(&exec.breakpoints)
         };
 
+        // An executable with fixed addresses has a load bias of 0, and its heap lies elsewhere. It is mapped only at
+        // its first start in a run, and later processes are forked from that copy.
         if elf.has_fixed_addresses() {
             self.load_fixed(file, |space| {
-                load(space, 0).map_err(cannot_map)?;
+                map_and_patch(space, 0).map_err(cannot_map)?;
                 space.merge_data_mappings(elf).map_err(cannot_map)
             })?;
             self.reserve_heap(0).map_err(cannot_map)?;
             return Ok(0);
         }
 
+        // The code that `patch_go` adds to a Go executable lies between its segments and its heap.
         let stubs_len = if file.is_go() { go::STUBS } else { 0 };
         // As on Linux without randomization, the heap continues `.bss`. A switch between two processes with the same
         // addresses can then move both at once.
         let base = self.reserve_heap(elf.end() + stubs_len).map_err(cannot_map)?;
-        load(self, base).map_err(cannot_map)?;
+        map_and_patch(self, base).map_err(cannot_map)?;
         Ok(base)
     }
 
@@ -214,10 +223,10 @@ impl AddressSpace {
     /// RELRO part, `.data` and `.bss`), and a switch between its processes would have to move each of them. The
     /// executable then behaves as if it had been linked with `-z norelro`.
     fn merge_data_mappings(&mut self, elf: &Elf) -> Result<(), i32> {
-        for load in elf.loads().filter(|load| load.p_flags(Le) == PF_R | PF_W && load.p_memsz(Le) > 0) {
-            let start = load.p_vaddr(Le) as usize / PAGE * PAGE;
-            let file_end = (load.p_vaddr(Le) + load.p_filesz(Le)) as usize;
-            let end = (load.p_vaddr(Le) + load.p_memsz(Le)) as usize;
+        for segment in elf.loads().filter(|segment| segment.p_flags(Le) == PF_R | PF_W && segment.p_memsz(Le) > 0) {
+            let start = segment.p_vaddr(Le) as usize / PAGE * PAGE;
+            let file_end = (segment.p_vaddr(Le) + segment.p_filesz(Le)) as usize;
+            let end = (segment.p_vaddr(Le) + segment.p_memsz(Le)) as usize;
 
             let mut bytes = Vec::new();
             self.memory().read_bytes(start, file_end - start, &mut bytes).map_err(|_| libc::ENOEXEC)?;
@@ -236,24 +245,24 @@ impl AddressSpace {
     }
 
     /// Maps the `PT_LOAD` segments of a file, each at its link-time address plus `base`.
-    fn load(
+    fn map_segments(
         &mut self,
         file: &Arc<MappedFile>,
         elf: &Elf,
         base: usize,
         one_shots: Option<&Arc<OneShots>>,
     ) -> Result<(), i32> {
-        for load in elf.loads() {
-            let start = base + load.p_vaddr(Le) as usize;
-            let file_end = start + load.p_filesz(Le) as usize;
-            let end = start + load.p_memsz(Le) as usize;
+        for segment in elf.loads() {
+            let start = base + segment.p_vaddr(Le) as usize;
+            let file_end = start + segment.p_filesz(Le) as usize;
+            let end = start + segment.p_memsz(Le) as usize;
             let first_page = start - start % PAGE;
             let file_pages_end = file_end.next_multiple_of(PAGE);
-            let protection = protection_of(load);
+            let protection = protection_of(segment);
             let is_code = protection & PROT_EXEC != 0;
 
             if file_end > first_page {
-                let offset = load.p_offset(Le) - (start - first_page) as u64;
+                let offset = segment.p_offset(Le) - (start - first_page) as u64;
                 let one_shots = if is_code { one_shots } else { None };
                 self.map(MapRequest::fixed(first_page..file_end, protection), Source::Host(file, offset), one_shots)?;
                 if is_code {
@@ -294,11 +303,15 @@ fn limit_of_ignored_hints(executable: &MappedFile) -> usize {
     /// HotSpot tries addresses up to 320 GiB for its heap and its classes, but only for speed. Those that ZGC needs lie
     /// far above.
     const PREFERRED_BY_JAVA: usize = 512 << 30;
-    match executable.go_sites() {
-        Some(sites) if sites.has_race_detector => 0,
-        Some(_) => usize::MAX,
-        None if executable.dynamic_symbols().any(|name| name == b"JLI_Launch") => PREFERRED_BY_JAVA,
-        None => 0,
+    const IGNORE_NONE: usize = 0;
+    const IGNORE_ALL: usize = usize::MAX;
+
+    if let Some(go) = executable.go_sites() {
+        // Go accepts any address for its heap, unless it runs with the race detector.
+        if go.has_race_detector { IGNORE_NONE } else { IGNORE_ALL }
+    } else {
+        let is_java_launcher = executable.dynamic_symbols().any(|name| name == b"JLI_Launch");
+        if is_java_launcher { PREFERRED_BY_JAVA } else { IGNORE_NONE }
     }
 }
 
@@ -335,6 +348,8 @@ fn initial_stack(exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Option<
     let data_len = unpadded_len.next_multiple_of(16);
     let data_start = top.checked_sub(data_len)?;
 
+    // The two parts are built side by side: `data` gets each string, and `words` gets its future address. A null
+    // pointer ends each of the two lists.
     let mut data = [&exec.random, PLATFORM].concat();
     let mut words = vec![exec.args.len()];
     for texts in [exec.args, exec.env] {

@@ -27,17 +27,20 @@ thread_local! {
 /// Turns each system call of this thread into a `SIGSYS`, until the thread ends. Only the calls of the simulator's
 /// shared libraries pass. Returns whether Linux can do that: Syscall User Dispatch came with 5.11.
 ///
-/// The process must have a handler for the calls of its own executable.
+/// A `syscall` instruction in the simulator's own executable traps too, so the process must have a handler for
+/// `SIGSYS`.
 pub fn trap_system_calls() -> bool {
     // A failure is ignored here. The loader repeats the call, and reports it once a program needs the stack.
     set_alternate_stack();
 
-    // Linux exempts the calls from a single range of addresses.
+    // Linux exempts the calls from a single range of addresses. That range must contain the simulator's libraries, and
+    // no code of a program.
     let libraries = simulator_libraries();
     let exempt = if libraries.start > PARKING.start {
         // In the usual layout, everything above the parking area is the simulator's, including the host's vDSO.
         PARKING.end.min(libraries.start)..usize::MAX
     } else {
+        // Programs may lie on both sides of the libraries, so the range cannot be extended.
         libraries
     };
     if exempt.is_empty() {

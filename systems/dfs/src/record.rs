@@ -100,7 +100,8 @@ mod tests {
         fn all_records_are_found_and_nothing_else(
             parts in prop::collection::vec((any::<bool>(), prop::collection::vec(any::<u8>(), 0..60)), 0..12),
         ) {
-            let (mut chunk, mut expected) = (Vec::new(), Vec::new());
+            let mut chunk = Vec::new();
+            let mut expected = Vec::new();
             for (id, (is_record, bytes)) in parts.into_iter().enumerate() {
                 let offset = chunk.len() as u32;
                 // What is no record is one with the header of another place.

@@ -258,7 +258,8 @@ mod tests {
                 let ring = HashRing::new(&nodes, layout);
                 let zones_of = |of: &[NodeId]| of.iter().map(|node| layout.zone(*node)).collect::<Set<_>>().len();
                 for partition in 0..16 {
-                    let (owners, others) = (ring.owners(partition), ring.fallbacks(partition));
+                    let owners = ring.owners(partition);
+                    let others = ring.fallbacks(partition);
                     assert_eq!(owners.len(), replicas.min(nodes.len()));
                     let all: Set<NodeId> = owners.iter().chain(&others).copied().collect();
                     assert_eq!((all.len(), owners.len() + others.len()), (nodes.len(), nodes.len()));

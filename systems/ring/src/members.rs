@@ -171,7 +171,8 @@ mod tests {
         /// Two tables that are merged in either order are equal.
         #[test]
         fn tables_converge(one in tables(), other in tables()) {
-            let (mut first, mut second) = (one.clone(), other.clone());
+            let mut first = one.clone();
+            let mut second = other.clone();
             first.merge(&other);
             second.merge(&one);
             prop_assert_eq!(&first, &second);

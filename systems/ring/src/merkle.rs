@@ -115,7 +115,8 @@ mod tests {
         #[test]
         fn updates_equal_a_rebuild(changes in prop::collection::vec((any::<u8>(), prop::option::of(1..4_u64)), 1..60)) {
             let position = |key: u8| u64::from(key).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            let (mut kept, mut keys) = (MerkleTree::new(3), Map::new());
+            let mut kept = MerkleTree::new(3);
+            let mut keys = Map::new();
             for (key, hash) in changes {
                 let before = match hash { Some(hash) => keys.insert(key, hash), None => keys.remove(&key) };
                 kept.change(position(key), before, hash);

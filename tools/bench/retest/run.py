@@ -3,6 +3,8 @@
 
 This benchmark finds twenty planted bugs, and asks `dst retest` about each one twice. After a harmless edit the answer
 must not be "fixed", and after the real fix it should be. It needs `cc` and Go. Set VERBOSE to see every command.
+
+The harmless edit adds logging or changes a latency. It leaves the bug in place, but changes the run of each seed.
 """
 
 import json
@@ -140,6 +142,7 @@ BUGS = [
 
 
 def compile_c(source, name, edited, fixed):
+    """Builds `./program` with one bug. The name `c.lost-update` selects the case `LOST_UPDATE` of the source."""
     case = name.partition(".")[2].upper().replace("-", "_")
     macros = [f"-DCASE={case}", f"-DLOGS={edited:d}", f"-DFIXED={fixed:d}"]
     subprocess.run(["cc", "-g", "-O1", "-pthread", *macros, HERE / source, "-o", "program"], check=True)
@@ -187,6 +190,8 @@ def measure(dst, bug):
     else:
         failure = [scenario, run_name]
 
+    # `measure_in_new_project` has put the store of `dst` beside the project. Keep a copy, from which each retest
+    # starts.
     shutil.copytree("../store", "../first-store")
     after_edit = retest(dst, bug, failure, edited=True, fixed=False)
     after_fix = retest(dst, bug, failure, edited=False, fixed=True)
@@ -214,6 +219,7 @@ def measure_in_new_project(dst, bug):
 
 
 def describe(answer):
+    """The verdict of a retest, and the number of seeds that have passed."""
     is_other = answer["verdict"] == "fails" and answer["failure"]["signature"] != answer["signature"]
     return f"{'other failure' if is_other else answer['verdict']} ({answer['passed']})"
 
@@ -227,7 +233,9 @@ def print_row(bug, measurement, seconds):
     edited = measurement.after_edit
     fixed = measurement.after_fix
     rate = "{failed}/{runs}".format(**fixed["before"])
-    # Only an edit that loses the old seed puts the search to the test.
+
+    # If the old seed still fails after the edit, `retest` needs no search, and leaves `needed` empty. Only an edit that
+    # loses the old seed puts the search to the test.
     is_kept = edited.get("seed") == measurement.failing_seed and edited["needed"] is None
     cells = [rate, "kept" if is_kept else "lost", describe(edited), describe(fixed), f"{seconds:.1f}"]
     print(ROW.format(bug.name, str(bug.seeds), bug.form, *cells), flush=True)

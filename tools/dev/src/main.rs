@@ -20,17 +20,17 @@ fn main() -> ExitCode {
 
 /// Brings `dst-programs` up to date, in the profile and the target directory of this build, and returns its path.
 fn build_with_programs() -> io::Result<PathBuf> {
-    // The path is TARGET/PROFILE/build/PACKAGE/out, with the triple after TARGET if the build has named one.
-    let output = Path::new(env!("OUT_DIR")).ancestors().nth(3).expect("Cargo has chosen the path");
-    let target = output.parent().expect("Cargo has chosen the path");
+    // `OUT_DIR` is `TARGET/PROFILE/build/PACKAGE/out`, or `TARGET/TRIPLE/PROFILE/...` in a build with `--target`.
+    let profile_directory = Path::new(env!("OUT_DIR")).ancestors().nth(3).expect("Cargo has chosen the path");
+    let target = profile_directory.parent().expect("Cargo has chosen the path");
 
     // The directory has the name of the profile, except that `dev` builds into `debug`.
-    let profile = match output.file_name() {
+    let profile = match profile_directory.file_name() {
         Some(name) if name != "debug" => name,
         _ => "dev".as_ref(),
     };
 
-    let executable = output.join(WITH_PROGRAMS);
+    let executable = profile_directory.join(WITH_PROGRAMS);
     if !executable.exists() {
         eprintln!("note: this command needs the loader and the model of Linux; building them once takes a few minutes");
     }
@@ -39,8 +39,10 @@ fn build_with_programs() -> io::Result<PathBuf> {
     // Cargo finds the workspace and its flags from its working directory. The standard input belongs to the command.
     cargo.current_dir(env!("CARGO_MANIFEST_DIR")).stdin(Stdio::null());
     cargo.args(["build", "--bin", WITH_PROGRAMS]).arg("--profile").arg(profile);
+
+    // If this build has used `--target`, the real target directory is one level further up.
     match target.parent() {
-        Some(above) if target.ends_with(TRIPLE) => cargo.args(["--target", TRIPLE, "--target-dir"]).arg(above),
+        Some(parent) if target.ends_with(TRIPLE) => cargo.args(["--target", TRIPLE, "--target-dir"]).arg(parent),
         _ => cargo.arg("--target-dir").arg(target),
     };
 

@@ -94,11 +94,12 @@ class Client:
 class Guarantee:
     """A promise of the server that the client checks itself, such as `Guarantee("an index agrees with its table")`.
 
-    It is an assertion in the format of the Antithesis SDK. Create it at the top of the program. A sweep names it if no
-    run has checked it, and is inconclusive once 20 runs should have done so.
+    Create it at the top of the program, and call `check` wherever the promise can be tested. It is reported as an
+    assertion in the format of the Antithesis SDK.
 
-    By default, every run should. `needs` lists the requests that check it, as in `needs=["audit"]`; a run then counts
-    only if it makes one of them, or calls `expect`.
+    A sweep also notices a guarantee that is never checked: it names it, and is inconclusive once 20 runs were expected
+    to check it. By default, every run is. With `needs=["audit"]`, a run is expected to check it only if it makes the
+    request `audit`, or calls `expect`.
     """
 
     def __init__(self, text, needs=None):
@@ -150,7 +151,10 @@ def driver(module, pypi, debian=None):
 
 
 class _Session:
-    """Performs the requests of one session in order."""
+    """Performs the requests of one session in order.
+
+    `close` is called on the main thread, and `work` runs on the session's own thread.
+    """
 
     def __init__(self, number, client_class, output):
         self.number = number

@@ -159,7 +159,8 @@ def pytest_runtest_call(item):
         return
     with Request("TEST", item.originalname) as request:
         outcome = yield
-        # A failed assertion is a wrong result, whereas any other exception tells the caller of the fault.
+        # An exception of the application is a legitimate way to report a fault, like an error response. A failed
+        # assertion means that the application has returned normally with a wrong result, so it is not marked as one.
         if outcome.excinfo and outcome.excinfo[0] is not AssertionError:
             request.error_type = outcome.excinfo[0]
 

@@ -11,6 +11,10 @@ use super::objects::{Object, Verdict};
 use crate::sums::Sums;
 use crate::{Outcome, Violation, Violations, sort};
 
+/// The subject of a violation of the total. The main violation of a model has no subject, so that its signature is just
+/// the name of the check.
+const WRONG_TOTAL: &str = "";
+
 /// The balance of each account; `None` for a balance that is `nil`.
 type Balances = BTreeMap<String, Option<i64>>;
 
@@ -61,7 +65,8 @@ impl Ledger<'_> {
         for Posting { account, amount, .. } in self.upcoming.drain(..begun) {
             let sums = self.possible_changes.get_mut(account.as_str()).expect("a transfer is between known accounts");
             sums.add(amount);
-            // The first read may show a transfer that a later read lacks.
+            // If the baseline is the first read, it may include this transfer while a later, stale read does not. The
+            // transfer then appears to be undone.
             if !self.baseline.is_initial {
                 sums.add(-amount);
             }
@@ -133,7 +138,7 @@ impl Object<'_, '_> {
             {
                 report("account", &format!("the unknown account {account}"));
             } else if total != baseline.total {
-                report("", &format!("the total {total}, but {} is {}", baseline.total_source, baseline.total));
+                report(WRONG_TOTAL, &format!("the total {total}, but {} is {}", baseline.total_source, baseline.total));
             } else if let Some(ledger) = &ledger
                 && let Some(account) = ledger.unexplained_account(balances)
             {
@@ -156,6 +161,7 @@ impl Object<'_, '_> {
         };
         let Some(initial) = &self.options.initial else { return baseline };
 
+        // The option is either a total such as `100`, or balances such as `[70 30]`, which also give the total.
         if let Ok(total) = parse_total(initial) {
             baseline.total = total;
             baseline.total_source = "the initial total".to_owned();

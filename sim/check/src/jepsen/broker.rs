@@ -130,9 +130,10 @@ impl<'h> Object<'_, 'h> {
             return Ok(());
         }
 
-        let delivered = match call.f() {
-            "drain" => call.output.elements().map_err(|why| call.bad_output(why))?,
-            _ => slice::from_ref(call.output),
+        let delivered = if call.f() == "drain" {
+            call.output.elements().map_err(|why| call.bad_output(why))?
+        } else {
+            slice::from_ref(call.output)
         };
         for value in delivered {
             messages.entry(self.code(value)).or_default().deliveries.push(call.pair.invoked..at);
@@ -162,9 +163,13 @@ impl<'h> Object<'_, 'h> {
         violations
     }
 
-    /// A message that was overtaken must have gone to a dequeue with an unknown outcome. Each of those takes one
-    /// message, so the earliest one is matched with the message that was overtaken first.
+    /// Checks that messages are first delivered in the order of their enqueues.
+    ///
+    /// Suppose that 1 is enqueued before 2, but 2 is received first. That is legal only if 1 had already gone to a
+    /// dequeue whose reply was lost. Each such dequeue takes one message, so the n-th message to be overtaken needs n
+    /// dequeues with an unknown outcome that had begun by then.
     fn check_order(&self, messages: &Messages) -> Option<Violation> {
+        // The invocation of each delivery that no client may have seen.
         let mut unseen_deliveries = Vec::new();
         for call in self.calls.iter().filter(|call| call.outcome() == Outcome::Unknown) {
             match call.f() {
@@ -188,6 +193,7 @@ impl<'h> Object<'_, 'h> {
             }
         }
 
+        // The lost replies excuse these messages, but each of them could also be a real reordering.
         self.hidden.borrow_mut().reorderings += overtaken.len();
         None
     }
@@ -274,12 +280,16 @@ fn overtaken(messages: &Messages) -> Vec<Overtaken> {
     }
 
     // Replace each entry by the earliest receipt of that message or of any that was enqueued later.
-    let mut earliest = Receipt { at: u64::MAX, value: 0 };
+    let mut earliest_later: Option<Receipt> = None;
     for receipt in receipts.values_mut().rev() {
-        earliest = earliest.min(*receipt);
-        *receipt = earliest;
+        if let Some(later) = earliest_later {
+            *receipt = later.min(*receipt);
+        }
+        earliest_later = Some(*receipt);
     }
 
+    // Look up the first receipt of anything that was enqueued after a message was confirmed. The message is overtaken
+    // if none of its own deliveries had begun by then.
     let mut overtaken = Vec::new();
     for (&value, message) in messages {
         if let Some(confirmed) = message.confirmed

@@ -32,10 +32,16 @@ impl<'h> Object<'_, 'h> {
         Ok(all)
     }
 
+    /// An addition with an unknown outcome can make up for an acknowledged one that was lost. Counts how many losses
+    /// could go unnoticed in this way, which a passing check reports.
+    fn count_hidden_losses(&self, all: &Operations) {
+        self.hidden.borrow_mut().losses += eventual::hidden_losses(all);
+    }
+
     /// Checks linearizability. With many unknown additions the search cannot try all subsets, so the bounds are checked
     /// first, which finds most violations.
     pub(super) fn linearizable_counter(&self, all: &Operations) -> Verdict {
-        self.hidden.borrow_mut().losses += eventual::hidden_losses(all);
+        self.count_hidden_losses(all);
         match self.search_after::<Counter>(all, self.outside_bounds(all)) {
             Verdict::Unknown(why) => Verdict::Unknown(why + ", or check only the level `bounds`"),
             verdict => verdict,
@@ -49,12 +55,18 @@ impl<'h> Object<'_, 'h> {
         if counter_reads(&all).next().is_none() {
             return Ok(Verdict::Vacuous("the counter was never read, so nothing was checked".to_owned()));
         }
-        self.hidden.borrow_mut().losses += eventual::hidden_losses(&all);
+        self.count_hidden_losses(&all);
 
         let mut violations = self.outside_bounds(&all);
-        // A read that is outside of its bounds is often no sum either, which is the same kind of violation.
-        let impossible = eventual::check_counter(&all, &[], self.options.budget, &|at| self.moment(at)).violations;
-        violations.extend(impossible.into_iter().map(|it| Violation { about: String::new(), ..it }));
+        let no_final_reads = [];
+        let impossible =
+            eventual::check_counter(&all, &no_final_reads, self.options.budget, &|at| self.moment(at)).violations;
+        for mut violation in impossible {
+            // A read that is outside of its bounds is often no sum either. Violations of the bounds have no subject, so
+            // removing this subject makes the two count as one kind, of which only the earliest is reported.
+            violation.about.clear();
+            violations.add(violation);
+        }
         Ok(Verdict::Pass.unless_violated(violations))
     }
 
@@ -62,7 +74,7 @@ impl<'h> Object<'_, 'h> {
     pub(super) fn eventual_counter(&self) -> Result<Verdict, BadEvent> {
         let all = self.counter()?;
         let finals = self.final_reads();
-        self.hidden.borrow_mut().losses += eventual::hidden_losses(&all);
+        self.count_hidden_losses(&all);
         let mut conclusion = eventual::check_counter(&all, &finals, self.options.budget, &|at| self.moment(at));
         if finals.is_empty() {
             conclusion.undecided = Some(NO_FINAL_READ.to_owned());
@@ -76,15 +88,16 @@ impl<'h> Object<'_, 'h> {
         let by_invocation = RunningTotals::new(&additions, |addition| addition.invoked);
         let by_completion = RunningTotals::new(&additions, |addition| addition.completed);
 
-        for (one, at, ret) in completed(all) {
+        for (operation, at, ret) in completed(all) {
             let CounterRet::Value(found) = *ret else { continue };
-            // A fetch-add returns the count without its own amount.
-            let own = if let CounterOp::FetchAdd { by } = one.op { i128::from(by) } else { 0 };
+            // A fetch-add returns the count without its own amount, which must therefore not widen the bounds.
+            let own = if let CounterOp::FetchAdd { by } = operation.op { i128::from(by) } else { 0 };
             let found = i128::from(found);
 
             // The count is least if the decrements take effect as early as possible and the increments as late as
-            // possible, and greatest in the opposite case.
-            let certain = by_completion.before(one.invoked);
+            // possible, and greatest in the opposite case. For example, if +3 has completed, and +1 and -2 are still
+            // running, the count is between 1 and 4.
+            let certain = by_completion.before(operation.invoked);
             let possible = by_invocation.before(at);
             let least = certain.positive + possible.negative - own.min(0);
             let most = certain.negative + possible.positive - own.max(0);

@@ -60,6 +60,7 @@ impl History {
             judge.check_objects(&calls, &mut judgement).map_err(|bad| self.error(bad))?;
         }
 
+        // Check the versions, the watches and the dumps, if the history has any.
         let options = Options { model: Some(model), ..options.clone() };
         let conclusion = recording::check(self, &calls, &observations, options).map_err(|bad| self.error(bad))?;
         let has_numbers = conclusion.is_some();
@@ -103,6 +104,7 @@ fn choose_model(calls: &[Call<'_>], wanted: Option<Model>) -> Result<Option<Mode
 
     let exported = || calls.iter().filter_map(Call::model);
     let Some(first) = exported().next() else {
+        // No operation names its model, so the options must.
         if wanted.is_none() {
             return Err(Error::options(
                 "the history does not specify its model",
@@ -124,17 +126,36 @@ fn choose_model(calls: &[Call<'_>], wanted: Option<Model>) -> Result<Option<Mode
     }
 }
 
+/// The error for an option that asks for something which the model lacks.
+fn unsupported(model: Model, feature: &str, help: &str) -> Error {
+    Error::options(format!("the model {model} has no {feature}"), help)
+}
+
 /// Rejects the options that do not apply to the model.
 fn validate_options(model: Model, options: &Options) -> Result<(), Error> {
     use Model::*;
-    let refuse = |what: &str, help: &str| Err(Error::options(format!("the model {model} has no {what}"), help));
+
     if options.independent == Some(true) && matches!(model, ListAppend | RwRegister | Kv | Store | Kafka) {
-        return refuse("independent objects", "its operations already have keys");
+        return Err(unsupported(model, "independent objects", "its operations already have keys"));
     }
     if options.allow_negative_balances && model != Bank {
-        return refuse("balances", "only the model bank can allow negative balances");
+        return Err(unsupported(model, "balances", "only the model bank can allow negative balances"));
     }
 
+    // The check of transactions parses its isolation level itself.
+    if let Some(level) = &options.level
+        && !model.is_transactional()
+    {
+        validate_level(model, level)?;
+    }
+    if let Some(initial) = &options.initial {
+        validate_initial(model, initial)?;
+    }
+    Ok(())
+}
+
+fn validate_level(model: Model, level: &str) -> Result<(), Error> {
+    use Model::*;
     let levels: &[&str] = match model {
         Counter => &["linearizable", "bounds", "eventual"],
         Set => &["linearizable", "eventual"],
@@ -142,16 +163,17 @@ fn validate_options(model: Model, options: &Options) -> Result<(), Error> {
         Bank | Kafka => &[],
         _ => &["linearizable"],
     };
-    if let Some(level) = options.level.as_deref()
-        && !model.is_transactional()
-        && !levels.contains(&level)
-    {
+    if !levels.contains(&level) {
         let help =
             if levels.is_empty() { "omit the level".into() } else { format!("its levels: {}", levels.join(", ")) };
-        return refuse(&format!("level `{level}`"), &help);
+        return Err(unsupported(model, &format!("level `{level}`"), &help));
     }
 
-    let Some(initial) = &options.initial else { return Ok(()) };
+    Ok(())
+}
+
+fn validate_initial(model: Model, initial: &Value) -> Result<(), Error> {
+    use Model::*;
     let fits = match model {
         Register | MultiRegister | RwRegister => Ok(()),
         Counter => initial.integer().map(drop),
@@ -159,7 +181,7 @@ fn validate_options(model: Model, options: &Options) -> Result<(), Error> {
         List | Queue => initial.list().map(drop),
         Bank => bank::parse_total(initial).map(drop),
         ListAppend | Kv | Store | Lock | Log | Kafka => {
-            return refuse("initial value", "begin the history with operations that create it");
+            return Err(unsupported(model, "initial value", "begin the history with operations that create it"));
         }
     };
     fits.map_err(|why| Error::options(format!("the initial value does not fit the model {model}"), why))
@@ -282,6 +304,7 @@ impl<'h> Judge<'h> {
             }
         }
 
+        // A violation of any object decides the verdict. Otherwise one undecided object is enough to prevent a pass.
         if judgement.counts.ok == 0 {
             judgement.conclude_nothing_succeeded();
         } else if !judgement.violations.is_empty() {

@@ -1,5 +1,6 @@
 //! The result of checking a history, and its text.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use serde::Serialize;
@@ -48,7 +49,7 @@ pub struct Judgement {
     /// [`History::place`](super::History::place) converts to line numbers.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
-    /// The earliest violation of each kind. Their times are positions.
+    /// The violations that the checks have found. Their times are positions in the file.
     #[serde(skip)]
     pub(super) violations: Violations,
     /// Whether the verdict is unknown because there was nothing to check.
@@ -79,9 +80,17 @@ impl Judgement {
         self.conclude(Validity::Unknown, "no operation succeeded, so nothing was checked".to_owned());
     }
 
-    /// Fails with the explanations of all violations.
+    /// Fails with the explanation of the first violation of each kind. Dumps may differ in other lines each time that
+    /// they are compared, which gives many violations of one kind.
     pub(super) fn conclude_failure(&mut self) {
-        let explanations: Vec<&str> = self.violations.iter().map(|violation| violation.explanation.as_str()).collect();
+        let mut kinds = BTreeSet::new();
+        let mut explanations = Vec::new();
+        for violation in self.violations.iter() {
+            let is_first = kinds.insert(violation.about.clone());
+            if is_first {
+                explanations.push(violation.explanation.as_str());
+            }
+        }
         let explanation = explanations.join("\n");
         self.conclude(Validity::Fail, explanation);
     }

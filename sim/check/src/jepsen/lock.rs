@@ -28,6 +28,6 @@ fn parse_result(op: &LockOp, call: &Call<'_>) -> Result<LockRet, String> {
             Err("an `:acquire` cannot return `false`: use `:fail` or `:try-acquire`".to_owned())
         }
         LockOp::Acquire { .. } => Ok(LockRet::Done),
-        _ => Ok(LockRet::Succeeded(!call.returns_false())),
+        LockOp::TryAcquire { .. } | LockOp::Release { .. } => Ok(LockRet::Succeeded(!call.returns_false())),
     }
 }

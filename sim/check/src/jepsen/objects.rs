@@ -121,8 +121,8 @@ impl<'h> Object<'_, 'h> {
         (!value.is_nil()).then(|| self.code(value))
     }
 
-    /// Returns `ret` for an operation whose `:ok` repeats its argument. Jepsen's checkers read the repetition, so the
-    /// two must agree.
+    /// Returns `ret` for an operation without a result of its own, such as a write. Its `:ok` must have `nil`, `true`
+    /// or a copy of the argument. Jepsen's checkers read that copy, so another value would make the history ambiguous.
     pub(super) fn check_echo<R>(call: &Call<'h>, ret: R) -> Result<R, String> {
         if call.output == call.argument() || matches!(call.output, Value::Nil | Value::Bool(true)) {
             Ok(ret)

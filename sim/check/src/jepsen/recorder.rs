@@ -1,4 +1,8 @@
 //! A history that grows while its clients run.
+//!
+//! The checkers expect a history from a file, in which the *position* of an event, its byte offset, takes the place of
+//! a time. The recorder therefore makes up a line and an offset for each event, and afterwards translates the positions
+//! in each violation back into the clients' times.
 
 use super::history::{INITIAL_PROCESS, Pairing};
 use super::syntax::Place;
@@ -108,12 +112,14 @@ fn positions_needed(fields: &[(Value, Value)]) -> usize {
 }
 
 /// Translates the positions in a violation into times, and its processes into those of the recorder's caller.
+/// Until they are translated, even the fields that end in `_ns` hold positions.
 struct Translator<'a> {
     history: &'a History,
     process_of: &'a dyn Fn(usize) -> u32,
 }
 
 impl Translator<'_> {
+    /// The time of a position. The operations that make the initial state precede all events, and get the time 0.
     fn time(&self, position: u64) -> u64 {
         self.history.time(position).unwrap_or(0)
     }
@@ -168,26 +174,31 @@ mod tests {
     use super::*;
     use crate::jepsen::Model;
 
-    #[test]
-    fn a_history_with_nothing_to_check_differs_from_an_undecided_one() {
-        let check = |options: Options, operations: &[(&str, &str)]| {
-            let mut recorder = Recorder::default();
-            for (operation, end) in operations {
-                for kind in ["invoke", end] {
-                    let event = format!("{{:process 0, :type :{kind}, {operation}}}");
-                    recorder.add("client", 0, 0, event.parse().unwrap()).unwrap();
-                }
+    const ADD: &str = ":f :add, :value 1";
+
+    /// Checks consecutive operations of one process. Each is given by its fields and the `:type` of its completion.
+    fn check(options: Options, operations: &[(&str, &str)]) -> Result<HiddenViolations, Rejected> {
+        let mut recorder = Recorder::default();
+        for &(fields, end) in operations {
+            for kind in ["invoke", end] {
+                let event = format!("{{:process 0, :type :{kind}, {fields}}}");
+                recorder.add("client", 0, 0, event.parse().unwrap()).unwrap();
             }
-            recorder.check(&options, &|_| 0)
-        };
+        }
+        recorder.check(&options, &|_| 0)
+    }
 
-        let add = ":f :add, :value 1";
-        let read = ":f :read, :value [1]";
-        assert!(matches!(check(Model::Set.into(), &[(add, "fail")]), Err(Rejected::Vacuous(_))));
-        assert!(matches!(check(Model::Set.into(), &[(add, "ok")]), Err(Rejected::Vacuous(_))));
-        assert!(check(Model::Set.into(), &[(add, "ok"), (read, "ok")]).is_ok());
+    #[test]
+    fn a_set_has_nothing_to_check_until_it_is_read() {
+        assert!(matches!(check(Model::Set.into(), &[(ADD, "fail")]), Err(Rejected::Vacuous(_))));
+        assert!(matches!(check(Model::Set.into(), &[(ADD, "ok")]), Err(Rejected::Vacuous(_))));
+        assert!(check(Model::Set.into(), &[(ADD, "ok"), (":f :read, :value [1]", "ok")]).is_ok());
+    }
 
-        let short = Options { budget: 1, ..Model::Register.into() };
-        assert!(matches!(check(short, &[(":f :read, :value nil", "ok"); 2]), Err(Rejected::Unknown(_))));
+    #[test]
+    fn an_exhausted_search_is_unknown_and_not_vacuous() {
+        let one_step = Options { budget: 1, ..Model::Register.into() };
+        let two_reads = [(":f :read, :value nil", "ok"); 2];
+        assert!(matches!(check(one_step, &two_reads), Err(Rejected::Unknown(_))));
     }
 }

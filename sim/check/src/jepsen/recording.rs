@@ -25,7 +25,7 @@ pub(super) fn is_observation(call: &Call<'_>, model: Model) -> bool {
     matches!(model, Model::Register | Model::Set) && matches!(call.f(), "watch" | "poll" | "dump")
 }
 
-/// Checks the numbers of some operations, and the observations. The result is `None` if there are neither.
+/// Checks the versions and revisions in `calls`, and the observations. Returns `None` if there is nothing to check.
 pub(super) fn check(
     history: &History,
     calls: &[Call<'_>],
@@ -79,9 +79,10 @@ struct Reader<'h> {
 }
 
 impl Reader<'_> {
+    /// Converts a position in the file into a moment, which counts events instead of bytes.
     fn moment(&self, position: u64) -> Moment {
         let number = self.history.index(position).map_or(0, |index| index as u64 + 1);
-        Moment { position: number, ns: self.history.time(position).unwrap_or(0) }
+        Moment { position: number, ns: self.history.time(position).unwrap_or(Moment::NO_TIME) }
     }
 
     fn add_requests(&mut self, calls: &[Call<'_>]) -> Result<(), BadEvent> {
@@ -135,7 +136,8 @@ impl Reader<'_> {
         match call.f() {
             "watch" => self.add_watch(call, at),
             "poll" => self.add_poll(call, at),
-            _ => self.add_dump(call, at),
+            "dump" => self.add_dump(call, at),
+            other => unreachable!("`:{other}` is not an observation"),
         }
     }
 

@@ -7,13 +7,16 @@ use crate::models::{Register, RegisterOp, RegisterRet};
 
 impl<'h> Object<'_, 'h> {
     pub(super) fn register(&self) -> Result<Operations<Register>, BadEvent> {
-        // The model cannot write or expect "no value". Where a history does, `nil` is a value that is written first.
+        // The model's register starts out empty, and a read of `nil` normally means that it still is. But the model has
+        // no operation that writes or expects the empty state. If the history needs one, `nil` is treated as an
+        // ordinary value instead, and becomes the initial value.
         let mut initial = self.options.initial.as_ref();
         if initial.is_none() && self.calls.iter().any(has_nil_argument) {
             initial = Some(&Value::Nil);
         }
 
         let parse_result = |op: &RegisterOp, call: &Call<'h>| match op {
+            // A register with an initial value is never empty, so even `nil` is encoded as a value.
             RegisterOp::Read if initial.is_some() => Ok(RegisterRet::Value(Some(self.code(call.output)))),
             RegisterOp::Read => Ok(RegisterRet::Value(self.optional(call.output))),
             RegisterOp::Write { .. } => Self::check_echo(call, RegisterRet::Done),

@@ -1,4 +1,8 @@
 //! Sets: linearizable, or eventually consistent as in Jepsen's `set-full`.
+//!
+//! In general, linearizability needs a search. But if a set only grows, its reads imply the order of the operations:
+//! the reads `#{1}` and `#{1 2}` give "add 1, first read, add 2, second read". It is then enough to compare that order
+//! with real time, and the search only explains a violation.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +37,8 @@ impl<'h> Object<'_, 'h> {
         let mut all = operations(self.calls, op, |op, call| match (op, call.output) {
             (SetOp::Read, found) => Ok(SetRet::Values(found.elements()?.iter().map(|one| self.code(one)).collect())),
             (SetOp::Contains { .. }, found) => Ok(SetRet::WasPresent(found.boolean()?)),
-            // Only in an exported history is the meaning of such a result known.
+            // In a history that Seedbed has exported, which has the field `:model`, the Boolean result of an addition
+            // or a removal says whether the element was present. Other clients may mean something else by it.
             (_, Value::Bool(was)) if call.field("model").is_some() => Ok(SetRet::WasPresent(*was)),
             _ => Self::check_echo(call, SetRet::Done),
         })?;
@@ -168,6 +173,7 @@ fn linearize(all: &Operations) -> Result<(), Witnesses> {
     let order = implied_order(all)?;
 
     // The order must respect real time: no operation may complete before one of its predecessors is invoked.
+    // It is enough to compare with the predecessor that was invoked last, which has this index.
     let mut last_invoked = 0;
     for (index, current) in order.iter().enumerate() {
         let predecessor = &order[last_invoked];
@@ -229,6 +235,7 @@ mod tests {
     use super::*;
     use crate::linearizable::{Linearizability, check};
 
+    /// A random addition or read, with the elements 0 to 2. Unknown additions begin early, so that reads can see them.
     fn operation() -> impl Strategy<Value = Operation<SetOp, SetRet>> {
         (0..8_u8, 0..3_i64, prop::collection::btree_set(0..3_i64, 0..3), 0..12_u64, 0..9_u64).prop_map(
             |(kind, value, found, from, len)| match kind {

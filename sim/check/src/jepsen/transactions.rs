@@ -129,6 +129,7 @@ impl<'h> Reader<'_, 'h> {
             "w" | "write" if is_initial => Err(step.expected("a write of a new value, and not of the initial one")),
             "w" | "write" => Ok(Access::Write { key: self.key(key)?, value: self.legend.code(value) }),
             "r" | "read" if self.has_results => {
+                // The read has a result in any case, but that result is `None` if the register is unwritten.
                 let result = if is_initial { None } else { Some(self.legend.code(value)) };
                 Ok(Access::Read { key: self.key(key)?, found: Some(result) })
             }

@@ -268,8 +268,10 @@ mod tests {
             completed in 0..150_usize,
             toggles in prop::collection::vec((0..300_u32, 0..3_u32), 1..200),
         ) {
-            let (mut visited, mut placed) = (Visited::new(), BitSet::new(300, completed));
-            let (mut set, mut known) = (BTreeSet::new(), Vec::<(BTreeSet<u32>, u32)>::new());
+            let mut visited = Visited::new();
+            let mut placed = BitSet::new(300, completed);
+            let mut set = BTreeSet::new();
+            let mut known = Vec::<(BTreeSet<u32>, u32)>::new();
             for (number, state) in toggles {
                 // Mostly in order, as a search does.
                 let number = if number < 200 { (set.len() as u32 + number % 3).min(299) } else { number };

@@ -24,6 +24,7 @@ pub fn check(recording: &Recording, is_final: impl Fn(&Request) -> bool) -> Viol
     let mut violations = Violations::default();
     for transaction in recording.requests.iter().filter(|request| request.function == Function::Transaction) {
         let Some((committed, reply)) = transaction.success() else { continue };
+        // The value of an append is its element, and the value of a read is the list that it has returned.
         for ((function, key), value) in transaction.accesses().into_iter().zip(step_values(&reply.value)) {
             let appends = appends_by_key.entry(key).or_default();
             if function == Function::Append {

@@ -42,6 +42,7 @@ impl Recording {
             events.push(TimedEvent { at: ended, request, event: request.completion_event(model) });
         }
 
+        // The sort is stable, so an abandoned request is still invoked before it ends.
         sort::by_key(&mut events, |event| event.at);
         for TimedEvent { at, request, event } in events {
             recorder.add(&request.client, request.process, at.ns, event)?;
@@ -100,6 +101,7 @@ impl Request {
         if !self.key.is_empty() {
             fields.push((keyword("key"), Value::String(self.key.as_str().into())));
         }
+        // The recorder tells processes apart by the client and the session, for which it gets `self.process`.
         fields.push((keyword("process"), Value::Int(0)));
         fields.push((keyword("type"), keyword(kind)));
         fields.push((keyword("value"), value));

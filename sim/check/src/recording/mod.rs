@@ -21,6 +21,7 @@
 //! use seedbed_check::jepsen::{Model, Value};
 //! use seedbed_check::recording::{Function, Numbers, Recording, Reply, Request, versions};
 //!
+//! // The second write gets a lower revision than the first.
 //! let mut recording = Recording::new(Model::Register.into());
 //! for (value, revision) in [(1, 8), (2, 7)] {
 //!     let write = Request::new("alice", Function::Write, "x", Value::Int(value), recording.moment(100));
@@ -56,6 +57,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::jepsen::{Options, Value};
 use crate::violation::seconds;
+
+/// The value of [`Completion::fault_free_since`] before the first fault: the time at which the run began.
+pub const START_OF_RUN: u64 = 0;
 
 /// What the clients of one run have seen.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -96,10 +100,15 @@ pub struct PrintedEvent {
 /// The time of an event. Events are ordered by their positions, so that no two are simultaneous.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Moment {
-    /// The place of the event among all events of its recording, from 1.
+    /// The number of the event among all events of its recording, from 1.
     pub position: u64,
-    /// The time in nanoseconds.
+    /// The time in nanoseconds, or [`Moment::NO_TIME`].
     pub ns: u64,
+}
+
+impl Moment {
+    /// The time of an event that comes from a history file, and has no field `:time` there.
+    pub const NO_TIME: u64 = 0;
 }
 
 /// What a [`Request`] asks for.
@@ -130,7 +139,7 @@ pub enum Function {
     Acquire,
     /// Frees the lock of the owner in the argument.
     Release,
-    /// Performs the steps in the argument, which are `[:append key value]` and `[:r key nil]`. It returns them with
+    /// Performs the accesses in the argument, which are `[:append key value]` and `[:r key nil]`. It returns them with
     /// the lists that were read.
     Transaction,
 }
@@ -177,8 +186,8 @@ pub struct Completion<T> {
     pub at: Moment,
     /// The outcome, as far as the client knows it.
     pub result: Result<T, Failure>,
-    /// The time in nanoseconds since which no fault had been active. It is 0 before the first fault, and `None` during
-    /// one.
+    /// The start of the period without faults in which the completion lies, in nanoseconds. This is the end of the last
+    /// fault, or [`START_OF_RUN`] if there has been none. It is `None` if a fault may have been active.
     pub fault_free_since: Option<u64>,
 }
 
@@ -212,7 +221,7 @@ pub enum Cause {
     /// A server has answered with an error that the client knows.
     Refusal,
     /// A server has answered that the condition of the request does not hold: a compare-and-set has found another
-    /// value, a lock is taken, or its owner is another. Unlike a refusal, this must be true.
+    /// value, a lock is taken, or its owner is another. The checker of the model can verify this answer.
     Mismatch,
     /// The client does not know what the answer means.
     Unrecognized,
@@ -225,7 +234,7 @@ pub enum Cause {
 pub struct Subscription {
     /// The name of the client.
     pub client: String,
-    /// The server that the client has asked.
+    /// The server that the client has asked. It is empty if the recording comes from a history file.
     pub server: String,
     /// The only key that it covers, or `None` if it covers all.
     pub key: Option<String>,
@@ -346,7 +355,7 @@ impl Request {
         self.completion.as_ref()?.failure()
     }
 
-    /// What it does to each key: its own function and key, or those of the steps of a transaction.
+    /// What it does to each key: its own function and key, or those of each access of a transaction.
     pub fn accesses(&self) -> Vec<(Function, &str)> {
         match self.function {
             Function::Transaction => {
@@ -366,13 +375,11 @@ impl Request {
     }
 }
 
-/// The function and the key of one step of a transaction, such as `[:append :x 7]`.
-fn parse_access(step: &Value) -> Option<(Function, &str)> {
-    let [function, key, _] = step.items()? else { return None };
-    let function = match function.name()? {
-        "append" => Function::Append,
-        _ => Function::Read,
-    };
+/// The function and the key of one access of a transaction, such as `[:append :x 7]`.
+fn parse_access(access: &Value) -> Option<(Function, &str)> {
+    let [function, key, _] = access.items()? else { return None };
+    let is_append = function.name()? == "append";
+    let function = if is_append { Function::Append } else { Function::Read };
     Some((function, key.name()?))
 }
 
@@ -408,6 +415,6 @@ impl Display for Function {
 /// Shows the time, or the position if the recording has no times.
 impl Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.ns == 0 { write!(f, "event {}", self.position) } else { f.write_str(&seconds(self.ns)) }
+        if self.ns == Moment::NO_TIME { write!(f, "event {}", self.position) } else { f.write_str(&seconds(self.ns)) }
     }
 }

@@ -78,6 +78,8 @@ impl Numbers {
 
     /// Whether each number of `other` is also present here, with the same value.
     pub(super) fn include(self, other: Numbers) -> bool {
-        other.or(self) == self
+        let has_version = other.version.is_none() || other.version == self.version;
+        let has_revision = other.revision.is_none() || other.revision == self.revision;
+        has_version && has_revision
     }
 }

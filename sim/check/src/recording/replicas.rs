@@ -88,8 +88,8 @@ pub enum Agreement {
 
 /// Checks the last round of each comparison.
 ///
-/// The violation is `differ`. The result is undecided if a dump has failed, or if writes have not changed
-/// the dumps. A dump that prints the same for all data would otherwise always pass.
+/// Each distinct difference is a violation about `differ`. The result is undecided if a dump has failed, or if writes
+/// have not changed the dumps. A dump that prints the same for all data would otherwise always pass.
 pub fn check(recording: &Recording) -> Conclusion {
     let mut violations = Violations::default();
     let mut undecided = None;
@@ -152,15 +152,15 @@ impl Round {
     /// Shows how the minority differs from the largest group of equal replicas, which is the likeliest to be intact.
     fn violation(&self) -> Violation {
         let replicas = self.replicas();
-        let dissenters = |replica: &&Replica<'_>| replicas.iter().filter(|it| !it.agrees_with(replica)).count();
-        let usual = replicas.iter().min_by_key(dissenters).expect("two replicas differ");
-        let (majority, minority): (Vec<_>, Vec<_>) = replicas.iter().partition(|it| it.agrees_with(usual));
+        let dissenters = |replica: &&Replica<'_>| replicas.iter().filter(|other| !other.agrees_with(replica)).count();
+        let most_common = replicas.iter().min_by_key(dissenters).expect("two replicas differ");
+        let (majority, minority): (Vec<_>, Vec<_>) = replicas.iter().partition(|other| other.agrees_with(most_common));
         let majority = Vec::from_iter(majority.iter().map(|replica| replica.name)).join(", ");
 
         let mut violation = Violation::about("differ", "").at(self.at.ns);
         let mut paragraphs = Vec::new();
         for Replica { name, lines } in minority {
-            let difference = Difference::between(usual.lines, lines);
+            let difference = Difference::between(most_common.lines, lines);
             paragraphs.push(format!("the data of {name} (+) still differs from that of {majority} (-){difference}"));
             violation.mentions.add_node(name);
             difference.mention_in(&mut violation);
@@ -187,6 +187,7 @@ fn ignores_writes(recording: &Recording) -> bool {
     let rounds = Vec::from_iter(recording.comparisons.iter().filter_map(|rounds| rounds.last()));
     let (Some(first), Some(last)) = (rounds.first(), rounds.last()) else { return false };
 
+    // Treat the dumps of all rounds as one round, to see whether any two of them differ.
     let all = Round { at: last.at, dumps: rounds.iter().flat_map(|round| round.dumps.clone()).collect() };
     if rounds.iter().any(|round| round.agreement() != Agreement::Equal) || all.agreement() != Agreement::Equal {
         return false;

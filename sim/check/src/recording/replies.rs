@@ -8,16 +8,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{Cause, Completion, Function, Moment, Purpose, Recording, Request, Step};
+use super::{Cause, Completion, Function, Moment, Purpose, Recording, Request, START_OF_RUN, Step};
 use crate::sort;
 use crate::{Conclusion, Violation, Violations};
 
 /// The number of relapses without a fault in between that leaves the verdict unknown. A reply on a stream is known to
 /// be unrecognized only at its timeout, so one client sees no more than six in a run of the default length.
 const RELAPSES: usize = 3;
-
-/// The value of [`Completion::fault_free_since`] before the first fault.
-const NO_FAULT_YET: u64 = 0;
 
 /// Checks that no reply to a request and no notification is [corrupt](Cause::Corrupt). The violation is `bad-reply`.
 pub fn check_intact(recording: &Recording) -> Violations {
@@ -115,9 +112,10 @@ impl<'r> RelapseTracker<'r> {
     }
 
     fn add_unrecognized(&mut self, request: &'r Request, at: Moment, fault_free_since: u64) {
+        // A fault starts the count again.
         self.relapses.retain(|relapse| relapse.ns > fault_free_since);
 
-        let is_relapse = if fault_free_since == NO_FAULT_YET {
+        let is_relapse = if fault_free_since == START_OF_RUN {
             // The reply counts unless the server may still be starting.
             self.successes.keys().any(|target| target.server == request.server.as_deref())
         } else {
@@ -131,13 +129,18 @@ impl<'r> RelapseTracker<'r> {
     }
 }
 
-/// Describes the first step whose failure no fault explains.
+/// Describes the first administrative step whose failure no fault explains.
+///
+/// A step is either a part of a server's start, or an *action* such as a compaction. One corrupt or unrecognized reply
+/// is enough, whereas a step without any reply must fail [`RELAPSES`] times. The servers count as recovered from a
+/// fault as soon as they have served any request.
 fn describe_unexplained_step(recording: &Recording) -> Option<String> {
     // The times at which a step got no reply, by the name of the step and the end of the preceding fault.
     let mut all_silences: BTreeMap<(&str, u64), Vec<u64>> = BTreeMap::new();
     for Step { name, server, began, completion, .. } in &recording.steps {
         let Some(Completion { at, result, fault_free_since }) = completion else { continue };
         let Err(failure) = result else {
+            // A success starts the count of this step again.
             all_silences.retain(|(other, _), _| other != name);
             continue;
         };
@@ -148,7 +151,7 @@ fn describe_unexplained_step(recording: &Recording) -> Option<String> {
             continue;
         }
 
-        let has_recovered_since = |ns| fault_ended == NO_FAULT_YET || has_served_between(recording, ns, *began);
+        let has_recovered_since = |ns| fault_ended == START_OF_RUN || has_served_between(recording, ns, *began);
         let is_unexplained = match failure.cause {
             Cause::Corrupt => true,
             // The steps of a server wait until it is ready, whereas an action can begin during a recovery.
@@ -192,7 +195,10 @@ mod tests {
             let recording = Recording { steps: vec![step], ..Recording::new(Model::Register.into()) };
             check_understood(&recording).undecided.is_some()
         };
-        assert!(is_undecided(Some(NO_FAULT_YET)));
+
+        // Before the first fault, nothing explains the reply.
+        assert!(is_undecided(Some(START_OF_RUN)));
+        // A fault has ended at 5, and no request has shown a recovery before the action at 9.
         assert!(!is_undecided(Some(5)));
     }
 }

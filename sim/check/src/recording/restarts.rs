@@ -37,7 +37,7 @@ pub struct Restart {
 }
 
 /// Checks that each server has the same lines before and after each [undisturbed](is_undisturbed) restart, in any
-/// order. The violation is `differs`.
+/// order. Each distinct difference is a violation about `differs`.
 pub fn check(recording: &Recording) -> Violations {
     let mut violations = Violations::default();
     for restart in recording.restarts.iter().filter(|restart| is_undisturbed(recording, restart)) {
@@ -85,6 +85,7 @@ fn is_outside<T>(restart: &Restart, began: Moment, completion: Option<&Completio
     }
     let Some(completion) = completion else { return false };
 
+    // A request with an unknown outcome may still be pending in a server, unless all servers have booted since.
     let is_unknown = completion.failure().is_some_and(|failure| failure.may_take_effect);
     let may_still_arrive = is_unknown && completion.at.ns >= restart.booted_ns;
     completion.at < restart.began && !may_still_arrive
@@ -99,7 +100,8 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
 /// The positions of the commands that most likely concern a difference from `dump`, in ascending order.
 ///
 /// The formats of commands and dumps are unknown. But the key of a line is one of its words, and unlike the names of
-/// types and fields, it is rare in the dump.
+/// types and fields, it is rare in the dump. For example, if the line `set fruit 1` is missing, a command that contains
+/// `fruit` ranks above one that contains only `set`.
 fn related_commands(commands: &[String], difference: &Difference<'_>, dump: &[String]) -> Vec<usize> {
     // Count how often each word of the difference occurs in the dump.
     let mut frequencies = BTreeMap::new();
@@ -146,6 +148,8 @@ mod tests {
         let old = ["set fruit 1", "set tools 2"].map(str::to_owned);
         let mut commands = vec!["set fruit 1".to_owned()];
         commands.resize(30, "set tools 2".to_owned());
+
+        // The restart loses the first line. Its command is far too old to be shown merely for being recent.
         let text = show_commands(&commands, &Difference::between(&old, &old[1..]), &old);
         assert!(text.contains("of 30 commands before that restart:\n  set fruit 1\n"), "{text}");
     }

@@ -164,11 +164,14 @@ impl Audit<'_> {
         duties.required.difference(&duties.performed).filter(|duty| !self.is_waived(duty)).cloned().collect()
     }
 
+    /// A success before the recovery creates duties, and a success during it performs them. Requests must be added in
+    /// the order of their invocations.
     fn add_request(&self, request: &Request, duties: &mut Duties) {
         let accesses = request.accesses();
         let operations = accesses.into_iter().map(|(function, key)| Duty::Operation(key.to_owned(), function));
         if request.success().is_none() {
-            // The reads come last, so they show a server that has stopped serving again.
+            // The clients end the recovery with reads. A failed read therefore cancels an earlier success, since it
+            // shows that the server has stopped serving again.
             for read in operations.filter(Duty::is_read) {
                 duties.performed.remove(&read);
             }
@@ -180,6 +183,8 @@ impl Audit<'_> {
         }
     }
 
+    /// A server that has ever confirmed a subscription has two kinds of duty. It must deliver a change of each watched
+    /// key during the recovery, and some subscription that it confirms during the recovery must work.
     fn add_subscription(&self, subscription: &Subscription, written_keys: &BTreeSet<String>, duties: &mut Duties) {
         let Some(confirmed) = subscription.confirmed else { return };
 
@@ -219,7 +224,7 @@ impl Audit<'_> {
         match duties.first() {
             Some(Duty::Watch(Some(key))) => format!("for `watch` of {key}, {}", self.describe_last_watch()),
             Some(Duty::Watch(None)) => format!("for `watch`, {}", self.describe_last_watch()),
-            _ => self.describe_last_failure(),
+            Some(Duty::Operation(..) | Duty::AnyOperation) | None => self.describe_last_failure(),
         }
     }
 

@@ -86,6 +86,7 @@ pub(super) fn broken_rules(changes: &Changes<'_>) -> Violations {
 }
 
 /// Finds the first sighting that gives a change a second number, or that reuses the number of another change.
+/// A sighting is a reply or a notification that shows a change.
 fn first_disagreement(sightings: &[Sighting<'_>]) -> Option<Violation> {
     // The first sighting of each value and of each number, on each scale.
     let mut by_value = BTreeMap::new();
@@ -93,6 +94,7 @@ fn first_disagreement(sightings: &[Sighting<'_>]) -> Option<Violation> {
     for sighting in sightings {
         let Sighting { key, value, witness, at, .. } = *sighting;
         for (scale, number) in sighting.numbers.iter() {
+            // If this sighting is the first, it is compared with itself, and agrees.
             let (first_number, same_value) = *by_value.entry((scale, key, value)).or_insert((number, sighting));
             let same_number = *by_number.entry((Sequence::new(scale, key), number)).or_insert(sighting);
 
@@ -163,6 +165,7 @@ fn check_order(recording: &Recording) -> Violations {
     let mut highest_replies: BTreeMap<Sequence<'_>, NumberedReply<'_>> = BTreeMap::new();
     let mut violations = Violations::default();
     for reply in by_invocation {
+        // Take in the replies that had arrived when this request began.
         while let Some(earlier) = by_completion.next_if(|earlier| earlier.completed < reply.request.invoked) {
             let highest = highest_replies.entry(earlier.sequence).or_insert(earlier);
             if earlier.number > highest.number {
@@ -183,9 +186,9 @@ fn check_increase(earlier: &NumberedReply<'_>, later: &NumberedReply<'_>) -> Opt
         return None;
     }
 
-    let how = if later.number < earlier.number { "has decreased" } else { "has not increased with a write" };
+    let problem = if later.number < earlier.number { "has decreased" } else { "has not increased with a write" };
     let text = format!(
-        "the {} {how}\n  {} in {}\n  {} in {}, begun later",
+        "the {} {problem}\n  {} in {}\n  {} in {}, begun later",
         later.sequence.scale, earlier.number, earlier.request, later.number, later.request
     );
     Some(Violation::about("order", text).at(later.completed.ns).citing(earlier.completed.ns).on_key(&later.request.key))

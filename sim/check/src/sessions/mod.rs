@@ -213,7 +213,7 @@ struct IndexedWrite {
     ended: Option<u64>,
     /// The write itself, and all writes that it replaces directly or indirectly.
     ancestry: WriteSet,
-    /// The state of the session before the write.
+    /// The state of the session before the write. It is empty until [`Key::advance_session`] has reached the write.
     session: Session,
 }
 
@@ -280,6 +280,8 @@ impl Key {
 
     /// The first guarantee that a read violates, with a value that the read fails to reflect.
     fn unreflected(&self, read: &Read<'_>) -> Option<(&'static str, u64)> {
+        // The first two guarantees concern the past of the reader's own session. The other two concern the past of each
+        // session whose write the read reflects.
         let missing = |required: &WriteSet| required.first_not_in(&read.reflects);
         let writer_sessions = || read.reflects.iter().map(|number| &self.writes[number].session);
         let guarantees = [

@@ -21,7 +21,10 @@ const KEYS: [&str; 3] = ["x", "y", "z"];
 
 /// Fails with the subject and the time of the first violation.
 fn judge(history: &[Entry]) -> Result<(), (String, u64)> {
-    check(history, to_access).into_iter().next().map_or(Ok(()), |first| Err((first.about, first.at_ns.unwrap())))
+    match check(history, to_access).first() {
+        Some(first) => wrong(&first.about, first.at_ns.unwrap()),
+        None => Ok(()),
+    }
 }
 
 fn to_access<'h>(op: &'h Op, ret: Option<&()>) -> Option<Access<'h>> {
@@ -30,6 +33,7 @@ fn to_access<'h>(op: &'h Op, ret: Option<&()>) -> Option<Access<'h>> {
     Some(Access { key: KEYS[op.key], write, found: is_read.then_some(op.found.as_slice()) })
 }
 
+/// A successful operation on the first key, which completes 5 nanoseconds after its invocation.
 fn op(process: u32, invoked: u64, write: Option<(u64, Vec<u64>)>, found: &[u64]) -> Entry {
     let op = Op { key: 0, write, found: found.to_vec() };
     Operation { process, op, invoked, outcome: Outcome::Ok { at: invoked + 5, ret: () } }
@@ -49,32 +53,51 @@ fn wrong(about: &str, at: u64) -> Result<(), (String, u64)> {
 
 #[test]
 fn a_session_reads_what_it_wrote_or_what_replaced_that() {
-    assert_eq!(judge(&[write(0, 0, 1, &[]), read(0, 10, &[])]), wrong("read-your-writes", 15));
-    assert_eq!(judge(&[write(0, 0, 1, &[]), write(1, 6, 2, &[1]), read(0, 20, &[2])]), Ok(()));
-    assert_eq!(judge(&[write(0, 0, 1, &[]), write(1, 6, 2, &[]), read(0, 20, &[2])]), wrong("read-your-writes", 25));
-    // Others may read old values, and the write of unknown outcome may have had none.
+    let own = || write(0, 0, 1, &[]);
+    assert_eq!(judge(&[own(), read(0, 10, &[])]), wrong("read-your-writes", 15));
+
+    // A read of only the value 2 is right if 2 has replaced the session's own value, but not if the two are siblings.
+    let replacement = write(1, 6, 2, &[1]);
+    let sibling = write(1, 6, 2, &[]);
+    assert_eq!(judge(&[own(), replacement, read(0, 20, &[2])]), Ok(()));
+    assert_eq!(judge(&[own(), sibling, read(0, 20, &[2])]), wrong("read-your-writes", 25));
+}
+
+#[test]
+fn a_session_may_miss_the_write_of_another() {
     assert_eq!(judge(&[write(0, 0, 1, &[]), read(1, 10, &[])]), Ok(()));
+}
+
+#[test]
+fn a_session_may_miss_its_own_write_if_the_outcome_is_unknown() {
     let unknown = Operation { outcome: Outcome::Unknown, ..write(0, 0, 1, &[]) };
     assert_eq!(judge(&[unknown, read(0, 10, &[])]), Ok(()));
 }
 
 #[test]
 fn the_reads_of_a_session_are_monotonic() {
-    let writes = [write(0, 0, 1, &[]), write(0, 10, 2, &[1])];
-    let with = |reads: [Entry; 2]| judge(&[writes.to_vec(), reads.to_vec()].concat());
-    assert_eq!(with([read(1, 20, &[2]), read(1, 30, &[1])]), wrong("monotonic-reads", 35));
-    assert_eq!(with([read(1, 20, &[1]), read(1, 30, &[2])]), Ok(()));
-    assert_eq!(with([read(1, 20, &[2]), read(2, 30, &[1])]), Ok(()));
+    // The value 2 replaces 1, so a session may go from 1 to 2, but not back.
+    let judge_reads = |first, second| judge(&[write(0, 0, 1, &[]), write(0, 10, 2, &[1]), first, second]);
+    assert_eq!(judge_reads(read(1, 20, &[1]), read(1, 30, &[2])), Ok(()));
+    assert_eq!(judge_reads(read(1, 20, &[2]), read(1, 30, &[1])), wrong("monotonic-reads", 35));
+
+    // Another session may still read the old value.
+    assert_eq!(judge_reads(read(1, 20, &[2]), read(2, 30, &[1])), Ok(()));
 }
 
 #[test]
-fn a_write_is_seen_with_what_its_session_knew() {
-    let twice = [write(0, 0, 1, &[]), write(0, 10, 2, &[]), read(1, 20, &[2])];
-    assert_eq!(judge(&twice), wrong("monotonic-writes", 25));
-    let follows = [write(0, 0, 1, &[]), read(1, 10, &[1]), write(1, 20, 2, &[]), read(2, 30, &[2])];
-    assert_eq!(judge(&follows), wrong("writes-follow-reads", 35));
-    let both = [write(0, 0, 1, &[]), read(1, 10, &[1]), write(1, 20, 2, &[]), read(2, 30, &[1, 2])];
-    assert_eq!(judge(&both), Ok(()));
+fn a_write_is_seen_with_the_earlier_writes_of_its_session() {
+    // Session 0 writes the siblings 1 and 2, and the reader sees only the second.
+    let history = [write(0, 0, 1, &[]), write(0, 10, 2, &[]), read(1, 20, &[2])];
+    assert_eq!(judge(&history), wrong("monotonic-writes", 25));
+}
+
+#[test]
+fn a_write_is_seen_with_the_values_that_its_session_had_read() {
+    // Session 1 reads 1 and then writes its sibling 2, so whoever sees 2 must see 1 too.
+    let judge_read = |last| judge(&[write(0, 0, 1, &[]), read(1, 10, &[1]), write(1, 20, 2, &[]), last]);
+    assert_eq!(judge_read(read(2, 30, &[1, 2])), Ok(()));
+    assert_eq!(judge_read(read(2, 30, &[2])), wrong("writes-follow-reads", 35));
 }
 
 #[test]
@@ -85,8 +108,9 @@ fn a_read_may_return_a_write_that_began_later() {
 
 #[test]
 fn each_kind_of_violation_is_reported() {
+    // Session 0 misses its own write, and session 1 reads 2 before the write of 2 begins.
     let found = check(&[write(0, 0, 1, &[]), read(0, 10, &[]), read(1, 20, &[2]), write(2, 30, 2, &[])], to_access);
-    assert_eq!(Vec::from_iter(found.iter().map(|it| &*it.about)), ["read-your-writes", "made-up"]);
+    assert_eq!(Vec::from_iter(found.iter().map(|violation| &*violation.about)), ["read-your-writes", "made-up"]);
 }
 
 fn written_value(entry: &Entry) -> Option<u64> {
@@ -167,6 +191,7 @@ fn histories() -> impl Strategy<Value = Vec<Entry>> {
     prop::collection::vec(draw, 1..9).prop_map(|draws| {
         let mut history: Vec<Entry> = Vec::new();
         for (number, (process, key, is_read, has_ended, subset)) in (1_u64..).zip(draws) {
+            // Bit n of `subset` selects the n-th earlier value.
             let earlier = history.iter().filter(|entry| entry.op.key == key).filter_map(written_value);
             let chosen = earlier.enumerate().filter(|(bit, _)| subset & (1_u16 << *bit) != 0);
             let values: Vec<u64> = chosen.map(|(_, value)| value).collect();

@@ -10,7 +10,7 @@ use super::level::{Isolation, Level, Order};
 use super::{Key, Value};
 use crate::violation::{Cycle, Printer};
 
-/// The anomalies, from the most severe to the least.
+/// The kinds of anomaly, from the most severe to the least. [`Phenomenon::title`] describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phenomenon {
     Duplicate,
@@ -31,7 +31,8 @@ pub(super) enum Phenomenon {
     GNonadjacent,
     G2Item,
     G2,
-    /// No level allows this, but it comes last: a cycle through real time explains it if the level has one.
+    /// No level allows this anomaly. It comes last nevertheless, because a level with real-time order finds a cycle
+    /// for the same read, and that cycle is to be reported first.
     Premature,
 }
 
@@ -86,9 +87,16 @@ impl Phenomenon {
         }
     }
 
+    /// Whether the transactions of the anomaly form a cycle of dependencies.
+    pub(super) fn is_cycle(self) -> bool {
+        use Phenomenon::{G0, G1c, G2, G2Item, GNonadjacent, GSingle};
+        matches!(self, G0 | G1c | GSingle | GNonadjacent | G2Item | G2)
+    }
+
     /// Whether `level` forbids the phenomenon. `is_phantom` means that it involves a key which a scan did not find.
     fn is_forbidden_by(self, level: Isolation, is_phantom: bool) -> bool {
         use Isolation::{MonotonicAtomicView, ReadCommitted, RepeatableRead, Serializable};
+        let is_allowed_phantom = is_phantom && level == RepeatableRead;
         match self {
             Phenomenon::Duplicate
             | Phenomenon::Unwritten
@@ -103,11 +111,12 @@ impl Phenomenon {
             | Phenomenon::IntermediateRead
             | Phenomenon::DirtyUpdate
             | Phenomenon::G1c => level >= ReadCommitted,
-            Phenomenon::Vanished if is_phantom => level == MonotonicAtomicView || level > RepeatableRead,
-            Phenomenon::Vanished => level >= MonotonicAtomicView,
+            // Repeatable read protects only the keys that a transaction has found, so it allows phantoms.
+            Phenomenon::Vanished => level >= MonotonicAtomicView && !is_allowed_phantom,
             Phenomenon::LostUpdate | Phenomenon::GSingle | Phenomenon::GNonadjacent => {
-                level >= RepeatableRead && !(is_phantom && level == RepeatableRead)
+                level >= RepeatableRead && !is_allowed_phantom
             }
+            // Snapshot isolation, which lies between these two levels, allows write skew.
             Phenomenon::G2Item => matches!(level, RepeatableRead | Serializable),
             Phenomenon::G2 => level == Serializable,
         }
@@ -118,6 +127,7 @@ impl Phenomenon {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Step {
     pub node: Node,
+    /// The kind of the dependency. It has no meaning unless the anomaly [is a cycle](Phenomenon::is_cycle).
     pub kind: Kind,
     /// The key, if the dependency follows from an order of its versions that no read shows.
     pub assumed: Option<Key>,
@@ -127,7 +137,7 @@ pub(super) struct Step {
 #[derive(Clone, Debug)]
 pub(super) struct Found {
     pub phenomenon: Phenomenon,
-    /// The weakest order under which the anomaly exists.
+    /// Whether the anomaly relies on the order within sessions, on real time, or on neither.
     pub order: Order,
     /// The transactions; of a cycle, each comes before the next, and the last before the first.
     pub steps: Vec<Step>,
@@ -141,10 +151,14 @@ pub(super) struct Found {
     pub inferred: Option<Box<Inferred>>,
 }
 
-/// An order of two versions that an anomaly assumes, and why the other order does not help.
+/// An order of two writes that an anomaly assumes.
+///
+/// The reads of a register may not show which of two writes came first. The checker then tries both orders, and reports
+/// an anomaly only if each order leads to one.
 #[derive(Clone, Debug)]
 pub(super) struct Inferred {
-    /// The levels that every version order violates. A weaker one may hold with another order, whatever the anomaly.
+    /// The levels that every order of the writes violates. A weaker level may hold with another order, even if it
+    /// forbids the phenomenon that this order shows.
     pub violates: Vec<Level>,
     pub key: Key,
     /// The earlier and the later value.
@@ -173,13 +187,18 @@ impl Found {
 
     fn class(&self) -> Class {
         let Found { phenomenon, order, is_phantom, .. } = *self;
-        Class { phenomenon, order, is_phantom, violates: self.inferred.as_ref().map(|it| it.violates.clone()) }
+        Class {
+            phenomenon,
+            order,
+            is_phantom,
+            violates: self.inferred.as_ref().map(|inferred| inferred.violates.clone()),
+        }
     }
 
     pub(super) fn explain(self, index: &Index, printer: Printer<'_>) -> Anomaly {
         let commits = self.steps.iter().filter_map(|step| index.transaction(step.node).status.committed_at());
         let at = commits.max().unwrap_or_default();
-        let explainer = Explainer { index, found: &self, printer };
+        let explainer = Explainer { index, anomaly: &self, printer };
         let explanation = explainer.explanation();
         let cycle = explainer.cycle();
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();

@@ -15,9 +15,12 @@ const TRANSACTIONS_SHOWN: usize = 8;
 /// The most characters of a transaction that are shown.
 const CHARS_SHOWN: usize = 200;
 
+/// A state of a list or a register, identified by the last value that was written to it. The initial state has none.
+type Version = Option<Value>;
+
 pub(super) struct Explainer<'a> {
     pub index: &'a Index<'a>,
-    pub found: &'a Found,
+    pub anomaly: &'a Found,
     pub printer: Printer<'a>,
 }
 
@@ -27,8 +30,9 @@ struct Dependency {
     second: Node,
     first_name: String,
     second_name: String,
-    /// See [`Step::assumed`].
-    assumed: Option<Key>,
+    /// The key on which the two conflict, if no read shows the order of its writes and the checker has assumed
+    /// one. If this is `None`, the dependency follows from the reads alone.
+    assumed_key: Option<Key>,
 }
 
 /// The name of the transaction at a position of the anomaly.
@@ -40,10 +44,10 @@ impl Explainer<'_> {
     /// The whole text. If the anomaly assumes an order of two writes, it also shows the anomaly of the opposite order.
     pub(super) fn explanation(&self) -> String {
         let mut text = self.describe_anomaly();
-        let Some(inferred) = self.found.inferred.as_deref() else { return text };
+        let Some(inferred) = self.anomaly.inferred.as_deref() else { return text };
 
         let Inferred { key, values: [earlier, later], otherwise, is_direct, .. } = inferred;
-        let alternative = Explainer { found: otherwise, ..*self }.describe_anomaly();
+        let alternative = Explainer { anomaly: otherwise, ..*self }.describe_anomaly();
         text += &format!("\nThis assumes that {earlier} was written to key {key} before {later}.");
         text += &format!(" The other order gives {alternative}");
         if !is_direct {
@@ -53,7 +57,7 @@ impl Explainer<'_> {
     }
 
     fn describe_anomaly(&self) -> String {
-        let Found { phenomenon, steps, .. } = self.found;
+        let Found { phenomenon, steps, .. } = self.anomaly;
         let shown = steps.len().min(TRANSACTIONS_SHOWN);
 
         let mut lines = vec![phenomenon.title().to_owned()];
@@ -64,7 +68,7 @@ impl Explainer<'_> {
             lines.push(format!("and {} more transactions", steps.len() - shown));
         }
 
-        if self.is_cycle() {
+        if self.anomaly.phenomenon.is_cycle() {
             for position in 0..shown {
                 let next = (position + 1) % steps.len();
                 let reason = self.describe_dependency(position);
@@ -74,10 +78,6 @@ impl Explainer<'_> {
             lines.push(self.describe_without_cycle());
         }
         lines.join("\n  ")
-    }
-
-    fn is_cycle(&self) -> bool {
-        self.found.steps.iter().any(|step| step.kind != Kind::Auxiliary)
     }
 
     /// The anomaly as data.
@@ -90,14 +90,14 @@ impl Explainer<'_> {
                 invoked_ns: transaction.invoked,
                 ended_ns: transaction.status.committed_at(),
                 accesses: self.describe_accesses(step.node),
-                why: self.is_cycle().then(|| self.describe_dependency(position)),
+                why: self.anomaly.phenomenon.is_cycle().then(|| self.describe_dependency(position)),
             }
         };
-        let transactions = self.found.steps.iter().enumerate().take(TRANSACTIONS_SHOWN).map(involved).collect();
+        let transactions = self.anomaly.steps.iter().enumerate().take(TRANSACTIONS_SHOWN).map(involved).collect();
         Cycle {
-            title: self.found.phenomenon.title().to_owned(),
+            title: self.anomaly.phenomenon.title().to_owned(),
             transactions,
-            missed: missed::of(self.found, self.index),
+            missed: missed::of(self.anomaly, self.index),
         }
     }
 
@@ -131,9 +131,9 @@ impl Explainer<'_> {
 
     /// Describes an anomaly without a cycle.
     fn describe_without_cycle(&self) -> String {
-        let key = self.found.key;
-        let value = self.found.value;
-        match self.found.phenomenon {
+        let key = self.anomaly.key;
+        let value = self.anomaly.value;
+        match self.anomaly.phenomenon {
             Phenomenon::Duplicate => format!("the value {value} of key {key} appears twice"),
             Phenomenon::Unwritten => format!("T1 read {value} of key {key}, which nobody wrote"),
             Phenomenon::Stray => format!("T1 scanned, and found key {key} where it does not belong"),
@@ -152,100 +152,133 @@ impl Explainer<'_> {
             Phenomenon::IntermediateRead => format!("T1 read {value} of key {key}, which T2 later overwrote itself"),
             Phenomenon::DirtyUpdate => format!("T1's write {value} of key {key} follows a write of T2"),
             Phenomenon::LostUpdate => format!("T1 and T2 read the same version of key {key}, and both wrote it"),
-            _ => format!("T1 read a write of T2, and later read key {key} without T2's write {value}"),
+            Phenomenon::Vanished => {
+                format!("T1 read a write of T2, and later read key {key} without T2's write {value}")
+            }
+            cycle => unreachable!("{cycle:?} is a cycle"),
         }
     }
 
     /// Says why the transaction at a position of the cycle comes before the next one.
     fn describe_dependency(&self, position: usize) -> String {
-        let steps = &self.found.steps;
+        let steps = &self.anomaly.steps;
         let next = (position + 1) % steps.len();
         let dependency = Dependency {
             first: steps[position].node,
             second: steps[next].node,
             first_name: name(position),
             second_name: name(next),
-            assumed: steps[position].assumed,
+            assumed_key: steps[position].assumed,
         };
 
-        match steps[position].kind {
-            Kind::Session => {
-                let process = (self.printer.process)(self.index.transaction(dependency.first).process);
-                format!("{process} executed {} first", dependency.first_name)
-            }
-            Kind::RealTime => {
-                let began = (self.printer.time)(self.index.transaction(dependency.second).invoked);
-                format!("{} was committed before {} began at {began}", dependency.first_name, dependency.second_name)
-            }
-            Kind::WriteRead => self.describe_write_read(dependency),
-            Kind::ReadWrite | Kind::Predicate => self.describe_read_write(dependency),
-            Kind::WriteWrite | Kind::Auxiliary => self.describe_write_write(dependency),
-        }
+        let reason = match steps[position].kind {
+            Kind::Session => Some(self.describe_session(&dependency)),
+            Kind::RealTime => Some(self.describe_real_time(&dependency)),
+            Kind::WriteRead => self.describe_write_read(&dependency),
+            Kind::ReadWrite | Kind::Predicate => self.describe_read_write(&dependency),
+            Kind::WriteWrite => self.describe_write_write(&dependency),
+            Kind::Auxiliary => unreachable!("the searches omit auxiliary edges from the cycles that they return"),
+        };
+        // The graph has proved the dependency, so the anomaly stands even if its accesses cannot be named.
+        reason.unwrap_or_else(|| "their accesses conflict".to_owned())
+    }
+
+    fn describe_session(&self, dependency: &Dependency) -> String {
+        let process = (self.printer.process)(self.index.transaction(dependency.first).process);
+        format!("{process} executed {} first", dependency.first_name)
+    }
+
+    fn describe_real_time(&self, dependency: &Dependency) -> String {
+        let began = (self.printer.time)(self.index.transaction(dependency.second).invoked);
+        format!("{} was committed before {} began at {began}", dependency.first_name, dependency.second_name)
     }
 
     /// Names a write of the first transaction that the second has read.
-    fn describe_write_read(&self, dependency: Dependency) -> String {
+    fn describe_write_read(&self, dependency: &Dependency) -> Option<String> {
         let Dependency { first, second, first_name, second_name, .. } = dependency;
-        for (key, value) in self.versions_read(second) {
-            if let Some(value) = value
-                && self.values_written(first, key).any(|written| written == value)
+        for (key, version) in self.versions_read(*second) {
+            if let Some(value) = version
+                && self.values_written(*first, key).any(|written| written == value)
             {
-                return format!("{second_name} read {value} of key {key}, which {first_name} wrote");
+                return Some(format!("{second_name} read {value} of key {key}, which {first_name} wrote"));
             }
         }
-        String::new()
+        None
     }
 
     /// Names a write of the second transaction that the first has not seen.
-    fn describe_read_write(&self, dependency: Dependency) -> String {
-        let Dependency { first, second, first_name, second_name, assumed } = dependency;
-        for access in &self.index.transaction(first).accesses {
-            for read in self.index.lists(access) {
-                let key = self.index.key(read.key);
-                if let Some(value) = self.values_written(second, key).find(|value| !read.list.contains(value)) {
-                    return format!("{first_name} read key {key} without {value}, which {second_name} appended");
-                }
-            }
+    fn describe_read_write(&self, dependency: &Dependency) -> Option<String> {
+        let accesses = &self.index.transaction(dependency.first).accesses;
+        accesses.iter().find_map(|access| match *access {
+            Access::Read { key, found: Some(version) } => self.describe_overwritten_read(dependency, key, version),
+            Access::List { .. } | Access::Scan { .. } => self.describe_missed_append(dependency, access),
+            Access::Read { found: None, .. } | Access::Append { .. } | Access::Write { .. } => None,
+        })
+    }
 
-            let Access::Read { key, found: Some(found) } = *access else { continue };
-            let is_overwritten = match assumed {
-                Some(assumed) => assumed == key && found.is_some(),
-                // A write is known to follow only the initial state, and the versions that its transaction has read.
-                None => found.is_none() || self.versions_read(second).contains(&(key, found)),
-            };
-            if is_overwritten && let Some(value) = self.values_written(second, key).find(|value| Some(*value) != found)
-            {
-                let found = found.map_or_else(|| "no value".to_owned(), |found| found.to_string());
-                return format!("{first_name} read {found} of key {key}, which {second_name} overwrote with {value}");
+    /// Names a value that the second transaction has appended, and that `access` of the first has not returned.
+    fn describe_missed_append(&self, dependency: &Dependency, access: &Access) -> Option<String> {
+        let Dependency { second, first_name, second_name, .. } = dependency;
+        for read in self.index.lists(access) {
+            let key = self.index.key(read.key);
+            if let Some(value) = self.values_written(*second, key).find(|value| !read.list.contains(value)) {
+                return Some(format!("{first_name} read key {key} without {value}, which {second_name} appended"));
             }
         }
-        String::new()
+        None
+    }
+
+    /// Names the write with which the second transaction has replaced a version of a register that the first has read.
+    fn describe_overwritten_read(&self, dependency: &Dependency, key: Key, version: Version) -> Option<String> {
+        if !self.second_writes_after(dependency, key, version) {
+            return None;
+        }
+
+        let Dependency { second, first_name, second_name, .. } = dependency;
+        let new = self.values_written(*second, key).find(|value| Some(*value) != version)?;
+        let old = match version {
+            Some(value) => value.to_string(),
+            None => "no value".to_owned(),
+        };
+        Some(format!("{first_name} read {old} of key {key}, which {second_name} overwrote with {new}"))
+    }
+
+    /// Whether a dependency places the second transaction's writes to a register after a version of that register.
+    fn second_writes_after(&self, dependency: &Dependency, key: Key, version: Version) -> bool {
+        let is_initial = version.is_none();
+        match dependency.assumed_key {
+            // The checker has assumed an order of two writes to this key, so the version must come from a write.
+            Some(assumed_key) => assumed_key == key && !is_initial,
+            // A write is known to follow only the initial state, and the versions that its transaction has read.
+            None => is_initial || self.versions_read(dependency.second).contains(&(key, version)),
+        }
     }
 
     /// Names a write of the second transaction that follows a write of the first.
-    fn describe_write_write(&self, dependency: Dependency) -> String {
-        let Dependency { first, second, first_name, second_name, assumed } = dependency;
-        for (key, value) in self.index.transaction(second).writes() {
-            let follows = match assumed {
-                Some(assumed) => assumed == key && self.values_written(first, key).next().is_some(),
-                None => self.follows_write_of(first, key, value),
+    fn describe_write_write(&self, dependency: &Dependency) -> Option<String> {
+        let Dependency { first, second, first_name, second_name, .. } = dependency;
+        for (key, value) in self.index.transaction(*second).writes() {
+            let follows = match dependency.assumed_key {
+                // The order of the two is the assumption itself, so it is enough that both have written the key.
+                Some(assumed_key) => assumed_key == key && self.values_written(*first, key).next().is_some(),
+                None => self.follows_write_of(*first, key, value),
             };
             if follows {
-                return format!("{second_name}'s write {value} of key {key} follows {first_name}'s");
+                return Some(format!("{second_name}'s write {value} of key {key} follows {first_name}'s"));
             }
         }
-        String::new()
+        None
     }
 
-    /// The versions that a transaction has read: the last value of each list or register.
-    fn versions_read(&self, node: Node) -> Vec<(Key, Option<Value>)> {
+    /// The versions that a transaction has read, with their keys.
+    fn versions_read(&self, node: Node) -> Vec<(Key, Version)> {
         let mut versions = Vec::new();
         for access in &self.index.transaction(node).accesses {
             for read in self.index.lists(access) {
                 versions.push((self.index.key(read.key), read.list.last().copied()));
             }
-            if let Access::Read { key, found: Some(found) } = access {
-                versions.push((*key, *found));
+            if let Access::Read { key, found: Some(version) } = access {
+                versions.push((*key, *version));
             }
         }
         versions

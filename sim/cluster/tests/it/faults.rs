@@ -1,4 +1,8 @@
 //! Each fault has a visible effect, which ends when the fault is healed.
+//!
+//! `ask` sends a command to the test server, and fails after three seconds without a reply. `count` returns how often
+//! the server's process has received that command; `write`, `sync` and `read` use its file `value`; `emit` emits a
+//! `u64`. `reaches(a, b)` lets `a` call `b`, with a timeout of one second. All times are virtual.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream, ToSocketAddrs};
@@ -38,8 +42,10 @@ fn each_node_fault_stops_the_server_until_it_is_healed(cluster: Cluster) {
     }
     assert_ne!(address(), first_address, "`readdress` has kept the address");
 
+    // The node is up for one second, and then down for longer than a request waits.
     assert_breaks(cluster.crash_loop(a, SECOND, 9 * SECOND), works);
-    // The steps that were due during the fault stay slow.
+
+    // Steps that were scheduled during the fault stay slow after it, so each check first lets them finish.
     assert_breaks(cluster.slow_cpu(a, 2 * SECOND), || {
         sleep(60 * SECOND);
         works()
@@ -48,6 +54,7 @@ fn each_node_fault_stops_the_server_until_it_is_healed(cluster: Cluster) {
     // These two faults restart the server by themselves, so its count begins again.
     cluster.crash_restart(a);
     assert_eq!(ask(a, "count").unwrap(), "1");
+    // `--exact` is a flag of libtest in the command line of each node. The sleep covers the restart.
     cluster.kill_process(a, "--exact");
     sleep(SECOND);
     assert_eq!(ask(a, "count").unwrap(), "1");
@@ -108,6 +115,7 @@ fn each_disk_fault_fails_writes_or_damages_data(cluster: Cluster) {
 fn a_clock_has_its_offset_until_it_is_healed(cluster: Cluster) {
     let [a, b, _] = three_servers(&cluster);
     let time = |node| ask(node, "time").unwrap().parse::<u64>().unwrap();
+    // The clock of `a` is set back by a minute. Two correct readings in whole seconds may differ by one.
     assert_breaks(cluster.clock(a, -60_000, 0), || time(a).abs_diff(time(b)) < 2);
 }
 
@@ -131,9 +139,11 @@ fn a_trigger_fires_once_at_its_moment(cluster: Cluster) {
     assert!(ask(a, "write 1").is_ok() && !full.has_fired());
     assert!(ask(a, "write 2").unwrap_err().to_string().contains("No space"));
 
-    // The first request is counted although its reply is lost, and the second is delayed.
+    // The connection is reset when the server sends its reply, which begins with `OK`.
     cluster.when(Trigger::sent("^OK").on(a).peer(Node::CLIENT)).message(MessageFault::Reset);
     assert!(ask(a, "count").is_err());
+
+    // The next request is delayed. It returns 2, because the server did count the previous one.
     cluster.when(Trigger::delivered("^count")).lasting(SECOND).message(MessageFault::Delay);
     let began = Instant::now();
     assert_eq!(ask(a, "count").unwrap(), "2");
@@ -147,9 +157,12 @@ fn a_trigger_fires_once_at_its_moment(cluster: Cluster) {
 #[cluster]
 fn the_times_of_a_file_count_from_the_call(cluster: Cluster) {
     let a = cluster.node("a", serve);
+    // If times counted from the start of the run, the kill at 2 s would be overdue after this sleep.
     sleep(9 * SECOND);
     std::fs::write("faults.toml", "run.max_down = 'all'\n[[fault]]\nat = '2s'\ndo.kill = 'server'").unwrap();
     let faults = cluster.scenario("faults.toml");
+
+    // The node is up 1 s after the call, and down 3 s after it.
     sleep(SECOND);
     assert!(cluster.is_up(a));
     sleep(2 * SECOND);
@@ -166,6 +179,7 @@ fn nothing_is_left_of_a_swarm_that_is_healed(cluster: Cluster) {
         sleep(SECOND / 2);
     }
 
+    // The sleep lets delayed packets and slow steps finish.
     swarm.heal();
     sleep(60 * SECOND);
     assert!(reaches(a, b) && reaches(b, c) && reaches(c, a));
@@ -176,7 +190,11 @@ fn a_delayed_fault_begins_later(cluster: Cluster) {
     let [a, b, _] = three_servers(&cluster);
     cluster.delayed(SECOND).kill(a);
     cluster.when(Trigger::event::<u64>()).delayed(SECOND).kill(b);
-    assert!(ask(a, "emit 1").is_ok() && cluster.is_up(b));
+
+    // `a` still answers. Its event triggers the second fault, which does not strike at once either.
+    assert!(ask(a, "emit 1").is_ok());
+    assert!(cluster.is_up(b));
+
     sleep(2 * SECOND);
     assert!(!cluster.is_up(a) && !cluster.is_up(b));
 }
@@ -206,8 +224,8 @@ fn a_close_or_a_status_replaces_a_request_or_its_reply(cluster: Cluster) {
         std::io::read_to_string(stream).unwrap()
     };
 
-    // A replaced request never reaches the server, so the first round counts only its last request. If the replies are
-    // replaced, all three requests count.
+    // Each round makes three requests, and disturbs the first two. `^GET` hits the requests, which then never reach
+    // the server, so the third has the count 1. `^HTTP` hits the replies, so all three are counted: 1 + 3 = 4.
     for (message, count) in [("^GET", "\n1"), ("^HTTP", "\n4")] {
         cluster.when(Trigger::sent(message)).message(MessageFault::Close);
         assert_eq!(get(), "");

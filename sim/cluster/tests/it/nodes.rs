@@ -1,4 +1,7 @@
 //! Tests that pass: the ways to start a node, waits for events, and histories.
+//!
+//! The test server's command `count` returns how often its process has received that command. `write`, `sync` and
+//! `read` use a file on its disk.
 
 use std::io;
 use std::process::Command;
@@ -14,9 +17,11 @@ fn statics_die_with_a_node_and_synced_files_do_not(cluster: Cluster) -> io::Resu
     for command in ["count", "write kept", "sync"] {
         ask(a, command)?;
     }
+    // `b` shares neither the counter nor the file of `a`.
     assert_eq!([ask(a, "count")?, ask(b, "count")?], ["2", "1"]);
     assert!(ask(b, "read").is_err());
 
+    // After a power loss the counter begins again, and the file is still there.
     cluster.crash([a, b]);
     cluster.boot(a);
     assert_eq!([ask(a, "count")?, ask(a, "read")?], ["1", "kept"]);
@@ -45,6 +50,8 @@ fn a_node_can_be_a_command(cluster: Cluster) {
     let mut command = Command::new("sh");
     command.args(["-c", "sleep 5; exec python3 -m http.server $PORT"]).env("PORT", "80").env("PATH", "/usr/bin");
     let web = cluster.command("web", command.current_dir("/etc"));
+
+    // `command` waits only one second for a port, and the shell sleeps for five.
     assert!(std::net::TcpStream::connect("web:80").is_err());
     cluster.wait_for_port(web, 80);
     assert!(std::net::TcpStream::connect("web:80").is_ok());
@@ -55,6 +62,7 @@ fn a_supervised_node_restarts_after_a_panic(cluster: Cluster) {
     let a = cluster.node("a", serve);
     cluster.supervise(a);
     assert!(ask(a, "count").is_ok() && ask(a, "panic").is_err());
+    // The restart comes after 100 ms, and resets the counter.
     sleep(SECOND);
     assert_eq!(ask(a, "count").unwrap(), "1");
 }
@@ -73,9 +81,13 @@ fn an_unknown_write_may_take_effect_and_a_failed_one_does_not(_: Cluster) {
     let history = History::new(Model::Register);
     history.read("k").ok(None::<u64>);
     history.write("k", 1).ok(());
+
+    // The write of 2 has failed, so the register still holds 1.
     history.write("k", 2).fail();
     history.cas("k", 2, 3).ok(false);
     history.cas("k", 1, 4).ok(true);
+
+    // An error leaves the outcome unknown, so a read may return 5. The simulator checks the history after the test.
     history.write("k", 5).end(Err::<(), _>("timed out"));
     history.read("k").ok(5);
 }

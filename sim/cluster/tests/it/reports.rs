@@ -7,6 +7,12 @@
 use std::env;
 use std::process::Command;
 
+// The exit codes of `dst`, and that of libtest after a failure.
+const SUCCESS: i32 = 0;
+const BUG_FOUND: i32 = 1;
+const BAD_INPUT: i32 = 2;
+const TEST_FAILED: i32 = 101;
+
 /// Defines ignored cluster tests. Each receives the cluster, and a node `a` that runs the server.
 macro_rules! failing {
     ($(fn $name:ident($cluster:ident, $a:ident) $body:block)+) => {$(
@@ -45,6 +51,7 @@ mod failing_tests {
             cluster.invariant(|_, number: u64| assert!(number < 3, "too large"));
             _ = ask(a, "emit 3");
         }
+        // The writes are never synced, so a fault of the swarm can lose one before it is read.
         fn loses_a_write(cluster, a) {
             let history = History::new(Model::Register);
             cluster.swarm(Swarm::new());
@@ -72,7 +79,7 @@ fn output(command: &mut Command, code: i32) -> String {
 fn failure_of(name: &str, variables: &[(&str, &str)]) -> String {
     let mut test = Command::new(env::current_exe().unwrap());
     test.args(["--ignored", "--exact", &format!("reports::failing_tests::{name}")]).envs(variables.iter().copied());
-    output(&mut test, 101)
+    output(&mut test, TEST_FAILED)
 }
 
 /// Runs `dst` with the arguments in `line`, in the root of the workspace. It must exit with `code`.
@@ -82,7 +89,7 @@ fn dst(line: &str, code: i32) -> String {
     output(dst.args(line.split(' ')).current_dir("../.."), code)
 }
 
-/// The arguments of the replay line in a report.
+/// The arguments of the replay line in a report. They end with `@DIGEST`.
 fn replay_arguments(report: &str) -> &str {
     let (_, rest) = report.split_once(" replay ").expect(report);
     rest.lines().next().unwrap()
@@ -102,16 +109,16 @@ fn a_failure_has_the_assertion_the_output_of_the_nodes_and_a_line_that_replays()
 
     // The replay has the digest that the report names, and can be limited to the log of one node.
     let run = replay_arguments(&report);
-    let log = dst(&format!("replay {run} --node a --kind log"), 1);
+    let log = dst(&format!("replay {run} --node a --kind log"), BUG_FOUND);
     let (_, digest) = run.split_once('@').unwrap();
     assert_contains(&log, &[&format!("digest {digest}"), "stdout: got count"]);
-    assert_contains(&dst(&format!("replay {run} --node b"), 2), &["there is no node `b`"]);
+    assert_contains(&dst(&format!("replay {run} --node b"), BAD_INPUT), &["there is no node `b`"]);
 
     // The run can be stopped at its failure to inspect a node, and it can be explained.
     let time = log.lines().find_map(|line| line.strip_prefix("FAIL test:failed at ")).unwrap();
-    assert_contains(&dst(&format!("replay {run} --break-at {time} --node a"), 1), &["stacks of a", "serve"]);
-    assert_contains(&dst(&format!("replay {run} --break-at {time} --node a -- uname -sn"), 1), &["Linux a\n"]);
-    assert_contains(&dst(&format!("explain {run} --text"), 0), &["as planned"]);
+    assert_contains(&dst(&format!("replay {run} --break-at {time} --node a"), BUG_FOUND), &["stacks of a", "serve"]);
+    assert_contains(&dst(&format!("replay {run} --break-at {time} --node a -- uname -sn"), BUG_FOUND), &["Linux a\n"]);
+    assert_contains(&dst(&format!("explain {run} --text"), SUCCESS), &["as planned"]);
 }
 
 #[test]
@@ -124,6 +131,7 @@ fn a_misuse_is_an_error_at_its_line() {
     ] {
         let report = failure_of(name, &[]);
         assert_contains(&report, &[error]);
+        // The panic must name the line of the test, and no source file of the library.
         assert!(!report.contains("cluster/src/"), "{report}");
     }
 }
@@ -151,18 +159,18 @@ fn the_faults_of_a_swarm_are_frozen_shrunk_and_explained() {
     // The frozen file repeats the run.
     let run = replay_arguments(&report);
     let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/loses_a_write.toml");
-    let whole = dst(&format!("replay {run} --keep {file} --freeze --force"), 1);
-    assert!(!dst(&format!("replay {file}"), 1).contains("NOT THE SAME RUN"));
+    let whole = dst(&format!("replay {run} --keep {file} --freeze --force"), BUG_FOUND);
+    assert!(!dst(&format!("replay {file}"), BUG_FOUND).contains("NOT THE SAME RUN"));
 
     // Shrinking keeps at least one fault of the swarm.
-    dst(&format!("shrink {run} --max-runs 60 --force -o {file}"), 0);
+    dst(&format!("shrink {run} --max-runs 60 --force -o {file}"), SUCCESS);
     assert_contains(&std::fs::read_to_string(file).unwrap(), &["quiet = ", r#"faults = ["swarm"]"#]);
-    // The line of a fault has its time in seconds, followed by its name.
+    // A replay prints each fault with its time and its name, as in `1.5s swarm-..`.
     let count_faults = |replay: &str| replay.matches("s swarm-").count();
-    let left = count_faults(&dst(&format!("replay {file}"), 1));
+    let left = count_faults(&dst(&format!("replay {file}"), BUG_FOUND));
     // The first run that fails may already have no fault to spare.
     assert!(0 < left && left <= count_faults(&whole), "{left}\n{whole}");
-    assert_contains(&dst(&format!("explain {file} --text"), 0), &["fault: "]);
+    assert_contains(&dst(&format!("explain {file} --text"), SUCCESS), &["fault: "]);
 }
 
 #[test]
@@ -170,13 +178,15 @@ fn a_missing_or_incompatible_dst_is_named_with_its_remedy() {
     assert_contains(&failure_of("asserts", &[("DST", "/no/such/dst")]), &["does not start", "cargo install"]);
     // Like an older `dst`, this command does not know the flag.
     assert_contains(&failure_of("asserts", &[("DST", "ls")]), &["another version", "cargo install"]);
-    assert_contains(&dst("test --cluster-test 0:{}", 2), &["--cluster-test", "the test has version 0"]);
+    // The value of the flag is `VERSION:DESCRIPTION`, and the protocol has no version 0.
+    assert_contains(&dst("test --cluster-test 0:{}", BAD_INPUT), &["--cluster-test", "the test has version 0"]);
     assert_contains(&failure_of("asserts", &[("DST_SEED", "x")]), &["DST_SEED is `x`"]);
 }
 
 #[test]
 fn the_output_of_a_passing_test_is_shown_on_request() {
     let mut test = Command::new(env::current_exe().unwrap());
+    // The filter selects a passing test in `nodes`, whose server prints each command that it gets.
     test.args(["--nocapture", "statics_die"]).env_remove("NEXTEST");
-    assert_contains(&output(&mut test, 0), &["got sync"]);
+    assert_contains(&output(&mut test, SUCCESS), &["got sync"]);
 }

@@ -1,6 +1,15 @@
 //! A server that performs one command for each connection, and its client.
 //!
 //! A request is one line, such as `write hello`. The reply is `OK VALUE`, or the text of an error.
+//!
+//! | command | effect |
+//! |---|---|
+//! | `count` | returns 1, 2, 3 and so on; the counter is in memory, so `1` shows that the process is new |
+//! | `write TEXT`, `read`, `sync` | write, read and sync the file `value` |
+//! | `relay NODE` | sends `count` to another node, and returns the value in its reply |
+//! | `time` | returns the wall clock in seconds |
+//! | `emit NUMBER` | emits an event of the type `u64` |
+//! | `panic` | panics |
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};

@@ -74,6 +74,7 @@ impl Failure {
         mentions.times_ns.extend(violation.at_ns);
         let failure = Failure { details: details.clone(), mentions, ..Failure::new(kind, at_ns, explanation) };
 
+        // The identity gets the place that the oracle has named, or else the source line that reported the violation.
         match place {
             Some(place) => failure.refined(place),
             // The checkers that give details report all violations from one line, which tells no bugs apart.
@@ -149,7 +150,7 @@ impl Failure {
     }
 }
 
-/// Whether a signature is `name`, or begins with that and a colon.
+/// Whether a signature is `name`, or begins with that and a colon. For example, `panic:log.rs` is of `panic`.
 pub fn is_of(signature: &str, name: &str) -> bool {
     signature.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }

@@ -221,7 +221,8 @@ mod tests {
                     1 => prop_assert_eq!(slab.remove(id), map.remove(&key)),
                     2 => prop_assert_eq!(slab.get(id), map.get(&key)),
                     _ => {
-                        let (value, expected) = (slab.get_mut(id), map.get_mut(&key));
+                        let value = slab.get_mut(id);
+                        let expected = map.get_mut(&key);
                         prop_assert_eq!(value.is_some(), expected.is_some());
                         if let (Some(value), Some(expected)) = (value, expected) {
                             (*value, *expected) = (n, n);

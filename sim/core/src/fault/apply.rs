@@ -16,7 +16,7 @@ use crate::world::{self, Crash, RoleMain, World};
 
 type Resolved = Fault<Vec<NodeId>>;
 
-/// The entity of a node's random stream that chooses the process to signal.
+/// Keeps the draws that choose a process to signal apart from the other random draws of its node.
 const VICTIM_DRAWS: u64 = u64::MAX;
 
 /// The parts of the system under test that faults act on.
@@ -64,6 +64,7 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
                 world::spawn_on(operator, action);
             }
         }
+        // All other faults leave the nodes running.
         _ => switch(id, fault, Switch::On),
     }
 }
@@ -91,8 +92,8 @@ fn crash_and_restart(nodes: &[NodeId], hooks: &dyn SystemHooks) {
     }
 }
 
-/// Sends a signal to one of some [processes](world::server_processes), and returns whether there was any. The choice
-/// depends on the seed and the time, so a frozen run makes the same one.
+/// Sends a signal to one of the [server's processes](world::server_processes) that fit `matching`, and returns whether
+/// there was any. The choice depends on the seed and the time, so a frozen run makes the same one.
 fn signal_server(node: NodeId, matching: Option<&str>, signal: i32) -> bool {
     let processes = world::server_processes(node, matching);
     if processes.is_empty() {
@@ -176,7 +177,9 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
         let mut wakers = Vec::new();
         match fault {
             Fault::Failpoints(points) => {
-                world.probes.force_failpoints(world.seed, if on { 1 } else { -1 }, |name| glob_matches(points, name))
+                // A failpoint counts the faults that enable it, because they may overlap.
+                let count_change = if on { 1 } else { -1 };
+                world.probes.force_failpoints(world.seed, count_change, |name| glob_matches(points, name))
             }
             Fault::Partition { in_flight, .. } => switch_cuts(world, fault, *in_flight, on),
             Fault::Isolate(_) | Fault::Ring(_) | Fault::OneWay { .. } => switch_cuts(world, fault, InFlight::Drop, on),
@@ -193,11 +196,13 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
             Fault::Message(fault) if on => world.fault_message(id, *fault),
             Fault::Message(_) => world.release_message(id),
             Fault::Reset { from, to } => world.reset_connections(world.connections_between(from, to)),
+            // The thread that has triggered the fault has left its system call here, and reads the error back.
             Fault::Errno(name) => {
                 if let Some(call) = &mut world.faults.call {
                     call.error = Some(name.clone());
                 }
             }
+            // The remaining faults act on each of their nodes separately.
             _ => {
                 for &node in fault.targets().into_iter().flatten() {
                     wakers.extend(switch_node(world, id, fault, node, on));
@@ -211,6 +216,8 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
 }
 
 /// Switches a fault of one node's CPU, clock, name server or disk. Returns the wakers of the tasks that can go on.
+///
+/// Settings are stored under the fault's `id`: `Some` installs them, and `None` removes them again.
 fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: bool) -> Vec<Waker> {
     let now = world.kernel.now;
     let sign = if on { 1 } else { -1 };
@@ -250,6 +257,7 @@ fn switch_cuts(world: &mut World, fault: &Resolved, in_flight: InFlight, on: boo
         let link = world.net.link(from, to);
         link.cut = if on { link.cut + 1 } else { link.cut - 1 };
         if on && in_flight == InFlight::Drop {
+            // A message is lost if this counter changes while it is in flight.
             link.severed += 1;
         }
     }

@@ -17,7 +17,7 @@ pub(super) fn cut_by(fault: &Fault<Vec<NodeId>>, node_count: usize) -> Vec<(Node
         Fault::Isolate(nodes) => {
             for &a in nodes {
                 for b in (0..node_count as u16).map(NodeId) {
-                    // Between two isolated nodes the link would be listed from either end.
+                    // A pair of isolated nodes comes up twice in these loops, and `a < b` takes it only once.
                     if !nodes.contains(&b) || a < b {
                         links.extend([(a, b), (b, a)]);
                     }
@@ -37,10 +37,11 @@ pub(super) fn cut_by(fault: &Fault<Vec<NodeId>>, node_count: usize) -> Vec<(Node
     links
 }
 
-/// The peers that a node in a ring of `n` receives from: its nearest neighbours, alternating, up to a majority with
-/// itself. Each node gets a different majority.
-fn ring_neighbours(place: usize, n: usize) -> Vec<usize> {
-    let by_distance = (1..n).flat_map(|distance| [(place + distance) % n, (place + n - distance) % n]);
+/// The positions of the peers from which the node at `position` in a ring of `n` receives. These are its `n / 2`
+/// nearest neighbours, which form a majority with it. They are taken from both sides in turn: in a ring of 7, node 0
+/// receives from 1, 6 and 2.
+fn ring_neighbours(position: usize, n: usize) -> Vec<usize> {
+    let by_distance = (1..n).flat_map(|distance| [(position + distance) % n, (position + n - distance) % n]);
     let mut neighbours: Vec<usize> = Vec::new();
     for other in by_distance {
         if neighbours.len() < n / 2 && !neighbours.contains(&other) {

@@ -229,6 +229,7 @@ pub const MAX_DRIFT_PPM: i64 = 1_000_000;
 #[doc(hidden)]
 pub const MIN_DRIFT_PPM: i64 = -500_000;
 
+/// Unlike a plain `#[serde(default)]`, this default does not require `N: Default`.
 fn none<N>() -> Option<N> {
     None
 }
@@ -256,7 +257,8 @@ pub enum InFlight {
     Deliver,
 }
 
-/// A counter of a fault's effects, and the explanation if the counter does not grow.
+/// Shows whether a fault has had any effect. The function reads a counter, which the harness compares at the start and
+/// at the end of the fault. If the counter has not grown, the fault is reported as idle, with the text as the reason.
 pub(crate) type Evidence = (fn(&Effects) -> u64, &'static str);
 
 impl<N> Fault<N> {

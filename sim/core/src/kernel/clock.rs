@@ -138,7 +138,9 @@ mod tests {
             changes in prop::collection::vec((0u64..1_000_000, -400_000i64..900_000), 0..6),
             wait in 0u64..10_000_000,
         ) {
-            let (mut clock, mut now, mut shown) = (Clock::default(), 0, 0);
+            let mut clock = Clock::default();
+            let mut now = 0;
+            let mut shown = 0;
             for (later, drift) in changes {
                 now += later;
                 prop_assert!(clock.monotonic(now) >= shown);

@@ -34,7 +34,8 @@ const MAX_LISTED: usize = 1 << 16;
 /// The most loads and stores of one executable that get a breakpoint, on average. Each costs CPU time in every process.
 const MAX_ACCESSES: f64 = 512.0;
 
-/// The entity of the draws for the stall of a run. No hash of a site is that small.
+/// A draw is selected by two numbers, of which the first is usually the hash of a site. The draws that set the chance
+/// of the stall use this number in its place.
 const STALL: u64 = 2;
 
 /// The first hit of a site is the stall with a chance of one in 2^n. Each run draws n from 1 to this number.
@@ -86,7 +87,7 @@ pub enum SiteKind {
     /// It is in the program's own code, or not known to be anywhere else.
     Own,
     /// It is in a library. A small test has far more hits there than in its own code, so the rare decisions, which are
-    /// stalls and change points, leave these hits out.
+    /// stalls and changes of a thread's priority, leave these hits out.
     Library,
     /// CPython jumps to its next bytecode there. A preemption makes it pass its global lock to another thread, however
     /// short that preemption is.
@@ -110,7 +111,11 @@ struct Spent {
     until_ns: u64,
 }
 
-/// The active faults of the kind `preempt`, by their nodes and ids. Each has the waker of its thread, once it has one.
+/// The active faults of the kind `preempt`, by their nodes and ids.
+///
+/// A fault begins without a thread, and has `None` here. The next thread of its node that finds it
+/// [pending](Forced::pending) waits in [`Forced::poll_end`], which stores the waker. The end of the fault wakes that
+/// thread.
 #[derive(Default)]
 pub struct Forced(BTreeMap<(NodeId, u32), Option<Waker>>);
 
@@ -283,7 +288,7 @@ impl Preemptions {
         }
 
         let lasts = self.strategy.decide(self.key, hit)?;
-        // A run may count hits only to place its stall.
+        // A run without breakpoints counts hits only to place its stall, and has no ordinary preemptions at sites.
         if !self.are_at_sites() {
             return None;
         }
@@ -303,7 +308,8 @@ impl Preemptions {
         let second = self.key.draw(STALL, 1).between(1, MAX_STALL_EXPONENT);
         let rarity = 1 << first.min(second);
 
-        // The chance falls with each further hit of the site.
+        // The chance is one in `hit * rarity`, so it falls with each further hit of the site. `again` derives a new
+        // draw, since the strategy decides by the draw of this hit too.
         draw.again().again().below(hit.saturating_mul(rarity)) == 0
     }
 
@@ -315,6 +321,9 @@ impl Preemptions {
             SiteKind::Bytecode => (&mut self.spent_in_bytecode, FREE_BYTECODE_NS),
         };
         let spent = account.entry(node).or_default();
+
+        // Only the part that outlasts the earlier preemptions is charged. If these end at 10 ms, a new one from 8 ms to
+        // 13 ms costs 3 ms.
         let until_ns = spent.until_ns.max(now + lasts);
         let uncharged_from = spent.until_ns.max(now);
         let total_ns = spent.total_ns + (until_ns - uncharged_from);

@@ -279,7 +279,8 @@ mod tests {
             rise in 0u64..4,
             pops in 1u8..7,
         ) {
-            let (mut queue, mut model) = (Queue::default(), BTreeMap::new());
+            let mut queue = Queue::default();
+            let mut model = BTreeMap::new();
             for (n, &(at, priority, what)) in (0u32..).zip(&steps) {
                 // Rising times fill the list.
                 let at = at + rise * u64::from(n);
@@ -306,7 +307,9 @@ mod tests {
             steps in proptest::collection::vec((0u64..60, 0u8..8, any::<prop::sample::Index>()), 0..600),
             pushes in 2u8..5,
         ) {
-            let (mut queue, mut timers, mut model) = (Queue::default(), Slab::default(), BTreeMap::new());
+            let mut queue = Queue::default();
+            let mut timers = Slab::default();
+            let mut model = BTreeMap::new();
             for (n, (at, what, which)) in (0u32..).zip(&steps) {
                 if *what < pushes {
                     let timer = timers.insert(Waiter::Task(TaskId::NONE));

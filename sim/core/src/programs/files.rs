@@ -1,4 +1,8 @@
 //! The files of the host on which a run depends.
+//!
+//! The lists here record each answer that the host has given to a run, so that a replay can give the same answers
+//! without that host. A path that exists is in `read`, `unread` or `links`. A file moves from `unread` to `read` when a
+//! program first uses its contents. A directory has no contents to copy, and is in `read` as soon as it is found.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -83,7 +87,7 @@ impl HostFiles {
         let read = within(&self.read, directory).map(|(path, _)| path);
         let unread = within(&self.unread, directory).map(|(path, _)| path);
         let links = within(&self.links, directory).map(|(path, _)| path);
-        // Devices, FIFOs and sockets are listed, although programs are denied access to them.
+        // The lookup of a device, a FIFO or a socket fails with `EACCES`, so it is in `absent` although it exists.
         let denied = within(&self.absent, directory).filter(|(_, errno)| **errno == libc::EACCES);
         let special = denied.map(|(path, _)| path);
         read.chain(unread).chain(links).chain(special)

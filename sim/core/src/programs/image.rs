@@ -1,7 +1,11 @@
 //! How a container image appears among the [`Executables`](super::Executables).
 //!
-//! Its path is that of a plain root directory, or that of its configuration in the cache of unpacked images. The
-//! configuration is named `sha256-DIGEST.json`, and the files lie beside it.
+//! That table maps names to paths of the host. An image has an entry in one of two forms:
+//!
+//! | kind of image | name | path | its files |
+//! |---|---|---|---|
+//! | a plain root directory | `image SOURCE` | `DIRECTORY` | `DIRECTORY` |
+//! | unpacked | `image SOURCE` | its configuration, `DIRECTORY/sha256-DIGEST.json` | `DIRECTORY/rootfs` |
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -19,7 +19,8 @@ pub trait UserStreams {
     /// Sets the modes of standard input, if it is a terminal.
     fn set_modes(&self, modes: InputModes);
 
-    /// Waits for input, and returns it. It is empty at the end of the input, and `None` after an interrupt.
+    /// Waits for input, and returns it. As with read(2), no bytes mean the end of the input. Returns `None` if the user
+    /// presses Ctrl-C first, which [`take_interrupt`](UserStreams::take_interrupt) then reports.
     fn read(&self) -> Option<Vec<u8>>;
 
     /// Writes all bytes to a stream.

@@ -3,6 +3,15 @@
 //! Frames are classified by their source files, because many functions have no full name in the debug information of a
 //! release build. A file belongs to the simulator, to the standard library, to a *library* (a dependency that Cargo has
 //! fetched), or to the project's own code.
+//!
+//! There are three searches. Each goes from the innermost frame outwards, and ends where the simulator has polled the
+//! task.
+//!
+//! | search | result |
+//! |---|---|
+//! | [`caller`] | the line that has made a call; if that is in a library, also the project's line that led there |
+//! | [`await_site`] | the project's line at which a task waits |
+//! | [`Backtrace::capture`] | all frames of the code under test, for the report of a panic |
 
 use std::fmt::{self, Display, Formatter};
 use std::ops::ControlFlow;
@@ -31,8 +40,8 @@ pub(crate) struct Caller {
     pub is_reporting: bool,
 }
 
-/// The files that report a call. They are never its caller.
-const REPORTERS: [&str; 2] = ["boundary/", "world/fatal.rs"];
+/// The files that intercept a call or a signal. The search for the caller begins beyond their frames.
+const INTERCEPTORS: [&str; 2] = ["boundary/", "world/fatal.rs"];
 
 /// The file that polls and drops the code under test. No frame above it belongs to a task.
 const DRIVER: &str = "world/drive.rs";
@@ -60,7 +69,7 @@ fn is_package_directory(name: &str, part: &str) -> bool {
 
 /// Finds the caller of an intercepted function, or the code that a signal has interrupted.
 pub(crate) fn caller() -> Caller {
-    caller_of(|file| REPORTERS.iter().any(|reporter| is_in_crate(file, "core", reporter)))
+    caller_of(|file| INTERCEPTORS.iter().any(|interceptor| is_in_crate(file, "core", interceptor)))
 }
 
 /// Visits the functions on the stack with their source files, innermost first, until `visit` breaks.
@@ -100,7 +109,7 @@ pub(super) fn await_site() -> Option<String> {
     let mut site = None;
     walk_stack(|symbol, file| {
         let is_end_of_task = is_in_crate(&file, "core", DRIVER);
-        if !is_skipped(&file) && !is_library(&file) && !is_simulator(&file) {
+        if !is_runtime(&file) && !is_library(&file) && !is_simulator(&file) {
             site = symbol.lineno().map(|line| Site { file, line }.to_string());
         }
         if site.is_some() || is_end_of_task { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -133,7 +142,7 @@ impl Backtrace {
                 return ControlFlow::Break(());
             }
             let is_plumbing = is_simulator(&file) || PLUMBING.iter().any(|part| file.contains(part));
-            if !is_skipped(&file) && !is_plumbing {
+            if !is_runtime(&file) && !is_plumbing {
                 let function = symbol.name().map(|name| format!("{name:#}")).unwrap_or_default();
                 let site = Site { file, line: symbol.lineno().unwrap_or(0) };
                 frames.push(Frame { function, site });
@@ -143,21 +152,24 @@ impl Backtrace {
         Backtrace { frames }
     }
 
-    /// The file and the line to blame for a panic at `place`: the innermost frame of the crate under test. That crate
-    /// is the outermost library on the stack. Without a library, a panic in std belongs to its caller.
-    pub(super) fn culprit<'a>(&'a self, place: (&'a str, u32)) -> (&'a str, u32) {
+    /// The file and the line to blame for a panic at `panic_site`.
+    ///
+    /// If the stack has libraries, the outermost one is taken to be under test, and its innermost frame is blamed. For
+    /// example, if an adapter calls a database, which passes a bad index to `bytes`, that line of the database is
+    /// blamed. Without a library, it is the innermost frame outside of the [runtime](is_runtime).
+    pub(super) fn culprit<'a>(&'a self, panic_site: (&'a str, u32)) -> (&'a str, u32) {
         if self.frames.is_empty() {
-            return place;
+            return panic_site;
         }
-        let mut sites = vec![place];
+        let mut sites = vec![panic_site];
         sites.extend(self.frames.iter().map(|frame| (frame.site.file.as_str(), frame.site.line)));
 
         let outermost_library = sites.iter().rfind(|(file, _)| is_library(file));
         let blamed = match outermost_library {
             Some((library, _)) => sites.iter().find(|(file, _)| crate_of(file) == crate_of(library)),
-            None => sites.iter().find(|(file, _)| !is_skipped(file)),
+            None => sites.iter().find(|(file, _)| !is_runtime(file)),
         };
-        blamed.copied().unwrap_or(place)
+        blamed.copied().unwrap_or(panic_site)
     }
 }
 
@@ -195,8 +207,8 @@ impl Caller {
         if is_in_crate(&file, "core", DRIVER) {
             return ControlFlow::Break(());
         }
-        self.is_reporting |= is_report(name, &file);
-        if is_skipped(&file) {
+        self.is_reporting |= prints_diagnostics(name, &file);
+        if is_runtime(&file) {
             return ControlFlow::Continue(());
         }
         let Some(line) = line else { return ControlFlow::Continue(()) };
@@ -239,7 +251,7 @@ impl Caller {
 
 /// Whether a function prints a backtrace, a panic or an allocation failure. Such a function reads the program's own
 /// files.
-fn is_report(name: &str, file: &str) -> bool {
+fn prints_diagnostics(name: &str, file: &str) -> bool {
     const FILES: [&str; 5] = [
         "/std/src/alloc.rs",
         "/std/src/backtrace.rs",
@@ -254,8 +266,8 @@ fn is_report(name: &str, file: &str) -> bool {
     reports_panic || FILES.iter().any(|part| file.contains(part))
 }
 
-/// Whether a frame in this file is skipped: it belongs to the standard library, the C library, or the simulator's core.
-fn is_skipped(file: &str) -> bool {
+/// Whether a file is never blamed, because it belongs to the standard library, the C library, or the simulator's core.
+fn is_runtime(file: &str) -> bool {
     let is_std = file.starts_with("/rustc/") || file.starts_with("library/") || file.contains("/rustlib/src/");
     let is_core = is_in_crate(file, "core", "world/")
         || is_in_crate(file, "core", "kernel/")
@@ -297,8 +309,12 @@ mod tests {
         let own = "/me/adapter/src/main.rs";
         let std = "/rustc/1/library/core/src/time.rs";
 
+        // The innermost frame comes first. The panic is on line 7, and all frames are on line 1. `db` is the outermost
+        // library, so its innermost frame is blamed for a panic in `bytes` or in std.
         assert_eq!(stack(&[bytes, own, log, api, own]).culprit((bytes, 7)), (log, 1));
         assert_eq!(stack(&[log, api, own]).culprit((std, 7)), (log, 1));
+
+        // Without a library, the caller of std is blamed. Without any frame, the panic keeps its own location.
         assert_eq!(stack(&[own]).culprit((std, 7)), (own, 1));
         assert_eq!(stack(&[]).culprit((bytes, 7)), (bytes, 7));
     }

@@ -2,7 +2,14 @@
 //!
 //! To *announce* a message means to call the listener that evaluates the triggers, which may inject a fault. The world
 //! must not be borrowed during that call. So a watched message is taken out of the normal path, waits in
-//! [`Interception::matched`] while the listener runs, and goes on afterwards unless a fault has taken it.
+//! [`Interception::intercepted`] while the listener runs, and goes on afterwards unless a fault has taken it.
+//!
+//! For example, a datagram is delayed in these steps:
+//!
+//! 1. [`World::intercept_send`] queues it, because the sender still borrows the world.
+//! 2. The sender releases the world and calls [`announce_sends`], which runs the listener.
+//! 3. A trigger fires, and its fault calls [`World::fault_message`], which takes the datagram and withholds it.
+//! 4. When the fault is undone, [`World::release_message`] puts the datagram on its link.
 //!
 //! On a TCP connection, a message is the bytes that one write has handed to the socket. It counts as delivered when the
 //! segment with its first byte arrives. TCP neither loses nor repeats data, so a fault there either ends the connection
@@ -30,7 +37,7 @@ struct StreamPosition {
 }
 
 /// The message that the listener is looking at.
-enum Matched {
+enum Intercepted {
     Datagram(Message),
     Write(StreamPosition, Write),
 }
@@ -58,7 +65,7 @@ enum Withheld {
 #[derive(Default)]
 pub(crate) struct Interception {
     /// The message that is being announced.
-    matched: Option<Matched>,
+    intercepted: Option<Intercepted>,
     /// The datagrams that the current call has sent, and that the listener has not seen yet.
     unannounced: Vec<Message>,
     /// The writes whose first byte has not arrived yet, by the position of that byte.
@@ -116,13 +123,13 @@ struct Envelope<'a> {
     bytes: &'a [u8],
 }
 
-impl Matched {
+impl Intercepted {
     fn envelope(&self) -> Envelope<'_> {
         match self {
-            Matched::Datagram(Message { from, to, message_type, payload, .. }) => {
+            Intercepted::Datagram(Message { from, to, message_type, payload, .. }) => {
                 Envelope { from: *from, to: *to, message_type: *message_type, bytes: payload }
             }
-            Matched::Write(position, write) => {
+            Intercepted::Write(position, write) => {
                 Envelope { from: position.from, to: position.to, message_type: write.message_type, bytes: &write.bytes }
             }
         }
@@ -157,19 +164,20 @@ impl World {
         }
     }
 
-    /// The message that has triggered the fault with this id, or that is being announced now.
+    /// The message that has triggered the fault with this id. Without an id, or if that fault has not been applied yet,
+    /// it is the message that is being announced now.
     pub fn faulted_message(&self, fault: Option<u32>) -> Option<FaultedMessage> {
         let interception = self.interception.as_ref()?;
         if let Some(known) = fault.and_then(|fault| interception.faulted.get(&fault)) {
             return Some(known.clone());
         }
 
-        let matched = interception.matched.as_ref()?;
-        let Envelope { from, to, message_type, bytes } = matched.envelope();
-        let is_on_tcp = matches!(matched, Matched::Write(..));
-        let number = match matched {
-            Matched::Datagram(message) => message.number.map(|number| number.get().into()),
-            Matched::Write(..) => None,
+        let intercepted = interception.intercepted.as_ref()?;
+        let Envelope { from, to, message_type, bytes } = intercepted.envelope();
+        let is_on_tcp = matches!(intercepted, Intercepted::Write(..));
+        let number = match intercepted {
+            Intercepted::Datagram(message) => message.number.map(|number| number.get().into()),
+            Intercepted::Write(..) => None,
         };
         let name = message_type.map_or_else(|| excerpt(bytes), |known| known.name().to_string());
         Some(FaultedMessage { from: from.node, to: to.node, name, is_on_tcp, is_http: begins_http(bytes), number })
@@ -179,17 +187,17 @@ impl World {
     pub(crate) fn fault_message(&mut self, id: u32, fault: MessageFault) {
         let Some(faulted) = self.faulted_message(None) else { return };
         self.interception().faulted.insert(id, faulted);
-        let matched = self.interception().matched.take().expect("a message is being announced");
-        match matched {
-            Matched::Datagram(message) => self.fault_datagram(id, fault, message),
-            Matched::Write(position, _) => self.fault_write(id, fault, position),
+        let intercepted = self.interception().intercepted.take().expect("a message is being announced");
+        match intercepted {
+            Intercepted::Datagram(message) => self.fault_datagram(id, fault, message),
+            Intercepted::Write(position, _) => self.fault_write(id, fault, position),
         }
     }
 
     fn fault_datagram(&mut self, id: u32, fault: MessageFault, message: Message) {
         // To duplicate a datagram, one copy is put back so that it goes on now, and the other is withheld.
         if matches!(fault, MessageFault::Duplicate | MessageFault::DuplicateAfterBoot) {
-            self.interception().matched = Some(Matched::Datagram(message.clone()));
+            self.interception().intercepted = Some(Intercepted::Datagram(message.clone()));
         }
         match fault {
             MessageFault::Drop => self.lose(&message, Loss::Fault),
@@ -229,8 +237,9 @@ impl World {
             Some(Withheld::Datagram(message) | Withheld::UntilBoot { message, .. }) => self.transmit(message, 0),
             Some(Withheld::Stream(_, segments)) => {
                 for segment in segments {
-                    let id = self.net.requeue(segment);
-                    self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast());
+                    // A segment has crossed its link already. The constant draw keeps the segments in order.
+                    let message_id = self.net.requeue(segment);
+                    self.kernel.deliver_at(self.kernel.now, Draw(0), message_id.cast());
                 }
             }
             None => {}
@@ -307,11 +316,11 @@ fn begins_http(bytes: &[u8]) -> bool {
 }
 
 /// Shows a message to the listener on one of its ends. Returns it unless a fault has taken it.
-fn announce(matched: Matched, stage: Stage) -> Option<Matched> {
-    let Envelope { from, to, message_type, bytes } = matched.envelope();
+fn announce(intercepted: Intercepted, stage: Stage) -> Option<Intercepted> {
+    let Envelope { from, to, message_type, bytes } = intercepted.envelope();
     let bytes = bytes.to_vec();
 
-    while_matched(Some(matched), || match stage {
+    expose_to_faults(Some(intercepted), || match stage {
         Stage::Sent => {
             let seen = SeenMessage { peer: to.node, message_type, bytes: &bytes };
             announce_occurrence(from.node, Occurrence::Sent(&seen));
@@ -324,11 +333,11 @@ fn announce(matched: Matched, stage: Stage) -> Option<Matched> {
 }
 
 /// Lets the faults that `listener` injects act on a message. Returns it unless one of them has taken it.
-fn while_matched(matched: Option<Matched>, listener: impl FnOnce()) -> Option<Matched> {
+fn expose_to_faults(intercepted: Option<Intercepted>, listener: impl FnOnce()) -> Option<Intercepted> {
     // Announcements can nest: a fault may crash a node, whose destructors then try to send.
-    let outer = with(|world| std::mem::replace(&mut world.interception().matched, matched));
+    let outer = with(|world| std::mem::replace(&mut world.interception().intercepted, intercepted));
     listener();
-    with(|world| std::mem::replace(&mut world.interception().matched, outer))
+    with(|world| std::mem::replace(&mut world.interception().intercepted, outer))
 }
 
 /// Announces the datagrams that the running node has just sent, and puts them on their links.
@@ -336,8 +345,8 @@ fn while_matched(matched: Option<Matched>, listener: impl FnOnce()) -> Option<Ma
 pub(crate) fn announce_sends() {
     let sent = try_with(|world| std::mem::take(&mut world.interception().unannounced));
     for message in sent.unwrap_or_default() {
-        let remaining = announce(Matched::Datagram(message), Stage::Sent);
-        if let Some(Matched::Datagram(message)) = remaining {
+        let remaining = announce(Intercepted::Datagram(message), Stage::Sent);
+        if let Some(Intercepted::Datagram(message)) = remaining {
             with(|world| world.mutate_and_transmit(message));
         }
     }
@@ -355,15 +364,16 @@ pub(crate) fn announce_write(node: NodeId, socket: SocketId, bytes: &[u8]) {
     });
 
     // The tap sees the write first. The triggers see it only if no fault of the tap has taken it.
-    let mut matched = Some(Matched::Write(position, write));
+    let mut intercepted = Some(Intercepted::Write(position, write));
     if let Some(tap) = with(|world| world.interception().tap) {
         let is_reply = with(|world| world.tcp(node, |stack, _| stack.socket(socket).is_accepted));
-        matched = while_matched(matched, || tap(&SeenWrite { from: position.from, to: position.to, is_reply, bytes }));
+        intercepted =
+            expose_to_faults(intercepted, || tap(&SeenWrite { from: position.from, to: position.to, is_reply, bytes }));
     }
-    if let Some(matched) = matched
+    if let Some(intercepted) = intercepted
         && with(|world| world.listeners.watch.sends)
     {
-        announce(matched, Stage::Sent);
+        announce(intercepted, Stage::Sent);
     }
 }
 
@@ -388,7 +398,9 @@ fn announce_datagram(mut message: Message) -> Option<Arrival> {
     let incarnation = with(|world| world.kernel.live_incarnation(receiver));
     // Otherwise a rule that fires several times would delay the same message again and again.
     message.was_announced = true;
-    let Matched::Datagram(message) = announce(Matched::Datagram(message), Stage::Delivered)? else { return None };
+    let Intercepted::Datagram(message) = announce(Intercepted::Datagram(message), Stage::Delivered)? else {
+        return None;
+    };
 
     // The announcement may have triggered a crash of the receiver.
     let has_survived = with(|world| world.kernel.live_incarnation(receiver)) == incarnation;
@@ -397,12 +409,13 @@ fn announce_datagram(mut message: Message) -> Option<Arrival> {
 
 /// Announces the delivery of each write that begins in a segment. Returns `None` if a fault withholds the segment.
 fn announce_segment(segment: Message) -> Option<Message> {
+    // An earlier delay may cover this segment. Its writes are then announced when it is released.
     let mut segment = with(|world| world.withhold_segment(segment))?;
     if !with(|world| world.kernel.is_up(segment.to.node)) {
         return Some(segment);
     }
     while let Some((position, write)) = with(|world| world.take_delivered_write(&segment)) {
-        announce(Matched::Write(position, write), Stage::Delivered);
+        announce(Intercepted::Write(position, write), Stage::Delivered);
         // The announcement may have triggered a delay of this very segment.
         segment = with(|world| world.withhold_segment(segment))?;
     }

@@ -25,6 +25,10 @@ use crate::trace::digest::Tag;
 use crate::trace::segment::{Segment, excerpt};
 use crate::trace::{self, Data, Fields, Kind, Payload, RecordId};
 
+/// A random draw orders the deliveries of one nanosecond. With this constant in its place, they keep the order in which
+/// they were scheduled.
+const IN_ORDER: Draw = Draw(0);
+
 impl World {
     /// Sends a datagram of native code from the running node. On a crashed node it has no effect. Returns whether the
     /// caller must [announce](super::announce_sends) it.
@@ -61,6 +65,7 @@ impl World {
     #[inline(always)]
     pub(super) fn record_send(&mut self, message: &mut Message) {
         self.kernel.hash(Tag::Send, route(message), message.checksum);
+        // A run that enumerates crash states may halt at a message, to examine the disk of the sender.
         if self.halts.outputs.is_some() {
             self.count_message(message);
         }
@@ -103,9 +108,11 @@ impl World {
     pub(super) fn dispatch(&mut self, arrival: Arrival) -> Option<Waker> {
         match arrival {
             Arrival::Delivered(message) => return self.pass_to_mailbox(message),
+            // TCP and ICMP are handled by the operating system, even if the process is down.
             Arrival::AtMachine(message) => self.pass_to_stack(message),
             Arrival::Held => self.effects.held += 1,
-            Arrival::Behind(id) => self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast()),
+            // The message must not overtake those that a clog has just released, so it is queued again.
+            Arrival::Behind(id) => self.kernel.deliver_at(self.kernel.now, IN_ORDER, id.cast()),
             Arrival::Lost(message, Loss::NodeDown) => self.refuse_datagram(&message, Loss::NodeDown),
             Arrival::Lost(message, loss) => self.lose(&message, loss),
         }
@@ -121,6 +128,7 @@ impl World {
         }
         match self.node(message.to.node).sockets.receive(message.from, message.to.port, message.payload, arrival) {
             Ok(Some(waker)) => self.kernel.wake_waker(waker),
+            // The datagram is in the mailbox, but no task is waiting for it.
             Ok(None) => None,
             // No native socket has the port, so the payload comes back, and the sockets of programs are tried.
             Err(payload) => {
@@ -137,7 +145,7 @@ impl World {
         link.clogged -= 1;
         if link.clogged == 0 {
             for id in link.held.drain(..) {
-                self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast());
+                self.kernel.deliver_at(self.kernel.now, IN_ORDER, id.cast());
             }
         }
     }
@@ -146,6 +154,7 @@ impl World {
     pub(super) fn lose(&mut self, message: &Message, loss: Loss) {
         *loss.counter(&mut self.effects) += 1;
         self.kernel.hash(Tag::Drop, route(message), loss as u64);
+        // Only a message whose send is in the trace has a number.
         if let Some(number) = message.number {
             self.record_message(Kind::Drop, number, message, Some(loss));
         }

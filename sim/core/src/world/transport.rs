@@ -17,6 +17,15 @@ use crate::devices::net::{Loss, Message, Packet};
 use crate::kernel::{Policy, TimerId};
 use crate::trace::{Kind, RecordId};
 
+/// A draw is selected by two numbers. This first number is reserved for the draw that initializes a TCP stack.
+const STACK_DRAWS: u64 = u64::MAX;
+
+/// Likewise for the ephemeral ports of UDP. Each incarnation of a node has its own number, counting down from this one.
+const UDP_PORT_DRAWS: u64 = STACK_DRAWS - 1;
+
+/// To cancel a timer, the kernel only needs to know whether its deadline was finite, so alarms do not store theirs.
+const ANY_FINITE_DEADLINE: u64 = 0;
+
 /// The state that the TCP stacks of all nodes share.
 pub(super) struct Transport {
     /// The requests of the stack in the current call.
@@ -58,6 +67,24 @@ struct Tcp {
 struct Alarm {
     socket: SocketId,
     timer: TimerId,
+}
+
+/// Identifies an alarm while the kernel has it. The kernel stores only an [`Id`], so the two fields are packed into
+/// one.
+struct AlarmToken {
+    node: NodeId,
+    /// The index in [`Tcp::alarms`].
+    slot: u32,
+}
+
+impl AlarmToken {
+    fn pack(self) -> Id<()> {
+        Id::new(self.slot, self.node.0.into())
+    }
+
+    fn unpack(id: Id<()>) -> AlarmToken {
+        AlarmToken { node: NodeId(id.generation() as u16), slot: id.slot() }
+    }
 }
 
 impl NetStack {
@@ -110,7 +137,7 @@ impl World {
     #[cold]
     fn start_tcp(&mut self, node: NodeId) {
         let key = self.net.seed().key(Purpose::Transport, &self.nodes[node.index()].name);
-        let draw = key.draw(u64::MAX, self.kernel.incarnation(node).into());
+        let draw = key.draw(STACK_DRAWS, self.kernel.incarnation(node).into());
         let stack = Stack::new(self.node(node).host, draw);
         self.node(node).net_stack.tcp = Some(Box::new(Tcp { stack, key, alarms: Vec::new() }));
     }
@@ -118,6 +145,7 @@ impl World {
     fn send_segments(&mut self, node: NodeId) {
         let mut segments = std::mem::take(&mut self.transport.outbox.segments);
         for Outgoing { from_port, to, bytes, delay, cause } in segments.drain(..) {
+            // A loopback address belongs to no particular node, and stands for the sender.
             let to = self.node_at(to.ip()).unwrap_or(node).port(to.port());
             self.note_cause(cause);
             let mut message = self.new_packet(Packet::Tcp, node.port(from_port), to, bytes);
@@ -126,7 +154,7 @@ impl World {
         }
         // The empty vector is put back, so that its allocation is reused.
         self.transport.outbox.segments = segments;
-        // The last segment may have left no record.
+        // If the last segment was not traced, its cause must not pass to an unrelated record.
         self.note_cause(None);
     }
 
@@ -138,7 +166,8 @@ impl World {
         }
     }
 
-    /// Replaces the alarms of the sockets that have asked for that in the outbox.
+    /// Replaces the alarms of the sockets that have asked for that in the outbox. The time [`NEVER`] only cancels an
+    /// alarm.
     fn set_alarms(&mut self, node: NodeId) {
         let alarms = &mut self.nodes[node.index()].net_stack.tcp.as_mut().expect("a stack has asked").alarms;
         for (socket, at) in self.transport.outbox.alarms.drain(..) {
@@ -146,22 +175,22 @@ impl World {
             if slot >= alarms.len() {
                 alarms.resize(slot + 1, Alarm { socket: Id::NONE, timer: Id::NONE });
             }
-            self.kernel.cancel_timer(alarms[slot].timer, 0);
+            self.kernel.cancel_timer(alarms[slot].timer, ANY_FINITE_DEADLINE);
             if at != NEVER {
                 // The kernel passes this token to `World::alarm`.
-                let token = Id::new(socket.slot(), node.0.into());
+                let token = AlarmToken { node, slot: socket.slot() }.pack();
                 let timer = self.kernel.add_alarm(at, token);
                 alarms[slot] = Alarm { socket, timer };
             }
         }
     }
 
-    /// Handles an alarm that is due. Its token has the slot of the socket, and the node in place of a generation.
+    /// Handles an alarm that is due.
     #[inline(never)]
     pub(super) fn alarm(&mut self, token: Id<()>) {
-        let node = NodeId(token.generation() as u16);
+        let AlarmToken { node, slot } = AlarmToken::unpack(token);
         let tcp = self.node(node).net_stack.tcp.as_ref().expect("alarms end with their stack");
-        let socket = tcp.alarms[token.slot() as usize].socket;
+        let socket = tcp.alarms[slot as usize].socket;
         self.record(node, Kind::Timer, |_| "a timer of TCP fires".to_owned());
         self.tcp(node, |stack, cx| stack.alarm(socket, cx));
     }
@@ -237,7 +266,7 @@ impl World {
         let lost = std::mem::take(&mut self.node(node).net_stack);
         if let Some(tcp) = lost.tcp {
             for alarm in &tcp.alarms {
-                self.kernel.cancel_timer(alarm.timer, 0);
+                self.kernel.cancel_timer(alarm.timer, ANY_FINITE_DEADLINE);
             }
         }
     }
@@ -271,7 +300,7 @@ impl World {
     pub(crate) fn draw_port(&self, node: NodeId, socket: Id<()>) -> Draw {
         let key = self.net.seed().key(Purpose::Transport, &self.nodes[node.index()].name);
         let socket = u64::from(socket.generation()) << 32 | u64::from(socket.slot());
-        key.draw(u64::MAX - 1 - u64::from(self.kernel.incarnation(node)), socket)
+        key.draw(UDP_PORT_DRAWS - u64::from(self.kernel.incarnation(node)), socket)
     }
 
     #[inline]
@@ -327,6 +356,7 @@ impl World {
             return self.refuse_datagram(&message, Loss::NotBound);
         }
 
+        // Each receiver gets a copy. A socket whose buffer is full hands its copy back, for the trace of the loss.
         let copies = std::iter::repeat_n(std::mem::take(&mut message.payload), receivers.len());
         for (id, payload) in receivers.into_iter().zip(copies) {
             let socket = self.nodes[message.to.node.index()].sockets.udp(id);
@@ -353,7 +383,8 @@ impl World {
     }
 }
 
-/// The address that a socket reaches if it sends to `0.0.0.0` or `::`.
+/// The address that a socket reaches if it sends to `0.0.0.0` or `::`. That is loopback, except that a socket which is
+/// bound to a unicast address of IPv4 reaches that address through `0.0.0.0`.
 fn own_address(bound: IpAddr, unspecified: IpAddr) -> IpAddr {
     if !bound.is_ipv4() {
         return ip::localhost(unspecified);

@@ -198,7 +198,8 @@ mod tests {
         #[test]
         fn the_sum_of_parts_is_the_whole(values in prop::collection::vec(any::<u64>(), 0..100), at in 0usize..100) {
             let (one, two) = values.split_at(at.min(values.len()));
-            let (mut sum, mut other_way) = (of(one), of(two));
+            let mut sum = of(one);
+            let mut other_way = of(two);
             sum.add(&of(two));
             other_way.add(&of(one));
             prop_assert_eq!(&sum, &of(&values));

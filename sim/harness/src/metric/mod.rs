@@ -1,11 +1,18 @@
 //! Metrics, which measure the performance of a system in a run.
 //!
-//! | metric | meaning | unit | source |
-//! |---|---|---|---|
-//! | *consistency latency* | the time from the invocation of an operation until its effect is durable and visible on all required nodes | virtual ns, one value per operation | the system's declaration with [`Manifest::consistency`](crate::system::manifest::Manifest::consistency) |
-//! | *fault recovery time* | the time from a fault to the completion of the first operation that was invoked after the fault and completed | virtual ns, one value per fault, by kind of fault | computed from the history and the faults for every system; other kinds, such as the time to move a shard, are declared with [`Manifest::recovery`](crate::system::manifest::Manifest::recovery) |
-//! | *load balance* | the work of the busiest node divided by the mean over nodes, and the coefficient of variation (standard deviation divided by mean) | ratios, one value per run | datagrams that reached each node, or events: [`Manifest::work`](crate::system::manifest::Manifest::work) |
-//! | *share* | the fraction of the events of two types that are of the first type, such as the fraction of input that was read from a node's own disk | ratio, one value per run | the system's declaration with [`Manifest::share`](crate::system::manifest::Manifest::share) |
+//! - *Consistency latency* is the time from the invocation of an operation until its effect is durable and visible on
+//!   all required nodes. Each operation has one value, in virtual nanoseconds. The system declares it with
+//!   [`Manifest::consistency`](crate::system::manifest::Manifest::consistency).
+//! - *Fault recovery time* is the time from a fault to the completion of the first operation that was invoked after the
+//!   fault and completed. Each fault has one value, in virtual nanoseconds, and the values are grouped by kind of
+//!   fault. It is computed from the history for every system. Other kinds, such as the time to move a shard, are
+//!   declared with [`Manifest::recovery`](crate::system::manifest::Manifest::recovery).
+//! - *Load balance* consists of two ratios for each run: the work of the busiest node divided by the mean over nodes,
+//!   and the coefficient of variation (standard deviation divided by mean). Work is counted in datagrams that reached a
+//!   node, or in events: see [`Manifest::work`](crate::system::manifest::Manifest::work).
+//! - A *share* is the fraction of the events of two types that are of the first type, such as the fraction of input
+//!   that was read from a node's own disk. Each run has one value. The system declares it with
+//!   [`Manifest::share`](crate::system::manifest::Manifest::share).
 //!
 //! Each run produces [`Metrics`], and a sweep merges the metrics of its runs. The values are stored in [`Histogram`]s,
 //! whose percentiles are accurate to one percent and do not depend on the order of merging. A span that did not end

@@ -6,13 +6,25 @@
 //! that drives the run through the methods of [`Attempt`]. The director proceeds as follows:
 //!
 //! 1. It runs the suite without faults in a [lookahead](Attempt::look_ahead). This *baseline* yields the points.
-//! 2. It [begins](Attempt::begin) the attempt, and runs the suite up to the request of its point.
-//! 3. It [leaves the other attempts](Attempt::part_from_others), injects the fault, and judges the result.
+//! 2. It [begins](Attempt::begin) the attempt, and runs the suite up to the request during which its point lies. A
+//!    *request* is always one that the suite sends to the application.
+//! 3. It calls [`Attempt::part_from_others`], injects the fault, and judges the result.
+//!
+//! # Sharing snapshots
 //!
 //! The director works between steps and outside of any task, so looking at the run does not change it. All attempts
-//! with one setup are therefore the same up to their faults, and can share snapshots.
+//! with one setup are therefore the same up to their faults, and a sweep avoids repeating that part. `begin` and
+//! `part_from_others` may fork the process, and the sweep then *assigns* another attempt to the copy. In the copy, the
+//! call returns with the seed and the point of that attempt, so the director must ask for [`Attempt::index`] again.
 //!
-//! A method that returns `None` tells the director that the run is over, and that it must return.
+//! For example, suppose that a worker makes the attempts A, B, C and D, whose points lie in the requests 1, 3, 3 and 5:
+//!
+//! | attempt | what happens |
+//! |---|---|
+//! | A | The worker executes all of A. `begin` leaves a snapshot behind, which has the baseline. |
+//! | B | That snapshot forks a *moving snapshot*, which runs the suite to request 3. A fork of it injects the fault. |
+//! | C | The moving snapshot still waits at request 3, inside `part_from_others`. Another fork injects the fault. |
+//! | D | The moving snapshot itself leaves `part_from_others`, runs the suite to request 5, and forks there. |
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -31,7 +43,7 @@ use serde::{Deserialize, Serialize};
 use super::prepare::Prepared;
 use super::reseed::Reseed;
 pub use super::snapshots::note_progress;
-use super::snapshots::{self, AtRequest, Request};
+use super::snapshots::{self, Assignment, AtRequest};
 use super::{Scope, phases};
 use crate::document::from_toml;
 use crate::scenario::ScenarioError;
@@ -55,7 +67,7 @@ thread_local! {
 pub struct Points {
     /// The index of the point that the run has tried.
     pub tried: usize,
-    /// For each point, the index of its request.
+    /// For each point, the index of its request in `requests`.
     pub request_of: Vec<usize>,
     /// The requests that have points, in the order of the suite.
     pub requests: Vec<SuiteRequest>,
@@ -96,15 +108,28 @@ pub struct Nodes {
     pub kills: Vec<NodeId>,
 }
 
+/// The run must not go on, and its director must return. The reason, such as a failure, has been recorded already.
+#[derive(Clone, Copy, Debug)]
+pub struct RunOver;
+
+/// What the director must do after [`Attempt::part_from_others`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextMove {
+    /// The point lies in the request that the suite has reached, so the director injects its fault.
+    InjectFault,
+    /// The point lies in a later request. The director runs the suite up to there, and calls the method again.
+    AdvanceSuite,
+}
+
 /// A run between two steps, as its director sees it.
 pub struct Attempt<'p, 'a> {
     prepared: &'p mut Prepared<'a>,
     scope: Scope,
     /// The files of the host that the lookaheads since the baseline have seen. A replay needs them too.
     files: HostFiles,
-    /// The node whose tasks the director has suspended.
-    held: Cell<Option<NodeId>>,
-    /// The error in the scenario of another run, as which this process was to continue.
+    /// The nodes whose tasks the director has suspended.
+    held: RefCell<Vec<NodeId>>,
+    /// Set if this process was assigned an attempt whose scenario is invalid.
     error: Option<ScenarioError>,
 }
 
@@ -145,15 +170,15 @@ impl Prepared<'_> {
         // Links and disks do not fail at random in this phase.
         world::begin_phase(Phase::Final);
         let mut attempt =
-            Attempt { prepared: self, scope, files: HostFiles::default(), held: Cell::new(None), error: None };
+            Attempt { prepared: self, scope, files: HostFiles::default(), held: RefCell::default(), error: None };
         director(&mut attempt);
         attempt.keep_files();
 
         // Threads that are held oversleep their deadlines, which the invariants at the end of a run would not accept.
-        if let Some(node) = attempt.held.get()
-            && !attempt.prepared.injector.has_stopped()
-        {
-            world::crash(&[node], Crash::Process);
+        // A run that has stopped so that the user can look inside a node must stay as it is.
+        let held = attempt.held.take();
+        if !held.is_empty() && !attempt.prepared.injector.has_stopped() {
+            world::crash(&held, Crash::Process);
         }
         attempt.error.map_or(Ok(()), Err)
     }
@@ -186,15 +211,18 @@ impl Attempt<'_, '_> {
         world::now()
     }
 
-    /// Runs the world for at most `limit`, or until `done` is true after a [`halt`]. Returns `None` if the run has
-    /// failed.
-    pub fn run_until(&self, limit: Duration, done: &dyn Fn() -> bool) -> Option<()> {
+    /// Runs the world for at most `limit`, or until `done` is true after a [`halt`].
+    ///
+    /// # Errors
+    ///
+    /// If the run has failed.
+    pub fn run_until(&self, limit: Duration, done: &dyn Fn() -> bool) -> Result<(), RunOver> {
         let deadline = world::now().saturating_add(nanos(limit));
         let is_live = self.prepared.injector.run_until(deadline, done);
         if !is_live {
             self.prepared.injector.idle_until(deadline);
         }
-        if world::has_failed() { None } else { Some(()) }
+        if world::has_failed() { Err(RunOver) } else { Ok(()) }
     }
 
     /// Starts a task on a node. When it ends, its result is stored in the returned cell, and the run [halts](halt).
@@ -212,7 +240,10 @@ impl Attempt<'_, '_> {
 
     /// Suspends the present tasks of a node forever.
     pub fn hold(&self, node: NodeId) {
-        self.held.set(Some(node));
+        let mut held = self.held.borrow_mut();
+        if !held.contains(&node) {
+            held.push(node);
+        }
         world::with(|world| world.kernel.hold_tasks(node));
     }
 
@@ -227,13 +258,17 @@ impl Attempt<'_, '_> {
     }
 
     /// Lets some time pass before the setup goes on. It does not count towards `setup_timeout`.
-    pub fn pause_setup(&self, pause: Duration) -> Option<()> {
+    ///
+    /// # Errors
+    ///
+    /// If the run has failed.
+    pub fn pause_setup(&self, pause: Duration) -> Result<(), RunOver> {
         setup::set_setup_end(setup::setup_time_left().map(|left| world::now() + nanos(left + pause)));
         self.run_until(pause, &|| false)
     }
 
-    /// Returns a function that injects the fault. A [`Tap`] calls it, and the fault then acts on the write that the tap
-    /// has been shown.
+    /// Returns a function that injects the fault. It must be called from a [`Tap`], which is shown each write to a TCP
+    /// connection. The fault then acts on that write.
     pub fn prepare_fault(&self, fault: &Fault<Vec<String>>, lasts: Duration) -> Box<dyn FnOnce()> {
         let _passthrough = Passthrough::begin();
         let mut rule = toml::toml! { name = NAME };
@@ -245,21 +280,27 @@ impl Attempt<'_, '_> {
         Box::new(move || injector.upgrade().expect("the run is in progress").fire_at_write(rule))
     }
 
-    /// Returns what `work` would return, and leaves the run as it is.
+    /// Does `work` in a forked copy of the process, and returns its result. The run itself stays as it is.
     ///
-    /// If the run fails during the work, or the work returns `None` or exceeds a limit, the run itself does the work,
-    /// so that its trace and its report show what went wrong. The result is then `None`, and the run has failed.
-    pub fn look_ahead<T: Serialize + DeserializeOwned>(&mut self, work: impl Fn(&Self) -> Option<T>) -> Option<T> {
+    /// # Errors
+    ///
+    /// If the copy delivers no result, because `work` has returned `None`, or the copy has died or exceeded a limit.
+    /// The run has then failed.
+    pub fn look_ahead<T: Serialize + DeserializeOwned>(
+        &mut self,
+        work: impl Fn(&Self) -> Option<T>,
+    ) -> Result<T, RunOver> {
         let mut in_child = || self.work_in_child(&work);
         let Some(message) = snapshots::look_ahead(&self.prepared.run.worker, &mut in_child) else {
+            // The run repeats the work, so that its own trace and report show what went wrong.
             work(self);
             let why = "a forked copy of the run has died, or has exceeded --timeout or --memory";
             fail(FailureKind::Undecided { check: NAME.to_owned() }, why);
-            return None;
+            return Err(RunOver);
         };
         let (result, files) = bincode::deserialize(&message).expect("the child is the same executable");
         self.files.include(&files);
-        Some(result)
+        Ok(result)
     }
 
     /// Does the work of a lookahead in the forked process. Returns its result and the host files that it has read,
@@ -278,48 +319,61 @@ impl Attempt<'_, '_> {
         world::with(|world| bincode::serialize(&(result, &world.host.files)).ok())
     }
 
-    /// Ends the setup, and begins the attempt. For each point, `places` has the position of its request in the suite.
-    pub fn begin(&mut self, places: &[usize]) -> Option<()> {
+    /// Ends the setup, and begins the attempt. For each point, `point_requests` has the position of its request among
+    /// all requests of the suite.
+    ///
+    /// # Errors
+    ///
+    /// If the run is executed only to see whether its servers start, or if an assigned attempt is invalid.
+    pub fn begin(&mut self, point_requests: &[usize]) -> Result<(), RunOver> {
         if self.scope != Scope::AllPhases {
-            return None;
+            return Err(RunOver);
         }
         self.keep_files();
         phases::end_setup();
         self.prepared.attempt = Some(Notes::default());
         self.prepared.injector.begin_attempt();
 
-        match snapshots::after_baseline(&|request| place_of(request, places)) {
-            Some(request) => self.continue_as(&request),
-            None => Some(()),
+        // The worker gets no assignment, and goes on with its own attempt. A new moving snapshot gets its first one.
+        let assignment = snapshots::after_baseline(&|assignment| request_of(assignment, point_requests));
+        if let Some(assignment) = assignment {
+            self.continue_as(&assignment)?;
         }
+        Ok(())
     }
 
     /// Declares that the suite has reached the request of this run's point, which is the last moment that the run
-    /// shares with other attempts.
+    /// shares with other attempts. `point_requests` must be the same as for [`Attempt::begin`].
     ///
-    /// Returns true if the point is to be tried now. Returns false if the process is a snapshot that has turned into
-    /// another run, whose point belongs to a later request.
-    pub fn part_from_others(&mut self, places: &[usize]) -> Option<bool> {
-        let reached = places[self.index(places.len())];
-        match snapshots::at_request(&|request| place_of(request, places) > reached) {
-            AtRequest::Same => Some(true),
-            AtRequest::Continue(request) => {
-                self.continue_as(&request)?;
-                Some(true)
+    /// # Errors
+    ///
+    /// If an assigned attempt is invalid.
+    pub fn part_from_others(&mut self, point_requests: &[usize]) -> Result<NextMove, RunOver> {
+        let reached = point_requests[self.index(point_requests.len())];
+        match snapshots::at_request(&|assignment| request_of(assignment, point_requests) > reached) {
+            // Attempt A in the example at the top of this file.
+            AtRequest::NoSnapshot => Ok(NextMove::InjectFault),
+            // Attempts B and C: this process is a new fork of the moving snapshot.
+            AtRequest::InContinuation(assignment) => {
+                self.continue_as(&assignment)?;
+                Ok(NextMove::InjectFault)
             }
-            AtRequest::Advance(request) => {
-                // The other run would not have looked ahead at this request, so it does not depend on these files.
+            // Attempt D: this process is the moving snapshot itself.
+            AtRequest::MustAdvance(assignment) => {
+                // The assigned attempt would not have looked ahead at this request, so it does not need these files.
                 self.files = HostFiles::default();
-                self.continue_as(&request)?;
-                Some(false)
+                self.continue_as(&assignment)?;
+                Ok(NextMove::AdvanceSuite)
             }
         }
     }
 
-    fn continue_as(&mut self, request: &Request) -> Option<()> {
-        self.error = self.prepared.continue_as(request).err();
+    /// Adopts the scenario, the seed and the point of an assigned attempt.
+    fn continue_as(&mut self, assignment: &Assignment) -> Result<(), RunOver> {
+        self.error = self.prepared.continue_as(assignment).err();
+        // The new scenario has brought its own faults, which an attempt must not inject.
         self.prepared.injector.clear_rules();
-        if self.error.is_some() { None } else { Some(()) }
+        if self.error.is_some() { Err(RunOver) } else { Ok(()) }
     }
 
     /// Adds the host files that the lookaheads have read to those of the run.
@@ -340,20 +394,22 @@ impl Attempt<'_, '_> {
 
     /// Ends the run as one that has tested nothing, with the signature `vacuous:point`.
     pub fn give_up(&mut self, why: &str) {
+        // The notes mark the run as an attempt, even if it has not begun.
         self.prepared.attempt.get_or_insert_default();
         fail(FailureKind::Vacuous(Requirement::OfCheck(NAME.to_owned())), why);
     }
 }
 
+/// A swarm numbers its attempts without knowing how many points there are, so the numbers wrap around.
 fn point_index(number: u64, points: usize) -> usize {
     assert!(points > 0, "a suite without points has no attempts");
     (number % points as u64) as usize
 }
 
-/// Returns the position in the suite at which the requested run has its point.
-fn place_of(request: &Request, places: &[usize]) -> usize {
-    let number = request.point.expect("the snapshot of an attempt serves only attempts");
-    places[point_index(number, places.len())]
+/// Returns the position of the request in which an assigned attempt has its point.
+fn request_of(assignment: &Assignment, point_requests: &[usize]) -> usize {
+    let number = assignment.point.expect("the snapshot of an attempt serves only attempts");
+    point_requests[point_index(number, point_requests.len())]
 }
 
 /// Fails the run, unless it has failed already.

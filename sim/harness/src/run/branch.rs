@@ -98,7 +98,7 @@ impl Prepared<'_> {
         let seen = Cell::new(0);
         let count = move || {
             seen.update(|seen| seen + 1);
-            // The events of a lookahead are not those of the run.
+            // A forked copy that looks ahead inherits this listener, but must not stop.
             if seen.get() == nth && !world::snapshot::is_child() {
                 injector.stop_at(world::now());
             }
@@ -189,13 +189,14 @@ impl Branch<'_> {
         let clients = self.prepared.instance.client_role();
         self.prepared.injector.end_main();
         world::begin_phase(Phase::Final);
-        // The listeners are code under test, so they are dropped with the world released.
+        // Dropping a listener runs code under test, which may use the world. So they are dropped after this borrow.
         let _listeners = world::with(|world| {
             for node in &world.nodes {
                 if Some(&node.role) == clients.as_ref() || node.role == OPERATOR {
                     world.kernel.hold_tasks(node.id);
                 }
             }
+            // The user's command may compute for as long as it likes.
             world.kernel.livelock_polls = u32::MAX;
             world.probes.disable_failpoints();
             world.failures.found.clear();

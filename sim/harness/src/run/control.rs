@@ -46,6 +46,7 @@ pub async fn between_steps<T: 'static>(work: impl FnOnce(&Control<'_>) -> T + 's
     let (sender, result) = oneshot::channel();
     let request: Request = Box::new(|control| _ = sender.send(work(control)));
     REQUESTS.with_borrow_mut(|requests| requests.push(request));
+    // Halting the kernel returns control to the harness, which then calls `serve_requests`.
     world::with(|world| world.kernel.halted = true);
     result.await.expect("a request is dropped only when no task is polled any more")
 }
@@ -106,7 +107,7 @@ impl Control<'_> {
     }
 
     /// Starts the faults of a scenario, whose times count from now. `system` has the roles and the events that the
-    /// scenario may name. `number` selects the draws.
+    /// scenario may name. `number` is mixed into the seed, so that two calls with the same text draw different faults.
     ///
     /// # Errors
     ///
@@ -121,7 +122,7 @@ impl Control<'_> {
         let Prepared { run, injector, .. } = self.prepared;
         let seed = Seed(run.seed).key(Purpose::Nemesis, "request").draw(0, number as u64).0;
 
-        // Runs are usually planned outside of the simulator.
+        // Planning normally precedes the run, and must not see or disturb the simulated C library.
         let passthrough = Passthrough::begin();
         let scenario = Scenario::parse("request", text)?;
         let description = system.description();
@@ -131,7 +132,8 @@ impl Control<'_> {
         // A trigger at a function needs a breakpoint, which can only be set when a program is loaded. Such a rule is an
         // error if the user has written it, and is dropped if the swarm has generated it.
         let needs_breakpoint = |rule: &FaultRule| rule.triggers().any(|trigger| trigger.when.function.is_some());
-        if scenario.plan(seed)?.faults.iter().any(needs_breakpoint) {
+        let without_swarm = scenario.plan(seed)?;
+        if without_swarm.faults.iter().any(needs_breakpoint) {
             let problem = Diagnostic::error("a cluster test cannot wait for a `function`");
             return Err(scenario.error(vec![problem.help("wait for an event or a system call")]));
         }

@@ -33,6 +33,7 @@ impl Ended<'_> {
 
 impl<'a> Prepared<'a> {
     /// Collects the results, then tears the world down: the teardown is not part of digest, counters or history.
+    /// `healed_ns` is the time at which the faults were healed, unless the run has ended before that.
     pub(super) fn end(self, healed_ns: Option<u64>) -> Ended<'a> {
         let returned = warnings::returned(self.instance.client_role().as_deref());
         world::drop_deferred();
@@ -47,6 +48,7 @@ impl<'a> Prepared<'a> {
 
             self.count_faults(world, &mut counters);
             count_operations(&history, &mut counters);
+            // Availability needs a complete main phase, which the power loss for a crash state cuts short.
             if let Some(healed) = healed_ns
                 && self.loss().is_none()
             {

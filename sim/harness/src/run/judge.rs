@@ -78,13 +78,12 @@ impl<'a> Ended<'a> {
     /// Runs all checks of the system, and adds what they find to `failures`.
     fn apply_checks(&self, failures: &mut Vec<Failure>) {
         for check in self.prepared.instance.checks() {
-            for failure in self.run_check(&check) {
-                // An interim check may have found it already, with a smaller budget for its explanation.
-                if check.is_safety {
-                    failures.retain(|earlier| earlier.signature != failure.signature);
-                }
-                failures.push(failure);
+            let found = self.run_check(&check);
+            // Safety checks also run during the phases, with a smaller budget. These explanations replace theirs.
+            if check.is_safety {
+                failures.retain(|earlier| found.iter().all(|failure| failure.signature != earlier.signature));
             }
+            failures.extend(found);
         }
         // A check may also fail through `always!`.
         failures.extend(take_failures());
@@ -147,7 +146,8 @@ impl<'a> Ended<'a> {
             failures.push(if is_exceeded || is_minimum_a_guarantee(name) {
                 failure(FailureKind::Guarantee { counter: name.clone() })
             } else {
-                // A sweep keeps one run for each identity, and this run must not hide one with too high a count.
+                // A sweep reports one run for each identity. Refining it keeps this run apart from those whose count is
+                // too high.
                 failure(FailureKind::BelowMinimum { counter: name.clone() }).refined("minimum")
             });
         }
@@ -164,6 +164,8 @@ fn take_failures() -> Vec<Failure> {
 pub(super) fn failure_for_violation(name: &str, violation: &Violation, run: &Finished) -> Failure {
     let at_ns = violation.at_ns.unwrap_or(run.end_ns);
     let failure = Failure::of_violation(name, violation, at_ns, violation.explanation.clone());
+
+    // The identity tells bugs apart, as in `linearizable:get` and `linearizable:put`.
     match unplaced_kind(&failure, &run.history) {
         Some(kind) if failure.linearization().is_some_and(|data| data.keys > 1) => {
             failure.refined(format!("{kind}:several-keys"))

@@ -24,19 +24,9 @@ impl Ended<'_> {
     /// Sorts the failures, and removes the known ones. Returns these, and the bugs that their entries describe.
     pub(super) fn take_known(&self, failures: &mut Vec<Failure>) -> (Vec<Failure>, BTreeSet<KnownBug>) {
         let list = self.known_failures();
+        let mut known = list.review_tolerated(failures);
 
-        // The world has tolerated some violations by their signature alone. Only now can their conditions be tested.
-        let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
-        failures.extend(known.extract_if(.., |failure| !list.is_harmless(failure)));
-
-        // A harmless violation must not hide a later one that has the same signature, but other fields.
-        let mut repetitions = world::with(|world| std::mem::take(&mut world.failures.repetitions));
-        for harmless in &known {
-            let later = repetitions.remove(&harmless.signature).unwrap_or_default();
-            failures.extend(later.into_iter().find(|failure| !list.is_harmless(failure)));
-        }
-
-        // The earliest violation gives the run its signature. `unknown` is not a violation, so it sorts last.
+        // The earliest violation gives the run its signature. An inconclusive check is no violation, so it sorts last.
         sort::by_key(failures, |failure| (failure.kind.is_inconclusive(), failure.at_ns));
         if let Some(first) = failures.first()
             && list.excusing_entry(first).is_some()
@@ -46,6 +36,7 @@ impl Ended<'_> {
         }
         known.extend(failures.extract_if(.., |failure| list.excusing_entry(failure).is_some()));
 
+        // The remaining failures count, but the user should learn if one resembles a known bug.
         keep_first_differences(failures);
         for failure in failures {
             if let Some(remark) = list.describe_resemblance(failure) {
@@ -82,14 +73,32 @@ impl Ended<'_> {
     }
 }
 
-/// A check reports each difference between dumps, since only some of them may be known. A report needs only the first
-/// one of each signature.
+/// A check that compares dumps of the servers' data reports each difference as a failure with `lines`, since only some
+/// of them may be known. This keeps the first such failure of each signature, and all other failures.
 fn keep_first_differences(failures: &mut Vec<Failure>) {
     let mut signatures = BTreeSet::new();
     failures.retain(|failure| failure.mentions.lines.is_empty() || signatures.insert(failure.signature.clone()));
 }
 
 impl KnownFailures<'_> {
+    /// Returns the harmless ones of the violations that the run has tolerated, and adds the others to `failures`.
+    ///
+    /// A run continues past any violation whose signature is in a `continue_after`, because conditions such as
+    /// `needs = { crash = 1 }` can be tested only at its end. The world keeps the first violation of each signature in
+    /// `tolerated`, and the later ones in `repetitions`.
+    fn review_tolerated(&self, failures: &mut Vec<Failure>) -> Vec<Failure> {
+        let mut harmless = world::with(|world| std::mem::take(&mut world.failures.tolerated));
+        failures.extend(harmless.extract_if(.., |failure| !self.is_harmless(failure)));
+
+        // A harmless violation must not hide a later one that has the same signature, but concerns other keys or nodes.
+        let mut repetitions = world::with(|world| std::mem::take(&mut world.failures.repetitions));
+        for first in &harmless {
+            let later = repetitions.remove(&first.signature).unwrap_or_default();
+            failures.extend(later.into_iter().find(|failure| !self.is_harmless(failure)));
+        }
+        harmless
+    }
+
     fn excuses(&self, entry: &Known, failure: &Failure) -> bool {
         entry.avoid.is_none() && entry.matches(failure, &self.run)
     }

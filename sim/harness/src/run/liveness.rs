@@ -24,6 +24,7 @@ pub(super) fn await_workloads(run: &Prepared<'_>, mut deadline: u64, running: &R
     let bound = deadline.saturating_sub(world::now());
     let is_done = || running.left.get() == 0;
 
+    // `run_until` returns false in a deadlock, where no task is runnable and no timer is set.
     let mut is_live = run.run_until(deadline, &is_done);
     while is_live && !is_done() && !world::has_failed() {
         let Some(extended) = quiet_ends_ns().filter(|ends| *ends > deadline) else { break };
@@ -75,13 +76,15 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
 pub(super) fn await_write(run: &Prepared<'_>, healed: u64, deadline: u64, main: &Running) {
     let clients = main.clients.borrow().clone();
     let is_done = || main.left.get() == 0 || has_write(&clients, |write| write.is_ok() && write.invoked >= healed);
-    if world::has_failed() || !has_write(&clients, Entry::is_ok) || is_done() {
+    let has_written_before = has_write(&clients, Entry::is_ok);
+    if world::has_failed() || !has_written_before || is_done() {
         return;
     }
 
     let watch = Watch::begin();
     run_watching_progress(run, deadline, &is_done);
-    if is_done() || world::has_failed() || !has_write(&clients, |write| write.invoked >= healed) {
+    let has_tried_since = has_write(&clients, |write| write.invoked >= healed);
+    if is_done() || world::has_failed() || !has_tried_since {
         return;
     }
 
@@ -155,18 +158,18 @@ impl Watch {
 
     /// One line for each client: its operations since the watch began.
     fn describe(&self, clients: &[NodeId]) -> String {
-        let now = world::with(|world| world.net.sent());
+        let sent_now = world::with(|world| world.net.sent());
         let mut lines: Vec<String> =
-            clients.iter().take(MAX_CLIENTS).map(|&client| self.describe_client(client, &now)).collect();
+            clients.iter().take(MAX_CLIENTS).map(|&client| self.describe_client(client, &sent_now)).collect();
         if clients.len() > MAX_CLIENTS {
             lines.push(format!("  and {} more", clients.len() - MAX_CLIENTS));
         }
         lines.join("\n") + &describe_programs(clients)
     }
 
-    fn describe_client(&self, client: NodeId, now: &[Vec<u64>]) -> String {
+    fn describe_client(&self, client: NodeId, sent_now: &[Vec<u64>]) -> String {
         let mut answers: Vec<String> = Vec::new();
-        for (from, (before, now)) in self.sent.iter().zip(now).enumerate() {
+        for (from, (before, now)) in self.sent.iter().zip(sent_now).enumerate() {
             let count = now[client.index()] - before[client.index()];
             if count > 0 && from != client.index() {
                 answers.push(format!("{} ({count})", NodeId::new(from as u16).name()));

@@ -5,7 +5,7 @@
 //! | stage | result | |
 //! |---|---|---|
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
-//! | `phases` | `Ended` | runs workloads and faults, with `interim` checks; drops all code under test, and opens the `crash_states` |
+//! | `phases` | `Ended` | runs workloads, faults and `interim` checks; drops all code; opens the `crash_states` |
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds the digest, the counts of `obligations`, and what the `options` ask for |
 //!
@@ -103,6 +103,7 @@ impl Run<'_> {
             let prepared = self.prepare(&execution)?;
             if let Some(request) = capture.branch.take() {
                 prepared.branch(request)?;
+                // A branch has left its scenario, so there is nothing to report.
                 return Err(RunError::Cancelled);
             }
 
@@ -116,6 +117,7 @@ impl Run<'_> {
             let judged = ended.judge();
 
             let executed = judged.conclude(&execution, &capture, noted);
+            // If this process is a fork of a worker, it sends the result there and exits.
             Ok(snapshots::end_if_child(executed))
         })?
     }

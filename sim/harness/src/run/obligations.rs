@@ -97,7 +97,7 @@ impl Judged<'_> {
 
         let mut all = ended.system_obligations(attempts);
         if ended.prepared.attempt.is_some() {
-            // An attempt has neither the faults nor the workloads of its scenario, and ends early.
+            // This run has injected one fault into a test suite, in place of the faults and workloads of its scenario.
             all.retain(|obligation| obligation.effects > 0);
         } else {
             all.extend(ended.fault_obligations());
@@ -147,7 +147,8 @@ impl Ended<'_> {
         self.counters.get(counter).copied().unwrap_or(0)
     }
 
-    /// The span of an entry's name, unless the swarm has generated the entry or the system has suggested it.
+    /// Returns the span of an entry's name if the user has written the entry. An entry that a swarm has generated has
+    /// the span of the whole table `[swarm]`, and one that the system has suggested has that of `[system]`.
     fn span_of_entry(&self, name: Range<usize>) -> Option<Range<usize>> {
         let draft = self.prepared.run.scenario.draft();
         let is_generated = ["swarm", "system"].iter().any(|table| draft.span_of(&[table]).as_ref() == Some(&name));
@@ -247,18 +248,22 @@ impl Ended<'_> {
             return Some(obligation);
         }
         let plan = &self.prepared.run.plan;
-        let is_left_to_swarm = self.prepared.run.scenario.draft().span_of(&["swarm"]).is_some();
         if plan.faults.iter().any(|rule| rule.optional && can_start(rule, &obligation.name)) {
-            Some(obligation.optional_if(true))
-        } else if is_left_to_swarm {
-            // A swarm need not draw the action, but the action must work if it does.
-            if obligation.attempts == 0 {
-                return None;
-            }
-            Some(Obligation { line: None, base: None, ..obligation })
-        } else {
-            Some(obligation)
+            return Some(obligation.optional_if(true));
         }
+
+        // Without a swarm, nothing can start the action. It stays required, so that the sweep reports that.
+        let has_swarm = self.prepared.run.scenario.draft().span_of(&["swarm"]).is_some();
+        if !has_swarm {
+            return Some(obligation);
+        }
+
+        // A swarm need not draw the action, but the action must work if it does. A sweep wants more failed attempts
+        // before it enforces an obligation that has no line.
+        if obligation.attempts == 0 {
+            return None;
+        }
+        Some(Obligation { line: None, base: None, ..obligation })
     }
 
     /// The span of the first `[[fault]]` entry that starts this action, and is not optional.

@@ -8,6 +8,10 @@
 //!    client must complete an operation that it invoked after the heal, and a write must succeed if they write.
 //!
 //! The first failure ends the run early.
+//!
+//! Two kinds of run deviate from this. An [attempt](super::attempt) runs a test suite with one fault in place of all
+//! phases after the setup. A run that restarts a node on a [crash state](super::crash_states) ends its main phase with
+//! a power loss, and boots the node again at the heal; `points` and `loss` belong to that.
 
 use seedbed_core::base::{NodeId, Phase};
 use seedbed_core::trace::{Kind, Payload};
@@ -76,7 +80,7 @@ impl<'a> Prepared<'a> {
         for Trigger { when, span, .. } in self.run.plan.faults.iter().flat_map(FaultRule::triggers) {
             let Some(name) = &when.function else { continue };
             let is_known = match prefix_in(name) {
-                // A swarm asks this of any program, including one that has no symbols.
+                // A swarm generates the pattern `*` for any program, including one that has no symbols.
                 Some("") => true,
                 Some(prefix) => runtime.has_function(prefix, true),
                 None => runtime.has_function(name, false),
@@ -111,8 +115,8 @@ impl<'a> Prepared<'a> {
     /// Ends the part of the run that it may share with other runs. A snapshot is taken here, and its children continue
     /// from here, each as a different run.
     fn reach_main_phase(&mut self) -> Result<(), ScenarioError> {
-        if let Some(request) = snapshots::at_main_phase() {
-            self.continue_as(&request)?;
+        if let Some(assignment) = snapshots::at_main_phase() {
+            self.continue_as(&assignment)?;
         }
         if self.run.shares_setup() {
             self.injector.leave_shared_setup();
@@ -133,7 +137,10 @@ impl<'a> Prepared<'a> {
         injector.begin_main(table.main.nanos());
         let main = clients.start(Phase::Main, self)?;
         self.run_main_phase(world::now() + table.main.nanos());
-        if world::has_failed() || self.points.as_ref().is_some_and(|points| points.is_only_for_forks()) {
+
+        // If this process has forked a child for each crash state, only the children go on.
+        let is_only_for_forks = self.points.as_ref().is_some_and(|points| points.is_only_for_forks());
+        if world::has_failed() || is_only_for_forks {
             return Ok(None);
         }
 
@@ -215,7 +222,8 @@ impl<'a> Prepared<'a> {
             await_progress(self, plan.run.quiet, main);
             await_write(self, healed, deadline, main);
             if world::now() >= deadline {
-                // The clients no longer write, so the wait has taken the time in which they were to stop.
+                // `await_write` waits until the deadline if the clients attempt no further write. That is no failure,
+                // but they still need time to stop.
                 deadline += plan.run.quiet.nanos();
             }
         }

@@ -17,7 +17,7 @@ use super::crash_states::{Points, PowerLoss};
 use super::injector::{Injector, watch_of};
 use super::interim::Interim;
 use super::options::{Variant, Worker};
-use super::snapshots::Request;
+use super::snapshots::Assignment;
 use super::{Execution, Scope, attempt, snapshots};
 use crate::metric::Measures;
 use crate::scenario::plan::{Panics, What};
@@ -60,14 +60,14 @@ impl Prepared<'_> {
 
     /// Turns this run into another one with the same setup. Only a process forked for a snapshot does this. The new
     /// scenario and plan are leaked, because they must live as long as the ones that they replace.
-    pub(super) fn continue_as(&mut self, request: &Request) -> Result<(), ScenarioError> {
+    pub(super) fn continue_as(&mut self, assignment: &Assignment) -> Result<(), ScenarioError> {
         // Runs are usually planned outside of the simulator, where a system may look at the host.
         let passthrough = Passthrough::begin();
-        let draft = Draft::new(request.source.clone());
+        let draft = Draft::new(assignment.source.clone());
         let scenario = Scenario::of(&draft)?;
         let scenario = Box::leak(Box::new(scenario));
         let mut run =
-            Run::plan(self.run.system, scenario, request.seed, self.run.variant.clone(), self.run.worker.clone())?;
+            Run::plan(self.run.system, scenario, assignment.seed, self.run.variant.clone(), self.run.worker.clone())?;
         drop(passthrough);
 
         // An option of the run may have replaced the file system.

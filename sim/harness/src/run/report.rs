@@ -61,17 +61,19 @@ pub struct Report {
     pub known: Vec<Failure>,
     /// The bugs of these failures, as far as the scenario describes them.
     pub known_bugs: BTreeSet<KnownBug>,
-    /// The reason why the run tested nothing, if it did not. Such a run is *vacuous*. Unless it also has a violation,
+    /// If the run has tested nothing, the reason for that. Such a run is *vacuous*. Unless it also has a violation,
     /// its outcome is unknown, and `failure` has the same value as this field.
     ///
     /// | signature | a run counts only if |
     /// |---|---|
-    /// | `vacuous:no-operation-completed`, `vacuous:only-setup` | an operation that a client invoked after the setup phase has succeeded |
+    /// | `vacuous:no-operation-completed`, `vacuous:only-setup` | an operation invoked after the setup has succeeded |
     /// | `vacuous:no-operation-after-heal` | an operation that was invoked after the heal has succeeded |
     /// | `vacuous:no-write` | a [write](seedbed_core::api::history::Op::class) has succeeded, if clients tried one |
     /// | `vacuous:no-write-after-heal` | a write that was invoked after the heal has succeeded, if clients tried one |
     /// | `vacuous:no-read` | a read has succeeded, if clients tried one |
-    /// | `vacuous:CHECK` | no check returns [`Verdict::Vacuous`](seedbed_core::check::Verdict::Vacuous), as it does if none of the operations that it examines has succeeded |
+    /// | `vacuous:CHECK` | no check returns [`Verdict::Vacuous`](seedbed_core::check::Verdict::Vacuous) |
+    ///
+    /// A check returns that verdict if none of the operations that it examines has succeeded.
     ///
     /// A run that ends early because of a failure needs neither a read nor an operation after the heal. A run that
     /// fails as its scenario declares is never vacuous.
@@ -215,7 +217,7 @@ impl Report {
         self.vacuous.is_some() && self.failure == self.vacuous
     }
 
-    /// Returns all violations, including declared ones.
+    /// Returns all failures that are not known, including declared and inconclusive ones.
     pub fn violations(&self) -> impl Iterator<Item = &Failure> {
         self.failure.iter().chain(&self.later_failures).chain(&self.declared)
     }
@@ -329,9 +331,10 @@ impl Judged<'_> {
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.
         for (name, bounds) in &mut plan.expect.run {
-            let is_unmet =
-                self.failures.iter().chain(&self.declared).any(|failure| failure.kind.counter() == Some(name));
-            if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.min) {
+            let mut failures = self.failures.iter().chain(&self.declared);
+            let has_failed_by_counter = failures.any(|failure| failure.kind.counter() == Some(name));
+            let has_reached_minimum = counters.get(name).is_some_and(|count| *count >= bounds.min);
+            if !has_failed_by_counter || has_reached_minimum {
                 bounds.min = 0;
             }
         }

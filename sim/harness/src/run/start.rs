@@ -1,9 +1,10 @@
-//! Errors in the scenario that only show when its servers start: a smoke test that fails, and servers that do not start.
+//! Finds the errors in a scenario that show only in a run: a smoke test that fails, and servers that do not start.
 //!
 //! A program that fails before it has been tested may have a bug. But if it does so with every seed, the cause is far
 //! more likely a wrong command line, or something that the simulator lacks. That is an error in the scenario.
 //!
-//! The [smoke test](crate::system::skip_smoke_test) is an optional part of the setup that shows whether the scenario is right.
+//! The [smoke test](crate::system::skip_smoke_test) is an optional part of the setup that shows whether the scenario is
+//! right.
 
 use seedbed_core::base::{Diagnostic, Failure, FailureKind, OPERATOR, Phase};
 
@@ -18,7 +19,7 @@ use crate::system::setup;
 const SEEDS: u64 = 5;
 
 impl Judged<'_> {
-    /// The error that this run would be if all seeds ended like it. `None` unless a program has failed in its start.
+    /// If the servers have failed to start, returns the error to report should other seeds fail in the same way.
     pub(super) fn start_error(&self) -> Option<Diagnostic> {
         if let Some(problem) = setup::take_timeout() {
             return Some(problem);
@@ -70,13 +71,18 @@ impl Run<'_> {
             return Ok(());
         }
 
-        // A run that has skipped its smoke test may have failed for the same reason as the smoke test would have.
+        // Some seeds skip the smoke test. If such a run goes wrong, its setup is repeated with the test, which may show
+        // that the scenario is to blame.
         let Executed { report, has_skipped_smoke_test, start_error, .. } = executed;
         let is_suspect = *has_skipped_smoke_test && (report.has_violation() || report.vacuous.is_some());
-        let of_smoke_test = if is_suspect { self.execute_start(self.seed)?.start_error } else { None };
-        let Some(error) = of_smoke_test.or_else(|| start_error.clone()) else { return Ok(()) };
+        let mut error = start_error.clone();
+        if is_suspect {
+            let with_smoke_test = self.execute_start(self.seed)?;
+            error = with_smoke_test.start_error.or(error);
+        }
+        let Some(error) = error else { return Ok(()) };
 
-        // Seeds that share their setup would all start alike.
+        // Seeds that share their setup would all start alike, so each of these seeds has another setup.
         let seeds = (0..SEEDS).map(|nth| nth.saturating_mul(self.plan.run.seeds_per_setup));
         for seed in seeds.filter(|seed| *seed != self.setup_seed()) {
             let other = self.execute_start(seed)?;

@@ -54,7 +54,8 @@ pub(super) fn compose(source: Source, home: &Path, presets: &Presets) -> Compose
             return Composed { source, tree: Table::new(), problems };
         }
     };
-    if composer.files.len() == 1 {
+    let names_no_other_file = composer.files.len() == 1;
+    if names_no_other_file {
         return Composed { source, tree: merged, problems: Vec::new() };
     }
 
@@ -102,6 +103,7 @@ impl Composer<'_> {
             return Err(vec![problem.at(name.span()).label("this forms a cycle").help("remove one of the `extends`")]);
         }
 
+        // The spans of the base begin after those of all earlier files, so that a span also identifies its file.
         let offset = source::offset_after(&self.files);
         let base_file = self.read(&base_path, name)?;
         let (base, problems) = translate::parse(base_file.text(), offset);
@@ -115,7 +117,7 @@ impl Composer<'_> {
         }
         forget_saved_run(&mut base);
         renamed::replace_old_names(&mut tree, &base);
-        merge::overlay(&mut base, tree, "");
+        merge::overlay(&mut base, tree, merge::TOP_LEVEL);
         Ok(base)
     }
 
@@ -134,7 +136,9 @@ impl Composer<'_> {
     }
 
     /// Replaces `include = PATH` by `include = [PATH, TEXT]` in the entries of `files` and `settings`, also in draws.
-    /// `is_entry` says whether `value` is inside such an entry.
+    ///
+    /// Examples are `files."/etc/app.conf".include` and `settings.NAME.include`. Anywhere else, `include` is an
+    /// ordinary key. `is_entry` says whether the recursion has reached such an entry.
     fn include(&mut self, directory: &Path, value: &mut Value, is_entry: bool) -> Result<()> {
         if let Value::Array(array) = value {
             return array.iter_mut().try_for_each(|element| self.include(directory, element.get_mut(), is_entry));

@@ -12,6 +12,9 @@ use crate::document::{self, Table, Value};
 /// The keys of which a latency distribution has one.
 const DISTRIBUTIONS: [&str; 5] = ["constant", "uniform", "exponential", "log_normal", "bimodal"];
 
+/// Stands for the key of the root table, which has none.
+pub(super) const TOP_LEVEL: &str = "";
+
 /// Removes the key that a string such as `-system.actions.compact` names.
 pub(super) fn remove(base: &mut Table, removal: &Value) -> Result<(), Diagnostic> {
     let keys = removal.as_str().and_then(|text| text.strip_prefix('-')).and_then(document::parse_key);
@@ -37,7 +40,7 @@ pub(super) fn remove(base: &mut Table, removal: &Value) -> Result<(), Diagnostic
     Ok(())
 }
 
-/// Adds the keys of `own` to `base`. `parent` is the key of both tables, and empty at the top level.
+/// Adds the keys of `own` to `base`. `parent` is the key of both tables, or [`TOP_LEVEL`].
 pub(super) fn overlay(base: &mut Table, own: Table, parent: &str) {
     for (key, mut value) in own {
         // The key is inserted again, so that it has the span of the new value.
@@ -56,9 +59,10 @@ fn inherit(inherited: Value, own: &mut Value, parent: &str, key: &str) {
     }
 
     match (inherited, own) {
-        // An empty list clears the inherited one.
+        // Most lists replace the inherited one, and an empty list always does. These are the exceptions.
         (Value::Array(inherited), Value::Array(own)) if !own.is_empty() => {
-            if parent.is_empty() {
+            // The lists at the top level are `[[fault]]` and `[[workload]]`.
+            if parent == TOP_LEVEL {
                 *own = overlay_entries(inherited, mem::take(own), key);
             } else if parent == "expect" && key == "known" {
                 // A user's own entry must not bring back the failures that a preset knows.

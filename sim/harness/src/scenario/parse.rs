@@ -3,6 +3,10 @@
 //! The text is parsed once, into a tree in which each key and value has its span. A plan starts from a copy of that
 //! tree: draws are resolved, disabled entries are removed, and the result is deserialized and validated. A file without
 //! draws and without a [swarm](super::swarm) is planned only once.
+//!
+//! A `Draft` is the parsed text, and a `Scenario` is a draft that has been validated. Since a draw can hide an error,
+//! validation reads the draft in several *passes*: the n-th pass takes the n-th alternative of each `one_of`, and one
+//! end of each range. The result of one pass, or of one seed, is a `Sample`.
 
 use std::ops::Range;
 use std::path::Path;
@@ -36,7 +40,7 @@ pub(super) struct Sample {
     pub problems: Vec<Diagnostic>,
     /// The parts that the errors made unreadable.
     pub suppressed: Suppressed,
-    /// The largest number of alternatives of a draw.
+    /// The largest number of alternatives of a draw, and thus the number of passes that cover them all.
     pub widest: usize,
 }
 
@@ -122,9 +126,12 @@ impl Draft {
         // Invalid parts are removed from the tree, so that the errors in the other parts are found too.
         let mut recovery = Recovery::default();
         recovery.remove_draws(&mut tree, draws.problems);
+
+        // A disabled workload still keeps the system from suggesting one for its phase, so the phases are noted first.
         let mut phases = entries::phases(&tree);
         recovery.problems.extend(entries::remove_disabled(&mut tree));
 
+        // The swarm adds what the file leaves open.
         let mut faults_off = Vec::new();
         if let Some((system, description)) = system
             && let Some(mut swarm) = Generator::new(&mut tree, choices)
@@ -136,6 +143,7 @@ impl Draft {
             recovery.problems.extend(swarm.problems);
         }
 
+        // The finished tree is deserialized and validated. Errors that only follow from a removed part are suppressed.
         let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, faults_off, phases, ..plan });
         let Recovery { mut problems, suppressed, .. } = recovery;
         if let Some(plan) = &plan {

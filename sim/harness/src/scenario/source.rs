@@ -2,6 +2,10 @@
 //!
 //! A scenario that extends or includes other files is *composed* into one text. A diagnostic must still point into the
 //! file that the user wrote, so a composed source also keeps the original files, and the origin of each span.
+//!
+//! The original files share one range of offsets. If the scenario has 100 bytes, it takes the offsets 0 to 100, and its
+//! base begins at 101. A span is therefore located in two steps: from the composed text to that range, and from there
+//! to a file.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -110,6 +114,7 @@ impl Source {
         let smallest = self.spans.iter().rev().filter(contains).min_by_key(|origin| origin.composed.len());
         match smallest {
             Some(origin) if !span.is_empty() => origin.original.clone(),
+            // A span without an origin is shown at the beginning of the scenario's own file.
             _ => 0..0,
         }
     }

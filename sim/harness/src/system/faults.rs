@@ -16,9 +16,9 @@ struct Faults {
     /// Whether links or disks fail at random, as `[network]` and `[disk]` can make them in the main phase.
     has_background: bool,
     /// When the last fault other than an action began or ended, in virtual nanoseconds.
-    changed_ns: u64,
+    changed_ns: Option<u64>,
     /// When the last action began.
-    acted_ns: u64,
+    acted_ns: Option<u64>,
     quiet_ends_ns: Option<u64>,
 }
 
@@ -35,13 +35,13 @@ thread_local! {
 /// The restart of a process by its supervisor counts as a fault. So does the whole main phase, if links lose messages
 /// or disks fail at random in it.
 pub fn fault_free_since() -> Option<u64> {
-    only_actions_since().map(|since| since.max(FAULTS.get().acted_ns))
+    only_actions_since().map(|since| since.max(FAULTS.get().acted_ns.unwrap_or(0)))
 }
 
 /// Like [`fault_free_since`], but the beginning of an operator's action does not count as a fault.
 pub fn only_actions_since() -> Option<u64> {
     let Faults { has_active, has_background, changed_ns, .. } = FAULTS.get();
-    (!has_active && !has_background).then_some(changed_ns)
+    if has_active || has_background { None } else { Some(changed_ns.unwrap_or(0)) }
 }
 
 /// Returns the virtual time that remains of the scenario's `quiet` limit, or `None` before the heal.
@@ -82,7 +82,7 @@ pub fn has_had_disk_fault(node: NodeId) -> bool {
 /// Notes a fault that has just been injected. `has_active` says whether any fault is active now.
 pub(crate) fn note_fault(fault: &Fault<Vec<NodeId>>, has_active: bool) {
     if matches!(fault, Fault::Action { .. }) {
-        FAULTS.set(Faults { acted_ns: nonzero_now(), ..FAULTS.get() });
+        FAULTS.set(Faults { acted_ns: Some(nonzero_now()), ..FAULTS.get() });
         return;
     }
     note_change(has_active);
@@ -109,14 +109,14 @@ fn nodes_with_disk_fault(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
     }
 }
 
-/// The time to record for a fault. It is at least 1, because 0 means that there has been no fault.
+/// The time to record for a fault. It is at least 1, because [`fault_free_since`] returns 0 for a run without faults.
 fn nonzero_now() -> u64 {
     world::now().max(1)
 }
 
 /// Notes that a fault has begun or ended now.
 pub(crate) fn note_change(has_active: bool) {
-    FAULTS.set(Faults { has_active, changed_ns: nonzero_now(), ..FAULTS.get() });
+    FAULTS.set(Faults { has_active, changed_ns: Some(nonzero_now()), ..FAULTS.get() });
 }
 
 pub(crate) fn begin_main(has_background: bool) {

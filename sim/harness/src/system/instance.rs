@@ -8,12 +8,15 @@ use seedbed_core::base::{Date, Diagnostic};
 use seedbed_core::kernel::BoxFuture;
 use seedbed_core::world::RoleMain;
 
-use super::crash_states::MakeOpener;
+use super::crash_states::Opener;
 use super::manifest::{Manifest, NamedCheck, Task};
 use super::read::{deserialize, read};
 use super::shared::{NamedSelector, Protections};
 use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, Swarm, System, names};
 use crate::metric::Measures;
+
+/// Captures a check of crash states as it is now. The argument has the parameters that faults have replaced on a node.
+pub(crate) type MakeOpener = Box<dyn Fn(toml::Table) -> Rc<dyn Opener>>;
 
 /// A type-erased [`System`], which lets tools handle different systems uniformly. The trait is sealed, and is
 /// implemented for every [`System`].
@@ -95,9 +98,9 @@ pub trait Instance: sealed::SealedInstance {
     fn install_protected(&self) -> Vec<Protections>;
     #[doc(hidden)]
     fn install_invariants(&self);
-    /// The snapshot takes the parameters that faults have replaced.
+    /// Subscribes the check of crash states with this name to the events of the run.
     #[doc(hidden)]
-    fn install_crash_state_check(self: Rc<Self>, name: &str) -> Option<MakeOpener<toml::Table>>;
+    fn install_crash_state_check(self: Rc<Self>, name: &str) -> Option<MakeOpener>;
     #[doc(hidden)]
     fn install_measures(&self) -> Measures;
     #[doc(hidden)]
@@ -242,11 +245,11 @@ impl<S: System> Instance for Typed<S> {
         self.manifest.shared.invariants.iter().for_each(|install| install());
     }
 
-    fn install_crash_state_check(self: Rc<Self>, name: &str) -> Option<MakeOpener<toml::Table>> {
+    fn install_crash_state_check(self: Rc<Self>, name: &str) -> Option<MakeOpener> {
         let (_, install) = self.manifest.crash_state_checks.iter().find(|(known, _)| *known == name)?;
-        let snapshot = install();
+        let check = install();
         Some(Box::new(move |with| {
-            snapshot(self.params_with(Some(&with)).expect("the parameters of faults are validated"))
+            check.capture(self.params_with(Some(&with)).expect("the parameters of faults are validated"))
         }))
     }
 

@@ -17,7 +17,7 @@ use seedbed_core::programs::DynExecutable;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::crash_states::{self, InstallCrashStateCheck};
+use super::crash_states::{self, InstalledCheck};
 use super::description::Suggested;
 use super::obligations::{ObligationKind, note_attempts, note_effects, note_excuse};
 use super::planted::{Planted, PlantedInfo};
@@ -25,6 +25,9 @@ use super::read::{complete, deserialize};
 use super::shared::{Install, PerGroup, Shared};
 use super::{Client, Excuse, OPERATOR, Protect, ReadError, Selector, System};
 use crate::metric::{self, Consistency, Outcomes};
+
+/// [`crash_states::install`] for one type of check.
+type InstallCrashStateCheck<P> = fn() -> Box<dyn InstalledCheck<P>>;
 
 /// The code of a role.
 pub(super) struct Role<P> {
@@ -356,8 +359,10 @@ impl<S: System> Manifest<S> {
     /// # fn describe<S: System>(m: &mut Manifest<S>) {
     /// m.precondition("only-writer", |cx, _: NoArgs| match cx.count {
     ///     1 => Ok(()),
-    ///     count => Err(Diagnostic::error(format!("`only-writer` needs one client, and has {count}")).help("set
-    /// `on`")), }); # } ```
+    ///     count => Err(Diagnostic::error(format!("expected one client, found {count}")).help("set `on`")),
+    /// });
+    /// # }
+    /// ```
     pub fn precondition<A: DeserializeOwned + 'static>(
         &mut self,
         name: &str,

@@ -31,7 +31,7 @@ pub(crate) mod traits;
 
 use client::Client;
 use cluster::{Cluster, MAX_NODES};
-pub(crate) use crash_states::{MakeOpener, Opener};
+pub(crate) use crash_states::Opener;
 pub use description::{Description, EventInfo, Suggested};
 pub use excuses::{Excuse, Excuses};
 pub use faults::{
@@ -40,7 +40,7 @@ pub use faults::{
 pub use instance::Schemas;
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};
-pub(crate) use instance::{DynSystem, check_replaced, overlay};
+pub(crate) use instance::{DynSystem, MakeOpener, check_replaced, overlay};
 use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
 pub use names::TARGET_KEYWORDS;

@@ -25,9 +25,9 @@ enum SmokeTestState {
     Required,
 }
 
-/// Asks whether the setup may skip its *smoke test*, and returns `true` if so. A smoke test is a part of the setup that shows
-/// whether the scenario is right, and calls [`time_out_setup`] if it is not. Skipping it leaves the servers in their
-/// initial state, which has bugs of its own.
+/// Asks whether the setup may skip its *smoke test*, and returns `true` if so. A smoke test is a part of the setup that
+/// shows whether the scenario is right, and calls [`time_out_setup`] if it is not. Skipping it leaves the servers in
+/// their initial state, which has bugs of its own.
 ///
 /// If a run that has skipped its smoke test does not pass, [`run`](crate::run()) repeats its setup. This function then
 /// returns `false`, so that an error in the scenario is reported as such, and not as a bug.

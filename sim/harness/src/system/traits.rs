@@ -26,9 +26,11 @@ pub trait System: Send + Sync + Sized + 'static {
     ///
     /// | attribute | value in a run |
     /// |---|---|
-    /// | `#[schemars(extend("limits" = [1, 7]))]` | the default in half of the runs, and otherwise a value of this range, most often one of its ends |
+    /// | `#[schemars(extend("limits" = [1, 7]))]` | the default in half of the runs, or else a value of this range |
     /// | `#[schemars(extend("one_of" = ["log", "lease"]))]` | one of the listed values |
     /// | `#[schemars(extend("chance" = 0.3))]` | `true` with this probability |
+    ///
+    /// A value that `limits` draws is most often one of the ends of its range.
     ///
     /// On a struct, `one_of` lists tables of keys that belong together, and is drawn before the individual keys. A key
     /// keeps its default if [`Cluster::refuse`] or a [precondition](Manifest::precondition) rejects its drawn value.

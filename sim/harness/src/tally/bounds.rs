@@ -24,6 +24,7 @@ pub fn rated_failures(expect: &Expect, report: &Report) -> Counters {
 /// The largest number of runs, out of `runs`, that may have a known failure with the recorded `rate`. The true rate may
 /// well be twice as high, and a Poisson count exceeds its mean by this margin in fewer than one of 10,000 sweeps.
 fn most_failures(rate: f64, runs: u64) -> u64 {
+    // The margin is four standard deviations, plus three runs for the case of a small mean.
     let mean = 2.0 * rate * runs as f64;
     (mean + 4.0 * mean.sqrt() + 3.0) as u64
 }

@@ -1,4 +1,8 @@
 //! The obligations that have never taken effect. They make a sweep inconclusive, unless that may be bad luck.
+//!
+//! An *obligation* is something that a scenario declares, such as a fault or a kind of operation. An attempt at it is
+//! *futile* if it has no effect, like a partition that blocks no message. An obligation has no `line` if the scenario's
+//! file does not name it, as for an action that only a swarm starts.
 
 use std::cmp::Ordering;
 
@@ -54,7 +58,7 @@ fn add_counts(sum: &mut Obligation, other: &Obligation) {
 
 impl Tally<'_> {
     pub(super) fn unmet_obligations(&self) -> Vec<Shortfall> {
-        // A saved run is only a record.
+        // A saved run repeats one seed, which need not exercise all of its scenario.
         if self.extent == Extent::OneRun {
             return Vec::new();
         }
@@ -71,29 +75,32 @@ impl Tally<'_> {
         unmet
     }
 
-    /// Whether the runs suffice to conclude that an obligation does not take effect.
+    /// Whether the runs suffice to conclude that an obligation, which has had no effect so far, never has one.
     fn has_enough_runs_for(&self, obligation: &Obligation) -> bool {
-        let runs = self.runs;
-        let Obligation { kind, line, attempts, .. } = *obligation;
-        if attempts == 0 {
+        // `obligation.runs` counts only the runs whose draws have enabled the obligation, and `self.runs` counts all.
+        if obligation.attempts == 0 {
             return obligation.runs >= MIN_SAMPLES;
         }
+        let has_enough_samples = self.runs >= MIN_SAMPLES || obligation.attempts >= MIN_SAMPLES;
 
-        let is_enough = runs.max(attempts) >= MIN_SAMPLES;
-        // Each seed draws from many alternatives and operations, so one of them is often unlucky.
-        if kind == ObligationKind::Alternative || line.is_none() {
-            return is_enough && obligation.runs >= MIN_FUTILE_RUNS;
+        // Each seed draws from many alternatives and operations, so one of them is often unlucky in a short sweep.
+        let is_one_of_many = obligation.kind == ObligationKind::Alternative || obligation.line.is_none();
+        if is_one_of_many {
+            return has_enough_samples && obligation.runs >= MIN_FUTILE_RUNS;
         }
 
-        // The attempts of one run tend to fail for one reason, so they count once.
-        let independent = attempts.min(obligation.runs);
-        // Other faults can be in the way in a few runs. Without any, one run shows as much as many.
-        let is_disturbed = self.faults().any(|(name, times)| name != "action" && *times > 0);
-        match self.extent {
-            Extent::Time => is_enough && independent >= MIN_FUTILE_RUNS,
-            _ if is_disturbed => independent >= MIN_FUTILE_RUNS,
-            _ => independent >= MIN_FUTILE_RUNS.min(runs),
+        // The attempts of one run tend to fail for the same reason, so at most one is counted for each run.
+        let futile_runs = obligation.attempts.min(obligation.runs);
+
+        // A sweep with a time limit may be short only because its host is slow, which must not decide the verdict.
+        if self.extent == Extent::Time {
+            return has_enough_samples && futile_runs >= MIN_FUTILE_RUNS;
         }
+
+        // Faults can spoil the attempts of a few runs. Without faults, even a sweep of a single seed is conclusive.
+        let has_faults = self.faults().any(|(name, times)| name != "action" && *times > 0);
+        let needed = if has_faults { MIN_FUTILE_RUNS } else { MIN_FUTILE_RUNS.min(self.runs) };
+        futile_runs >= needed
     }
 
     fn unmet_obligation(&self, obligation: &Obligation, is_required: bool) -> Shortfall {

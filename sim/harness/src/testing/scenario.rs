@@ -49,6 +49,7 @@ impl Test {
         let system = find_system(systems, scenario.system(), file)?;
         validate(system, &scenario).map_err(|error| error.to_string())?;
 
+        // A saved run is a file that records one run. It brings its own seed and planted bugs.
         let plan = scenario.plan(0).map_err(|error| error.to_string())?;
         let saved_run = plan.replay.as_ref().filter(|replay| replay.is_saved_run());
         let seeds = saved_run.map_or_else(|| self.seeds(), |replay| replay.seed..=replay.seed);
@@ -69,7 +70,8 @@ impl Test {
         let mut failed = first_failure(seeds, &run_seed);
         let mut extent = if saved_run.is_some() { Extent::OneRun } else { Extent::Seeds };
 
-        // A saved run that has changed may have missed its bug.
+        // If the digest is not the recorded one, the code has changed the run, which may now pass by luck. Further
+        // seeds then search for its bug.
         let recorded = saved_run.and_then(|replay| replay.digest.as_ref());
         if failed.is_none() && recorded.is_some_and(|digest| *digest != sums.borrow().last_digest) {
             failed = first_failure(FURTHER_SEEDS, &run_seed);

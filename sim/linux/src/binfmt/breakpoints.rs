@@ -21,6 +21,7 @@ pub(super) fn select() -> Selection {
             accesses = Some(AccessFilter { is_chosen: Box::new(preemptions.choice_of_accesses()), named });
         }
 
+        // These are the atomic instructions, of which the seed chooses a share.
         let mut synchronization = None;
         if preemptions.are_at_sites() {
             synchronization = Some(Box::new(preemptions.choice_of_breakpoints()) as SiteFilter);
@@ -30,7 +31,8 @@ pub(super) fn select() -> Selection {
     })
 }
 
-/// The functions that the triggers of this run wait for. All of its programs share the value.
+/// The functions that the triggers of this run wait for. The value is computed at the first call, and all programs of
+/// the run share it.
 pub(crate) fn watched_functions() -> Option<Rc<Functions>> {
     // Each run has a thread of its own.
     thread_local!(static WATCHED: OnceCell<Option<Rc<Functions>>> = const { OnceCell::new() });

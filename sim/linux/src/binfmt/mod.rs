@@ -5,6 +5,10 @@
 //! |---|---|
 //! | `breakpoints` | chooses the breakpoints of a new program |
 //! | `script` | parses the `#!` line of a script |
+//!
+//! To start a program, the simulator calls [`set_up`], which decides what files it sees, then
+//! [`Invocation::of_program`], which finds the binary, and finally [`Invocation::load`]. A file is *off the disk* if
+//! the host provides it, through a mount or through the *lower layer* that lies below the node's disk.
 
 mod breakpoints;
 mod script;
@@ -45,12 +49,15 @@ const ASAN_DEFAULTS: &[u8] = b"detect_leaks=0:";
 /// Creates the process tree of a program, with the host's files that it sees below its disk. If the program has a root
 /// directory, its executable is looked up there.
 pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
+    // Some programs depend on the link by which they are started, such as Python in a virtual environment. The link is
+    // kept for `argv[0]`, and its target is loaded.
     if program.root_directory.is_none() && installation::needs_own_path(&program.host, &program.path) {
         let file = links::resolve_on_host(&program.host, &program.path);
         program.started_as = Some(program.path);
         program.path = file;
     }
 
+    // The lower layer comes first, because the path of a mount may lead through its links.
     let mut tree = ProcessTree::new(program);
     lower::set_up(&tree);
     mounts::place(&mut tree);
@@ -133,6 +140,8 @@ impl Invocation {
     pub(crate) fn linker(&self, tree: &ProcessTree) -> Result<Option<Arc<MappedFile>>, LoadError> {
         let program = &tree.program;
         let Some(path) = self.exe.file.contents.interpreter()? else { return Ok(None) };
+
+        // The dynamic linker comes from the host, unless a root directory or a mount provides that path.
         let node_has_own = program.root_directory.is_some() || mounts::real_path(program, &normalize(path)).is_some();
         if node_has_own {
             let file = open_off_disk(tree, path)?;
@@ -157,6 +166,7 @@ impl Invocation {
             add_asan_defaults(&mut self.exe.env);
         }
 
+        // Node N prefers slot N, and further slots at equal distances from it.
         let preferred_slots = (node::this().index()..SLOTS).step_by(SLOTS / SLOTS_PER_NODE);
         let mut space = AddressSpace::new(preferred_slots, fatal::hang_signal())?;
         let mut random = random_words(stream, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
@@ -170,7 +180,7 @@ impl Invocation {
             stack_limit,
             user: ProcessIds { real: credentials.user.real, effective: credentials.user.effective },
             group: ProcessIds { real: credentials.group.real, effective: credentials.group.effective },
-            random: std::array::from_fn(|_| random.next().expect("the stream has three more words")),
+            random: std::array::from_fn(|_| random.next().expect("the stream has at least 16 more bytes")),
             breakpoints: Rc::new(breakpoints::select()),
             meter: meter.as_deref(),
         })?;

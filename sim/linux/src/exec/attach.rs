@@ -47,6 +47,9 @@ pub(super) fn note_start(program: &Spawn) {
 }
 
 /// Runs a command on the running node, and returns its exit status as a shell reports it.
+///
+/// Nothing tells this task when the command begins to wait for input. So it lets the simulation run for short
+/// intervals, and examines the threads of the command after each.
 pub(crate) async fn run(command: Vec<String>, user: Rc<dyn UserStreams>) -> Result<i32, String> {
     let attachment = Attachment::new(user);
     let main = start(command, &attachment)?;
@@ -72,6 +75,7 @@ pub(crate) async fn run(command: Vec<String>, user: Rc<dyn UserStreams>) -> Resu
         let may_get_reply = waited < reply_time;
         if needs_input(&main, &attachment, may_get_reply) {
             waited = Duration::ZERO;
+            // There is no input if Ctrl-C has interrupted the read. The next round then sends the signal.
             if let Some(input) = attachment.with_user(|user| user.read()) {
                 let is_within_line = input.last().is_some_and(|byte| !b"\r\n".contains(byte));
                 reply_time = if is_within_line { KEYSTROKE_TIME } else { REPLY_TIME };
@@ -131,6 +135,7 @@ fn attach(main: &Process, attachment: &Rc<Attachment>) -> CallResult<()> {
 /// While the command `may_get_reply`, the question is put off if any thread is running, or waits for something other
 /// than input or a child process.
 fn needs_input(main: &Process, attachment: &Attachment, may_get_reply: bool) -> bool {
+    // A thread that waits through epoll does not name the input itself, but its epoll instance watches that queue.
     let mut has_reader = attachment.readers.is_watched();
     let mut has_other_work = false;
     for thread in main.tree.processes().iter().flat_map(|process| process.threads()) {

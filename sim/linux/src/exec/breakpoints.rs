@@ -21,34 +21,38 @@ pub(super) async fn hit(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
     let breakpoint = memory.space().and_then(|space| space.breakpoint_at(instruction).cloned());
 
     match breakpoint.expect("the thread has stopped at a breakpoint") {
+        // An atomic instruction, as in a lock or a channel.
         Breakpoint::Synchronization { name, is_in_go_library } => {
             charge_hit(thread, slices);
             let kind = if is_in_go_library { SiteKind::Library } else { SiteKind::Own };
             slices.hit(thread, Site { name: &name, kind });
         }
+        // A plain load or store.
         Breakpoint::Access(access) => {
             // The loader removes this breakpoint after some hits, and the hit that does so must be ignored.
-            let counts = memory.space().is_some_and(|space| space.pass_access(instruction, &access));
-            if counts {
+            let takes_effect = memory.space().is_some_and(|space| space.pass_access(instruction, &access));
+            if takes_effect {
                 charge_hit(thread, slices);
                 slices.hit(thread, Site { name: &access.name, kind: SiteKind::Own });
             }
         }
+        // The jump with which an interpreter goes on to its next bytecode.
         Breakpoint::Dispatch(access) => {
             // No race is possible with a single thread, so the breakpoint is removed. A test runner would otherwise hit
             // it far more often between two tests than the tests themselves do.
             if thread.process.thread_count() == 1 {
                 access.exhaust();
             }
-            let counts = memory.space().is_some_and(|space| space.pass_access(instruction, &access));
-            if counts {
+            let takes_effect = memory.space().is_some_and(|space| space.pass_access(instruction, &access));
+            if takes_effect {
                 charge_hit(thread, slices);
                 interpreters::hit_dispatch(thread, memory, slices, &access.name);
             }
         }
+        // Each round of a busy-wait uses up a part of the time slice, so that other threads eventually run.
         Breakpoint::SpinLoop => charge_hit(thread, slices),
         Breakpoint::Test(event) => report_test_event(thread, event),
-        // This breakpoint costs no steps, so that watching a function does not change the run.
+        // This breakpoint costs no virtual time, so that watching a function does not change the run.
         Breakpoint::Function(names) => {
             for name in names {
                 occurrences::announce(thread, Occurrence::Function(&name), slices).await;

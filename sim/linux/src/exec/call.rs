@@ -5,6 +5,9 @@
 //! 3. A thread or a program that the handler has prepared is started.
 //! 4. The call is added to the digest and the trace, and the triggers see its result.
 //! 5. Signals are delivered, and the thread may be preempted.
+//!
+//! The *monitor* watches a program for failures, such as panics. If a fault crashes the node during a call, the thread
+//! must not go on. It then awaits `pending()`, which never completes, until the simulator drops its task.
 
 use std::future::pending;
 use std::rc::Rc;
@@ -42,7 +45,7 @@ pub(super) async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut
         return;
     };
 
-    // Step 1: the monitor and the triggers.
+    // Stage 1: the monitor and the triggers.
     check_for_failure(thread, call, args);
     if thread.task.has_exited() {
         return;
@@ -61,20 +64,21 @@ pub(super) async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut
         }
     }
 
-    // Step 2: the handler. The watchers of inotify(7) learn of the files that it has accessed.
+    // Stage 2: the handler. The watchers of inotify(7) learn of the files that it has accessed.
     thread.call.number.set(Some(call));
     progress::switch_to(Work::Trap(Some(call.name())));
+    // A delay loop takes virtual time only if it follows a reading of the clock: see `run::delay`.
     slices.has_read_clock = matches!(call, Sysno::clock_gettime | Sysno::gettimeofday);
-    let observed = if thread.process.inotify.is_empty() { None } else { Observed::before(thread, call, args) };
+    let inotify_events = if thread.process.inotify.is_empty() { None } else { Observed::before(thread, call, args) };
     let result = match injected_error {
         None => dispatch(thread, call, args).await,
         Some(name) => Box::pin(errno::fail(thread, call, args, &name)).await,
     };
-    if let (Some(observed), Ok(result)) = (observed, result) {
-        observed.report(thread, result);
+    if let (Some(inotify_events), Ok(result)) = (inotify_events, result) {
+        inotify_events.report(thread, result);
     }
 
-    // Step 3: the handlers of clone(2) and execve(2) only prepare the new thread, because they are in a lower layer.
+    // Stage 3: the handlers of clone(2) and execve(2) only prepare the new thread, because they are in a lower layer.
     match thread.call.follow_up.take() {
         None => {}
         Some(FollowUp::Child(child)) => start_child(thread, memory, child).await,
@@ -90,8 +94,9 @@ pub(super) async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut
         }
     }
 
+    // The result goes to the registers of the thread.
     thread.finish_call(result);
-    // The call may have read into a shared mapping.
+    // The call may have filled a buffer in a shared mapping of a file, whose bytes must now reach the page cache.
     if memory.dirty_pages() > 0 {
         save_stores(thread).await;
     }
@@ -101,7 +106,7 @@ pub(super) async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut
         return;
     }
 
-    // Step 4: the digest, the trace and the triggers.
+    // Stage 4: the digest, the trace and the triggers.
     let next = record(thread, call, args, result, slices);
     thread.call.number.set(None);
     thread.call.has_deadline.set(false);
@@ -115,7 +120,7 @@ pub(super) async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut
         }
     }
 
-    // Step 5: preemption and signals.
+    // Stage 5: preemption and signals.
     if next == AfterCall::Preempted {
         preempt::await_end(thread).await;
     }
@@ -127,6 +132,8 @@ pub(super) async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut
     if let Err(signal) = thread.deliver_signals() {
         return failures::end_by_signal(thread, *signal).await;
     }
+
+    // In a run that searches for races, a new thread or process gets the chance to run before its parent.
     let has_cloned = slices.preempts_at_sites && matches!(call, Sysno::clone | Sysno::fork);
     if (next == AfterCall::Yield || has_cloned) && !thread.task.has_exited() {
         task::yield_now().await;
@@ -187,6 +194,7 @@ fn is_site(call: Sysno) -> bool {
 fn is_of_rust_runtime(memory: &VirtualMemory, call: Sysno) -> bool {
     use Sysno::*;
     let starts_thread = matches!(call, clone3 | rseq | set_robust_list | sched_getaffinity | prctl);
+    // Only a Rust program that was built with counted atomics has atomic sites.
     starts_thread && memory.space().is_some_and(|space| space.has_atomic_sites())
 }
 

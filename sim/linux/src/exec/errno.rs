@@ -23,6 +23,7 @@ const TCP_CLOSE: u8 = 7;
 /// Describes the call that a thread is about to make.
 pub(super) fn describe(thread: &Thread, call: Sysno, args: [usize; 6]) -> EnteredCall {
     let mut circumstances = Vec::new();
+    // Only the first file of a call counts. It is named by a path, or else by the descriptor `at` alone.
     if let Some(&PathArg { at, path }) = files_in(call, args).first() {
         if let Ok(path) = read_path(thread, path) {
             if is_on_disk(&path) {
@@ -55,7 +56,7 @@ fn is_on_disk(path: &str) -> bool {
 
 /// The state of the connection, if the file is a TCP socket.
 fn tcp_state(file: &OpenFile) -> Option<u8> {
-    let socket = &file.downcast::<InetSocket>()?.0;
+    let InetSocket(socket) = file.downcast::<InetSocket>()?;
     let info = socket.tcp_info().ok()?;
     Some(info.state)
 }
@@ -82,7 +83,8 @@ pub(super) async fn fail(thread: &Thread, call: Sysno, args: [usize; 6], name: &
     let must_perform_call = match call {
         // close(2) releases the descriptor whatever it returns.
         Sysno::close => true,
-        // On a broken connection, the call itself raises `SIGPIPE` where Linux would.
+        // An error such as `ECONNRESET` really breaks the connection. The call is then performed, so that it fails by
+        // itself and raises `SIGPIPE` where Linux would. Any other error replaces the call.
         _ => break_connection(thread, Fd(args[0] as i32), error),
     };
     if must_perform_call {

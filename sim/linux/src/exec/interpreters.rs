@@ -8,8 +8,9 @@
 //! preemption, and so the timeout can expire. A breakpoint is removed after a limited number of hits, and must then be
 //! *armed* again.
 //!
-//! CPython's timeout is 5 ms, and a node can afford only a few preemptions of that length. So the simulator ends the
-//! wait early, which has the same effect as a smaller `sys.setswitchinterval` (`take_gil` in CPython 3.11).
+//! CPython's timeout is 5 ms. The total time of a node's preemptions is limited by an *allowance*, which has room for
+//! only a few of that length. So the simulator ends the wait early, which has the same effect as a smaller
+//! `sys.setswitchinterval` (`take_gil` in CPython 3.11).
 
 use std::time::Duration;
 
@@ -23,8 +24,8 @@ use super::slices::Slices;
 use crate::process::Thread;
 use crate::process::memory::VirtualMemory;
 
-/// The breakpoints are armed after each of a thread's first calls, up to this number. For the next so many calls the
-/// chance is 1/2, then 1/3, and so on. With several other threads, the chance falls proportionally faster.
+/// How quickly the chance falls that a system call arms the breakpoints again. It is 1 for a thread's first four calls,
+/// 1/2 for the next four, then 1/3, and so on. With N other threads, each call counts N times.
 const CALLS_PER_STAGE: u64 = 4;
 
 /// Handles the hit of the dispatch with this name.
@@ -71,8 +72,9 @@ pub(super) fn after_call(thread: &Thread, memory: &VirtualMemory, calls: &mut u6
     }
     *calls += 1;
 
-    // A hash of the thread's step count replaces a random draw, as it differs between seeds too. A real draw would
-    // change when a run is reseeded, and the hits that its listed preemptions refer to would get other numbers.
+    // A shrunk run names each preemption by a count, such as the 17th hit of a dispatch. These counts depend on when
+    // the breakpoints are armed, so that must not change when the run continues with new random draws. Hence the
+    // decision uses a hash of the work that the thread has done, which still differs between seeds.
     let pseudorandom = hash_bytes(&thread.cpu.steps.get().to_le_bytes());
     let one_in = (*calls * others).div_ceil(CALLS_PER_STAGE);
     if pseudorandom.is_multiple_of(one_in) {
@@ -81,6 +83,6 @@ pub(super) fn after_call(thread: &Thread, memory: &VirtualMemory, calls: &mut u6
 }
 
 fn arm(memory: &VirtualMemory) {
-    // If the host denies this, the run has ended.
+    // If the host denies the mprotect(2) that this needs, `change` has already ended the run with an error.
     _ = memory.change("mprotect", AddressSpace::arm_dispatches);
 }

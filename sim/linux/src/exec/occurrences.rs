@@ -58,6 +58,8 @@ pub(super) fn watched_calls(thread: &Thread, call: Sysno, args: [usize; 6]) -> V
         if !is_watched {
             continue;
         }
+
+        // Triggers may also have patterns of paths. The announcement lists the patterns that match a file of this call.
         let mut patterns = world::with(|world| world.listeners.watch.paths.clone());
         if !patterns.is_empty() {
             patterns = operands(thread, call, args, equivalent.descriptor).matching(thread, patterns);
@@ -76,6 +78,7 @@ fn implied_calls(thread: &Thread, call: Sysno, args: [usize; 6]) -> Vec<Equivale
             let asks_for_sync = call == Sysno::pwritev2 && args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
             Vec::from_iter(implied_by_write(thread, fd(0), asks_for_sync))
         }
+        // Unlike the other two calls, sendfile(2) takes its target first.
         Sysno::sendfile => implied_by_copy(thread, fd(1), fd(0)),
         Sysno::splice | Sysno::copy_file_range => implied_by_copy(thread, fd(0), fd(2)),
         Sysno::sync | Sysno::syncfs => vec![Equivalent::on_all_files(Sysno::fsync)],
@@ -113,7 +116,9 @@ fn implied_by_copy(thread: &Thread, source: Fd, target: Fd) -> Vec<Equivalent> {
 /// The file of `descriptor` if that is given, and otherwise all files on which the call acts.
 fn operands(thread: &Thread, call: Sysno, args: [usize; 6], descriptor: Option<Fd>) -> Operands {
     if let Some(at) = descriptor {
-        return Operands::of_arguments(thread, vec![PathArg { at, path: Ptr::NULL }], false);
+        // A null path stands for the descriptor itself.
+        let keeps_links = false;
+        return Operands::of_arguments(thread, vec![PathArg { at, path: Ptr::NULL }], keeps_links);
     }
     match call {
         Sysno::sync | Sysno::syncfs => Operands::of_disk(),
@@ -173,6 +178,7 @@ pub(super) async fn announce_entry(
 async fn yield_to_faults(thread: &Thread, faults_before: u32, slices: &mut Slices) {
     let is_alive = world::with(|world| world.kernel.current.alive);
     if !is_alive {
+        // The node has crashed, so the thread waits here until its task is dropped.
         pending::<()>().await;
     }
 

@@ -1,5 +1,13 @@
 //! The main loop of a thread. Each thread of a program is a task of the simulator, which runs the program's code until
 //! it traps, handles that trap (a system call, a breakpoint, a fault or the end of a time slice), and resumes the code.
+//!
+//! Work is measured in *steps*. A system call costs [`CALL_STEPS`], and a thread's *budget* is what remains of its time
+//! slice. A program that was built with *counted atomics* also pays one step for each atomic operation, and stops by
+//! itself when the budget is used up. A *site* is a place at which the scheduler may preempt a thread.
+//!
+//! Stores to a shared mapping of a file must reach the simulated page cache. So the pages of such a mapping are
+//! write-protected. The first store faults, which makes the page writable and *dirty*. At a later trap, [`save_stores`]
+//! copies the dirty pages to the cache, and protects them again.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -50,9 +58,9 @@ async fn run(thread: &Thread) {
     task.waker.replace(waker);
     let mut slices = Slices::new();
     slices.begin(thread);
-    // A cluster test can add triggers while the thread is running.
+    // A cluster test can add triggers at any time through the control device, so its calls are always watched.
     let watches_calls = world::with(|world| !world.listeners.watch.syscalls.is_empty()) || control::exists();
-    let mut calls_beside_others = 0;
+    let mut calls_while_multithreaded = 0;
 
     while !task.has_exited() {
         // This wait registers no waker, because `SIGCONT` wakes all threads of the process.
@@ -60,6 +68,7 @@ async fn run(thread: &Thread) {
         if let Err(signal) = thread.deliver_signals() {
             return failures::end_by_signal(thread, *signal).await;
         }
+        // One of those signals may have stopped the process.
         if thread.process.is_stopped() {
             continue;
         }
@@ -67,16 +76,16 @@ async fn run(thread: &Thread) {
         let trap = resume_profiled(thread, &memory, &mut slices);
 
         // The first store to a clean page of a shared mapping faults, and is repeated once the page is dirty.
-        let is_page_fault = match trap {
+        let has_dirtied_page = match trap {
             Trap::Signal(Fault { signal: libc::SIGSEGV, address, .. }) => memory.make_dirty(address, 1),
             _ => false,
         };
         // One instruction may store to several pages, so they stay dirty until a trap of another kind.
-        let allowed_dirty = if is_page_fault { MAX_DIRTY } else { 0 };
+        let allowed_dirty = if has_dirtied_page { MAX_DIRTY } else { 0 };
         if memory.dirty_pages() > allowed_dirty {
             save_stores(thread).await;
         }
-        if is_page_fault || task.has_exited() {
+        if has_dirtied_page || task.has_exited() {
             continue;
         }
 
@@ -84,7 +93,7 @@ async fn run(thread: &Thread) {
             Trap::Call => {
                 call::answer(thread, &memory, &mut slices, watches_calls).await;
                 if slices.preempts_at_sites && !task.has_exited() {
-                    interpreters::after_call(thread, &memory, &mut calls_beside_others);
+                    interpreters::after_call(thread, &memory, &mut calls_while_multithreaded);
                 }
             }
             Trap::Preempt => hit_atomic(thread, &memory, &mut slices),
@@ -128,7 +137,8 @@ fn hit_atomic(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
 fn break_spin_loop(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) {
     let instruction = thread.context().instruction();
     let has_breakpoint = memory.change("mprotect", |space| space.break_spin_loop(instruction)) == Ok(true);
-    // Generated code cannot get a breakpoint, but the loader has proved that the loop changes nothing.
+    // Generated code cannot get a breakpoint. But the loader has proved that the loop changes nothing, so the thread
+    // can give up its time slice like any other that busy-waits.
     if !has_breakpoint {
         slices.end_as_poller(thread);
     }

@@ -66,8 +66,10 @@ fn parse_group(line: &str) -> Option<Group<'_>> {
 
 /// Returns the credentials and the home directory for `USER[:GROUP]`, given the texts of the two databases.
 fn look_up<'a>(given: &'a str, passwd: &'a str, groups: &str) -> Result<(Credentials, &'a str), String> {
-    let (user, given_group) = given.split_once(':').unwrap_or((given, ""));
+    // As in Docker, an empty part counts as omitted, and the default user is root.
+    let (user, group) = given.split_once(':').unwrap_or((given, ""));
     let user = if user.is_empty() { "0" } else { user };
+    let given_group = if group.is_empty() { None } else { Some(group) };
 
     // A number needs no account. An unknown name is treated like a number here, and then fails to parse.
     let mut accounts = passwd.lines().filter_map(parse_account);
@@ -76,17 +78,15 @@ fn look_up<'a>(given: &'a str, passwd: &'a str, groups: &str) -> Result<(Credent
     let user_id = account.user_id.parse().map_err(|_| format!("its /etc/passwd has no user `{user}`"))?;
 
     let groups: Vec<Group> = groups.lines().filter_map(parse_group).collect();
-    let primary_group = if given_group.is_empty() {
-        account.group_id
-    } else if let Some(group) = groups.iter().find(|group| group.name == given_group) {
-        group.id
-    } else {
-        given_group
+    let primary_group = match given_group {
+        // Again, anything but a known name is taken for a number.
+        Some(given) => groups.iter().find(|group| group.name == given).map_or(given, |group| group.id),
+        None => account.group_id,
     };
     let group_id: u32 = primary_group.parse().map_err(|_| format!("its /etc/group has no group `{primary_group}`"))?;
 
     let mut supplementary = BTreeSet::from([group_id]);
-    if given_group.is_empty() {
+    if given_group.is_none() {
         let joined = groups.iter().filter(|group| group.members.contains(&account.name));
         supplementary.extend(joined.filter_map(|group| group.id.parse::<u32>().ok()));
     }

@@ -14,11 +14,21 @@ use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when}
 use crate::abi::Result;
 use crate::abi::errno::{EAGAIN, EPIPE};
 
+/// The input that the command has not read yet.
+#[derive(Default)]
+enum Input {
+    /// A read must wait for the user.
+    #[default]
+    Awaited,
+    Bytes(Vec<u8>),
+    /// The next read returns no bytes. As on a terminal, further input may follow.
+    EndOfFile,
+}
+
 /// The connection to the user, which standard input, output and error share.
 pub(crate) struct Attachment {
     user: Rc<dyn UserStreams>,
-    /// The input that has not been read. An empty buffer is an end of file, which is read once, as on a terminal.
-    input: RefCell<Option<Vec<u8>>>,
+    input: RefCell<Input>,
     /// The threads that wait for input.
     pub readers: WaitQueue,
 }
@@ -35,12 +45,12 @@ impl Attachment {
     }
 
     pub(crate) fn has_input(&self) -> bool {
-        self.input.borrow().is_some()
+        !matches!(*self.input.borrow(), Input::Awaited)
     }
 
-    /// Makes input from the user available for reading.
-    pub(crate) fn provide(&self, input: Vec<u8>) {
-        self.input.replace(Some(input));
+    /// Makes input from the user available for reading. As with read(2), no bytes mean the end of the file.
+    pub(crate) fn provide(&self, bytes: Vec<u8>) {
+        self.input.replace(if bytes.is_empty() { Input::EndOfFile } else { Input::Bytes(bytes) });
         announce(&self.readers, IN);
     }
 }
@@ -66,7 +76,10 @@ impl Pollable for Attached {
     }
 
     fn readable_bytes(&self) -> Result {
-        Ok(self.attachment.input.borrow().as_ref().map_or(0, Vec::len))
+        match &*self.attachment.input.borrow() {
+            Input::Bytes(bytes) => Ok(bytes.len()),
+            Input::Awaited | Input::EndOfFile => Ok(0),
+        }
     }
 }
 
@@ -76,10 +89,14 @@ impl Stream for Attached {
     }
 
     fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
-        let mut input = self.attachment.input.take().ok_or(EAGAIN)?;
+        let mut input = match self.attachment.input.take() {
+            Input::Awaited => return Err(EAGAIN),
+            Input::EndOfFile => return Ok(()),
+            Input::Bytes(bytes) => bytes,
+        };
         into.extend(input.drain(..limit.min(input.len())));
         if !input.is_empty() {
-            self.attachment.input.replace(Some(input));
+            self.attachment.input.replace(Input::Bytes(input));
         }
         Ok(())
     }

@@ -35,7 +35,9 @@ pub(crate) fn exists() -> bool {
 
 /// Sends replies to the open file through which a request has arrived.
 #[derive(Clone, Default)]
-pub struct Replies(Rc<Unread>);
+pub struct Replies {
+    unread: Rc<Unread>,
+}
 
 /// The replies that the program has not read yet, and the threads that wait for them.
 #[derive(Default)]
@@ -47,8 +49,8 @@ struct Unread {
 impl Replies {
     /// Makes a line available for reading.
     pub fn send(&self, line: &str) {
-        self.0.bytes.borrow_mut().extend(line.bytes().chain(*b"\n"));
-        announce(&self.0.queue, IN);
+        self.unread.bytes.borrow_mut().extend(line.bytes().chain(*b"\n"));
+        announce(&self.unread.queue, IN);
     }
 }
 
@@ -73,7 +75,7 @@ impl Stream for Control {
     }
 
     fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
-        let mut unread = self.replies.0.bytes.borrow_mut();
+        let mut unread = self.replies.unread.bytes.borrow_mut();
         require(!unread.is_empty(), EAGAIN)?;
         let len = limit.min(unread.len());
         into.extend(unread.drain(..len));
@@ -94,10 +96,10 @@ impl Stream for Control {
 
 impl Pollable for Control {
     fn events(&self) -> Events {
-        OUT | when(!self.replies.0.bytes.borrow().is_empty(), IN)
+        OUT | when(!self.replies.unread.bytes.borrow().is_empty(), IN)
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {
-        Some(&self.replies.0.queue)
+        Some(&self.replies.unread.queue)
     }
 }

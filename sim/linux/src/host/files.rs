@@ -4,10 +4,14 @@
 //! report of a run lists the files that it has read or only looked up. From [`Copies`] of them, the run can be
 //! replayed after they have changed, or on another host.
 //!
-//! A lookup passes through [`status`], which caches it for the run, and [`find`], which notes it. The answer comes from
-//! [`look_up_copy`] in a replay from copies, and otherwise from [`look_up_on_host`].
+//! A lookup passes through [`status`], which caches it for the run, and [`look_up_and_note`], which notes it. The
+//! answer comes from [`look_up_copy`] in a replay from copies, and otherwise from [`look_up_on_host`].
 //!
 //! To *void* a run means to end it with an error of the harness in place of a verdict, because the host is at fault.
+//!
+//! Throughout this file, `path` is the name under which a file is noted, and `real` is where this host has it, which
+//! may be a copy. A run normally cannot reach the host's file system, so each real access is made under a
+//! [`Passthrough`].
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -60,7 +64,7 @@ impl Contents {
             return Ok(mapped);
         }
         let _passthrough = Passthrough::begin();
-        let mapped = MappedFile::open(&self.real).inspect_err(|error| fail_if_host_error(&self.real, error))?;
+        let mapped = MappedFile::open(&self.real).inspect_err(|error| void_if_host_error(&self.real, error))?;
         Ok(self.mapped.get_or_init(|| Arc::new(mapped)))
     }
 
@@ -164,7 +168,8 @@ pub(crate) enum Links {
     /// The host does not follow a link in the last component, like lstat(2).
     Keep,
     /// The host follows no link in this many components at the end. If any of them but the last is a link, the lookup
-    /// fails with `EXDEV`, as with `RESOLVE_BENEATH`.
+    /// fails with `EXDEV`, as with `RESOLVE_BENEATH`. For example, `etc/ssl/certs` within the root directory
+    /// `/images/a` needs `KeepLast(3)`: a link at `etc` or `ssl` could lead to the files of the host.
     KeepLast(usize),
 }
 
@@ -180,7 +185,7 @@ impl Links {
 
 /// Returns the file to which a path leads, or `None` for a directory.
 pub(crate) fn open(host: &Executables, path: &Path) -> io::Result<Option<File>> {
-    match find(host, path, Links::Follow)?.entry {
+    match look_up_and_note(host, path, Links::Follow)?.entry {
         Entry::File(file) => Ok(Some(file)),
         Entry::Directory | Entry::Link(_) => Ok(None),
     }
@@ -201,6 +206,7 @@ pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Fo
     if let Links::KeepLast(count) = links
         && let Some(parent) = path.parent()
     {
+        // The parent has one such component less, and `KeepLast(1)` is written as `Keep`.
         let parent_links = if count > 2 { Links::KeepLast(count - 1) } else { Links::Keep };
         let parent = status(host, parent, parent_links)?;
         if parent.is_link() {
@@ -208,10 +214,10 @@ pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Fo
         }
     }
 
-    let found = find(host, path, links).map_err(Errno::from);
+    let found = look_up_and_note(host, path, links).map_err(Errno::from);
     if matches!(found, Err(Errno(libc::ENOENT))) {
         let _passthrough = Passthrough::begin();
-        check_listed(host, path);
+        void_if_unknown_to_copies(host, path);
     }
 
     // Outside a run, the result is neither noted nor cached.
@@ -230,7 +236,7 @@ pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Fo
 }
 
 /// Looks a path up, and notes the result for the report.
-fn find(host: &Executables, path: &Path, links: Links) -> io::Result<Found> {
+fn look_up_and_note(host: &Executables, path: &Path, links: Links) -> io::Result<Found> {
     let on_host = || look_up_on_host(path, &host.places.project.join(path), links);
     let found = match &host.copies {
         Some(copies) => look_up_copy(copies, path, links, &on_host),
@@ -278,7 +284,7 @@ fn look_up_copy(
 
     // A path that was read, but has no copy, is a directory.
     if files.read.contains_key(path) {
-        return Ok(Found { modified, ..Found::ANCESTOR });
+        return Ok(Found { entry: Entry::Directory, modified, is_executable: true });
     }
 
     // If a file was only looked up, just its length was saved. This host's file stands in if it has that length.
@@ -304,8 +310,10 @@ fn look_up_copy(
         && path.parent().is_some_and(|parent| files.listed.contains(parent));
     match copies.fallback {
         Fallback::Host if !is_missing_from_listing => on_host(),
+        // A path must be a directory if something is known to exist below it.
         Fallback::None if files.below(path).any(|inner| inner != path) => Ok(Found::ANCESTOR),
-        _ => Err(io::Error::from_raw_os_error(libc::ENOENT)),
+        // Without a fallback this answer may be a guess, in which case `status` voids the run.
+        Fallback::Host | Fallback::None => Err(io::Error::from_raw_os_error(libc::ENOENT)),
     }
 }
 
@@ -314,7 +322,7 @@ fn look_up_copy(
 fn look_up_on_host(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
     let _passthrough = Passthrough::begin();
     let metadata = if links == Links::Follow { fs::metadata(real) } else { fs::symlink_metadata(real) };
-    let metadata = metadata.inspect_err(|error| fail_if_host_error(real, error))?;
+    let metadata = metadata.inspect_err(|error| void_if_host_error(real, error))?;
     let modified = metadata.mtime().saturating_mul(1_000_000_000).saturating_add(metadata.mtime_nsec());
 
     if metadata.is_dir() {
@@ -361,14 +369,14 @@ pub(crate) fn list(host: &Executables, path: &Path, links: Links) -> io::Result<
     }
 
     let _passthrough = Passthrough::begin();
-    check_listed(host, path);
+    void_if_unknown_to_copies(host, path);
     let mut names: Vec<String> = match &host.copies {
         Some(copies) if copies.fallback == Fallback::None || copies.files.listed.contains(path) => {
             copies.files.names_in(path).into_iter().map(|name| to_text(name.as_ref())).collect()
         }
         _ => {
             let real = host.places.project.join(path);
-            list_on_host(&real).inspect_err(|error| fail_if_host_error(&real, error))?
+            list_on_host(&real).inspect_err(|error| void_if_host_error(&real, error))?
         }
     };
     names.sort_unstable();
@@ -392,7 +400,7 @@ fn list_on_host(directory: &Path) -> io::Result<Vec<String>> {
 
 /// Voids a run that may use only copies, if these cannot tell what the original host had at a path. That is the case if
 /// the nearest known ancestor of the path is a directory that no saved run has listed.
-fn check_listed(host: &Executables, path: &Path) {
+fn void_if_unknown_to_copies(host: &Executables, path: &Path) {
     let Some(Copies { files, fallback: Fallback::None, .. }) = host.copies.as_deref() else { return };
     let Some(known) = path.ancestors().find(|ancestor| files.below(ancestor).next().is_some()) else { return };
     let is_directory = files.read.get(known).is_some_and(|hash| hash == HostFiles::DIRECTORY);
@@ -402,7 +410,7 @@ fn check_listed(host: &Executables, path: &Path) {
 }
 
 /// Voids the run if an error says something about the state of the host, and not about the file.
-fn fail_if_host_error(path: &Path, error: &io::Error) {
+fn void_if_host_error(path: &Path, error: &io::Error) {
     let help = match error.raw_os_error() {
         Some(libc::EMFILE) => "raise `ulimit -n`",
         Some(libc::ENFILE | libc::ENOMEM | libc::EIO | libc::ESTALE | libc::ENOTCONN | libc::ENOSYS) => {

@@ -61,7 +61,8 @@ pub(crate) async fn before_call(thread: &Thread, test: &TestState, call: Sysno, 
     }
 }
 
-/// If the test is to be held, sends its holder a handle, and waits until that handle is dropped.
+/// Pauses the thread if a caller of `Child::hold_before_schedule` is waiting for this moment. That caller is sent a
+/// handle, and lets the thread continue by dropping it.
 async fn wait_if_held(test: &TestState) {
     let Some(holder) = test.hold.take() else { return };
     let (handle, released) = oneshot::channel();
@@ -80,7 +81,7 @@ fn varies_schedule(call: Sysno, args: [usize; 6]) -> bool {
         // These calls wait only if their timeout is not 0.
         poll => args[2] as i32 != 0,
         epoll_wait | epoll_pwait => args[3] as i32 != 0,
-        // Without another thread, only a timeout can end the wait.
+        // A wait for a futex needs either another thread or a timeout to end it.
         futex => matches!(args[1] as i32 & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET),
         _ => false,
     }
@@ -90,6 +91,8 @@ fn varies_schedule(call: Sysno, args: [usize; 6]) -> bool {
 fn is_of_test(thread: &Thread, test: &TestState, call: Sysno, args: [usize; 6]) -> bool {
     let process = &thread.process;
     if process.exe().file.contents.is_go() {
+        // Go's runtime starts threads and waits whatever the test does. The test's own goroutines and timers are
+        // noticed by `before_go_function` instead.
         let waits = matches!(call, Sysno::nanosleep | Sysno::futex | Sysno::epoll_pwait);
         let is_of_runtime = waits || starts_thread(call, args);
         let is_initializing = process.is_main() && !has_begun_go_tests(test);
@@ -111,10 +114,12 @@ fn starts_thread(call: Sysno, [flags, ..]: [usize; 6]) -> bool {
 }
 
 fn has_begun_go_tests(test: &TestState) -> bool {
+    // The search for leaks records these goroutines when the first test begins.
     test.initial_goroutines.borrow().is_some()
 }
 
-/// Handles the entry of a Go function that varies the schedule or draws. `test` is present in the main process.
+/// Handles the entry of a Go function that varies the schedule or draws. `test` is `None` outside of the main process
+/// of a test, where the breakpoint is only removed.
 ///
 /// The breakpoint is needed only until the test has been seen to make such a call. It is charged nothing, so its
 /// removal does not change the run.
@@ -129,6 +134,7 @@ pub(crate) fn before_go_function(thread: &Thread, test: Option<&TestState>, even
         // The standard library iterates over maps while its packages are initialised.
         let is_early = event == TestEvent::Draw && !has_begun_go_tests(test);
         if is_of_framework || is_early {
+            // The breakpoint stays, since the test itself may still call the function.
             return;
         }
         if event == TestEvent::Draw {

@@ -81,6 +81,7 @@ pub(crate) fn before_call(thread: &Thread, call: Sysno, args: [usize; 6]) {
         text += &format!("\n    at {} in {}", printable(short(site)), printable(function));
     }
     fail_node_without_output(&thread.process, kind, place.as_deref(), &text);
+    // The JVM and CPython would keep running, so every runtime is ended here in the way that Go ends itself.
     thread.process.end(ExitStatus::Exited(GO_EXIT_CODE));
 }
 
@@ -96,6 +97,7 @@ fn parse_if_complete(report: &str, call: Sysno, args: [usize; 6]) -> Option<Cras
             let has_stack_trace = report.contains("\n\tat ") && report.ends_with('\n');
             if waits && has_stack_trace { parse_java(report) } else { None }
         }
+        // An exception ends only its own thread of Python, whereas Go ends the whole process.
         Sysno::exit => parse_python(report),
         Sysno::exit_group if args[0] as u8 == GO_EXIT_CODE => parse_go(report),
         _ => None,
@@ -129,12 +131,14 @@ fn parse_go_frame<'a>(call: &'a str, place: &'a str) -> Frame<'a> {
 /// ```
 fn parse_go(report: &str) -> Option<CrashReport<'_>> {
     let (message, stacks) = report.split_once("\ngoroutine ").unwrap_or((report, ""));
+    // The first stack runs from its heading to an empty line. Each indented line forms a frame with the line before it.
     let stack: Vec<&str> = stacks.lines().skip(1).take_while(|line| !line.is_empty()).collect();
     let line_pairs = stack.windows(2).filter(|pair| pair[1].starts_with('\t'));
     let frames: Vec<Frame> = line_pairs.map(|pair| parse_go_frame(pair[0], pair[1])).collect();
 
     if let Some(message) = message.strip_prefix(GO_PANIC) {
         let blamed = first_outside(&frames, &GO_RUNTIME).or(frames.first());
+        // The file becomes a part of the signature, and the line a part of the identity.
         let (file, line) = blamed.and_then(|frame| frame.site.rsplit_once(':')).unzip();
         let kind = ProgramFailure::Panicked(file.map(|file| short(file).to_owned()));
         let place = line.map(str::to_owned);
@@ -156,12 +160,21 @@ fn parse_java_frame(line: &str) -> Option<Frame<'_>> {
 
 /// Parses the report of an uncaught exception, which begins with `Exception in thread "NAME" CLASS: MESSAGE`. The
 /// frames are those of the outermost exception. Of its causes, only the first lines are kept.
+///
+/// ```text
+/// Exception in thread "main" java.lang.IllegalStateException: the log is closed
+///     at kv.Log.append(Log.java:12)
+/// Caused by: java.io.IOException: the disk is full
+///     at kv.Disk.write(Disk.java:3)
+/// ```
 fn parse_java(report: &str) -> Option<CrashReport<'_>> {
     let (thread, rest) = report.strip_prefix(JAVA_EXCEPTION)?.split_once("\" ")?;
     let (message, _) = rest.split_once("\n\tat ").unwrap_or((rest, ""));
+    // The message is followed by a line break, which `skip` passes over, and then by the frames.
     let stack = rest[message.len()..].lines().skip(1).map_while(|line| line.strip_prefix("\tat "));
     let frames: Vec<Frame> = stack.filter_map(parse_java_frame).collect();
 
+    // Without the name of a class, the text is ordinary output that only resembles a report.
     let class = message.split([':', '\n']).next()?;
     if class.is_empty() || class.contains(' ') {
         return None;
@@ -245,11 +258,17 @@ mod tests {
         let crash = parse_python(&report).unwrap();
         assert_eq!(crash.kind, ProgramFailure::Exception("KeyError".to_owned()));
         assert_eq!(crash.place.as_deref(), Some("clean"));
+    }
+
+    #[test]
+    fn a_python_heading_without_a_traceback_is_no_crash() {
         assert_eq!(parse_python("Exception in thread T:\nit was handled\n"), None);
     }
 
     #[test]
     fn a_panic_of_go_belongs_to_the_first_frame_outside_of_its_runtime() {
+        // The message has two lines. The first goroutine has three frames, of which `panic` is the runtime's. The
+        // second goroutine must be ignored.
         let report = "panic: two\n\tlines\n\ngoroutine 7 [running]:\npanic({0x1, 0x2})\n\t/go/runtime/panic.go:9 +0x1\n\
                       main.(*Log).Append(0x0)\n\tkv/log.go:12 +0x1d\ncreated by main.main\n\tkv/main.go:3 +0x2\n\n\
                       goroutine 1 [sleep]:\nmain.other()\n\tkv/other.go:1\n";
@@ -268,6 +287,7 @@ mod tests {
 
     #[test]
     fn an_exception_is_named_by_its_class_and_its_first_own_method() {
+        // The exception has two frames, of which the first is the JDK's. The frame of its cause must be ignored.
         let report = "Exception in thread \"pool 1\" a.Bad: no: way\n\tat java.base/java.util.List.get(List.java:1)\n\
                       \tat a.Log.append(Log.java:12)\nCaused by: java.io.IOException: full\n\tat a.Disk.write(Disk.java:3)\n";
         let crash = parse_java(report).unwrap();

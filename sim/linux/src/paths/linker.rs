@@ -6,8 +6,9 @@ use loader::Sanitizer;
 use seedbed_core::devices::disk::{Entry, Follow};
 
 use super::generated::OWN_EXECUTABLE;
+use super::links::{self, LastLink};
 use super::walk::{start_of, walk_disk};
-use super::{Resolved, from_root, links, mounts, normalize};
+use super::{Resolved, from_root, mounts, normalize};
 use crate::abi::errno::ENOENT;
 use crate::abi::{Fd, Result};
 use crate::fd::directory::Directory;
@@ -34,6 +35,7 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         // With the host's copy of this library, no assertion would reach the simulator.
         assertions::LIBRARY => Err(ENOENT),
         _ if has_root_directory => super::resolve_on_node(thread, at, path, follow),
+        // The linker reads this link itself, and does not follow it.
         OWN_EXECUTABLE if follow != Follow::Always => Ok(link_to_executable(thread)),
         _ => resolve_on_node_or_host(thread, at, path, follow),
     }
@@ -73,6 +75,7 @@ fn resolve_on_node_or_host(thread: &Thread, at: Fd, path: &str, follow: Follow) 
         return Ok(Resolved::Disk(dentry));
     }
 
+    // A mount hides the files that the host has at the same path.
     if from_root(thread, at, path).is_some_and(|path| leads_through_mount(thread, &path)) {
         return resolve_in_mount(thread, at, path, follow);
     }
@@ -114,7 +117,7 @@ fn leads_through_mount(thread: &Thread, path: &str) -> bool {
         return false;
     }
     is_mounted(thread, &normalize(path))
-        || links::resolve_on_node(thread, path, true).is_ok_and(|resolved| is_mounted(thread, &resolved))
+        || links::resolve_on_node(thread, path, LastLink::Follow).is_ok_and(|resolved| is_mounted(thread, &resolved))
 }
 
 fn library(path: &str, file: files::File) -> Result<Resolved> {

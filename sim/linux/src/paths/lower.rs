@@ -5,6 +5,11 @@
 //! here is ever written: a file is [copied to the disk](super::copy_up) before a program changes it.
 //!
 //! In this file, `real` is a path on the host, and `at` and `path` are [normalized](super) paths on the node.
+//!
+//! The layer is a list of *entries*, each of which shows the host's `real` at the node's `at`. With an entry for
+//! `/build/out` at `opt/server`, for example, the path `opt/server/a.so` is the host's `/build/out/a.so`. The first
+//! entry that covers a path provides it. The list grows during a run: whenever [`find`] meets a symbolic link, it adds
+//! the target.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -12,7 +17,8 @@ use std::path::{Path, PathBuf};
 use seedbed_core::devices::disk::{Attributes, Owner};
 use seedbed_core::world;
 
-use super::{Resolved, below, implied, installation, links, mounts, next_name, normalize};
+use super::links::{self, LastLink};
+use super::{Resolved, below, implied, installation, mounts, next_name, normalize};
 use crate::abi::Result;
 use crate::abi::errno::{ENOENT, ENOTDIR, EXDEV};
 use crate::host::files::{self, Entry, Found, Links, to_path, to_text};
@@ -52,7 +58,7 @@ pub(crate) fn set_up(tree: &ProcessTree) {
     for directory in installations(program).chain(program.overlays.iter().cloned()) {
         add_at_own_path(tree, &directory);
     }
-    // A relocated executable takes the other files of its directory with it.
+    // An executable that is not installed appears in `opt/NAME`, together with the other files of its directory.
     if let Some(at) = mounts::relocation(program)
         && let Some(directory) = installation::own_directory(&program.path)
     {
@@ -60,14 +66,16 @@ pub(crate) fn set_up(tree: &ProcessTree) {
     }
 }
 
-/// Makes the layer of a root directory and the volumes over it. The first entry that covers a path provides it.
+/// Makes the layer of a root directory and the volumes over it.
 fn set_up_root(tree: &ProcessTree, root: &Path) {
+    // The empty path is the root, so this entry covers everything. The volumes are inserted before it.
     tree.lower.borrow_mut().push(LowerEntry { at: String::new(), real: root.to_owned() });
 
     let mut volumes = Vec::new();
     for (at, bound) in &tree.program.volumes {
         // The links of the root directory are resolved here, because the host must not follow them.
-        let Some(at) = resolve(tree, at, true) else { continue };
+        let Some(at) = resolve(tree, at, LastLink::Follow) else { continue };
+        // A volume that is not bound to a path of the host shows the root directory's own files.
         let real = bound.clone().unwrap_or_else(|| root.join(to_path(&at)));
         volumes.push(LowerEntry { at, real });
     }
@@ -78,7 +86,7 @@ fn set_up_root(tree: &ProcessTree, root: &Path) {
 }
 
 /// Whether a container runtime would create a missing directory, for a volume or for the working directory.
-fn is_created(tree: &ProcessTree, path: &str) -> bool {
+fn is_created_by_runtime(tree: &ProcessTree, path: &str) -> bool {
     let program = &tree.program;
     if program.root_directory.is_none() {
         return false;
@@ -111,7 +119,7 @@ pub(super) fn add_target(tree: &ProcessTree, link: &str, real_link: &Path, targe
     let real = real_link.with_file_name("").join(target);
 
     // If the target has the same path on the host as on the node, its normalized path is used. A path with `..` would
-    // fail in a bundle, which has no copy of a directory that the run has only passed through.
+    // fail in a replay from saved files, which have no copy of a directory that the run has only passed through.
     let has_same_path = real.is_absolute() && (target.is_absolute() || real_link == Path::new("/").join(to_path(link)));
     let real = if has_same_path { Path::new("/").join(to_path(&at)) } else { real };
 
@@ -144,6 +152,8 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
         let is_ancestor = tree.lower.borrow().iter().any(|entry| next_name(&entry.at, path).is_some());
         return is_ancestor.then_some(Ok(Found::ANCESTOR));
     };
+
+    // The host's files cannot be removed, so the disk records a removal as a *whiteout*.
     let is_removed = world::try_with(|world| world.disk().whiteouts.contains(path)).unwrap_or(false);
     if is_removed {
         return None;
@@ -156,21 +166,23 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
             }
             Some(Ok(found))
         }
-        // A parent is a link in the layer, but a directory on the disk. The link's target then provides the entries.
+        // `files::status` reports with `EXDEV` that a parent is a link, which the host may not follow. That happens if
+        // the disk has a directory `lib`, for example, where the layer has a link to `usr/lib`. The lookup of `lib/a`
+        // then goes on at `usr/lib/a`.
         Err(EXDEV) => {
-            let resolved = resolve(tree, path, false)?;
+            let resolved = resolve(tree, path, LastLink::Keep)?;
             if resolved == path { None } else { find(tree, &resolved) }
         }
         Err(ENOTDIR) => Some(Err(ENOTDIR)),
-        Err(ENOENT) if is_created(tree, path) => Some(Ok(Found::ANCESTOR)),
+        Err(ENOENT) if is_created_by_runtime(tree, path) => Some(Ok(Found::ANCESTOR)),
         // Any other error counts as absence. A container image may have device files, for example.
         Err(_) => None,
     }
 }
 
 /// Follows the links in a path within the layer.
-fn resolve(tree: &ProcessTree, path: &str, follows_last: bool) -> Option<String> {
-    links::resolve(path, follows_last, |link| find(tree, link)?.ok()?.target()).ok()
+fn resolve(tree: &ProcessTree, path: &str, last_link: LastLink) -> Option<String> {
+    links::resolve(path, last_link, |link| find(tree, link)?.ok()?.target()).ok()
 }
 
 /// The permissions and the owner that the table of a root directory states for a normalized path.
@@ -185,13 +197,15 @@ fn is_added_to_root(tree: &ProcessTree, path: &str) -> bool {
     !real.starts_with(root) || matches!(files::status(&tree.program.host, &real, links), Err(ENOENT))
 }
 
-/// The attributes of an entry. They depend neither on the host's umask nor on its users.
+/// The attributes of a file. They depend neither on the host's umask nor on its users.
 pub(super) fn attributes(tree: &ProcessTree, path: &str, found: &Found) -> Attributes {
     let default = match found.entry {
         Entry::Directory => implied::mode_of(path),
         _ if found.is_executable => 0o755,
         _ => 0o644,
     };
+
+    // Files have owners only in a root directory that comes with a table of them.
     if tree.owners.is_none() || is_added_to_root(tree, path) {
         return found.attributes(default);
     }
@@ -227,7 +241,7 @@ pub(super) fn names(tree: &ProcessTree, directory: &str) -> Vec<String> {
 
 fn list_on_host(tree: &ProcessTree, directory: &str) -> Option<Vec<String>> {
     // A link that a program has removed stays in the path, and the host must not follow it.
-    let resolved = resolve(tree, directory, true)?;
+    let resolved = resolve(tree, directory, LastLink::Follow)?;
     let (real, links) = on_host(tree, &resolved)?;
     files::list(&tree.program.host, &real, links).ok()
 }

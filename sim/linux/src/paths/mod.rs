@@ -9,6 +9,11 @@
 //! The first and the last are together *off the disk*. A *normalized* path is relative to the root, and has no leading
 //! or trailing slash, `.` or `..`. So the root itself is the empty string.
 //!
+//! Every lookup first *walks* the disk, which yields a [`Dentry`]: a name in a directory, which need not exist. If a
+//! directory on the way is missing, the walk stops there, and [`Dentry::complete`] fails. The other layers are then
+//! asked for the normalized path. Each answers with an `Option<Result<_>>`, in which `None` passes the question on to
+//! the next layer, whereas an error is final.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `walk` | walks a path through the layers, and follows its links |
@@ -171,11 +176,14 @@ pub(crate) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
 fn resolve_on_node(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
     let dentry = locate(thread, at, path, follow)?;
     // The layer over the disk can hide any name, but the lower layer matters only if the disk lacks the name.
-    let other = if is_missing(&dentry) { off_disk(thread, &dentry.path) } else { over_disk(thread, &dentry.path) };
-    match other.transpose()? {
-        None if may_create(follow) => in_directory_of_disk(thread, dentry).map(Resolved::Disk),
+    let in_other_layer =
+        if is_missing(&dentry) { off_disk(thread, &dentry.path) } else { over_disk(thread, &dentry.path) };
+    match in_other_layer.transpose()? {
+        // In the first two cases no other layer has the path, so it is a name on the disk, which may be missing.
+        None if may_create(follow) => ensure_parent_on_disk(thread, dentry).map(Resolved::Disk),
         None => {
-            // The report of a test lists the files of the host that it has missed.
+            // A test sees only some directories of the host, its overlays. Its report lists the files of the host that
+            // it has looked for in vain.
             if is_missing(&dentry) && !thread.process.program().overlays.is_empty() {
                 declined::note_hidden(&to_path(&format!("/{}", dentry.path)));
             }
@@ -198,9 +206,11 @@ fn resolve_on_node(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Resul
 fn executable(thread: &Thread) -> Result<Resolved> {
     let ExecFile { path, real, .. } = &thread.process.exe().file;
     match real {
+        // The executable is a file of the host. The link works even if no layer shows that file.
         Some(real) => {
             off_disk(thread, path).unwrap_or_else(|| mounts::executable(thread.process.program(), path, real))
         }
+        // The executable exists only on the node.
         None => {
             let dentry = walk_disk(thread, ROOT, path, Follow::Always)?.complete()?;
             Ok(Resolved::Disk(dentry))
@@ -245,13 +255,13 @@ pub(crate) fn new_name(thread: &Thread, at: Fd, path: &str, if_exists: Errno) ->
         // A new name in a directory that lies over the disk.
         Some(Err(_)) => Err(EROFS),
         None if is_only_in_lower_layer(thread, &dentry) => Err(if_exists),
-        None => in_directory_of_disk(thread, dentry).map(Name::Disk),
+        None => ensure_parent_on_disk(thread, dentry).map(Name::Disk),
     }
 }
 
 /// Completes the walk to a name that may be created. If its parent directory exists only in the lower layer, that
 /// directory is copied to the disk first.
-fn in_directory_of_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
+fn ensure_parent_on_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
     // `complete` consumes the entry, so everything that a second walk needs is saved first.
     let path = dentry.path.clone();
     let slash = if dentry.rest().ends_with('/') { "/" } else { "" };
@@ -261,7 +271,8 @@ fn in_directory_of_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
         Err(error) => error,
     };
 
-    // A `..` that `locate` has left in the path follows something that is not a directory.
+    // The disk lacks a directory on the way. Copying cannot help if the rest of the path has `..`, because `locate` has
+    // already resolved each `..` that follows a directory of any layer.
     let parent = match path.rsplit_once('/') {
         Some((parent, _)) if !goes_up => parent,
         _ => return Err(error.into()),
@@ -271,6 +282,7 @@ fn in_directory_of_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
     in_lower_layer.directory()?;
     copy_up::copy(thread, parent)?;
 
+    // The second walk finds the parent. It keeps a trailing slash, on which the errors of the call depend.
     let mut dentry = walk_disk(thread, ROOT, &format!("{path}{slash}"), Follow::Never)?.complete()?;
     dentry.path = path;
     Ok(dentry)

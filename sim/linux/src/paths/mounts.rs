@@ -2,13 +2,22 @@
 //! over the disk. This file also decides at which path a program sees its own executable.
 //!
 //! As in [`lower`], `real` is a path on the host, and `at` and `path` are paths on the node.
+//!
+//! An executable has up to three paths:
+//!
+//! | path | an installed script | a relocated build |
+//! |---|---|---|
+//! | on the host, `Spawn::path` | `/usr/share/tool/main.sh` | `/project/target/debug/server` |
+//! | on the node, [`executable_path`] | `usr/share/tool/main.sh` | `opt/server/server` |
+//! | the link by which it was started, [`path_as_started`] | `/usr/bin/tool` | none |
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use seedbed_core::devices::disk::Attributes;
 
-use super::{Resolved, below, links, lower, next_name, normalize, search};
+use super::links::{self, LastLink};
+use super::{Resolved, below, lower, next_name, normalize, search};
 use crate::abi::Result;
 use crate::abi::errno::{ENOENT, EXDEV};
 use crate::fd::regular::ReadOnly;
@@ -33,7 +42,7 @@ pub(crate) fn place(tree: &mut Rc<ProcessTree>) {
 
 /// Follows the links in all but the last component of an absolute path. A path with a loop is returned unchanged.
 fn resolve_parents(tree: &ProcessTree, at: &str) -> String {
-    match links::resolve_off_disk(tree, at.trim_end_matches('/'), false) {
+    match links::resolve_off_disk(tree, at.trim_end_matches('/'), LastLink::Keep) {
         Ok(resolved) => format!("/{resolved}"),
         Err(_) => at.to_owned(),
     }
@@ -137,6 +146,7 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
 fn argv0(program: &Spawn) -> String {
     let path = to_path(&format!("/{}", executable_path(program)));
     let is_in_default_path = search::PATH.split(':').any(|directory| path.parent() == Some(directory.as_ref()));
+    // `DIRECTORY/NAME` can be used only if it exists. A relocated executable always has that path.
     let is_named_by_path = !is_in_default_path && (relocation(program).is_some() || has_name_on_host(program));
 
     if let Some(path) = path_as_started(program) {
@@ -172,7 +182,8 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
         found => found,
     };
 
-    // A link is resolved on the node. Its target becomes visible only if the lower layer has that very link too.
+    // A link in a mount normally leads only to files that the node has anyway. But if the mount covers the same files
+    // of the lower layer, such as `/usr`, the link must keep working, so its target is added to that layer.
     if let Ok(Found { entry: Entry::Link(target), .. }) = &found
         && lower::real_path(tree, path).as_ref() == Some(&real)
     {

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use seedbed_core::base::glob_matches;
 use seedbed_core::world;
 
-use super::{PathArg, below, from_root, links, normalize, parent_of, path_of_file, read_path};
+use super::links::{self, LastLink};
+use super::{PathArg, below, from_root, normalize, parent_of, path_of_file, read_path};
 use crate::abi::Fd;
 use crate::fd::OpenFile;
 use crate::process::Thread;
@@ -36,7 +37,8 @@ impl Operands {
                 && let Some(path) = from_root(thread, at, &written)
             {
                 operands.add_named(&path);
-                operands.resolved.extend(links::resolve_on_node(thread, &path, !keeps_links).ok());
+                let resolved = links::resolve_on_node(thread, &path, operands.last_link());
+                operands.resolved.extend(resolved.ok());
             } else if let Ok(file) = thread.file(at) {
                 // A null or an empty path stands for the descriptor.
                 operands.add_open(&file);
@@ -58,6 +60,10 @@ impl Operands {
             self.add_named(path);
         }
         self.resolved.extend(path_of_file(file).as_deref().map(normalize));
+    }
+
+    fn last_link(&self) -> LastLink {
+        if self.keeps_links { LastLink::Keep } else { LastLink::Follow }
     }
 
     fn add_named(&mut self, path: &str) {
@@ -97,7 +103,7 @@ impl Operands {
 
         let absolute = from_root(thread, Fd::CWD, pattern)?;
         // No link has a wildcard in its name, so the rest of the pattern stays as it is.
-        let resolved = links::resolve_on_node(thread, &absolute, !self.keeps_links).ok()?;
+        let resolved = links::resolve_on_node(thread, &absolute, self.last_link()).ok()?;
         Some(format!("/{resolved}"))
     }
 
@@ -115,7 +121,7 @@ impl Operands {
         let mut names = Vec::new();
         for (name, status) in files {
             if status.is_symlink()
-                && let Ok(target) = links::resolve_on_node(thread, &name, true)
+                && let Ok(target) = links::resolve_on_node(thread, &name, LastLink::Follow)
             {
                 names.extend(self.names_through_link(&name, &target));
             } else if inodes.contains(&status.inode) {
@@ -125,7 +131,8 @@ impl Operands {
         names
     }
 
-    /// The paths that reach the files through one symbolic link, whose resolved target is given.
+    /// The paths that reach the files through one symbolic link, whose resolved target is given. With the link `data`
+    /// to `mnt/db`, the file `mnt/db/1.log` is also `data/1.log`.
     fn names_through_link(&self, link: &str, target: &str) -> Vec<String> {
         let mut names = Vec::new();
         for path in &self.resolved {

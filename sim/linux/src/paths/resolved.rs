@@ -24,6 +24,7 @@ pub(crate) enum Resolved {
     Disk(Dentry),
     /// A path below `/dev/shm`, which need not exist.
     SharedMemory(String),
+    /// A regular file that is not on the disk. It belongs to the host, or is generated.
     File(ReadOnly),
     /// A directory that is not on the disk.
     Directory(Directory),
@@ -83,7 +84,8 @@ impl Resolved {
         }
     }
 
-    /// As [`Resolved::metadata`], for a path whose last link was not followed.
+    /// As [`Resolved::metadata`], for a path whose last link was not followed. Such a path never leads to
+    /// [`Resolved::Open`], which is the only case that may have to wait, and which panics here.
     pub(crate) fn metadata_of_name(&self) -> Result<Metadata> {
         Ok(match self {
             Resolved::Disk(dentry) => {

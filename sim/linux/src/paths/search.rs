@@ -1,10 +1,14 @@
 //! Finds the executables that the simulator itself starts, in the mounts and the lower layer.
 //!
 //! The disk is not searched, so these functions work without a node.
+//!
+//! The *lower layer* is the part of the host's files that a program sees below its disk. A search may extend it: an
+//! executable becomes visible together with its *installation*, such as the `lib` beside its `bin`.
 
 use std::path::{Path, PathBuf};
 
-use super::{installation, links, lower, mounts, normalize};
+use super::links::{self, LastLink};
+use super::{installation, lower, mounts, normalize};
 use crate::abi::Result;
 use crate::abi::errno::ENOENT;
 use crate::host::files::{to_path, to_text};
@@ -52,9 +56,10 @@ pub(crate) fn find_executable(tree: &ProcessTree, command: &str) -> Result<Found
         return paths.find_map(|path| find_executable(tree, &path).ok()).ok_or(ENOENT);
     }
 
-    // The interpreter of a script may be installed anywhere, and so may the target of a link.
+    // The interpreter of a script may be installed anywhere, so it must be made visible before it can be resolved. If
+    // it is a link, its target may belong to another installation, which is added afterwards.
     add_installation(tree, &normalize(command));
-    let path = links::resolve_off_disk(tree, command, true)?;
+    let path = links::resolve_off_disk(tree, command, LastLink::Follow)?;
     if links::find_off_disk(tree, &path).is_none() {
         return Err(ENOENT);
     }

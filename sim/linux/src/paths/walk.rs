@@ -3,6 +3,12 @@
 //! A walk begins on the disk, which follows its own links, and stops at the first name that the disk lacks. The rest of
 //! the path is then examined off the disk. A link or a `..` there is a *detour*: it may lead back to the disk, so the
 //! walk begins again with the rewritten path.
+//!
+//! For example, a walk of `/bin/sh` stops at `bin` if the disk lacks that name. The host's files below the disk have a
+//! link from `bin` to `usr/bin`, so the walk begins again with `/usr/bin/sh`.
+//!
+//! [`locate`] is the entry point. It returns a [`Dentry`], which has the name at which the disk's walk has stopped, and
+//! the `rest` of the path.
 
 use seedbed_core::devices::disk::{Dentry, DirNo, Follow, ROOT};
 use seedbed_core::world;
@@ -38,8 +44,8 @@ pub(super) fn start_of(thread: &Thread, at: Fd, path: &str) -> Result<(DirNo, St
     })
 }
 
-/// As [`walk_disk`], and creates the [implied] directories that are needed on the way.
-fn walk(thread: &Thread, dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
+/// As [`walk_disk`], and creates the [implied] directories, such as `/tmp`, that are needed on the way.
+fn walk_creating_implied(thread: &Thread, dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
     loop {
         let dentry = walk_disk(thread, dir, path, follow)?;
         let has_created = implied::provide(thread, &dentry, path, follow);
@@ -63,7 +69,7 @@ pub(super) fn is_only_in_lower_layer(thread: &Thread, dentry: &Dentry) -> bool {
 /// [link to an open file](generated::is_link_to_open_file) in the last component, which the caller must follow.
 pub(super) fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
     let (dir, from_dir) = start_of(thread, at, path)?;
-    let mut dentry = walk(thread, dir, &from_dir, follow)?;
+    let mut dentry = walk_creating_implied(thread, dir, &from_dir, follow)?;
     let mut links = 0;
     while is_missing(&dentry) {
         let next = match find_detour(thread, &dentry, follows_last(path, follow))? {
@@ -75,7 +81,7 @@ pub(super) fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Res
             Some(Detour::Parent(next)) => next,
             None => break,
         };
-        dentry = walk(thread, ROOT, &next, follow)?;
+        dentry = walk_creating_implied(thread, ROOT, &next, follow)?;
     }
     dentry.path = normalize(&dentry.path).into();
     if is_missing(&dentry) {
@@ -96,7 +102,8 @@ fn find_detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Result<O
     let path = &*dentry.path;
     let mut rest = dentry.rest();
     loop {
-        // `here` is the part of the path that has been walked, and `rest` is the remainder.
+        // `here` is the part of the path that has been walked, and `rest` is the remainder. For `usr/lib/a`, they are
+        // first `usr` and `/lib/a`, and then `usr/lib` and `/a`.
         let here = normalize(&path[..path.len() - rest.len()]);
         let next = rest.trim_start_matches('/');
         let is_last = next.is_empty();
@@ -123,7 +130,7 @@ fn find_detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Result<O
 
 /// Checks the search permission for a normalized path that the disk lacks, if that is a directory.
 fn check_search(thread: &Thread, path: &str) -> Result<()> {
-    // Everyone may search all other directories, so these need no lookup.
+    // Only the directories in `/dev/shm` and in the table of owners of a root directory can deny a search.
     let has_own_mode = path.starts_with("dev/shm/") || lower::ownership(&thread.process.tree, path).is_some();
     if has_own_mode
         && let Some(Ok(resolved)) = off_disk(thread, path)

@@ -92,7 +92,8 @@ impl Process {
             let can_be_reaped = relations.unreported.get() == Some(StateChange::Ended(status));
             assert!(can_be_reaped || parent.is_none(), "the parent of the zombie {id} cannot wait for it");
         } else if let Some(parent) = parent {
-            // The id of the process stands for any of its threads, and a process that has failed the run has none.
+            // A child belongs to one thread of its parent, which must still exist. There are two exceptions: the
+            // parent's own id stands for any of its threads, and a parent that has failed the run has lost all threads.
             let thread = relations.parent_thread.get();
             let has_thread = thread == parent.id || parent.thread(thread).is_ok() || parent.thread_count() == 0;
             assert!(has_thread, "process {id} is the child of thread {thread}, which has ended");
@@ -174,7 +175,17 @@ mod tests {
     /// The id of the first process of a node.
     const SHELL: i32 = 100;
 
-    /// Starts a shell on the node `a`, and calls `tamper` with its thread when that has been blocked for a while.
+    /// An id that no process and no thread has.
+    const UNUSED_ID: i32 = 7;
+
+    /// The shell replaces itself by `cat`, which blocks in a read of its standard input.
+    const BLOCKED_READER: &str = "exec cat";
+
+    /// The shell waits for a child that never ends. Without the second command, it might execute `cat` without a fork.
+    const BLOCKED_CHILD: &str = "cat; true";
+
+    /// Starts a shell on the node `a`. After one second, by which time its thread is blocked, `tamper` changes its
+    /// state.
     fn start(sim: &Sim, script: &'static str, tamper: fn(&Thread)) -> seedbed_core::base::NodeId {
         sim.node("a", move || async move {
             let mut child = Program::new("/bin/sh").args(["-c", script]).spawn();
@@ -206,34 +217,48 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_wake_up_is_an_error_of_the_harness() {
-        // In each case, the thread misses another kind of event: input, the exit of a child, a signal, or its deadline.
-        let input = error_of("exec cat", |thread| {
-            forget(thread, thread.file(Fd(0)).unwrap().pollable().unwrap().wait_queue().unwrap());
+    fn missed_input_is_a_lost_wake_up() {
+        let input = error_of(BLOCKED_READER, |thread| {
+            let stdin = thread.file(Fd(0)).unwrap();
+            let readers = stdin.pollable().unwrap().wait_queue().unwrap();
+            forget(thread, readers);
             write_input(thread);
         });
         assert!(input.starts_with("thread 100 on a still sleeps in read, although the call can continue"), "{input}");
+    }
 
+    #[test]
+    fn a_missed_exit_of_a_child_is_a_lost_wake_up() {
+        // The child exits a second after the tampering. `SIGCHLD` is blocked, because it would wake the shell too.
         let child = error_of("sleep 2; true", |thread| {
             forget(thread, &thread.process.relations.child_changed);
             thread.set_blocked(set_of(SIGCHLD));
         });
         assert!(child.contains("still sleeps in wait4, although the call can continue"), "{child}");
+    }
 
-        let signal = error_of("exec cat", |thread| {
+    #[test]
+    fn a_missed_signal_is_a_lost_wake_up() {
+        // A blocked signal wakes nobody, and neither does unblocking it from outside of the thread.
+        let signal = error_of(BLOCKED_READER, |thread| {
             thread.set_blocked(set_of(SIGUSR1));
             thread.process.send(SigInfo::from_kernel(SIGUSR1));
             thread.set_blocked(0);
         });
         assert!(signal.contains("although it has a signal"), "{signal}");
+    }
 
-        let timer = error_of("exec cat", |thread| thread.call.has_deadline.set(true));
+    #[test]
+    fn a_deadline_without_a_timer_is_a_lost_wake_up() {
+        let timer = error_of(BLOCKED_READER, |thread| thread.call.has_deadline.set(true));
         assert!(timer.contains("without a timer for its deadline"), "{timer}");
     }
 
     #[test]
     fn a_stale_waiter_is_not_reported_as_a_deadlock() {
-        let error = error_of("exec cat", |thread| {
+        // The only thread is listed as waiting for a futex, which looks like a deadlock. But it is really in read(2),
+        // so the simulator is to blame, and not the program.
+        let error = error_of(BLOCKED_READER, |thread| {
             let key = thread.private_futex(Ptr::NULL);
             let waker = thread.task.waker.borrow().clone();
             let waiter = Waiter {
@@ -256,11 +281,14 @@ mod tests {
         fn child() -> Rc<Process> {
             ProcessTable::of_node().get(SHELL + 1).unwrap()
         }
-        let orphan = error_of("cat; true", |_| child().relations.parent.set(7));
+        let orphan = error_of(BLOCKED_CHILD, |_| child().relations.parent.set(UNUSED_ID));
         assert!(orphan.contains("process 101 has lost its parent"), "{orphan}");
-        let thread = error_of("cat; true", |_| child().relations.parent_thread.set(7));
+
+        let thread = error_of(BLOCKED_CHILD, |_| child().relations.parent_thread.set(UNUSED_ID));
         assert!(thread.contains("process 101 is the child of thread 7"), "{thread}");
-        let session = error_of("cat; true", |_| child().relations.session.set(SHELL + 1));
+
+        // The child moves to a session of its own, but stays in the shell's process group.
+        let session = error_of(BLOCKED_CHILD, |_| child().relations.session.set(SHELL + 1));
         assert!(session.contains("the process group 100 is in several sessions"), "{session}");
     }
 
@@ -282,7 +310,8 @@ mod tests {
 
     #[test]
     fn epoll_must_list_a_ready_file() {
-        let error = error_of("exec cat", |thread| {
+        // The file gets descriptor 3, after the standard streams. It becomes readable only after epoll has checked it.
+        let error = error_of(BLOCKED_READER, |thread| {
             let epoll = Rc::<Epoll>::default();
             let fd = thread.process.install(Object::stream(Silent::default()), 0).unwrap();
             let file = thread.file(fd).unwrap();
@@ -294,10 +323,10 @@ mod tests {
     }
 
     #[test]
-    fn a_paused_node_and_a_stopped_process_may_have_input() {
+    fn a_paused_node_may_have_unread_input() {
         let run = simulate(1, |sim| {
             // The run halts right after the write, so that the node is paused before the woken thread can read.
-            let node = start(sim, "exec cat", |thread| {
+            let node = start(sim, BLOCKED_READER, |thread| {
                 write_input(thread);
                 world::with(|world| world.kernel.halted = true);
             });
@@ -307,9 +336,12 @@ mod tests {
             sim.run_for(SECOND);
         });
         assert_eq!(run.unwrap().failures, []);
+    }
 
+    #[test]
+    fn a_stopped_process_may_have_unread_input() {
         let run = simulate(1, |sim| {
-            start(sim, "exec cat", |thread| {
+            start(sim, BLOCKED_READER, |thread| {
                 thread.process.send(SigInfo::from_kernel(SIGSTOP));
                 write_input(thread);
             });

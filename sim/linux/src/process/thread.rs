@@ -158,7 +158,7 @@ pub(crate) fn random_stream(thread: i32, execs: u32) -> u32 {
 pub(crate) fn random_words(stream: u32, from: u64) -> impl Iterator<Item = u64> {
     let key = world::with(|world| world.node(world.kernel.here()).random);
     let incarnation = world::with(|world| world.kernel.current.incarnation);
-    // A draw is a pure function of the node's key, an entity and an index, so the stream needs no state.
+    // A word is a pure function of the node's key, the stream's number (`entity`) and the index, so no state is needed.
     let entity = u64::from(incarnation) << 32 | u64::from(stream);
     (from..=u64::MAX).map(move |index| key.draw(entity, index).0)
 }
@@ -276,7 +276,8 @@ impl Thread {
         let result = poll_fn(|cx| {
             self.call.awaited.borrow_mut().clear();
 
-            // A process that is stopped or killed takes no more input.
+            // A process that is stopped or killed takes no more input. `SIGCONT` wakes all threads, so no waker is
+            // needed.
             if self.process.is_stopped() {
                 return Poll::Pending;
             }
@@ -326,6 +327,7 @@ impl Thread {
         deadline: Option<Deadline>,
         attempt: &mut dyn FnMut(&Waker) -> Option<Result<T>>,
     ) -> Result<Option<T>> {
+        // `stops` counts how often the process has been stopped.
         let stops = &self.process.relations.stops;
         let before = stops.get();
         let mut attempt = |waker: &Waker| if stops.get() == before { attempt(waker) } else { Some(Err(EINTR)) };

@@ -113,11 +113,14 @@ impl Child {
     }
 
     /// Waits until a [test](super::Program::as_test) is about to make the first call after which its schedule can vary,
-    /// or has terminated. The calling thread of the test is held until the result is dropped.
+    /// or has terminated. In the first case, the thread of the test waits until the returned handle is dropped. The
+    /// result is `None` if the program has terminated or is not a test.
     #[doc(hidden)]
     pub async fn hold_before_schedule(&mut self) -> Option<oneshot::Sender<()>> {
         let process = self.process().await;
         let test = process.tree.test.as_ref()?;
+
+        // The thread finds this channel in `monitor::choices`, and sends the handle through it.
         let (holder, held) = oneshot::channel();
         test.hold.set(Some(holder));
 

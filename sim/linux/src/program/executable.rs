@@ -113,6 +113,7 @@ impl Executable {
     pub fn prepare(&self) -> Result<PathBuf, ExecutableError> {
         // Builds have their own lock, because holding the lock of `Executables` would block the runs on other threads.
         static PREPARING: Mutex<()> = Mutex::new(());
+        // `provided` returns a copy of the table, so `remove` only takes the path out of that copy.
         let known = || Executables::provided().paths.remove(&self.name);
         if let Some(path) = known() {
             return Ok(path);
@@ -136,6 +137,7 @@ impl Executable {
             return Ok(path);
         }
 
+        // A script, or Python in a virtual environment, depends on the link by which it is started, so that is kept.
         if let Some(link) = in_canonical_directory(&path)
             && installation::needs_own_path(&Executables::default(), &link)
         {

@@ -22,8 +22,12 @@ use crate::host::files::to_text;
 /// use seedbed_programs::program::InitialDisk;
 ///
 /// let second = Duration::from_secs(1);
+///
+/// // One simulation writes a file, and captures its disk.
 /// let prepare = || async { fs::write("settings", "fast").await.and(InitialDisk::capture().await) };
 /// let disk = simulate(0, |sim| sim.wait(sim.client("a", prepare()), second))?.value??;
+///
+/// // Another simulation begins with that disk, and finds the file.
 /// let read = || async move { disk.restore().await.and(fs::read("settings").await) };
 /// assert_eq!(simulate(7, |sim| sim.wait(sim.client("b", read()), second))?.value??, b"fast");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -31,7 +35,7 @@ use crate::host::files::to_text;
 pub struct InitialDisk {
     /// Each directory comes before its entries.
     entries: Vec<Entry>,
-    /// What its programs have removed from the layer below the disk.
+    /// The paths of the host's files that programs have removed from their view, and that must stay hidden.
     whiteouts: BTreeSet<String>,
     /// The files of the host that were used to prepare the disk.
     host_files: HostFiles,
@@ -48,8 +52,10 @@ enum Contents {
     File(Vec<u8>),
     /// A further name of the file at this path.
     HardLink(String),
-    /// A symbolic link with its target, or else a FIFO or a socket.
-    Special(Option<String>),
+    /// A symbolic link with its target.
+    Symlink(String),
+    /// The mode in the attributes says which of the two it is.
+    FifoOrSocket,
 }
 
 impl InitialDisk {
@@ -75,11 +81,13 @@ impl InitialDisk {
                 } else if metadata.is_file() {
                     Contents::File(fs::read(&path).await?)
                 } else if metadata.is_symlink() {
-                    Contents::Special(Some(to_text(&fs::read_link(&path).await?)))
+                    let target = fs::read_link(&path).await?;
+                    Contents::Symlink(to_text(&target))
                 } else {
-                    Contents::Special(None)
+                    Contents::FifoOrSocket
                 };
                 first_names.entry(metadata.inode).or_insert_with(|| path.clone());
+
                 let Attributes { mode, owner, mtime, .. } = metadata.attributes;
                 let attributes = Attributes { owner, ..Attributes::new(mode, mtime) };
                 entries.push(Entry { path, attributes, contents });
@@ -124,8 +132,12 @@ impl Entry {
             }
             Contents::File(bytes) => disk.provide_file(&at, bytes, *attributes).map(drop),
             Contents::HardLink(first) => disk.provide_link(&find(first)?, &at),
-            Contents::Special(target) => {
-                disk.provide_special(&at, target.as_deref(), *attributes);
+            Contents::Symlink(target) => {
+                disk.provide_special(&at, Some(target.as_str()), *attributes);
+                Ok(())
+            }
+            Contents::FifoOrSocket => {
+                disk.provide_special(&at, None, *attributes);
                 Ok(())
             }
         }

@@ -79,7 +79,7 @@ pub(super) fn named_file(thread: &Thread, name: PathArg, flags: i32) -> Result<R
 
 /// Changes the attributes of a file. For a pipe, a socket or a device the call succeeds, but nothing is stored.
 /// `op` names the operation for the disk, and `new` computes the new attributes from the old ones.
-async fn change(
+async fn change_attributes(
     thread: &Thread,
     file: Resolved,
     op: &'static str,
@@ -88,6 +88,7 @@ async fn change(
     let in_memory = |file: &MemoryFile| {
         file.attributes.set(Attributes { ctime: thread.caller().now, ..new(file.attributes.get()) })
     };
+    // `writable` first copies a file of the host's software to the disk. A file that it does not copy is read-only.
     match writable(thread, file)? {
         Resolved::Disk(dentry) => names::set_attributes(op, &dentry, new).await?,
         Resolved::SharedMemory(name) => in_memory(&*Tmpfs::of_node().get(&name)?),
@@ -109,22 +110,23 @@ fn may_set_group_id(thread: &Thread, group: u32) -> bool {
 }
 
 pub(super) async fn chmod(thread: &Thread, file: Resolved, mut mode: u32) -> Result<()> {
-    let found = file.metadata().await?;
+    let metadata = file.metadata().await?;
     let caller = thread.caller();
     // The mode of a symbolic link cannot be changed.
-    require(!found.is_symlink(), EOPNOTSUPP)?;
-    require(caller.acts_as_owner(found.attributes), EPERM)?;
-    if !may_set_group_id(thread, caller.owner_of(found.attributes).group) {
+    require(!metadata.is_symlink(), EOPNOTSUPP)?;
+    require(caller.acts_as_owner(metadata.attributes), EPERM)?;
+    if !may_set_group_id(thread, caller.owner_of(metadata.attributes).group) {
         mode &= !S_ISGID;
     }
-    change(thread, file, "chmod", &|old| Attributes { mode: (old.mode & S_IFMT) | (mode & 0o7777), ..old }).await
+    let set = |old: Attributes| Attributes { mode: (old.mode & S_IFMT) | (mode & 0o7777), ..old };
+    change_attributes(thread, file, "chmod", &set).await
 }
 
 /// chown(2). Without `CAP_CHOWN`, the owner of a file can only give it to one of its own groups.
 pub(super) async fn chown(thread: &Thread, file: Resolved, user: i32, group: i32) -> Result<()> {
-    let found = file.metadata().await?;
+    let metadata = file.metadata().await?;
     let caller = thread.caller();
-    let old = caller.owner_of(found.attributes);
+    let old = caller.owner_of(metadata.attributes);
     let new = Owner { user: optional_id(user).unwrap_or(old.user), group: optional_id(group).unwrap_or(old.group) };
 
     let changes_nothing = user == -1 && group == -1;
@@ -137,13 +139,14 @@ pub(super) async fn chown(thread: &Thread, file: Resolved, user: i32, group: i32
     }
 
     // Linux clears the set-user-ID bit of a file. The set-group-ID bit can stay if the group may not execute the file.
-    let mut mode = found.attributes.mode;
-    if !found.is_dir() {
+    let mut mode = metadata.attributes.mode;
+    if !metadata.is_dir() {
         let keeps_group_bit = mode & S_IXGRP == 0 && may_set_group_id(thread, old.group);
         mode &= if keeps_group_bit { !S_ISUID } else { !(S_ISUID | S_ISGID) };
     }
-    require(mode == found.attributes.mode || caller.acts_as_owner(found.attributes), EPERM)?;
-    change(thread, file, "chown", &|old| Attributes { mode, owner: Some(new), ..old }).await
+    // Clearing a bit changes the mode, which only the owner may do.
+    require(mode == metadata.attributes.mode || caller.acts_as_owner(metadata.attributes), EPERM)?;
+    change_attributes(thread, file, "chown", &|old| Attributes { mode, owner: Some(new), ..old }).await
 }
 
 /// utimensat(2). With a null path it acts on the descriptor, as futimens(3) does. Without `times` it sets both times to
@@ -172,7 +175,7 @@ pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Tim
     }
     let set =
         |old: Attributes| Attributes { atime: atime.unwrap_or(old.atime), mtime: mtime.unwrap_or(old.mtime), ..old };
-    change(thread, file, "set_times", &set).await
+    change_attributes(thread, file, "set_times", &set).await
 }
 
 /// Converts a time of utimensat(2) to nanoseconds since 1970. Returns `None` if the time is to stay unchanged.
@@ -211,6 +214,7 @@ pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Resu
         Resolved::Open(open) if open.is_file() => "dev/shm".to_owned(),
         Resolved::File(file) => file.path.clone(),
         Resolved::Directory(directory) => directory.path()?,
+        // Everything else is reported like the root, whose normalized path is empty.
         _ => String::new(),
     };
     let Usage { magic, size, free } = usage_at(&path);

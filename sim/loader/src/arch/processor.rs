@@ -59,16 +59,21 @@ struct FeatureGroup {
 }
 
 /// The features of the processor. The host executes their instructions, so it must have all of them.
-const FEATURES: [FeatureGroup; 8] = [
+const FEATURES: [FeatureGroup; 5] = [
     FeatureGroup {
         leaf: leaf::FEATURES,
         register: EDX,
-        features: &[(0, "fpu"), (4, "tsc"), (8, "cx8"), (15, "cmov"), (19, "clflush")],
-    },
-    FeatureGroup {
-        leaf: leaf::FEATURES,
-        register: EDX,
-        features: &[(23, "mmx"), (24, "fxsr"), (25, "sse"), (26, "sse2")],
+        features: &[
+            (0, "fpu"),
+            (4, "tsc"),
+            (8, "cx8"),
+            (15, "cmov"),
+            (19, "clflush"),
+            (23, "mmx"),
+            (24, "fxsr"),
+            (25, "sse"),
+            (26, "sse2"),
+        ],
     },
     FeatureGroup {
         leaf: leaf::EXTENDED_FEATURES,
@@ -86,13 +91,14 @@ const FEATURES: [FeatureGroup; 8] = [
             (13, "cx16"),
             (19, "sse4_1"),
             (20, "sse4_2"),
+            (22, "movbe"),
+            (23, "popcnt"),
+            (25, "aes"),
+            (26, "xsave"),
+            (27, "osxsave"),
+            (28, "avx"),
+            (29, "f16c"),
         ],
-    },
-    FeatureGroup { leaf: leaf::FEATURES, register: ECX, features: &[(22, "movbe"), (23, "popcnt"), (25, "aes")] },
-    FeatureGroup {
-        leaf: leaf::FEATURES,
-        register: ECX,
-        features: &[(26, "xsave"), (27, "osxsave"), (28, "avx"), (29, "f16c")],
     },
     FeatureGroup { leaf: leaf::EXTENDED_FEATURES, register: ECX, features: &[(0, "lahf_lm"), (5, "abm")] },
     FeatureGroup { leaf: leaf::STRUCTURED_FEATURES, register: EBX, features: &[(3, "bmi1"), (5, "avx2"), (8, "bmi2")] },
@@ -127,7 +133,8 @@ fn without_features(leaf: u32, subleaf: u32) -> [u32; 4] {
         (leaf::CACHES, 1) => Cache { kind: CacheKind::Instructions, level: 1, kib: 32, ways: 8 }.encode(),
         (leaf::CACHES, 2) => Cache { kind: CacheKind::Unified, level: 2, kib: 256, ways: 8 }.encode(),
         (leaf::CACHES, 3) => Cache { kind: CacheKind::Unified, level: 3, kib: 8192, ways: 16 }.encode(),
-        // A core has one thread, and a package has one core.
+        // A core has one thread, and a package has one core. ecx has the type of the level (1 for threads, 2 for cores)
+        // above its number.
         (leaf::TOPOLOGY, 0 | 1) => [0, 1, ((subleaf + 1) << 8) | subleaf, 0],
         (leaf::XSAVE, 0) => [XCR0 as u32, XSAVE_SIZE as u32, XSAVE_SIZE as u32, 0],
         // The size and the offset of the component AVX.
@@ -206,7 +213,8 @@ fn missing_features() -> Vec<&'static str> {
     let mut missing = Vec::new();
     for FeatureGroup { leaf, register, features } in FEATURES {
         let CpuidResult { eax, ebx, ecx, edx } = __cpuid_count(leaf, 0);
-        // A leaf beyond the last basic or extended one returns unrelated data.
+        // A leaf beyond the last basic or extended one returns unrelated data. The highest bit of a leaf says which of
+        // the two kinds it is.
         let (last_leaf, _) = __get_cpuid_max(leaf & leaf::FIRST_EXTENDED);
         let bits = if leaf <= last_leaf { [eax, ebx, ecx, edx][register] } else { 0 };
         missing.extend(features.iter().filter(|(bit, _)| bits & (1 << bit) == 0).map(|(_, name)| name));

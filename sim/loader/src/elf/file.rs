@@ -54,7 +54,7 @@ pub struct MappedFile {
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
     counts_atomics: OnceLock<bool>,
-    /// The addresses and the name of each function that can name a site, sorted by address.
+    /// The addresses and the name of each function that [`MappedFile::site_of_call`] can return, sorted by address.
     callers_of_atomics: OnceLock<Vec<(Range<u64>, String)>>,
     accesses: OnceLock<Accesses>,
     dispatches: OnceLock<Accesses>,
@@ -116,7 +116,8 @@ impl MappedFile {
         MappedFile::map(path, File::open(path)?)
     }
 
-    /// The library that makes frequent system calls through the gate, without a trap: see `guest/preload.rs`.
+    /// The library that makes frequent system calls by a direct jump to the simulator, without a trap: see
+    /// `guest/preload.rs`.
     pub fn preloaded_library() -> io::Result<MappedFile> {
         MappedFile::in_memory(Path::new(""), include_bytes!(concat!(env!("OUT_DIR"), "/preload.so")))
     }
@@ -205,7 +206,7 @@ impl MappedFile {
         Some(start..end)
     }
 
-    /// Whether it was built with counted atomics.
+    /// Whether it was built with *counted atomics*, so that each atomic operation first calls a hook of the simulator.
     pub(crate) fn counts_atomics(&self) -> bool {
         *self.counts_atomics.get_or_init(|| sites::counts_atomics(self))
     }
@@ -276,6 +277,8 @@ impl MappedFile {
     /// Checks that the file is a program that can be loaded, and returns its dynamic linker unless it is static.
     pub fn interpreter(&self) -> Result<Option<&str>, LoadError> {
         self.check_sanitizer()?;
+
+        // Each segment gives `Ok(None)`, except for `PT_INTERP`, which has the path.
         let mut paths = self.elf()?.segments.iter().map(|segment| segment.interpreter(Le, self.bytes()));
         let Some(path) = paths.find_map(Result::transpose) else { return Ok(None) };
         match path.map(str::from_utf8) {

@@ -96,6 +96,9 @@ fn without_types(demangled: &str) -> String {
 }
 
 /// Reads a demangled name from left to right, and keeps the parts that belong to the normalized name.
+///
+/// For `void Log<int>::append(int) const`, it first collects `void`, and discards that at the blank, since it was the
+/// return type. It then collects `Log` and `::append`, and skips both pairs of brackets and the final qualifier.
 struct Scanner<'a> {
     /// The input that has not been read.
     rest: &'a str,
@@ -198,6 +201,7 @@ fn operator_at(text: &str) -> Option<&str> {
 fn split_brackets(text: &str, open: char, close: char) -> (&str, &str) {
     let mut depth = 0;
     for (at, next) in text.char_indices() {
+        // The `>` in a type such as `fn() -> u8` closes nothing.
         let is_arrow = next == '>' && text[..at].ends_with('-');
         if next == open {
             depth += 1;

@@ -1,4 +1,8 @@
 //! The callers of the function in which a thread has stopped, found far more cheaply than by a backtrace.
+//!
+//! A Rust program that is built with *counted atomics* can stop before each atomic operation. Most of these lie deep
+//! within the standard library, as in `Mutex::lock`. So the *site* of such a stop, by which a preemption is named, is
+//! the call in the program's own code that has led there.
 
 use crate::arch::registers::RBP;
 use crate::elf::go::FunctionTable;
@@ -19,8 +23,11 @@ impl AddressSpace {
     /// call outside of Rust's standard library, such as `cache::Cache::get+0x4a`. There is none for the operations
     /// with which that library starts and ends a thread.
     pub fn site_of_atomic(&self, thread: &Context) -> Option<String> {
+        // The code of the executable is always mapped first.
         let executable = &self.texts[0];
-        // The locks of the preloaded library stop a thread too, and their callers need not have frame pointers.
+
+        // The locks of the preloaded library stop a thread too, and their callers need not have frame pointers. All of
+        // these stops therefore share one name.
         if !executable.range.contains(&thread.instruction()) {
             return Some("pthread_mutex_lock".to_owned());
         }

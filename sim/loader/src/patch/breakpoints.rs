@@ -8,6 +8,11 @@
 //! A *text* is the mapped code of one executable or library. A breakpoint is *armed* while its `hlt` is in place.
 //! [`Breakpoint`] lists the kinds. Two of them are disarmed after a number of hits: that of an *access*, which is a
 //! plain load or store, and that of a *dispatch*, the jump with which an interpreter goes on to the next bytecode.
+//!
+//! Breakpoints are set right after a file has been mapped, so its text is then the last one in `texts`.
+//! [`choose_breakpoints`] chooses the instructions by their *link-time* addresses, which are those in the file. These
+//! are translated to addresses in memory, and [`AddressSpace::set_breakpoints`] writes the copies and the `hlt`s.
+//! Errors are errnos.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -35,19 +40,19 @@ impl Access {
 impl AddressSpace {
     /// Sets the selected breakpoints in the library that was mapped last.
     pub(crate) fn set_selected_breakpoints(&mut self, selection: &Selection) -> Result<(), i32> {
-        self.add_selected_breakpoints(selection, BTreeMap::new())
+        self.install_in_last_text(selection, BTreeMap::new())
     }
 
     /// Sets the selected breakpoints in the code that was mapped last, together with those that are already wanted
     /// there. The keys of `wanted` are link-time addresses.
-    fn add_selected_breakpoints(
+    fn install_in_last_text(
         &mut self,
         selection: &Selection,
         mut wanted: BTreeMap<u64, Breakpoint>,
     ) -> Result<(), i32> {
         let Some(text) = self.texts.last() else { return Ok(()) };
 
-        add_selected(&text.file, selection, self.has_atomic_sites(), &mut wanted);
+        choose_breakpoints(&text.file, selection, self.has_atomic_sites(), &mut wanted);
 
         let mut loaded = Vec::new();
         for (address, breakpoint) in wanted {
@@ -70,10 +75,10 @@ impl AddressSpace {
     pub(crate) fn set_breakpoints_in_executable(&mut self, selection: &Selection) -> Result<(), i32> {
         let Some(text) = self.texts.last() else { return Ok(()) };
         let accesses = match &selection.accesses {
-            Some(filter) => select(text.file.accesses(), filter, Breakpoint::Access),
+            Some(filter) => choose_accesses(text.file.accesses(), filter, Breakpoint::Access),
             None => BTreeMap::new(),
         };
-        self.add_selected_breakpoints(selection, accesses)?;
+        self.install_in_last_text(selection, accesses)?;
 
         if let Some(functions) = &selection.functions {
             let index = self.texts.len() - 1;
@@ -124,7 +129,8 @@ impl AddressSpace {
     /// Counts a hit of the breakpoint of a load, a store or a dispatch, and returns whether the hit is to take effect.
     ///
     /// Once the limit of hits is reached, this removes the breakpoint and returns false. The caller must ignore such a
-    /// hit: whether a fork has one too depends on whether it still shares the page, which must not affect the run.
+    /// hit. The reason is that a fork which still shares the page loses the breakpoint too, whereas one with its own
+    /// copy traps once more, and that difference must not affect the run.
     pub fn pass_access(&self, address: usize, access: &Access) -> bool {
         if access.hits.get() == MAX_ACCESS_HITS {
             self.disarm(address);
@@ -150,7 +156,8 @@ impl AddressSpace {
         Ok(self.breakpoint_at(address).is_some())
     }
 
-    /// Sets breakpoints whose copies are near enough to reach the operands of their instructions.
+    /// Finds room for the copies of the instructions, and sets their breakpoints. The copies must be near the
+    /// originals, because an operand that is relative to the instruction pointer reaches only 2 GiB.
     fn set_breakpoints_nearby(&mut self, text: usize, wanted: Vec<(usize, Breakpoint)>) -> Result<(), i32> {
         let Some(&(first, _)) = wanted.first() else { return Ok(()) };
         let copies = self.find_near(first, wanted.len() * COPY_SIZE)?;
@@ -219,20 +226,21 @@ impl AddressSpace {
 ///
 /// An instruction has only one breakpoint, so each kind replaces the earlier ones. In particular, a spin loop needs a
 /// permanent breakpoint, and that of an access is removed after some hits.
-fn add_selected(
+fn choose_breakpoints(
     file: &MappedFile,
     selection: &Selection,
     counts_atomics: bool,
     wanted: &mut BTreeMap<u64, Breakpoint>,
 ) {
     if let Some(filter) = &selection.accesses {
-        wanted.extend(select(file.dispatches(), filter, Breakpoint::Dispatch));
+        wanted.extend(choose_accesses(file.dispatches(), filter, Breakpoint::Dispatch));
     }
     for address in sites::named(file, &selection.spin_loops) {
         wanted.insert(address, Breakpoint::SpinLoop);
     }
 
-    // For Rust, the C library is a part of the runtime, which allocates memory and starts threads.
+    // A Rust program with counted atomics can already be preempted at its own atomic operations. Its C library mainly
+    // allocates memory and starts threads, so the atomic instructions there get no breakpoints.
     let is_c_library = file.path().file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"libc.so"));
     let is_runtime = counts_atomics && is_c_library;
     if !is_runtime && let Some(is_chosen) = &selection.synchronization {
@@ -250,7 +258,11 @@ fn add_selected(
 }
 
 /// The breakpoints of one kind for the instructions that a filter chooses, by their link-time addresses.
-fn select(all: &Accesses, filter: &AccessFilter, kind: fn(Rc<Access>) -> Breakpoint) -> BTreeMap<u64, Breakpoint> {
+fn choose_accesses(
+    all: &Accesses,
+    filter: &AccessFilter,
+    kind: fn(Rc<Access>) -> Breakpoint,
+) -> BTreeMap<u64, Breakpoint> {
     let count = all.len();
     let selected = all.select(|address| (filter.is_chosen)(address, count), &filter.named);
     selected.into_iter().map(|(address, name)| (address, kind(Access::new(name)))).collect()

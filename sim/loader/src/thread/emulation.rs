@@ -18,23 +18,28 @@ const ZERO_FLAG: usize = 0x40;
 const ARITHMETIC_FLAGS: usize = 0x8D5;
 
 impl Context {
-    /// Performs an emulated instruction. If only the simulation can complete it, returns the trap that asks for that.
+    /// Performs an emulated instruction. Returns `None` if the thread can go on. Random numbers and delays need the
+    /// simulation, so for these it returns a trap, and leaves the thread at the instruction. The simulator then calls a
+    /// method such as [`Context::set_random`].
     pub(super) fn emulate(&mut self, emulated: &Emulated, memory: Memory) -> Result<Option<Trap>, BadAddress> {
         let Emulated { kind, instruction, .. } = emulated;
         let general = &mut self.registers.general;
         match kind {
             Emulation::Random => return Ok(Some(Trap::Random)),
             Emulation::Delay => return Ok(Some(Trap::Delay)),
+            // `cpuid`.
             Emulation::Identify => {
                 let results = processor::cpuid(general[RAX] as u32, general[RCX] as u32);
                 [general[RAX], general[RBX], general[RCX], general[RDX]] = results.map(|value| value as usize);
             }
+            // `xgetbv`.
             Emulation::Components => {
                 general[RAX] = processor::XCR0 as usize;
                 general[RDX] = 0;
             }
             Emulation::Save => self.xsave(memory, self.operand_address(instruction)?)?,
             Emulation::Restore => self.xrstor(memory, self.operand_address(instruction)?)?,
+            // `rdpid` or `lsl`. A thread always seems to run on processor 0.
             Emulation::ProcessorNumber => {
                 // `lsl` reports its success in this flag.
                 if instruction.mnemonic() == Mnemonic::Lsl {
@@ -66,6 +71,7 @@ impl Context {
             Register::FS => Some(self.registers.fs as u64),
             Register::DS | Register::SS => Some(0),
             _ => {
+                // The decoder numbers the 16 general registers consecutively from `RAX`. Any other gives `None`.
                 let encoding = (register as usize).checked_sub(Register::RAX as usize)?;
                 let index = *BY_ENCODING.get(encoding)?;
                 Some(self.registers.general[index] as u64)
@@ -93,7 +99,8 @@ impl Context {
     fn set_operand(&mut self, instruction: &Instruction, value: usize) {
         let register = instruction.op0_register();
         let general = &mut self.registers.general;
-        // The decoder numbers the registers by width, and then by encoding.
+        // The decoder numbers the registers by width, and then by encoding: `AX`, `CX` and so on, then `EAX`, `ECX` and
+        // so on, and then `RAX`. The distance from the first register of a width is thus the encoding.
         let index_from = |first_of_width: Register| BY_ENCODING[register as usize - first_of_width as usize];
 
         if register >= Register::RAX {

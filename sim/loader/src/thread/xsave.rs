@@ -71,10 +71,12 @@ impl Context {
         if self.registers.is_trapped {
             let saved = &self.registers.vectors;
             vectors.0[LEGACY_REGISTERS].copy_from_slice(&saved.0[LEGACY_REGISTERS]);
+            // The legacy registers are those of x87 and SSE. The extended components are AVX and its successors.
             for (bit, range) in arch::extended_components() {
                 let from = &saved.0[range.clone()];
                 let to = &mut vectors.0[range.clone()];
-                // `to` still has only zeros.
+                // A component counts only if the host has stored it and it has a nonzero byte. `to` still has only
+                // zeros, so the comparison tests the latter.
                 let is_in_use = saved.components() & bit != 0 && from != to;
                 if is_in_use {
                     to.copy_from_slice(from);

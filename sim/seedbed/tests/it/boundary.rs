@@ -143,7 +143,7 @@ fn variadic_calls_and_vfork_are_refused_in_a_run_and_keep_their_arguments_outsid
     assert_refused("vfork", "add a node", || unsafe { assert_eq!(libc::vfork(), -1) });
     assert_refused("syslog", "add a node", || unsafe {
         libc::syslog(libc::LOG_DEBUG, c"%f".as_ptr(), 0.5);
-        // A tail call would leave no caller.
+        // This prevents a tail call, which would remove the caller that the failure must name from the stack.
         std::hint::black_box(());
     });
 
@@ -153,7 +153,9 @@ fn variadic_calls_and_vfork_are_refused_in_a_run_and_keep_their_arguments_outsid
         unsafe { libc::execl(args[0], args[0], args[1], args[2], args[3], args[4], args[5], args[6], END) };
         Ok(())
     };
-    // The first call looks the original up, which must not happen between fork and exec.
+
+    // The boundary looks up the C library's `execl` on the first call. That is not safe between fork and exec, so this
+    // failing call does it beforehand.
     assert_eq!(unsafe { libc::execl(c"/never/there".as_ptr(), FALSE, END) }, -1);
     assert_eq!(unsafe { Command::new("/bin/false").pre_exec(echo).output() }.unwrap().stdout, b"1 2 3 4 5 6\n");
 }
@@ -197,7 +199,7 @@ fn refused_functions_work_outside_of_a_run() {
     // SAFETY: the result is a stream or null.
     unsafe {
         let stream = libc::popen(c"exit 3".as_ptr(), c"r".as_ptr());
-        assert_eq!(libc::pclose(stream) >> 8, 3);
+        assert_eq!(libc::WEXITSTATUS(libc::pclose(stream)), 3);
     }
 }
 
@@ -206,7 +208,7 @@ fn blocking_in_real_time_is_refused() {
     let began = Instant::now();
     assert_refused("clock_nanosleep", "use `seedbed::time::sleep`", || std::thread::sleep(Duration::from_secs(3600)));
     assert_refused("futex", "use `seedbed::time::sleep`", || std::thread::park_timeout(Duration::from_secs(3600)));
-    assert!(began.elapsed() < Duration::from_secs(3000));
+    assert!(began.elapsed() < Duration::from_secs(3000), "a call has really waited for its hour");
 
     // `recv_timeout` retries until its deadline. Virtual time stands still meanwhile, so the process has to be ended.
     let (output, text) = run_in_own_process("boundary::waits_for_a_message_in_real_time");
@@ -239,7 +241,7 @@ fn randomness_comes_from_the_seed() {
     for source in sources {
         assert_eq!(result_on_node(1, source), result_on_node(1, source));
         assert_ne!(result_on_node(1, source), result_on_node(2, source));
-        assert!(result_on_node(1, source).len() > 6);
+        assert!(result_on_node(1, source).len() > 6, "the text has several random numbers");
     }
 
     // Outside of a run, the random bytes come from the host.
@@ -279,9 +281,12 @@ fn arc4random_below(end: u32) -> u32 {
 fn thread_and_user_ids_are_virtual() {
     // SAFETY: they have no arguments, and cannot fail.
     let numbers = || unsafe {
+        // The system calls must agree with the functions of the C library.
         let by_number = (libc::syscall(libc::SYS_gettid), libc::syscall(libc::SYS_getpid));
         format!("{} {by_number:?} {} {} {}", libc::gettid(), libc::getppid(), libc::getuid(), libc::sched_getcpu())
     };
+
+    // In a run, the thread and the process have the id 1, and the parent, the user and the CPU have 0.
     assert_eq!(result_on_node(1, numbers), "1 (1, 1) 0 0 0");
     assert_ne!(numbers(), "1 (1, 1) 0 0 0");
 }
@@ -307,9 +312,13 @@ fn uname_is_virtual() {
 #[test]
 #[allow(unsafe_code)]
 fn a_fork_handler_of_a_run_does_not_see_the_forks_of_the_simulator() {
-    static CALLED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
-    extern "C" fn handler<const N: usize>() {
-        CALLED[N].store(true, Ordering::Relaxed);
+    static RUN_HANDLER_CALLED: AtomicBool = AtomicBool::new(false);
+    static HOST_HANDLER_CALLED: AtomicBool = AtomicBool::new(false);
+    extern "C" fn run_handler() {
+        RUN_HANDLER_CALLED.store(true, Ordering::Relaxed);
+    }
+    extern "C" fn host_handler() {
+        HOST_HANDLER_CALLED.store(true, Ordering::Relaxed);
     }
     fn register(handler: extern "C" fn()) -> i32 {
         // SAFETY: the handler only stores to an atomic, which is allowed around a fork.
@@ -317,8 +326,8 @@ fn a_fork_handler_of_a_run_does_not_see_the_forks_of_the_simulator() {
     }
 
     // One handler is registered in a run, and one outside. A fork must call only the second.
-    assert_eq!(result_on_node(1, || register(handler::<0>).to_string()), "0");
-    assert_eq!(register(handler::<1>), 0);
+    assert_eq!(result_on_node(1, || register(run_handler).to_string()), "0");
+    assert_eq!(register(host_handler), 0);
     // SAFETY: the child ends at once, without running any code of this process.
     unsafe {
         match libc::fork() {
@@ -326,7 +335,8 @@ fn a_fork_handler_of_a_run_does_not_see_the_forks_of_the_simulator() {
             child => assert_eq!(libc::waitpid(child, std::ptr::null_mut(), 0), child),
         }
     }
-    assert_eq!(CALLED.each_ref().map(|called| called.load(Ordering::Relaxed)), [false, true]);
+    assert!(!RUN_HANDLER_CALLED.load(Ordering::Relaxed));
+    assert!(HOST_HANDLER_CALLED.load(Ordering::Relaxed));
 }
 
 #[test]
@@ -433,6 +443,8 @@ fn reads_a_refused_clock() {
     });
 }
 
+/// madsim, on which the simulator is built, replaces `clock_gettime`. The boundary recognises a refused clock by the
+/// name of that source file, so a new release of madsim must not move the code unnoticed.
 #[test]
 fn the_clocks_of_madsim_are_in_the_expected_source_file() {
     let mut files = Vec::new();
@@ -466,7 +478,7 @@ fn a_stall_in_the_simulator_is_a_timeout_and_not_a_hang() {
     }
 }
 
-/// Runs a world whose recorder, which is a part of the simulator, does not return from a record of this kind.
+/// Makes the simulator itself hang, through a trace recorder that loops forever at the first record of this kind.
 fn stall_at(kind: Kind, drive: impl FnOnce(&Sim) + Send) {
     let stall = |_| {
         IS_STUCK.store(true, Ordering::Relaxed);
@@ -482,6 +494,7 @@ fn stall_at(kind: Kind, drive: impl FnOnce(&Sim) + Send) {
 #[test]
 #[ignore = "ends its process"]
 fn takes_for_ever_over_a_system_call() {
+    // The recorder stalls at the program's first system call, so it does not matter what the program does.
     let program = crate::programs::subject("deadlock");
     stall_at(Kind::Syscall, |sim| {
         sim.client("a", crate::programs::output(program));

@@ -127,7 +127,8 @@ macro_rules! watched {
     ($watch:path, $steps:expr) => {{
         use $watch as watch;
         let (sender, first) = watch::channel(0);
-        let (mut sender, mut receivers) = (Some(sender), vec![first]);
+        let mut sender = Some(sender);
+        let mut receivers = vec![first];
         let mut seen: Vec<(Option<bool>, Vec<u8>)> = Vec::new();
         for step in $steps {
             let all = receivers.len();

@@ -41,8 +41,9 @@ pub fn sample(few: u64, all: u64) -> Range<u64> {
     }
 }
 
-/// The rows of a long table to check: one in `stride`, or all if the variable `ROW` is set or this is a search. Some
-/// tables take the value of that variable as a filter, and the empty one selects every row.
+/// Selects the rows that a test with a long table of cases checks. Normally that is one row in `stride`. In a search,
+/// or if the environment variable `ROW` is set to any value, it is all rows. Some callers then filter them by that
+/// value, so use `ROW=` to run them all.
 ///
 /// # Panics
 ///

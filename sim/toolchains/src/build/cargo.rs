@@ -1,7 +1,8 @@
 //! Builds Rust programs and tests with counted atomics, so that a thread can be preempted before each atomic operation.
 //!
 //! LLVM's pass `tsan` replaces each atomic operation by a call, and touches nothing else in functions that are not
-//! marked for the sanitizer. Stable rustc takes the flag, but does not promise the pass, so each build checks for it.
+//! marked for the sanitizer. The object file `atomics.o`, which is linked into each executable, defines the called
+//! functions. Stable rustc takes the flag, but does not promise the pass, so each build checks for it.
 //!
 //! A wrapper of the compiler adds the flags. As `rustflags` they would replace the user's, since Cargo takes those from
 //! only one of four places.
@@ -86,7 +87,8 @@ pub(super) struct Workspace {
 }
 
 impl Workspace {
-    /// The workspace that Cargo finds in a directory, or by a flag `--manifest-path=PATH` among `flags`.
+    /// Opens the workspace that Cargo finds in a directory, or by a flag `--manifest-path=PATH` among `flags`. Writes
+    /// the wrapper and the object file `atomics` to its target directory, and checks the compiler.
     pub(super) fn open(directory: &Path, flags: &[String], atomics: &[u8]) -> Result<Workspace, String> {
         let metadata = metadata(directory, flags)?;
 

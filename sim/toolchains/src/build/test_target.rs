@@ -1,4 +1,8 @@
 //! Builds the test executables of a Cargo workspace, and finds the environment in which `cargo test` would run each.
+//!
+//! Cargo does not report that environment. So `cargo test` is run twice: once to build the executables, and once with a
+//! *runner*, which is a command that Cargo starts in place of each executable. Our runner only prints a *record* of the
+//! executable's path and its variables.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,7 +18,8 @@ use super::tool::output;
 /// then the executable's path and its environment, separated by single NULs.
 ///
 /// The runner is set by a variable, because only that overrides any runner of the user's. Cargo splits its value at
-/// spaces, so the script itself is in a second variable.
+/// spaces, so the script itself is in a second variable. The script begins with a space, which separates it from
+/// `eval` once the shell has expanded the variable. Cargo appends the executable, which thus becomes `$0`.
 const RUNNER: [(&str, &str); 2] = [
     ("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER", "sh -c eval$DST_RUNNER"),
     ("DST_RUNNER", r#" printf '\0\0%s\0' "$0"; cat /proc/$$/environ"#),
@@ -177,9 +182,11 @@ fn is_set_by_cargo(name: &str, value: &str) -> bool {
     if is_set_by_us {
         return false;
     }
-    // If Cargo has started this process too, these may have the same values here, and would seem to be inherited.
-    let is_known = ["CARGO", "CARGO_HOME", "LD_LIBRARY_PATH"].contains(&name)
+
+    // As a rule, a variable is Cargo's if this process lacks it or has another value. But Cargo may have started this
+    // process too, with the same values, so its standard variables are recognized by their names.
+    let is_standard = ["CARGO", "CARGO_HOME", "LD_LIBRARY_PATH"].contains(&name)
         || name.starts_with("CARGO_PKG_")
         || name.starts_with("CARGO_MANIFEST_");
-    is_known || env::var_os(name).is_none_or(|inherited| inherited != value)
+    is_standard || env::var_os(name).is_none_or(|inherited| inherited != value)
 }

@@ -80,8 +80,10 @@ mod tests {
         let short = abbreviate(text, &first, Path::new("/home/a/work"));
         assert_eq!(short, "{project}/bin:{project}/../target:{home}/worker:/opt/home/a");
         assert_eq!(expand(&short, &first), text);
+        assert_eq!(expand(&short, &second), "/ci/member/bin:/ci/target:/root/worker:/opt/home/a");
+
+        // Text that only looks like a placeholder stays as it is.
         let literal = "echo ${project} {home} {brace}";
         assert_eq!(expand(&abbreviate(literal, &first, &first.project), &second), literal);
-        assert_eq!(expand(&short, &second), "/ci/member/bin:/ci/target:/root/worker:/opt/home/a");
     }
 }

@@ -25,7 +25,7 @@ impl Runner {
         for line in lines {
             judge.read(&line);
         }
-        judge.verdict(Ending { code, is_by_main_thread: None }) == Verdict::Passed
+        judge.verdict(Ending { code, thread: ExitingThread::Unknown }) == Verdict::Passed
     }
 
     /// Returns a reader for the output of one execution of these tests.
@@ -38,13 +38,29 @@ impl Runner {
     }
 }
 
+/// The exit code of libtest if a test has failed.
+const LIBTEST_FAILURE: i32 = 101;
+/// The exit code of Go's runtime after a panic.
+const GO_PANIC: i32 = 2;
+
 /// How a test executable has ended.
 #[derive(Clone, Copy)]
 pub struct Ending {
     /// The exit code.
     pub code: i32,
-    /// Whether its main thread called `exit`, if that is known.
-    pub is_by_main_thread: Option<bool>,
+    /// The thread that has called `exit`.
+    pub thread: ExitingThread,
+}
+
+/// The thread that has ended a process.
+#[derive(Clone, Copy)]
+pub enum ExitingThread {
+    /// The main thread.
+    Main,
+    /// Any other thread.
+    Other,
+    /// The thread is not known, as in an execution on the host.
+    Unknown,
 }
 
 /// The result of one execution.
@@ -56,18 +72,23 @@ pub enum Verdict {
     Skipped(&'static str),
     /// The executable does not have the test.
     Missing,
-    /// The last part of the signature, and what has happened, in words that can follow "the test".
-    Failed(&'static str, String),
+    /// A test has failed.
+    Failed {
+        /// The last part of the signature, such as `timeout`.
+        kind: &'static str,
+        /// Words that can follow "the test", such as "timed out".
+        description: String,
+    },
 }
 
 impl Verdict {
     fn failed() -> Verdict {
-        Verdict::Failed(super::FAILED, "failed".to_owned())
+        Verdict::Failed { kind: super::FAILED, description: "failed".to_owned() }
     }
 
     fn exited(code: i32) -> Verdict {
         let when = if code == 0 { " before it finished" } else { "" };
-        Verdict::Failed(super::FAILED, format!("exited with code {code}{when}"))
+        Verdict::Failed { kind: super::FAILED, description: format!("exited with code {code}{when}") }
     }
 }
 
@@ -130,15 +151,18 @@ impl Judge for Libtest {
         self.has_summary |= line.contains(" passed; 0 failed; ");
     }
 
-    fn verdict(&self, Ending { code, is_by_main_thread }: Ending) -> Verdict {
+    fn verdict(&self, Ending { code, thread }: Ending) -> Verdict {
         // Each test has a thread of its own, so an exit of the main thread is that of libtest. Unlike the summary, it
         // can be neither forged nor redirected.
-        let has_finished = is_by_main_thread.unwrap_or(self.has_summary);
+        let has_finished = match thread {
+            ExitingThread::Main => true,
+            ExitingThread::Other => false,
+            ExitingThread::Unknown => self.has_summary,
+        };
         match code {
             0 if self.tests.unwrap_or(0) == 0 => Verdict::Missing,
             0 if has_finished => Verdict::Passed,
-            // libtest exits with this code if a test has failed.
-            101 => Verdict::failed(),
+            LIBTEST_FAILURE => Verdict::failed(),
             code => Verdict::exited(code),
         }
     }
@@ -211,18 +235,33 @@ impl Judge for GoTesting {
     fn verdict(&self, Ending { code, .. }: Ending) -> Verdict {
         let any = |wanted| self.tests.values().any(|state| *state == wanted);
         let has_begun = self.tests.values().any(|state| *state != GoState::NotBegun);
-        match code {
-            // Go's runtime exits with 2 after a panic, and `testing` reports a timeout by a panic.
-            2 if self.has_timed_out => Verdict::Failed(super::TIMED_OUT, "timed out".to_owned()),
-            2 if self.has_panicked => Verdict::Failed(super::PANICKED, "panicked".to_owned()),
-            // A `TestMain` may lose the result of its tests, and exit with 0.
-            _ if any(GoState::Failed) => Verdict::failed(),
-            _ if code != 0 || any(GoState::Running) => Verdict::exited(code),
-            _ if !has_begun && self.matches_nothing => Verdict::Missing,
-            _ if !has_begun => Verdict::Skipped("TestMain ran no test"),
-            _ if self.matches_nothing => Verdict::Skipped("no subtest matches"),
-            _ if any(GoState::Passed) => Verdict::Passed,
-            _ => Verdict::Skipped("the test skipped itself"),
+
+        // `testing` reports a timeout by a panic, so the timeout is tested first.
+        if code == GO_PANIC && self.has_timed_out {
+            return Verdict::Failed { kind: super::TIMED_OUT, description: "timed out".to_owned() };
+        }
+        if code == GO_PANIC && self.has_panicked {
+            return Verdict::Failed { kind: super::PANICKED, description: "panicked".to_owned() };
+        }
+        // A `TestMain` may lose the result of its tests, and exit with 0.
+        if any(GoState::Failed) {
+            return Verdict::failed();
+        }
+        if code != 0 || any(GoState::Running) {
+            return Verdict::exited(code);
+        }
+
+        // Nothing has failed, but that is a pass only if something was tested.
+        if !has_begun && self.matches_nothing {
+            Verdict::Missing
+        } else if !has_begun {
+            Verdict::Skipped("TestMain ran no test")
+        } else if self.matches_nothing {
+            Verdict::Skipped("no subtest matches")
+        } else if any(GoState::Passed) {
+            Verdict::Passed
+        } else {
+            Verdict::Skipped("the test skipped itself")
         }
     }
 }
@@ -231,23 +270,37 @@ impl Judge for GoTesting {
 mod tests {
     use super::*;
 
+    /// Judges an execution of the test `TestA`. In `output`, `|` separates the lines.
     fn verdict(runner: Runner, output: &str, code: i32) -> Verdict {
         let mut judge = runner.judge(&["TestA".to_owned()]);
         output.split('|').for_each(|line| judge.read(line));
-        judge.verdict(Ending { code, is_by_main_thread: None })
+        judge.verdict(Ending { code, thread: ExitingThread::Unknown })
     }
 
     #[test]
     fn a_go_test_passes_only_if_it_has_run_to_its_end() {
         let go = |output, exit_code| verdict(Runner::Go, output, exit_code);
-        let is_skipped = |output| matches!(go(output, 0), Verdict::Skipped(_));
+
+        // The test prints `x` and a forged result, both without a line break. Only the end of each line counts.
         assert_eq!(go("x=== RUN   TestA|--- FAIL: no break--- PASS: TestA (0.00s)|xPASS", 0), Verdict::Passed);
+        // The process fails after the test has passed.
         assert_eq!(go("=== RUN   TestA|--- PASS: TestA (0.00s)|PASS", 3), Verdict::exited(3));
+        // A forged pass precedes the real failure.
         assert_eq!(go("=== RUN   TestA|--- PASS: no break--- FAIL: TestA (0.00s)|PASS", 0), Verdict::failed());
+        // The result is that of another test, so `TestA` has not finished.
         assert_eq!(go("=== RUN   TestA|--- PASS: TestAB (0.00s)|PASS", 0), Verdict::exited(0));
         assert_eq!(go("testing: warning: no tests to run|PASS", 0), Verdict::Missing);
+    }
+
+    #[test]
+    fn a_go_test_that_has_tested_nothing_is_skipped() {
+        let is_skipped = |output| matches!(verdict(Runner::Go, output, 0), Verdict::Skipped(_));
+
+        // The test skips itself after a subtest has passed.
         assert!(is_skipped("=== RUN   TestA|--- SKIP: TestA (0.00s)|    --- PASS: TestA/b (0.00s)|PASS"));
+        // The filter matches none of its subtests.
         assert!(is_skipped("=== RUN   TestA|--- PASS: TestA (0.00s)|testing: warning: no tests to run|PASS"));
+        // `TestMain` exits before any test.
         assert!(is_skipped("no database"));
     }
 
@@ -268,6 +321,7 @@ mod tests {
     #[test]
     fn on_the_host_the_summary_shows_that_libtest_has_finished() {
         let libtest = |output| verdict(Runner::Cargo, output, 0);
+        // Each `x` is output of another thread in the middle of the summary.
         assert_eq!(libtest("running 1 test|test result: xokx. 1 passed; 0 failed; 0 ignored"), Verdict::Passed);
         assert_eq!(libtest("running 1 test"), Verdict::exited(0));
     }

@@ -3,6 +3,9 @@
 //! Every function takes the [`Version`] to run, and panics or deadlocks if it meets its bug. The tests `buggy::NAME`
 //! must fail with some schedule, and the tests `fixed::NAME` with none. No race needs a weak memory ordering, which
 //! neither Seedbed nor Shuttle explores.
+//!
+//! With the feature `shuttle`, Shuttle explores the schedules. Without it, a test runs its race once on the standard
+//! library and tokio, and `dst test` repeats it with many seeds.
 #![cfg(test)]
 
 mod atomics;
@@ -31,6 +34,7 @@ fn in_parallel<S: Send + Sync + 'static>(
         let state = state.clone();
         thread::spawn(move || work(&state, index))
     };
+    // Collecting the handles starts all threads before the first is joined.
     Vec::from_iter((0..threads).map(start)).into_iter().for_each(|thread| thread.join().unwrap());
     state
 }
@@ -57,6 +61,7 @@ fn check(race: fn(Version), version: Version) {
     }
 }
 
+/// Defines the tests `buggy::NAME` and `fixed::NAME` for each race, from lists of the form `MODULE: NAME...;`.
 macro_rules! races {
     ($($module:ident: $($race:ident)*;)*) => {
         mod buggy {

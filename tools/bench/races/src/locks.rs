@@ -1,4 +1,7 @@
 //! Races between threads that use locks, condition variables and channels.
+//!
+//! Each function has a buggy and a fixed version, and its comment describes the bug. `in_parallel(n, state, work)` runs
+//! `work` on `n` threads, and passes it the shared state and an index from 0.
 
 use crate::Version::{self, Buggy, Fixed};
 use crate::sync::atomic::Ordering::SeqCst;
@@ -16,6 +19,7 @@ pub fn double_initialization(version: Version) {
             }
         }
     });
+    // The value must have been created once.
     assert_eq!(state.1.load(SeqCst), 1);
 }
 
@@ -39,6 +43,7 @@ pub fn lost_notification(version: Version) {
                 guard = changed.wait(guard).unwrap();
             }
         } else {
+            // Only the fixed version takes the mutex.
             let _guard = (version == Fixed).then(|| lock.lock().unwrap());
             is_set.store(true, SeqCst);
             changed.notify_one();
@@ -49,6 +54,7 @@ pub fn lost_notification(version: Version) {
 /// A consumer does not check its queue again after a wait, although another may have come first.
 pub fn stolen_item(version: Version) {
     in_parallel(3, (Mutex::new(Vec::new()), Condvar::new()), move |(queue, filled), index| {
+        // Thread 2 produces one item for each of the two consumers.
         if index == 2 {
             for item in 0..2 {
                 queue.lock().unwrap().push(item);
@@ -86,6 +92,7 @@ pub fn dropped_at_shutdown(version: Version) {
     let worker = thread::spawn(move || {
         let mut done = 0;
         loop {
+            // The fixed version reads the flag before it looks at the channel, and the buggy one afterwards.
             let was_closed = version == Fixed && seen.load(SeqCst);
             match queue.try_recv() {
                 Ok(()) => done += 1,
@@ -102,12 +109,15 @@ pub fn dropped_at_shutdown(version: Version) {
 /// A transfer releases one account before it takes the other, and an audit holds both.
 pub fn split_transfer(version: Version) {
     in_parallel(2, [50, 50].map(Mutex::new), move |[from, to], index| {
+        // Thread 0 audits, and thread 1 transfers.
         for _ in 0..5 {
             let mut from = from.lock().unwrap();
             if index == 0 {
                 assert_eq!(*from + *to.lock().unwrap(), 100);
             } else {
                 *from -= 10;
+                // The fixed version keeps the lock until the end of the block. In the buggy one, `then_some` drops it
+                // here.
                 let _held = (version == Fixed).then_some(from);
                 *to.lock().unwrap() += 10;
             }

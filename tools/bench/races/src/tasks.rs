@@ -1,4 +1,7 @@
 //! Races between the tasks of tokio's multi-threaded runtime.
+//!
+//! Each function has a buggy and a fixed version, and its comment describes the bug. `in_tasks(n, state, work)` runs
+//! `work` in `n` tasks, and passes it the shared state and an index from 0.
 
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
@@ -39,7 +42,8 @@ pub fn balance_across_await(version: Version) {
     });
 }
 
-/// `notify_waiters` reaches only those that wait already, and the waiter checks its flag before it does.
+/// `notify_waiters` wakes only the futures that `notified` has already returned. The waiter checks its flag before it
+/// creates that future, and so misses a notification in between.
 pub fn missed_broadcast(version: Version) {
     in_tasks(2, (AtomicBool::new(false), Notify::new()), |state, index| async move {
         let (is_open, opened) = &*state;
@@ -47,6 +51,8 @@ pub fn missed_broadcast(version: Version) {
             is_open.store(true, SeqCst);
             return opened.notify_waiters();
         }
+
+        // Task 0 waits. The fixed version creates its future before the check.
         let early = (version == Fixed).then(|| opened.notified());
         if !is_open.load(SeqCst) {
             early.unwrap_or_else(|| opened.notified()).await;
@@ -58,9 +64,11 @@ pub fn missed_broadcast(version: Version) {
 pub fn stale_cache_fill(version: Version) {
     let state = in_tasks(2, (RwLock::new(1), sync::Mutex::new(None)), |state, index| async move {
         let (store, cache) = &*state;
+        // Task 0 is the reader. Task 1 changes the value from 1 to 2, and invalidates the cache.
         if index == 0 {
             let stored = store.read().await;
             let value = *stored;
+            // The fixed version keeps the lock until the end of the block. In the buggy one, `then_some` drops it here.
             let _held = (version == Fixed).then_some(stored);
             *cache.lock().unwrap() = Some(value);
         } else {
@@ -77,12 +85,14 @@ pub fn permit_released_early(version: Version) {
         let (permits, open) = &*state;
         let permit = permits.acquire().await.unwrap();
         assert_eq!(open.fetch_add(1, SeqCst), 0, "too many connections are open");
+        // The fixed version keeps the permit until the end of the block. In the buggy one, `then_some` drops it here.
         let _held = (version == Fixed).then_some(permit);
         open.fetch_sub(1, SeqCst);
     });
 }
 
-/// Each task decrements a count, and then reads it again to learn whether it was the last.
+/// Each task decrements a count, and then reads it again to learn whether it was the last. Two tasks can both read 0,
+/// and then both close the resource. The fixed version uses the result of its own decrement.
 pub fn last_one_closes(version: Version) {
     let state = in_tasks(3, [3, 0].map(AtomicUsize::new), |state, _| async move {
         let [running, closed] = &*state;
@@ -112,6 +122,8 @@ pub fn waker_registered_late(version: Version) {
             let waker = waker.lock().unwrap().take();
             return waker.into_iter().for_each(Waker::wake);
         }
+
+        // Task 0 waits for the flag. If task 1 sets it just after the first check, there is no waker to wake yet.
         let poll = |cx: &mut std::task::Context<'_>| {
             if is_ready.load(SeqCst) {
                 return Poll::Ready(());
@@ -131,6 +143,7 @@ pub fn replies_out_of_order(version: Version) {
         let mut last = last.lock().await;
         *last += 1;
         let number = *last;
+        // The fixed version keeps the lock until the end of the block. In the buggy one, `then_some` drops it here.
         let _held = (version == Fixed).then_some(last);
         sender.send(number).unwrap();
     });

@@ -68,10 +68,13 @@ fn a_failed_build_affects_only_the_commands_that_need_programs() {
 #[test]
 fn a_sweep_of_programs_is_resumed_and_merged_by_the_same_executable() {
     let project = project();
+
+    // Run the first of two shards, and leave the second to `resume`.
     command(DST, &project, "sweep program.toml --seeds 2 --shard slice:1/2 --results results").output().unwrap();
     let sweep = fs::read_dir(project.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path();
 
-    // Each command is refused if Cargo fails, which shows that it is delegated.
+    // Each command is refused if Cargo fails, as it does with zero jobs, which shows that the command is delegated.
+    // Otherwise it reports the failure of the scenario's program, with the exit code 1.
     for line in [&format!("resume {} 2", sweep.display()), "merge results"] {
         assert_refused(&command(DST, &project, line).env("CARGO_BUILD_JOBS", "0").output().unwrap(), "this sweep");
         let output = command(DST, &project, line).output().unwrap();
@@ -79,6 +82,7 @@ fn a_sweep_of_programs_is_resumed_and_merged_by_the_same_executable() {
     }
 }
 
+/// The first `dst` has consumed the pipe, so `dst-programs` could not read the scenario again.
 #[test]
 fn a_scenario_from_a_pipe_is_not_passed_on() {
     let project = project();

@@ -1,4 +1,6 @@
 //! Tests of mutations of the environment, which `--planted` enables.
+//!
+//! A *mutation* makes the simulated disk, network or clock break a guarantee, to test whether a system's checks notice.
 
 use std::process::Command;
 
@@ -21,6 +23,7 @@ fn a_noticed_mutation_replays() {
     let search = &summary["planted"][0];
     assert_eq!(search["found"], true, "{summary}");
 
+    // The command that the summary offers must reproduce the failure.
     let failure = &search["first"];
     let replay = failure["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap();
     let (code, out) = dst(replay);

@@ -32,7 +32,7 @@ fn systems() -> Vec<String> {
     let systems = listing["systems"].as_array().unwrap();
     assert!(!systems.is_empty());
     let names = systems.iter().map(|system| system["name"].as_str().unwrap().to_owned());
-    // The built-in systems need an executable.
+    // The list ends with the built-in systems, from `programs` on, which need an executable.
     names.take_while(|name| name != "programs").collect()
 }
 
@@ -72,7 +72,8 @@ fn a_scenario_for_a_preset_is_short_and_names_the_packages_if_the_server_is_miss
         assert!(text.starts_with("extends = "), "{text}");
         assert!(text.contains("\ndate = "), "{text}");
 
-        // Commands and mounts are looked for only in a scenario that has no other error.
+        // Add a role whose command is missing on every host. `check` looks for commands only in a scenario that has no
+        // other error, so this message also shows that the new scenario is valid.
         let missing = format!("extends = 'scenarios/{preset}/first.toml'\nsystem.roles.other.command = '/missing'");
         fs::write(directory.path().join("missing.toml"), missing).unwrap();
         let error = dst(directory.path(), "check missing.toml", BAD_INPUT);
@@ -324,12 +325,16 @@ fn a_new_system_has_the_harness_from_a_directory_or_from_git() {
 fn an_installed_dst_uses_the_source_of_its_archive() {
     let prefix = tempfile::tempdir().unwrap();
     let prefix = prefix.path().canonicalize().unwrap();
+
+    // Recreate the layout of the release archive.
     let bin = prefix.join("bin");
     let source = prefix.join("share/seedbed/source/sim/seedbed");
     fs::create_dir_all(&bin).unwrap();
     fs::create_dir_all(&source).unwrap();
     fs::copy(crate::root().join("sim/seedbed/Cargo.toml"), source.join("Cargo.toml")).unwrap();
-    // Another process copies the file, because a test that forks meanwhile would inherit a descriptor that writes it.
+
+    // Copy the executable in another process. If this one had it open for writing while a parallel test forks, the
+    // child would inherit the descriptor, and starting the copy would fail with ETXTBSY.
     assert!(Command::new("cp").arg(env!("CARGO_BIN_EXE_dst")).arg(&bin).status().unwrap().success());
 
     let mut dst = Command::new("dst");

@@ -21,9 +21,9 @@ fn output_of(command: &mut Command) -> String {
 
 /// The steps for which `.ci/run` has a function.
 fn steps() -> BTreeSet<String> {
-    let name = |line: &str| Some(line.strip_prefix("step_")?.split_once("()")?.0.to_owned());
+    let definition = regex_lite::Regex::new(r"(?m)^step_(\w+)\(\)").unwrap();
     let scripts = read(".ci/default-steps") + &read(".ci/further-steps");
-    let steps: BTreeSet<String> = scripts.lines().filter_map(name).collect();
+    let steps: BTreeSet<String> = definition.captures_iter(&scripts).map(|found| found[1].to_owned()).collect();
     assert!(steps.contains("test"), "{steps:?}");
     steps
 }
@@ -31,6 +31,7 @@ fn steps() -> BTreeSet<String> {
 #[test]
 fn every_step_of_ci_is_listed() {
     let list = output_of(Command::new("bash").args([".ci/run", "--list"]));
+    // Each indented line begins with the name of a step.
     let name = |line: &str| Some(line.strip_prefix("  ")?.split(' ').next()?.to_owned());
     assert_eq!(list.lines().filter_map(name).collect::<BTreeSet<_>>(), steps());
 }
@@ -51,6 +52,7 @@ fn every_step_that_a_text_names_exists() {
     for file in [files(root(), "md"), files(root(), "rs")].concat() {
         for line in read(&file).lines().filter(|line| line.contains(".ci/")) {
             for found in mention.captures_iter(line) {
+                // `record` is a command of the script, and not a step.
                 assert!(steps.contains(&found[1]) || &found[1] == "record", "{}: {line}", file.display());
             }
         }
@@ -75,10 +77,13 @@ fn compiled(flags: &[&str]) -> BTreeSet<String> {
     let mut cargo = Command::new(env!("CARGO"));
     let tree = output_of(cargo.args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]).args(flags));
     let libraries = tree.lines().filter(|line| !line.starts_with("seedbed-dst "));
+    // Cargo appends `(*)` to a library that it has listed before.
     libraries.map(|line| line.trim_end_matches("(*)").trim().to_owned()).collect()
 }
 
+/// The flags of `cargo tree` for the build of `dst` that can run programs.
 const WITH_PROGRAMS: [&str; 2] = ["--package=seedbed-dst", "--edges=no-dev"];
+/// The same for `cargo dst`, the first command that a user runs in a clone. It has only the native systems.
 const FIRST_COMMAND: [&str; 3] = ["--package=seedbed-dst", "--edges=no-dev", "--no-default-features"];
 
 #[test]
@@ -90,12 +95,15 @@ fn the_first_command_compiles_no_crate_for_programs() {
     }
 }
 
-/// A library with other features is compiled again, and so is everything above it.
+/// Cargo compiles a library again if its features change, together with all its dependents. So each larger build must
+/// contain the libraries of the smaller one unchanged.
 #[test]
 fn later_commands_compile_no_library_again() {
     let with_programs = compiled(&WITH_PROGRAMS);
     assert_eq!(&compiled(&FIRST_COMMAND) - &with_programs, BTreeSet::new());
-    assert_eq!(&with_programs - &compiled(&[]), BTreeSet::new());
+
+    let with_tests = compiled(&[]);
+    assert_eq!(&with_programs - &with_tests, BTreeSet::new());
 }
 
 /// The targets of all packages of the workspace, as `cargo metadata` describes them.
@@ -112,15 +120,20 @@ fn crate_root(target: &Value) -> PathBuf {
 
 /// Each library among the targets, with the text of all its source files.
 fn libraries(targets: &[Value]) -> Vec<(&Value, String)> {
-    let text = |target| files(crate_root(target).parent().unwrap(), "rs").iter().map(read).collect();
-    let libraries =
-        targets.iter().filter(|target| crate_root(target).ends_with("src/lib.rs") && target["kind"][0] != "test");
-    let libraries: Vec<_> = libraries.map(|target| (target, text(target))).collect();
+    let mut libraries = Vec::new();
+    for target in targets {
+        let file = crate_root(target);
+        if file.ends_with("src/lib.rs") && target["kind"][0] != "test" {
+            let text: String = files(file.parent().unwrap(), "rs").iter().map(read).collect();
+            libraries.push((target, text));
+        }
+    }
     assert!(libraries.len() > 12);
     libraries
 }
 
-/// Most libraries have `test = false`, and an unoptimised package names their `lib.rs` as a test program.
+/// Most libraries have `test = false`. Another package, which is built without optimisation, lists their `lib.rs` as
+/// one of its test programs. If that entry were forgotten, the library's unit tests would silently not run.
 #[test]
 fn the_unit_tests_of_every_library_are_run() {
     let targets = targets();
@@ -147,6 +160,7 @@ fn the_doctests_of_every_library_are_run() {
 /// In a tuple of bindings, the reader must match each name to its value by counting.
 #[test]
 fn each_let_binds_one_value() {
+    // This matches a tuple of names on the left, and on the right parentheses with a comma that is not nested further.
     let tuple_of_bindings = regex_lite::Regex::new(r"^let \([\w, ]+\) = \([^()]*(\([^()]*\)[^()]*)*,.*\);$").unwrap();
     let mut found = Vec::new();
     for file in files(root(), "rs") {

@@ -69,22 +69,24 @@ fn every_shipped_scenario_matches_the_schema() {
 #[test]
 #[ignore = "needs Python's jsonschema: .ci/run python"]
 fn the_schema_rejects_a_mistake_at_its_key() {
-    let kv = "[system]\nname = \"kv\"\n";
+    let kv = "[system]\nname = 'kv'\n";
     let fault = |rest: &str| format!("{kv}[[fault]]\n{rest}\n");
     let workload = |rest: &str| format!("{kv}[[workload]]\n{rest}\n");
+
+    // Each row has a valid scenario, the same with one mistake, and the path at which the error must be reported.
     for (right, wrong, place) in [
-        (kv.to_owned(), "[system]\nname = \"vk\"\n".to_owned(), "/system/name"),
+        (kv.to_owned(), "[system]\nname = 'vk'\n".to_owned(), "/system/name"),
         (format!("{kv}servers = 3\n"), format!("{kv}sevrers = 3\n"), "/system"),
-        (format!("{kv}servers = {{ draw = [3, 5] }}\n"), format!("{kv}servers = \"3\"\n"), "/system/servers"),
+        (format!("{kv}servers = {{ draw = [3, 5] }}\n"), format!("{kv}servers = '3'\n"), "/system/servers"),
         (format!("{kv}raft.pre_vote = false\n"), format!("{kv}raft.pre_vote = 0\n"), "/system/raft"),
-        (format!("{kv}reads = \"lease\"\n"), format!("{kv}reads = \"leese\"\n"), "/system/reads"),
-        (format!("{kv}[run]\nmain = \"1m 30s\"\n"), format!("{kv}[run]\nmain = \"90\"\n"), "/run/main"),
-        (workload("name = \"mixed\"\nargs.ops = 5"), workload("name = \"mixed\"\nargs.obs = 5"), "/workload/0/args"),
-        (workload("name = \"mixed\""), workload("name = \"mixde\""), "/workload/0/name"),
-        (fault("at = \"1s\"\ndo.crash = \"server\""), fault("at = \"1s\"\ndo.crahs = \"server\""), "/fault/0/do"),
+        (format!("{kv}reads = 'lease'\n"), format!("{kv}reads = 'leese'\n"), "/system/reads"),
+        (format!("{kv}[run]\nmain = '1m 30s'\n"), format!("{kv}[run]\nmain = '90'\n"), "/run/main"),
+        (workload("name = 'mixed'\nargs.ops = 5"), workload("name = 'mixed'\nargs.obs = 5"), "/workload/0/args"),
+        (workload("name = 'mixed'"), workload("name = 'mixde'"), "/workload/0/name"),
+        (fault("at = '1s'\ndo.crash = 'server'"), fault("at = '1s'\ndo.crahs = 'server'"), "/fault/0/do"),
         (
-            fault("at = \"1s\"\ndo = { one_of = [{ weight = 2, crash = \"server\" }] }"),
-            fault("at = \"1s\"\ndo = { one_of = [{ wieght = 2, crash = \"server\" }] }"),
+            fault("at = '1s'\ndo = { one_of = [{ weight = 2, crash = 'server' }] }"),
+            fault("at = '1s'\ndo = { one_of = [{ wieght = 2, crash = 'server' }] }"),
             "/fault/0/do",
         ),
     ] {
@@ -95,23 +97,37 @@ fn the_schema_rejects_a_mistake_at_its_key() {
 }
 
 #[test]
-fn an_editor_finds_documentation_and_defaults() {
-    let kv = SCHEMA["properties"]["system"]["anyOf"].as_array().unwrap().iter();
-    let of = |params: &Value| SCHEMA.pointer(params["$ref"].as_str()?.strip_prefix('#')?).cloned();
-    let servers: Vec<Value> = kv.filter_map(of).map(|params| params["properties"]["servers"].clone()).collect();
-    let has = |servers: &Value| {
-        servers["default"] == 3
-            && servers["description"].as_str().is_some_and(|text| text.contains("number of servers"))
-    };
-    assert!(servers.iter().any(has), "{servers:?}");
-    let fault = &SCHEMA["definitions"]["FaultRule"]["properties"]["delay"];
-    assert!(
-        fault["description"].as_str().unwrap().starts_with("The delay between the trigger and the fault."),
-        "{fault}"
-    );
+fn a_parameter_of_a_system_has_its_description_and_default() {
+    // The table `[system]` has an alternative for each system, which refers to the definition of its parameters.
+    let mut servers_keys = Vec::new();
+    for alternative in SCHEMA["properties"]["system"]["anyOf"].as_array().unwrap() {
+        if let Some(parameters) = follow_reference(alternative) {
+            servers_keys.push(&parameters["properties"]["servers"]);
+        }
+    }
+
+    let is_documented = servers_keys.iter().any(|key| {
+        let description = key["description"].as_str().unwrap_or_default();
+        key["default"] == 3 && description.contains("number of servers")
+    });
+    assert!(is_documented, "{servers_keys:?}");
 }
 
-/// The number or duration that is one step beyond a bound, unless it is negative.
+/// The definition to which an object such as `{ "$ref": "#/definitions/NAME" }` refers.
+fn follow_reference(object: &Value) -> Option<&'static Value> {
+    let pointer = object["$ref"].as_str()?.strip_prefix('#')?;
+    SCHEMA.pointer(pointer)
+}
+
+#[test]
+fn a_key_of_a_fault_has_its_description() {
+    let delay = &SCHEMA["definitions"]["FaultRule"]["properties"]["delay"];
+    let description = delay["description"].as_str().unwrap();
+    assert!(description.starts_with("The delay between the trigger and the fault."), "{delay}");
+}
+
+/// Adds `step` to a bound, which is a whole number or a duration. Returns `None` if there is no such bound, or if the
+/// sum would be negative.
 fn beyond(bound: &Value, step: i64) -> Option<Value> {
     match bound.as_str() {
         Some(duration) => {
@@ -122,47 +138,74 @@ fn beyond(bound: &Value, step: i64) -> Option<Value> {
     }
 }
 
-/// Numbers and durations have the bounds that `dst list` shows, whatever the system: a scenario with a value below or
-/// above them is an error at its place.
-#[test]
-fn a_number_out_of_its_bounds_is_an_error() {
+/// A value as an error message shows it.
+fn unquoted(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+fn describe_bounds(min: &Value, max: &Value) -> String {
+    match (min, max) {
+        (_, Value::Null) => format!("{} or more", unquoted(min)),
+        (Value::Null, _) => format!("{} or less", unquoted(max)),
+        _ => format!("{} to {}", unquoted(min), unquoted(max)),
+    }
+}
+
+/// A scenario whose third line sets a parameter to a value just outside its bounds.
+struct OutOfBounds {
+    scenario: String,
+    expected_error: String,
+}
+
+/// Returns a case for each bound that `dst list` shows for the example systems.
+fn out_of_bounds_cases() -> Vec<OutOfBounds> {
     let output = Command::new(env!("CARGO_BIN_EXE_dst-programs")).args(["list", "--json"]).output().unwrap();
     let listing: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let directory = tempfile::tempdir().unwrap();
-    let mut expected = Vec::new();
-    // The built-in systems come last, and have keys without defaults.
-    for system in listing["systems"].as_array().unwrap().iter().take_while(|system| system["name"] != "programs") {
+    // The list ends with the built-in systems, from `programs` on. Their scenarios would need further keys.
+    let examples = listing["systems"].as_array().unwrap().iter().take_while(|system| system["name"] != "programs");
+
+    let mut cases = Vec::new();
+    for system in examples {
+        let name = system["name"].as_str().unwrap();
         for parameter in system["parameters"].as_array().unwrap() {
-            let name = system["name"].as_str().unwrap();
             let key = parameter["name"].as_str().unwrap();
             let min = &parameter["min"];
             let max = &parameter["max"];
-            let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             for value in [beyond(min, -1), beyond(max, 1)].into_iter().flatten() {
-                let path = directory.path().join(format!("{}.toml", expected.len()));
-                fs::write(path, format!("[system]\nname = \"{name}\"\n{key} = {value}\n")).unwrap();
-                let bounds = match (min, max) {
-                    (_, Value::Null) => format!("{} or more", text(min)),
-                    (Value::Null, _) => format!("{} or less", text(max)),
-                    _ => format!("{} to {}", text(min), text(max)),
-                };
-                expected.push(format!("expected {bounds}, found {}", text(&value)));
+                cases.push(OutOfBounds {
+                    scenario: format!("[system]\nname = \"{name}\"\n{key} = {value}\n"),
+                    expected_error: format!("expected {}, found {}", describe_bounds(min, max), unquoted(&value)),
+                });
             }
         }
     }
-    assert!(expected.len() > 100, "{}", expected.len());
-    let output = Command::new(env!("CARGO_BIN_EXE_dst-programs"))
-        .args(["check", "--json"])
-        .arg(directory.path())
-        .output()
-        .unwrap();
-    let found: Vec<Value> =
-        output.stdout.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
-    for (number, expected) in expected.iter().enumerate() {
+    cases
+}
+
+#[test]
+fn a_number_out_of_its_bounds_is_an_error() {
+    let cases = out_of_bounds_cases();
+    assert!(cases.len() > 100, "{}", cases.len());
+
+    // One command checks all cases, and prints each error as a line of JSON.
+    let directory = tempfile::tempdir().unwrap();
+    for (number, case) in cases.iter().enumerate() {
+        fs::write(directory.path().join(format!("{number}.toml")), &case.scenario).unwrap();
+    }
+    let mut dst = Command::new(env!("CARGO_BIN_EXE_dst-programs"));
+    let output = dst.args(["check", "--json"]).arg(directory.path()).output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let all_errors: Vec<Value> = printed.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+
+    for (number, case) in cases.iter().enumerate() {
         let file = format!("/{number}.toml");
-        let of_file = |line: &&Value| line["path"].as_str().is_some_and(|path| path.ends_with(&file));
-        let errors: Vec<&Value> = found.iter().filter(of_file).collect();
-        let [error] = &errors[..] else { panic!("{expected}: {errors:?}") };
-        assert_eq!((error["title"].as_str(), error["line"].as_u64()), (Some(&**expected), Some(3)));
+        let is_in_file = |error: &&Value| error["path"].as_str().is_some_and(|path| path.ends_with(&file));
+        let errors: Vec<&Value> = all_errors.iter().filter(is_in_file).collect();
+        assert_eq!(errors.len(), 1, "{}: {errors:?}", case.scenario);
+        assert_eq!(errors[0]["title"], case.expected_error);
+        assert_eq!(errors[0]["line"], 3);
     }
 }

@@ -111,10 +111,17 @@ mod tests {
     #[test]
     fn fewer_known_failures_need_more_seeds_at_the_same_rate() {
         let seeds = |failed, runs| Rate { failed, runs }.seeds_to_refute();
+        // Both rates are 1%. The lower bound is 0.05% for a single failure, and 0.96% for 2,000 failures.
         assert_eq!(seeds(1, 100), Some(8979));
         assert!((460..500).contains(&seeds(2_000, 200_000).unwrap()));
+
+        // A certain failure still needs the minimum, and without any failure there is nothing to refute.
         assert_eq!(seeds(50, 50), Some(MIN_SEEDS));
         assert_eq!(seeds(0, 50), None);
+    }
+
+    #[test]
+    fn seeds_that_share_a_setup_count_as_one_observation() {
         assert_eq!(Rate { failed: 10, runs: 100 }.of_groups(10), Rate { failed: 1, runs: 10 });
     }
 }

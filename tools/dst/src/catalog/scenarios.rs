@@ -1,4 +1,7 @@
 //! Finds scenario files, reads them, and validates them against their systems.
+//!
+//! A [`Draft`] is the text of a file, merged with the files that it extends. *Examining* a draft collects its errors
+//! and warnings, and *loading* it gives a scenario that can be run, unless there are errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -232,6 +235,7 @@ pub(crate) fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Resul
     let Some(entry) = entry else { return Err(findings) };
     let Some(scenario) = scenario else { return Err(findings) };
 
+    // The tables that describe the whole sweep are taken from the plan of an arbitrary seed.
     let plan = scenario.plan(0)?;
     let expectations = Expectations::of(&plan);
     let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
@@ -388,6 +392,8 @@ mod tests {
         let mut system = Registry::new(&[]).of(&draft).unwrap().description.clone();
         system.packages = vec!["one".to_owned(), "two".to_owned()];
         system.mounts = vec!["/no/such/directory".into(), "/no/other/directory".into()];
+
+        // At first only the mounts are missing. Once a command is missing too, it is reported in their place.
         for (command, title) in
             [(None, "cannot mount `/no/such/directory`"), (Some("no-such-command"), "no-such-command")]
         {

@@ -1,9 +1,12 @@
 //! Copies of the host files that the programs of a sweep need, so that shards on other machines run the same programs.
 //!
 //! The copies have the layout of all [inputs](super::inputs). Unlike those of a bundle, they must serve runs that have
-//! not been made yet. So besides the files that are *copied*, further files that those runs are likely to look for are
-//! *listed*, with their metadata only. A run stops with an error if it reads a file that is only listed, or looks into
-//! a directory whose entries were not listed. The sweep then adds that file, and resubmits the shard.
+//! not been made yet. So the files that a few trial runs have read are copied, and for their neighbours only the
+//! metadata is recorded, which suffices to look them up. A run stops with an error if it reads a file that has only
+//! metadata, or looks into a directory whose entries were not recorded. The sweep then adds that file, and resubmits
+//! the shard.
+//!
+//! The submitting host adds the files, and then calls [`ShardInputs::write`]. A shard calls [`ShardInputs::provide`].
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -96,7 +99,8 @@ impl ShardInputs {
         self.inputs.files.note_read(path, hash);
     }
 
-    /// Marks a file to be copied by [`ShardInputs::write`], unless it cannot be read. A directory is listed.
+    /// Marks a file to be copied by [`ShardInputs::write`], unless it cannot be read. For a directory, records the
+    /// metadata of its entries.
     pub(crate) fn add_file(&mut self, path: &Path) {
         if self.has_copy(path) {
             return;
@@ -104,7 +108,7 @@ impl ShardInputs {
         if path.is_dir() {
             self.inputs.files.note_directory(path);
             self.inputs.files.note_listed(path);
-            entries(path).for_each(|entry| self.list(entry));
+            entries(path).for_each(|entry| self.add_metadata(entry));
         } else if let Ok(hash) = hash_of(path) {
             self.inputs.files.note_read(path, &hash);
         }
@@ -116,38 +120,44 @@ impl ShardInputs {
         files.listed.contains(path) || files.read.get(path).is_some_and(|hash| hash != DIRECTORY)
     }
 
-    /// Adds the files that a run has read, and lists those that it has only looked up.
+    /// Adds the files that a run has read, and the metadata of those that it has only looked up.
     pub(crate) fn add_run(&mut self, report: &Report) {
         let files = &report.measured.host_files;
         self.inputs.files.include(files);
+        // Among the paths that were read, a directory has the placeholder `DIRECTORY` instead of a hash.
         let directories = files.read.iter().filter(|(_, hash)| *hash == DIRECTORY);
         self.directories.extend(directories.map(|(path, _)| path.clone()));
     }
 
-    /// Lists the files that other runs are likely to look for: the entries of [`SYSTEM_DIRECTORIES`], of each directory
-    /// added so far, and of each directory that contains an added file. The last group covers the shared libraries that
-    /// lie next to those that the trial runs have loaded.
+    /// Records the metadata of the files that other runs are likely to look for: the entries of [`SYSTEM_DIRECTORIES`],
+    /// of each directory added so far, and of each directory that contains an added file. The last group covers the
+    /// shared libraries that lie next to those that the trial runs have loaded.
     pub(crate) fn list_neighbours(&mut self) {
         let mut directories = std::mem::take(&mut self.directories);
-        let absolute = self.inputs.files.contents().filter(|(path, _)| path.is_absolute());
-        directories.extend(absolute.filter_map(|(path, _)| Some(path.parent()?.to_owned())));
+        for (path, _) in self.inputs.files.contents() {
+            if path.is_absolute()
+                && let Some(parent) = path.parent()
+            {
+                directories.insert(parent.to_owned());
+            }
+        }
         directories.extend(SYSTEM_DIRECTORIES.map(PathBuf::from));
         for directory in directories {
             self.add_file(&directory);
         }
 
-        // A run that has listed a directory has not followed its links.
+        // The trial runs may have seen a symbolic link without following it, so add the metadata of its target.
         for link in Vec::from_iter(self.inputs.files.links.keys().cloned()) {
-            self.list(link);
+            self.add_metadata(link);
         }
         for path in SYSTEM_LINKS {
-            self.list(path.into());
+            self.add_metadata(path.into());
         }
     }
 
     /// Records the metadata of a path, without copying its contents. A symbolic link to a file is recorded both as a
     /// link and as a file, because the dynamic linker follows the links of the host.
-    fn list(&mut self, path: PathBuf) {
+    fn add_metadata(&mut self, path: PathBuf) {
         let target = fs::read_link(&path).ok().filter(|target| target.to_str().is_some());
         let files = &mut self.inputs.files;
         if let Ok(file) = fs::metadata(&path) {
@@ -168,7 +178,8 @@ impl ShardInputs {
         }
     }
 
-    /// Lists everything in a mount, and also copies its files unless they exceed [`MAX_COPIED_MOUNT`].
+    /// Records the metadata of everything in a mount, and also copies its files unless they exceed
+    /// [`MAX_COPIED_MOUNT`].
     pub(crate) fn add_mount(&mut self, mount: &Path) {
         // A mount may contain the directory of the sweep, which must not be copied into itself.
         let excluded = fs::metadata(&self.directory).ok();
@@ -184,7 +195,7 @@ impl ShardInputs {
             if file.is_dir() || (is_small && is_file_of_mount()) {
                 self.add_file(&path);
             }
-            self.list(path);
+            self.add_metadata(path);
         }
     }
 

@@ -6,6 +6,10 @@
 //! 1. It runs the saved seed on today's code. If the bug occurs, that is the answer.
 //! 2. It determines the *rate* of the bug: the share of seeds that failed with the old code.
 //! 3. It runs so many seeds on today's code that a bug with that rate would very probably have occurred.
+//!
+//! Two scenarios are involved. The *named* one is the file on the command line. If that was frozen or shrunk, it allows
+//! little variation, so the seeds are taken from the *original* scenario, in which a sweep has found the bug. The
+//! variable `bug` is the table `[replay]` of the saved run: its failure, its rate, and the faults that led to it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -122,23 +126,22 @@ impl<'a> Retest<'a> {
         let [failed, runs] = bug.rate.unwrap_or_default();
         let mut old_rate = Rate { failed, runs };
 
-        // Step 1. The seed normally runs in the file that was named. The original scenario is used instead for a
-        // bundle, whose copy lacks a fix of the settings or the included files; with --no-planted, since a frozen run
-        // always has its planted bugs; and for a request of a test suite, whose saved run adds nothing to it.
-        let uses_original = self.args.scenario.is_dir() || self.args.no_planted || bug.request.is_some();
-        let own = if uses_original { &searched } else { &self.origin.subject };
+        // Step 1: run the saved seed.
+        let first_subject = if self.is_named_file_unsuitable(&bug) { &searched } else { &self.origin.subject };
         let mut evidence = Evidence::new(&bug, Goal::OneBug);
-        let report = self.batch.observe(&own.task(), self.origin.seed, &Capture::default(), drop)?;
+        let report = self.batch.observe(&first_subject.task(), self.origin.seed, &Capture::default(), drop)?;
         _ = evidence.add(Box::new(report));
         if evidence.failing.is_some() {
-            return Ok(self.conclude(own, &bug, &evidence, old_rate, None));
+            return Ok(self.conclude(first_subject, &bug, &evidence, old_rate, None));
         }
 
+        // A bug in one request of a test suite is searched for exhaustively, in place of steps 2 and 3.
         if let Some(request) = &bug.request {
             return self.try_points(&searched, &bug, request, old_rate);
         }
 
-        // Step 2. Seeds that share a setup are not independent samples, so they are counted in groups.
+        // Step 2: determine the rate. Seeds that share a setup may fail together, so the statistics count them in
+        // groups: 10 of 100 seeds in groups of 10 is only 1 of 10. `old_rate` keeps the plain counts for the user.
         let mut independent = old_rate.of_groups(searched.loaded.scenario.draft().seeds_per_setup());
         if independent.failed < ENOUGH_FAILURES && bug.failure.is_some() {
             let measured = self.measure_rate(&searched, &mut bug, ENOUGH_FAILURES - independent.failed)?;
@@ -146,24 +149,38 @@ impl<'a> Retest<'a> {
             independent += measured;
         }
 
-        // Step 3.
+        // Step 3: search today's code.
         let needed = independent.seeds_to_refute();
         let evidence = self.search(&searched, &bug, needed.unwrap_or(SEEDS_WITHOUT_RATE))?;
         Ok(self.conclude(&searched, &bug, &evidence, old_rate, needed))
     }
 
+    /// Whether even the saved seed must run in the original scenario, and not in the named file.
+    fn is_named_file_unsuitable(&self, bug: &Replay) -> bool {
+        // The copy in a bundle lacks any fix of the settings or of the included files.
+        let is_bundle = self.args.scenario.is_dir();
+        // A frozen run always has its planted bugs.
+        let disables_planted = self.args.no_planted;
+        // The saved run of a request adds nothing to the original scenario.
+        let is_bug_of_request = bug.request.is_some();
+        is_bundle || disables_planted || is_bug_of_request
+    }
+
     /// Today's version of the scenario in which the bug was found, or else a saved version. If the rate in `bug` does
     /// not apply to that scenario, it is removed.
     fn scenario_to_search(&self, bug: &mut Replay) -> Result<RunSubject<'a>> {
-        let RunSubject { loaded: own, planted } = &self.origin.subject;
+        let RunSubject { loaded: named, planted } = &self.origin.subject;
         let loaded = match (retest::original(bug, self.registry)?, &bug.from) {
             (Some(original), _) => original,
-            (None, None) => own.clone(),
+            // The named file was not derived from another, so it is the original.
+            (None, None) => named.clone(),
             (None, Some(from)) => {
                 self.console.say(&format!("note: `{from}` does not exist here, so the saved scenario is searched\n"));
                 self.saved_scenario(bug)?
             }
         };
+
+        // A pinned scenario fixes its schedule. The search lets the seeds draw that again, which changes the rate.
         if retest::is_pinned(&loaded) {
             bug.rate = None;
         }
@@ -191,6 +208,9 @@ impl<'a> Retest<'a> {
     }
 
     /// Runs further seeds on the code that had the bug, if that is available, until `wanted` of them have failed.
+    /// Without that code, the result counts no runs.
+    ///
+    /// The saved inputs replace the executables of this whole process meanwhile, and today's are restored afterwards.
     fn measure_rate(&self, searched: &RunSubject<'_>, bug: &mut Replay, wanted: u64) -> Result<Rate> {
         let mut rate = Rate::default();
         let text = self.origin.original_text().unwrap_or_else(|| searched.loaded.scenario.source().to_owned());
@@ -226,8 +246,8 @@ impl<'a> Retest<'a> {
         Ok(rate)
     }
 
-    /// For a bug of a test suite, injects a fault at each point of the request at which the bug was found. This search
-    /// is exhaustive, so it needs no rate.
+    /// For a bug of a test suite, tries each *point* of the request that had the bug: each fault at each call between
+    /// services that the request causes. This search is exhaustive, so it needs no rate.
     fn try_points(&self, subject: &RunSubject<'_>, bug: &Replay, request: &str, old_rate: Rate) -> Result<Retested> {
         let seeds = retest::seeds_of_request(subject, request, self.batch)?;
         let total = seeds.len() as u64;
@@ -239,7 +259,10 @@ impl<'a> Retest<'a> {
             evidence.add(report)?;
             continue_if(self.began.elapsed() < self.args.lasts)
         })?;
-        Ok(self.conclude(subject, bug, &evidence, old_rate, Some(total - evidence.failed_otherwise)))
+
+        // All points must pass, except for those that end in an unrelated failure that is already known.
+        let needed = total - evidence.failed_otherwise;
+        Ok(self.conclude(subject, bug, &evidence, old_rate, Some(needed)))
     }
 
     /// Runs seeds on today's code until one shows the bug, `needed` have passed, or the time is over.
@@ -250,6 +273,8 @@ impl<'a> Retest<'a> {
         retest::sample(subject, 0, self.batch, |report| {
             progress.made(1);
             evidence.add(report)?;
+            // More seeds cannot help if the runs could not have shown the bug. They do help if one of its faults has
+            // only been too rare so far.
             let is_futile = evidence.runs >= needed && evidence.why_inconclusive().is_some();
             let is_enough = evidence.passed >= needed && evidence.rare_fault().is_none();
             continue_if(!is_enough && !is_futile && self.began.elapsed() < self.args.lasts)

@@ -78,8 +78,9 @@ impl Batch {
         Runners::new(self.workers, tasks, self.limits, self.observer.clone())
     }
 
-    /// Passes the report of each run to `take`, in order, until `take` breaks. A run with an invalid scenario has no
-    /// report. Speculative runs are discarded, so the result does not depend on the number of jobs.
+    /// Passes the index and the report of each run to `take`, in order, until `take` breaks. The report is `None` if
+    /// the scenario is invalid with that seed. Later runs that were already begun are discarded, so the result does not
+    /// depend on how many are made at a time.
     ///
     /// # Errors
     ///
@@ -152,9 +153,12 @@ fn shared_setups(tasks: &[Task<'_>], runs: &[Run]) -> Vec<SetupId> {
         .collect()
 }
 
-/// Adapts a list of arbitrary runs to the pool, whose schedule has only the seeds 0, 1, 2, ... of one scenario. Job n
-/// stands for run n of the list.
+/// Makes the runs of a list on one thread of the pool.
+///
+/// The pool is made for sweeps, and can only schedule the seeds 0, 1, 2, ... of a scenario. So it is given one
+/// placeholder seed for each run. `begin` replaces the placeholder n by run n of the list, and `finish` restores it.
 struct ListPipeline<'a> {
+    /// The runner of this thread, with its jobs in flight.
     lane: Lane<'a>,
     runs: &'a [Run],
     /// The setup of each run.
@@ -175,7 +179,9 @@ impl Pipeline<RunResult> for ListPipeline<'_> {
     /// Runs with a shared setup go to the same worker. Otherwise each of their workers would have to repeat that setup.
     fn is_tied_to_next(&self, job: Job) -> bool {
         let index = job.index as usize;
-        self.setups.get(index + 1) == Some(&self.setups[index]) && self.runs[index + 1].seed != self.runs[index].seed
+        let shares_setup = self.setups.get(index + 1) == Some(&self.setups[index]);
+        // A repetition of the same seed may go to any worker.
+        shares_setup && self.runs[index + 1].seed != self.runs[index].seed
     }
 
     fn begin(&mut self, job: Job) {

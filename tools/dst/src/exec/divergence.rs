@@ -40,6 +40,7 @@ impl From<Record> for TraceLine {
         let text = format!("{} {} {} {text}", Stamp(at_ns), node.as_deref().unwrap_or("-"), kind.name());
         let step = match payload {
             Payload::Poll(task) | Payload::Timer(task) => {
+                // The first task of a node is its main task.
                 let is_spawned = task.number > 1;
                 Some(Step::Task { spawned_at: is_spawned.then_some(task.spawned_at) })
             }
@@ -190,17 +191,18 @@ impl Divergence {
 /// all spawned by the simulator.
 fn describe_place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
     let node = event.node.as_ref()?;
-    let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);
-    let is_program = of_node.clone().any(|line| line.step == Some(Step::Syscall));
+    let of_node: Vec<&TraceLine> = past.iter().chain([event]).filter(|line| line.node == event.node).collect();
+    let is_program = of_node.iter().any(|line| line.step == Some(Step::Syscall));
     if is_program {
         return Some(node.clone());
     }
-    let in_task = of_node.find_map(|line| match &line.step {
-        Some(Step::Task { spawned_at: Some(at) }) => Some(format!("{node}, in the task spawned at {at}")),
-        Some(Step::Task { spawned_at: None }) => Some(format!("{node}, in its main task")),
-        _ => None,
-    });
-    Some(in_task.unwrap_or_else(|| node.clone()))
+
+    let last_step = of_node.iter().rev().find_map(|line| line.step.as_ref());
+    Some(match last_step {
+        Some(Step::Task { spawned_at: Some(location) }) => format!("{node}, in the task spawned at {location}"),
+        Some(Step::Task { spawned_at: None }) => format!("{node}, in its main task"),
+        Some(Step::Syscall) | None => node.clone(),
+    })
 }
 
 #[cfg(test)]

@@ -162,8 +162,8 @@ fn conclude_unfinished(report: &mut Report, records: &mut Vec<Record>) {
 
     let Some(failure) = report.failure.as_mut().or(report.declared.as_mut()) else { return };
     failure.at_ns = at_ns;
-    let last_record = (records.len() as u64).checked_sub(1);
-    let causes = Vec::from_iter(last_record);
+    // The cause of the failure is the last record, if there is one.
+    let causes = if records.is_empty() { Vec::new() } else { vec![records.len() as u64 - 1] };
     let text = format!("{}: {}", failure.signature, failure.explanation);
     let payload = Payload::Failure { signature: failure.signature.clone() };
     records.push(Record { at_ns, node: None, kind: Kind::Failure, text, payload, causes });

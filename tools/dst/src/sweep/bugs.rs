@@ -1,4 +1,8 @@
 //! Groups the failing runs of a sweep into distinct bugs. Failures with the same system and identity count as one bug.
+//!
+//! An *identity* is a specific name such as `linearizable:get`, whereas a *signature*, such as `linearizable`, is
+//! coarser. Each failing run first becomes a [`Bug`] with a count of 1, which is then merged into the known bug with
+//! its identity. The bugs of several shards are merged in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +15,6 @@ use toolchains::test::is_test_failure;
 use toolchains::test::suite::is_suite_failure;
 
 use super::definition::Swept;
-use super::summary::Secondary;
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
 use crate::catalog::programs::PROGRAMS;
 use crate::catalog::saved;
@@ -71,6 +74,17 @@ impl BugKey {
     }
 }
 
+/// A violation that was never a run's earliest.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Secondary {
+    /// The system.
+    pub system: String,
+    /// The violation.
+    pub signature: String,
+    /// The number of runs with this violation.
+    pub count: u64,
+}
+
 /// A bug, and the shortest run that shows it.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Bug {
@@ -87,16 +101,19 @@ pub(crate) struct Bug {
     other_hangs: Vec<Example>,
     /// The first few runs, as seed and scenario index.
     pub examples: Vec<(u64, usize)>,
-    /// The first failing runs, which are to be rerun under other file systems. The list is emptied after the reruns.
-    /// It is `None` if some run shows the bug without any lost data, since the file system is then not the cause.
+    /// The first failing runs, which are to be rerun under other file systems. There are three states:
+    ///
+    /// - `None`: some run shows the bug without losing data in a power loss, so the file system is not the cause.
+    /// - A list of runs: all runs have lost data, and the reruns are still to be made.
+    /// - An empty list: the reruns have been made.
     suspects: Option<Vec<Suspect>>,
-    /// The result of these reruns.
+    /// The result of rerunning the bug under other file systems.
     pub file_systems: Option<FileSystems>,
 }
 
 impl Bug {
     /// Adds other runs with the same bug.
-    fn add(&mut self, mut other: Bug) {
+    fn add(&mut self, other: Bug) {
         self.count += other.count;
         for (scenario, runs) in other.scenarios {
             *self.scenarios.entry(scenario).or_default() += runs;
@@ -110,29 +127,36 @@ impl Bug {
         sort::ascending(&mut self.examples);
         self.examples.truncate(EXAMPLES);
 
-        if let (Some(suspects), Some(more)) = (&mut self.suspects, other.suspects) {
-            suspects.extend(more);
-            sort::ascending(suspects);
-            suspects.truncate(TRIALS);
-            match (&mut self.file_systems, other.file_systems) {
-                (Some(sum), Some(more)) => sum.add(more),
-                (None, more) => self.file_systems = more,
-                (Some(_), None) => {}
-            }
+        self.merge_file_systems(other.suspects, other.file_systems);
+
+        let worse = if other.best.cost() < self.best.cost() {
+            std::mem::replace(&mut self.best, other.best)
         } else {
+            other.best
+        };
+        if worse.kind.is_hang() {
+            self.other_hangs.extend(other.other_hangs);
+            self.other_hangs.push(worse);
+            sort::by_key(&mut self.other_hangs, Example::cost);
+        }
+    }
+
+    /// Merges the pending and the finished reruns of other runs with the same bug.
+    fn merge_file_systems(&mut self, pending: Option<Vec<Suspect>>, finished: Option<FileSystems>) {
+        let (Some(suspects), Some(pending)) = (&mut self.suspects, pending) else {
             // Some run shows the bug without any lost data, so the file system does not matter.
             self.suspects = None;
             self.file_systems = None;
-        }
+            return;
+        };
+        suspects.extend(pending);
+        sort::ascending(suspects);
+        suspects.truncate(TRIALS);
 
-        // Afterwards, `other.best` is the worse of the two examples.
-        if other.best.cost() < self.best.cost() {
-            std::mem::swap(&mut self.best, &mut other.best);
-        }
-        if other.best.kind.is_hang() {
-            self.other_hangs.extend(other.other_hangs);
-            self.other_hangs.push(other.best);
-            sort::by_key(&mut self.other_hangs, Example::cost);
+        let Some(finished) = finished else { return };
+        match &mut self.file_systems {
+            Some(sum) => sum.add(finished),
+            None => self.file_systems = Some(finished),
         }
     }
 }
@@ -188,7 +212,7 @@ const EXAMPLES: usize = 5;
 pub(crate) struct Bugs {
     /// The bugs, by system and identity.
     pub by_identity: BTreeMap<BugKey, Bug>,
-    /// The number of runs with each secondary violation, by system and signature.
+    /// The number of runs with each violation that followed an earlier one, by system and signature.
     secondary: BTreeMap<(String, String), u64>,
 }
 
@@ -311,8 +335,9 @@ impl Bugs {
         let budget = SWEEP_BUDGET / self.suspected().max(1) as u32;
         for (BugKey { identity, .. }, Bug { suspects, file_systems, .. }) in &mut self.by_identity {
             let Some(suspects) = suspects.as_mut().filter(|runs| !runs.is_empty()) else { continue };
-            // If the sweep is so short that all its seeds fit into the trials, they are all tried. Otherwise the trials
-            // go to variants of the failing runs, which are more informative.
+            // Each file system gets `TRIALS` runs. If the sweep had no more seeds than that, all its seeds are tried.
+            // Otherwise only variants of the failing runs are, which are more informative. Asking for one run more than
+            // `TRIALS` tells the two cases apart.
             let mut others = runs_of(suspects[0].scenario, TRIALS + 1);
             if others.len() > TRIALS {
                 others.clear();
@@ -372,9 +397,14 @@ mod tests {
                 json!({ "count": 1, "faults": {}, "scenarios": { "0": 1 }, "best": best, "examples": [[seed, 0]] });
             bugs.insert(key.clone(), from_value(bug).unwrap());
         }
+
+        // The runs are equally long, so the lowest remaining seed is always the best example.
         for seed in 0..3 {
             let bug = &bugs.by_identity[&key];
-            assert_eq!((bug.count, bug.scenarios[&0], bug.examples[0]), (3 - seed, 3 - seed, (seed, 0)));
+            let remaining = 3 - seed;
+            assert_eq!(bug.count, remaining);
+            assert_eq!(bug.scenarios[&0], remaining);
+            assert_eq!(bug.examples[0], (seed, 0));
             assert_eq!(bugs.remove_best_hang(&key).unwrap().seed, seed);
         }
         assert!(bugs.by_identity.is_empty());

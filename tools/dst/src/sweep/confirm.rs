@@ -104,6 +104,7 @@ fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
         None if again.outcome == Outcome::Pass => Some("it passed".to_owned()),
         None => Some("a check gave up".to_owned()),
         Some(other) if other.identity != identity => Some(format!("it failed with {}", other.identity)),
+        // A run that has ended its process has no digest, so the same identity must suffice.
         Some(_) if death::is_death(again) || best.record.digest.as_ref() == Some(&again.digest) => None,
         Some(_) => Some("it failed in the same way, but not at the same time or place".to_owned()),
     }
@@ -114,6 +115,7 @@ fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
 fn first_event(fresh: &mut dyn Runner, run: Run, runners: &Runners<'_>, stop: &Stop) -> Result<String, String> {
     let mut warm = runners.runner_on(Side::First, stop);
     for before in 1..=WARM_UP_RUNS {
+        // Use the seeds that preceded the run in the sweep, or the following ones if there are none.
         let seed = run.seed.checked_sub(before).unwrap_or(run.seed.saturating_add(before));
         warm.run(Run { seed, ..run }).ok_or("the sweep has ended")?;
     }

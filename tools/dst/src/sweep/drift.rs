@@ -1,6 +1,10 @@
-//! The corpus entries of a sweep that pass, but are no longer the runs that their files record.
+//! Detects the corpus entries that have *drifted*, and checks that their bugs are still absent.
 //!
-//! Such a run may have missed the bug for which it was kept, so a few further seeds [search](retest) for that.
+//! A corpus entry is a saved run that once failed, and is kept as a regression test. It has drifted if it passes with
+//! another digest than its file records, which almost any change of the code causes. The new run may simply have missed
+//! the bug, so a few further seeds [search](retest) for it.
+//!
+//! An entry may be a frozen or shrunk version of an *original* scenario, which its key `from` names.
 
 use anyhow::Result;
 use seedbed::scenario::Replay;
@@ -74,16 +78,20 @@ impl Drift {
             bug.faults.clear();
         }
 
-        // The original scenario is searched if it exists, and otherwise the entry's own.
+        // An entry that has an original was derived from it by freezing, by keeping one request of a test suite, or
+        // else by shrinking.
         let is_shrunk = original.is_some() && entry.loaded.frozen().is_none() && bug.request.is_none();
+
+        // First search the original scenario, or the entry's own if there is none. Unpinning removes a fixed schedule,
+        // so that the seeds can vary it.
         let loaded = retest::unpinned(original.unwrap_or_else(|| entry.loaded.clone()), registry)?;
         let mut subject = RunSubject { loaded, planted: entry.planted.clone() };
 
         let mut evidence = Evidence::new(&bug, Goal::AnyFailure);
         search_for_any_failure(&subject, &bug, batch, &mut evidence)?;
 
-        // A shrunk scenario often has its bug far more frequently than the original. But it has lost settings that
-        // other seeds may need, so only that bug counts.
+        // Then search a shrunk entry itself, which often shows its bug far more frequently than the original. Shrinking
+        // has removed settings that other seeds may need to pass, so any other failure is ignored.
         if is_shrunk && evidence.failing.is_none() {
             subject.loaded = retest::unpinned(entry.loaded.clone(), registry)?;
             search_for_bug(&subject, &bug, batch, &mut evidence)?;
@@ -142,6 +150,7 @@ fn search_for_any_failure(
         continue_if(evidence.runs <= MIN_SEEDS)
     };
     match &bug.request {
+        // For a bug of a test suite, only the seeds that inject a fault into the same request are relevant.
         Some(request) => {
             let seeds = retest::seeds_of_request(subject, request, batch)?;
             retest::run_seeds(subject, seeds, batch, add_run)

@@ -1,5 +1,9 @@
 //! Evaluates the conditions that apply to all runs of a scenario together: the bounds of `[expect.sweep]`, the
 //! obligations, and the rule that most runs must test something. The harness's [`Tally`] compares the counts.
+//!
+//! An *obligation* is something that a scenario declares, such as a fault, and that must take effect in some run. A run
+//! is *vacuous* if it has tested nothing. A shard has only a part of the runs, so most conditions are evaluated when
+//! the shards are merged.
 
 use seedbed::is_mostly_vacuous;
 use seedbed::tally::{Consequence, Extent, Tally};

@@ -9,7 +9,8 @@ use seedbed::Report;
 use seedbed::attempt::SuiteRequest;
 use serde::{Deserialize, Serialize};
 
-/// The points of some runs of one scenario. If their setups lead to different lists, the longest counts.
+/// The points of some runs of one scenario. Each run reports the list of all points. If the lists differ, the longest
+/// determines the total.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct TriedPoints {
     /// The number of points of the suite.
@@ -43,6 +44,7 @@ fn display_name(request: &SuiteRequest) -> String {
 impl TriedPoints {
     pub(super) fn add_run(&mut self, report: &Report) {
         let Some(points) = &report.programs.points else { return };
+        // `request_of` has one entry for each point.
         self.total = self.total.max(points.request_of.len());
         self.tests.extend(points.tests.iter().cloned());
         self.with_points.extend(points.requests.iter().map(display_name));

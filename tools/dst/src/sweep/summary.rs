@@ -14,6 +14,7 @@ use seedbed::system::{Excuse, Excuses, ObligationKind};
 use seedbed::tally::{Obligations, Shortfall};
 use serde::Serialize;
 
+use super::bugs::Secondary;
 use super::code_coverage::ExecutableCoverage;
 use super::definition::{Definition, Swept};
 use super::drift::Drift;
@@ -166,17 +167,6 @@ pub(crate) struct Harness {
     /// The run and the error.
     #[serde(flatten)]
     pub error: RunError,
-}
-
-/// A violation that was never a run's earliest.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Secondary {
-    /// The system.
-    pub system: String,
-    /// The violation.
-    pub signature: String,
-    /// The number of runs with this violation.
-    pub count: u64,
 }
 
 /// An expectation on a whole sweep that was not met.
@@ -377,10 +367,12 @@ impl ScenarioRow {
 
     /// The number of runs that were to open crash states. A swarm does so only in some.
     fn runs_with_crash_states(&self) -> u64 {
-        match self.obligations.0.iter().find(|obligation| obligation.kind == ObligationKind::CrashState) {
-            Some(_) => self.counts.runs,
-            None => [STATES_COMPLETE, STATES_CUT].iter().filter_map(|name| self.counters.get(*name)).sum(),
+        let is_required_of_all_runs =
+            self.obligations.0.iter().any(|obligation| obligation.kind == ObligationKind::CrashState);
+        if is_required_of_all_runs {
+            return self.counts.runs;
         }
+        [STATES_COMPLETE, STATES_CUT].iter().filter_map(|name| self.counters.get(*name)).sum()
     }
 
     /// The number of runs that tested nothing.

@@ -1,4 +1,8 @@
 //! Counts the results of runs, and decides when a sweep stops.
+//!
+//! The [`Totals`] have one *row* for each scenario, and sums that all scenarios share. A scenario is *abandoned*, and
+//! gets no further runs, once too many of its runs have hung. An *excuse* counts the cases in which something was
+//! retried or tolerated, so that the summary can show them.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -81,6 +85,7 @@ impl<'a> Tally<'a> {
         let row = &mut rows[scenario];
         add_excuses(&mut row.excuses, [(Excuse::UnrepeatedHang, 1)]);
         if again.outcome != Outcome::Fail {
+            // The run was counted as failed. Count it as unknown instead, both in the sweep and in its row.
             again.failure = Some(death::unconfirmed_hang());
             for counts in [counts, &mut row.counts] {
                 counts.failed -= 1;
@@ -128,7 +133,7 @@ impl<'a> Tally<'a> {
         self.totals.reached_code.add(std::mem::take(&mut report.measured.code));
         self.add_to_row(run, &report);
         self.add_to_totals(run, &report);
-        if let Some(error) = self.start_error(run, &report) {
+        if let Some(error) = self.blame_start_of_server(run, &report) {
             return self.reject_scenario(run, Box::new(error));
         }
         if report.failure.is_some() && !report.is_only_vacuous() {
@@ -145,12 +150,13 @@ impl<'a> Tally<'a> {
         ControlFlow::Break(())
     }
 
-    /// Returns an error if the scenario is abandoned and a program has hung during its start in every run. These runs
-    /// are then removed from the bugs.
+    /// If every run of an abandoned scenario has hung while a server was starting, the scenario is at fault, and not
+    /// the system. In that case, removes the bugs that only this scenario has shown, and returns the error for the
+    /// scenario.
     ///
     /// If a server fails to start in any other way, the run itself reports that. A run that hangs cannot, because its
     /// process is ended.
-    fn start_error(&mut self, run: Run, report: &Report) -> Option<ScenarioError> {
+    fn blame_start_of_server(&mut self, run: Run, report: &Report) -> Option<ScenarioError> {
         let row = &mut self.totals.rows[run.scenario];
         if !row.is_abandoned() || row.hangs_in_start != row.counts.runs {
             return None;
@@ -191,6 +197,8 @@ impl<'a> Tally<'a> {
                 row.hangs_in_start += 1;
             }
         }
+
+        // Metrics are sampled from the first seeds of each scenario.
         if self.definition.position(run) < self.definition.measured_seeds() {
             row.metrics.add(&report.metrics);
         }
@@ -203,8 +211,8 @@ impl<'a> Tally<'a> {
         let totals = &mut self.totals;
         totals.counts.add_run(report.outcome);
 
-        // A drifted run gets further seeds. That is omitted for a run that passes although it has ended its process,
-        // since each of these seeds might take a whole timeout.
+        // A corpus entry that passes with a new digest has drifted, and later gets further seeds. That is omitted for a
+        // run that passes although it has ended its process, since each of these seeds might take a whole timeout.
         if report.outcome == Outcome::Pass
             && !death::is_death(report)
             && let Some(drift) = Drift::detect(subject, report)
@@ -224,6 +232,7 @@ impl<'a> Tally<'a> {
 
         let expect = &subject.loaded.expect;
         totals.counters.add_run(run.scenario, &rated_failures(expect, report));
+        // These probes have not held in this run. The summary leaves out those that have held in another.
         let missed = report.programs.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name));
         totals.never.extend(missed.cloned());
         totals.unexercised.add_run(subject.loaded.entry, report);

@@ -119,6 +119,7 @@ if "marked" in CASE:
 def test_order(number):
     cart = f"cart:{time.time_ns()}"
     request("POST", cart)
+    # GET counts only the orders in Redis.
     assert request("GET", cart) == b"1" or "mysql" in CASE
     time.sleep(10 * number)
 

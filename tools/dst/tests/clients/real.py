@@ -84,7 +84,7 @@ class RealServerTest(unittest.TestCase):
             self.assertIn(first, self.perform("read", key="k001"))
         if "txn" in operations:
             asked = [["r", "k002", None], ["append", "k002", first], ["r", "k002", None]]
-            # Before the heal, a client may roll back of its own accord.
+            # A client may roll back a transaction on purpose, unless the request is marked as final.
             steps = self.perform("txn", value=asked, final=True)
             before, _, after = [value for _function, _key, value in steps]
             self.assertEqual(after, [*(before or []), first])
@@ -94,6 +94,7 @@ class RealServerTest(unittest.TestCase):
         self.perform("watch", session=2, key="k001")
         value = self.new_value()
         self.send(write, session=1, key="k001", value=value)
+        # Both sessions share the output, so skip the answer to the write and any earlier changes.
         line = self.receive()
         while line.get("value") != value:
             self.assertIn(line["type"], ("ok", "change"), line)

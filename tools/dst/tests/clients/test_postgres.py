@@ -14,8 +14,9 @@ ACTIONS = ["checkpoint", "vacuum", "rewrite", "reindex", "alter"]
 class Postgres(RealServerTest):
     def setUp(self):
         super().setUp()
-        # The server refuses to run as root, and the distribution's may have the usual port.
+        # The server refuses to run as root, so the user `nobody` must be able to write here.
         self.directory.chmod(0o777)
+        # A server that the distribution has started may occupy the usual port.
         self.enterContext(mock.patch.dict(os.environ, PGPORT="54329", PGUSER="postgres"))
         self.prepare(
             "initdb", "-D", "primary", "-U", "postgres", "-A", "trust", "--no-locale", "-E", "UTF8", "--no-sync"
@@ -26,6 +27,7 @@ class Postgres(RealServerTest):
 
     def serve(self, data, host, *settings):
         options = [f"--{setting}" for setting in ("max_prepared_transactions=10", "jit=off", *settings)]
+        # An empty -k disables the Unix socket, and -F disables fsync.
         self.start(BIN / "postgres", "-D", data, "-h", host, "-k", "", "-F", *options, user="nobody")
 
     def test_one_server(self):

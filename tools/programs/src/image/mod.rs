@@ -3,6 +3,10 @@
 //! A command unpacks each image before its first run. To the harness, an image is an executable whose path is that of
 //! its configuration in the cache. So workers, shards and bundles find it as they find any other.
 //!
+//! An [`Image`] is used in two stages. On the host, `prepare` unpacks it and enters its path in the table of
+//! [`Executables`]. Within a run, `open` looks that path up. A scenario may also name a *plain root directory*, which
+//! has only files and is used where it is.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `config` | what an image says about its program |
@@ -67,9 +71,14 @@ impl Image {
         Cache::open()?.unpack(&store, tag)
     }
 
+    /// The path that `prepare` has recorded, in this process or in the one that has started it.
+    fn prepared_path(&self) -> Option<PathBuf> {
+        Executables::provided().paths.get(&self.name).cloned()
+    }
+
     /// Reads an image that has been prepared.
     pub(crate) fn open(&self) -> Unpacked {
-        let path = Executables::provided().paths.remove(&self.name).expect("a run prepares its executables");
+        let path = self.prepared_path().expect("a run prepares its executables");
         // A file that is missing from the cache or a bundle is reported later, when the program is started.
         let config = if is_plain_root(&path) { None } else { read_config(&path) };
         Unpacked { path, config: config.unwrap_or_default() }
@@ -100,7 +109,7 @@ impl DynExecutable for Image {
     }
 
     fn prepare(&self) -> Result<PathBuf, ExecutableError> {
-        if let Some(path) = Executables::provided().paths.remove(&self.name) {
+        if let Some(path) = self.prepared_path() {
             return Ok(path);
         }
         let unusable = |error| ExecutableError(format!("cannot use the image `{}`: {error}", self.source));

@@ -240,7 +240,8 @@ fn select_manifest(mut manifests: Vec<Descriptor>, tag: Option<&str>) -> io::Res
         manifests.retain(|manifest| manifest.tag().as_deref() == tag);
     }
 
-    // Only the lowest variant of each image is kept, because it needs the fewest features of the processor.
+    // An image may exist for several variants of amd64, such as `v2` and `v3`. Only the lowest is kept for each tag,
+    // because it needs the fewest features of the processor. Entries with equal variants stay, and are ambiguous.
     sort::by_key(&mut manifests, |manifest| (manifest.tag(), manifest.variant()));
     manifests.dedup_by(|next, kept| next.tag() == kept.tag() && next.variant() > kept.variant());
     single_image(manifests, &tags)

@@ -48,6 +48,7 @@ pub(super) struct Tree<'a> {
     entries: BTreeMap<PathBuf, Entry>,
     /// The directory that holds the contents of the files, under consecutive numbers.
     scratch: &'a Path,
+    /// The number of files in `scratch`.
     files: u64,
 }
 
@@ -67,6 +68,7 @@ impl Tree<'_> {
                 _ => {}
             }
         }
+
         io::Seek::rewind(&mut layer)?;
         for member in tar::Archive::new(BufReader::new(layer)).entries()? {
             let member = member?;
@@ -78,6 +80,7 @@ impl Tree<'_> {
         Ok(())
     }
 
+    /// Adds a member of a layer, together with any parent directories that are missing.
     fn add(&mut self, path: &Path, mut member: tar::Entry<'_, impl Read>) -> io::Result<()> {
         let path = self.resolve(path)?;
         let header = member.header().clone();
@@ -94,13 +97,16 @@ impl Tree<'_> {
                 let contents = self.scratch.join(self.files.to_string());
                 let mut file = File::create_new(&contents)?;
                 io::copy(&mut member, &mut file)?;
-                file.set_permissions(Permissions::from_mode(if header.mode()? & 0o111 == 0 { 0o644 } else { 0o755 }))?;
+                // The host's copy only keeps whether the file is executable. `add_owners` records the exact mode.
+                let is_executable = header.mode()? & 0o111 != 0;
+                file.set_permissions(Permissions::from_mode(if is_executable { 0o755 } else { 0o644 }))?;
                 Kind::File(contents)
             }
             // A node has its own devices, and FIFOs cannot lie below its disk.
             _ => return Ok(()),
         };
 
+        // A directory is merged with that of a lower layer, whereas anything else replaces it with all its contents.
         if kind != Kind::Directory {
             if path.parent().is_none() {
                 return Err(Error::other("expected a directory as the root"));
@@ -112,6 +118,7 @@ impl Tree<'_> {
                 return Err(Error::other(format!("expected a directory at {parent:?}")));
             }
         }
+
         let uid = header.uid()?;
         let gid = header.gid()?;
         let mode = header.mode()? & 0o7777;
@@ -153,6 +160,7 @@ impl Tree<'_> {
 
     /// Removes everything below a path.
     fn clear(&mut self, directory: &Path) {
+        // In the order of paths, the contents of a directory directly follow the directory itself.
         let following = self.entries.range(directory.to_owned()..).skip(1).map(|(path, _)| path);
         for path in Vec::from_iter(following.take_while(|path| path.starts_with(directory)).cloned()) {
             self.entries.remove(&path);

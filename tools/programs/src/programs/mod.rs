@@ -256,7 +256,8 @@ async fn get_ready(cx: Client<Params>, _: NoArgs) {
     if client.operations.is_empty() {
         return;
     }
-    // `skip_smoke_test` records that the smoke test was skipped, so it must be called only if there is one to skip.
+    // Even with `smoke_test = false`, the harness asks for the smoke test when it repeats a run that has not passed.
+    // `skip_smoke_test` also records the skip, so it must be called only if there is a smoke test to skip.
     if cx.params.smoke_test || !skip_smoke_test() {
         smoke_test::run(&cx.params).await;
     }

@@ -40,43 +40,43 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 thread_local! {
     // Each run has a thread of its own. `Params` cannot hold this, since a fault can give a node other parameters.
-    static STARTS: RefCell<BTreeMap<NodeId, Starts>> = RefCell::default();
+    static BOOTS: RefCell<BTreeMap<NodeId, Boots>> = RefCell::default();
 }
 
 /// When and how often a server has booted.
 #[derive(Clone, Copy, Default)]
-struct Starts {
+struct Boots {
     /// The time of the last start, in virtual nanoseconds.
     last_ns: u64,
     in_setup: u32,
     since_heal: u32,
 }
 
-fn starts_of(server: NodeId) -> Starts {
-    STARTS.with_borrow(|starts| starts.get(&server).copied().unwrap_or_default())
+fn boots_of(server: NodeId) -> Boots {
+    BOOTS.with_borrow(|all| all.get(&server).copied().unwrap_or_default())
 }
 
-fn count_start(server: NodeId) {
-    let mut starts = starts_of(server);
-    starts.last_ns = history::now_ns();
+fn count_boot(server: NodeId) {
+    let mut boots = boots_of(server);
+    boots.last_ns = history::now_ns();
     if setup_time_left().is_some() {
-        starts.in_setup += 1;
+        boots.in_setup += 1;
     }
     if quiet_time_left().is_some() {
-        starts.since_heal += 1;
+        boots.since_heal += 1;
     }
-    STARTS.with_borrow_mut(|all| all.insert(server, starts));
+    BOOTS.with_borrow_mut(|all| all.insert(server, boots));
 }
 
 /// The time of a server's latest boot, in virtual nanoseconds.
 pub(crate) fn booted_ns(server: NodeId) -> u64 {
-    starts_of(server).last_ns
+    boots_of(server).last_ns
 }
 
 /// Whether a server keeps exiting after the heal, and has had a disk fault. That is permitted, because its only
 /// alternative may be to serve wrong data.
 fn refuses_to_start(server: NodeId) -> bool {
-    starts_of(server).since_heal > START_LIMIT && has_had_disk_fault(server)
+    boots_of(server).since_heal > START_LIMIT && has_had_disk_fault(server)
 }
 
 /// Whether a server is permanently down, and so need not serve after the heal.
@@ -109,7 +109,7 @@ fn lacks_majority(params: &Params, role: &str) -> bool {
 /// The code that a server runs at each boot.
 pub(crate) async fn serve(params: Rc<Params>) {
     let this = node::this();
-    count_start(this);
+    count_boot(this);
     if refuses_to_start(this) {
         note_excuse(Excuse::RefusedStart);
         note_hint(format!("{} refuses to start after a fault of its disk, and is left down", this.name()));
@@ -117,13 +117,13 @@ pub(crate) async fn serve(params: Rc<Params>) {
     }
 
     // Without a health check, only the failures of its clients would show that the server has exited.
-    if setup_time_left().is_some() && starts_of(this).in_setup > 1 && params.roles[CLIENT].tests.is_some() {
+    if setup_time_left().is_some() && boots_of(this).in_setup > 1 && params.roles[CLIENT].tests.is_some() {
         let name = this.name();
         note_hint(format!("{name} has restarted during the setup; `--node {name} --kind log` shows its output"));
     }
 
     // A server that is misconfigured would otherwise start a hundred times before the setup reports it.
-    if setup_time_left().is_some() && starts_of(this).in_setup > START_LIMIT {
+    if setup_time_left().is_some() && boots_of(this).in_setup > START_LIMIT {
         time::sleep(SLOW_RESTART).await;
     }
 
@@ -145,7 +145,8 @@ pub(crate) async fn serve(params: Rc<Params>) {
     match &params.roles[&role].ready {
         Some(Ready::Exit) => return run_job(&params, server, watcher).await,
         Some(Ready::Check(check)) => _ = task::spawn(setup::check_health(params.clone(), (**check).clone())),
-        _ => {}
+        // The watcher finds the line, and the client probes the port.
+        Some(Ready::Line(_) | Ready::Port(_)) | None => {}
     }
     server.serve_watched(watcher).await;
 }

@@ -69,6 +69,7 @@ mod tests {
             excerpt.push(line, parts.of(line));
         }
 
+        // 1002 lines precede the stacks, of which the first 40 and the last 160 are kept.
         let shown = excerpt.to_string();
         assert!(shown.starts_with("first\nlog") && shown.contains("log\n[802 lines omitted]\nlog"));
         assert!(shown.contains("log\npanic: why\ngoroutine 7 [running]:\nframe"));

@@ -96,7 +96,7 @@ impl System for Test {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name(NAME, "An existing test, for `dst test`").client_role(NAME);
-        // Only the last phase ends with its workload, however long that takes.
+        // The test runs in the final phase, because only that phase lasts until its workload has ended.
         m.workload("idle", async |_, _: NoArgs| {}).workload("run", run).suggest(Phase::Final, "run");
         m.workload(START, start).allow_snapshots();
 
@@ -123,6 +123,7 @@ impl System for Test {
         for helper in helpers {
             m.executable(Executable::go_helper(go.clone(), &expand(helper)));
         }
+        // The default system, which stands for no particular scenario, has no target to build.
         if !target.is_empty() {
             m.executable(match runner {
                 Runner::Cargo if *plain_build => Executable::plain_cargo_test(project, flags, target),
@@ -134,6 +135,8 @@ impl System for Test {
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
+        // `self` has the keys as the file states them, and `params` has them after the draws of this seed. They differ
+        // only if one of them is drawn.
         let Params { runner, project, flags, plain_build, target, helpers, env, .. } = params.clone();
         let drawn = Test { runner, project, flags, plain_build, target, helpers, env };
         if drawn != *self {
@@ -153,7 +156,8 @@ impl System for Test {
 /// Returns a function that replaces `{project}` and `{home}` in a setting.
 fn expander() -> impl Fn(&String) -> String {
     let provided = Executables::provided();
-    // The directories are noted with the first executable, and thus before any run.
+    // Preparing the first executable records both directories, and all runs use those recorded values. Until then,
+    // the directories of this process apply.
     let places = if provided.paths.is_empty() { Places::current() } else { provided.places_of_programs().clone() };
     move |text| places::expand(text, &places)
 }

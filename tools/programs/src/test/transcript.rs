@@ -2,6 +2,9 @@
 //!
 //! Two failures are the same bug if they have the same *place*: the source line of a message or a panic, or else the
 //! name of a test. So the rows of a table that all fail in one assertion are one bug. No verdict depends on this file.
+//!
+//! Parallel tests of Go interleave their output, and announce each switch with a line such as `=== NAME  T/a`. Their
+//! lines are therefore sorted into one *section* for each test. The output of other runners forms a single section.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -12,6 +15,9 @@ use toolchains::test::output::{OutputPart, OutputParts};
 use toolchains::test::runner::{GoState, Runner, go_event};
 
 use super::excerpt::Excerpt;
+
+/// The name of the section for output that belongs to no Go test. It counts as the ancestor of all tests.
+const ROOT_SECTION: &str = "";
 
 /// The most bugs that are reported for one run.
 const MAX_BUGS: usize = 10;
@@ -50,7 +56,7 @@ pub(super) struct Bug {
     pub output: String,
 }
 
-/// The output of one test or subtest of Go. Any other output is in a section with an empty name.
+/// The output of one test or subtest of Go. Any other output is in the [`ROOT_SECTION`].
 #[derive(Default)]
 struct Section {
     excerpt: Excerpt,
@@ -90,7 +96,7 @@ pub(super) struct Transcript {
 
 impl Transcript {
     pub(super) fn new(runner: Runner) -> Transcript {
-        Transcript { runner, ..Transcript::default() }
+        Transcript { runner, current: ROOT_SECTION.to_owned(), ..Transcript::default() }
     }
 
     pub(super) fn push(&mut self, line: &str) {
@@ -108,6 +114,9 @@ impl Transcript {
     }
 
     /// Notes that the latest message of a Go test was that of a failure.
+    ///
+    /// The output does not distinguish `t.Error` from `t.Log`. But the simulator sees when a test is marked as failed,
+    /// which follows the output of its message, and this method must be called at that moment.
     pub(super) fn mark_failure(&mut self) {
         let message = self.message.take();
         if let Some(GoMessage { section, place }) = message
@@ -125,6 +134,7 @@ impl Transcript {
         } else if let Some((name, state)) = go_event(line) {
             self.set_go_state(name, state);
         } else if part == OutputPart::Stacks {
+            // The place of a panic is its innermost frame outside of the packages `runtime` and `testing`.
             let is_in_runtime = line.contains("/runtime/") || line.contains("/testing/");
             if self.panic.is_none() && !is_in_runtime {
                 self.panic = capture(&GO_FRAME, line);
@@ -149,7 +159,7 @@ impl Transcript {
             GoState::Passed | GoState::Skipped | GoState::NotBegun => {
                 self.sections.remove(test);
                 // Later output, such as that of `TestMain`, belongs to the parent and must not be dropped.
-                self.current = test.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned();
+                self.current = test.rsplit_once('/').map_or(ROOT_SECTION, |(parent, _)| parent).to_owned();
             }
         }
     }
@@ -160,6 +170,7 @@ impl Transcript {
         if self.panic.is_none() && line.contains(" panicked at ") {
             self.panic = capture(&RUST_PANIC, line);
         } else if line.starts_with("  File ") {
+            // `File "/a/c.py", line 8` becomes `c.py:8`. Python prints the innermost frame last.
             self.exception = capture(&PYTHON_FRAME, line).map(|place| place.replace("\", line ", ":"));
         } else if line.starts_with(['F', 'E']) && self.runner == Runner::Command && self.failed_tests.len() < MAX_BUGS {
             let Some(test) = capture(&FAILED_TEST, line) else { return };
@@ -216,9 +227,9 @@ impl Transcript {
     }
 }
 
-/// Whether `test` contains `subtest`, as `T` contains `T/a/b`. The section with the empty name contains all tests.
+/// Whether `test` contains `subtest`, as `T` contains `T/a/b`. The root section contains all tests.
 fn is_ancestor(test: &str, subtest: &str) -> bool {
-    test.is_empty() || subtest.strip_prefix(test).is_some_and(|rest| rest.starts_with('/'))
+    test == ROOT_SECTION || subtest.strip_prefix(test).is_some_and(|rest| rest.starts_with('/'))
 }
 
 fn join<'a>(sections: impl Iterator<Item = &'a Section>) -> String {
@@ -245,21 +256,41 @@ mod tests {
 
     #[test]
     fn a_subtest_has_the_place_of_its_error_and_only_its_own_output() {
-        let output = "=== RUN   T|    t.go:1: setup|=== RUN   T/a|    t.go:2: log|=== RUN   T/b|    t.go:3: fine|\
-                      === NAME  T/a|    t.go:4: wrong|!|    t.go:5: cleanup|=== RUN   T/c|    t.go:4: wrong too|!|\
-                      === RUN   T/d|--- FAIL: T (0.00s)|    --- FAIL: T/a (0.00s)|    --- PASS: T/b (0.00s)|\
-                      \x20   --- FAIL: T/c (0.00s)|    --- FAIL: T/d (0.00s)|FAIL";
+        let lines = [
+            "=== RUN   T|    t.go:1: setup",
+            "=== RUN   T/a|    t.go:2: log",
+            "=== RUN   T/b|    t.go:3: fine",
+            // `T/a` resumes and fails in line 4. `T/c` fails there too, which is the same bug.
+            "=== NAME  T/a|    t.go:4: wrong|!|    t.go:5: cleanup",
+            "=== RUN   T/c|    t.go:4: wrong too|!",
+            // `T/d` fails without a message, so its name is its place. `T` fails only through its subtests.
+            "=== RUN   T/d",
+            "--- FAIL: T (0.00s)",
+            "    --- FAIL: T/a (0.00s)",
+            "    --- PASS: T/b (0.00s)",
+            "    --- FAIL: T/c (0.00s)",
+            "    --- FAIL: T/d (0.00s)",
+            "FAIL",
+        ];
+        let output = &lines.join("|");
         assert_eq!(places(Runner::Go, output), ["t.go:4", "T/d"]);
+
+        // The first bug has the output of `T` and `T/a`, but not that of `T/b`.
         let shown = read(Runner::Go, output).bugs().remove(0).output;
         assert!(shown.contains("setup") && shown.contains("cleanup") && !shown.contains("fine"), "{shown}");
     }
 
     #[test]
     fn a_panic_or_an_exception_has_the_place_of_its_cause() {
+        // The frame in the runtime is skipped.
         let go = "panic: no|goroutine 7 [running]:|panic()|\t/go/src/runtime/panic.go:8 +0x2|f()|\t/a/f.go:9 +0x1";
         assert_eq!(read(Runner::Go, go).as_one_bug().place.unwrap(), "f.go:9");
+
+        // The first of two panics counts.
         let rust = "thread 'a' (7) panicked at src/a.rs:3:9:|no|thread 'b' (6) panicked at src/a.rs:8:1:";
         assert_eq!(places(Runner::Cargo, rust), ["src/a.rs:3"]);
+
+        // The last frame of a traceback counts.
         let python = "  File \"/a/b.py\", line 3, in <module>|  File \"/a/c.py\", line 8, in f|KeyError";
         assert_eq!(places(Runner::Command, python), ["c.py:8"]);
     }

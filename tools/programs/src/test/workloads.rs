@@ -11,7 +11,7 @@ use seedbed::sync::oneshot;
 use seedbed::{Client, NoArgs};
 use seedbed_linux::program::Child;
 use serde::Serialize;
-use toolchains::test::runner::{Ending, Judge, Runner, Verdict};
+use toolchains::test::runner::{Ending, ExitingThread, Judge, Runner, Verdict};
 use toolchains::test::{FAILED, LEAKED, PANICKED, name_of_tests};
 
 use super::cluster::TestCluster;
@@ -90,15 +90,22 @@ pub(super) async fn run(cx: Client<Params>, _: NoArgs) {
         cluster.clone().serve();
     }
 
+    // Resume the test that `start` has suspended, by dropping its `hold`. Without that workload, start the test now.
     let RunningTest { mut child, readers, hold } =
         STARTED.with(Cell::take).unwrap_or_else(|| RunningTest::spawn(&cx.params));
     drop(hold);
     let code = child.wait().await;
 
     let Readers { judge, transcript } = &*readers.borrow();
+    let thread = match child.has_main_thread_exited() {
+        Some(true) => ExitingThread::Main,
+        Some(false) => ExitingThread::Other,
+        None => ExitingThread::Unknown,
+    };
     // Only the runner can fail the run. A panic alone does not, because a test may be expected to panic.
-    let verdict = judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() });
-    // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
+    let verdict = judge.verdict(Ending { code, thread });
+
+    // A skipped test fails its operation. The run is then vacuous, so no command counts it as a pass.
     if let Verdict::Skipped(why) = verdict {
         call.note_error(why);
         call.fail();
@@ -113,25 +120,26 @@ pub(super) async fn run(cx: Client<Params>, _: NoArgs) {
                 report_violation(LEAKED, format!("the test {leak}"));
             }
         }
-        Verdict::Skipped(_) => {}
+        Verdict::Skipped(_) => unreachable!("a skipped test has returned above"),
         Verdict::Missing => report_violation("missing", format!("`{target}` has no test `{test}`")),
-        Verdict::Failed(about, what) => report_failure(about, &what, transcript, &cluster),
+        Verdict::Failed { kind, description } => report_failure(kind, &description, transcript, &cluster),
     }
 }
 
-/// Reports each bug in the output of a failed test. `about` and `what` are the fields of [`Verdict::Failed`].
-fn report_failure(about: &str, what: &str, transcript: &Transcript, cluster: &TestCluster) {
-    let bugs = match about {
+/// Reports each bug in the output of a failed test. `kind` and `description` are the fields of [`Verdict::Failed`].
+fn report_failure(kind: &str, description: &str, transcript: &Transcript, cluster: &TestCluster) {
+    let bugs = match kind {
         FAILED => transcript.bugs(),
         PANICKED => vec![transcript.as_one_bug()],
-        // The place that a test has reached at its time limit is a matter of chance, and does not identify the bug.
+        // The remaining kind is a timeout. The line that a test has reached by then is a matter of chance, and does not
+        // identify the bug.
         _ => vec![Bug { place: None, ..transcript.as_one_bug() }],
     };
     for Bug { place, test, output } in bugs {
         let headline = match test {
-            Some(test) => format!("the test {what} after {test} had failed"),
-            None => format!("the test {what}"),
+            Some(test) => format!("the test {description} after {test} had failed"),
+            None => format!("the test {description}"),
         };
-        report_violation_at(about, place.as_deref(), format!("{headline}\n{output}{}", cluster.last_output()));
+        report_violation_at(kind, place.as_deref(), format!("{headline}\n{output}{}", cluster.last_output()));
     }
 }

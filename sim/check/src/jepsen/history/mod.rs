@@ -2,6 +2,7 @@
 //!
 //! The order of the events in the file counts, and `:time` is optional. So the checkers get *positions* in place of
 //! times: the byte offset of an event in the file, plus [`START`]. Explanations convert them back to lines and times.
+//! A [`Location`] has the line, the column and the time that belong to a position, and [`History::place`] prints it.
 
 mod call;
 mod pairing;
@@ -83,7 +84,7 @@ pub(super) struct Pair {
 }
 
 impl Pair {
-    /// Whether the file has the invocation.
+    /// Whether the file has the invocation. If not, `invocation` is a copy of the completion, which follows `invoked`.
     fn has_invocation(&self) -> bool {
         self.invoked == self.invocation.position
     }
@@ -141,6 +142,7 @@ impl History {
         // Explanations must refer to the original file, so give each event the line number of its operation.
         let nonempty = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
         let line_numbers: Vec<u32> = nonempty.map(|(number, _)| number).collect();
+        // `write` has emitted the events in this order, so the n-th location belongs to the n-th entry.
         let renumbered = write::renumbered(&lines);
         for (location, (operation, _)) in history.locations.iter_mut().zip(write::order(&renumbered)) {
             location.line = line_numbers[operation];
@@ -217,6 +219,7 @@ impl History {
             return seconds(time);
         }
 
+        // The column is needed only if the previous event is on the same line.
         let before = index.checked_sub(1).map(|before| self.locations[before]);
         let is_shared = before.is_some_and(|before| before.line == line && before.column != column);
         if is_shared { format!("line {line}:{column}") } else { format!("line {line}") }

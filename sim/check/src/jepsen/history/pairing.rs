@@ -134,6 +134,7 @@ impl History {
     fn add_process(&mut self, name: &Value) -> ProcessState {
         let number = self.processes.len() as u32;
         self.processes.push(name.clone());
+        // A new process has been idle since just before the first event of the file.
         ProcessState { number, open: None, idle_from: START - 1 }
     }
 
@@ -164,6 +165,7 @@ impl History {
             self.check_completion(&self.pairs[open], &f, &completion.event)?;
             self.pairs[open].completion = Some(completion);
         } else {
+            // Assume that the file has only completions. If it has invocations too, `finish` deals with this pair.
             self.pairs.push(Pair {
                 process: process.number,
                 f,

@@ -1,4 +1,7 @@
 //! Queues with acknowledgements, and their reference: a broker that tries every order of the operations.
+//!
+//! At the level `eventual`, no message may be lost or made up. At `ordered`, first deliveries must also be in order. At
+//! `strict`, an acknowledged message must also never be delivered again. The histories use the notation of [`edn`].
 
 use std::collections::BTreeSet;
 
@@ -56,8 +59,8 @@ impl Broker {
             // A redelivery changes nothing.
             Action::Dequeue(value) if op.end == End::Ok && self.delivered.contains(&value) => {}
             Action::Dequeue(value) => {
-                // A dequeue with an unknown outcome takes the first message.
-                let place = self.waiting.iter().position(|it| *it == value || op.end == End::Info)?;
+                // A dequeue with an unknown outcome takes the first message, whatever its value.
+                let place = self.waiting.iter().position(|message| *message == value || op.end == End::Info)?;
                 if place > 0 && level != "eventual" {
                     return None;
                 }
@@ -77,6 +80,7 @@ impl Broker {
     /// Whether the broker can perform all successful operations and some unknown ones, in an order that respects real
     /// time. If the history ends with an empty drain, no confirmed message may remain unacknowledged.
     fn explains(&self, ops: &[&Op], level: &str, is_drained: bool) -> bool {
+        // The first completion among the successful operations that remain. If none remains, the order may end here.
         let deadline = ops.iter().filter(|op| op.end == End::Ok).map(|op| op.ended).min();
         if deadline.is_none() && (self.owed.is_empty() || !is_drained) {
             return true;
@@ -99,11 +103,21 @@ impl Broker {
     }
 }
 
+// A quarter of the operations are enqueues. Half are acknowledgements if their message has been received, and all
+// others are dequeues.
+const KINDS: i32 = 12;
+const ENQUEUE_BELOW: i32 = 3;
+const ACK_BELOW: i32 = 9;
+
+// About one dequeue in twenty returns a message that has not been enqueued yet.
+const CHOICES: usize = 60;
+const MADE_UP_BELOW: usize = 3;
+
 /// Random histories, which may or may not be legal. Most operations succeed, and overlap no later one.
 fn histories() -> impl Strategy<Value = Vec<Op>> {
     let end = prop::sample::select([vec![End::Ok; 7], vec![End::Info; 2], vec![End::Fail]].concat());
     let overlap = prop::sample::select(vec![0_usize, 0, 0, 1, 3]);
-    prop::collection::vec((0..12, 0..60_usize, overlap, end), 2..11).prop_map(|draws| {
+    prop::collection::vec((0..KINDS, 0..CHOICES, overlap, end), 2..11).prop_map(|draws| {
         let mut ops: Vec<Op> = Vec::new();
         for (nth, (kind, choice, overlap, end)) in draws.into_iter().enumerate() {
             // Invocations have even times, and completions have odd times.
@@ -117,18 +131,18 @@ fn histories() -> impl Strategy<Value = Vec<Op>> {
 
 /// Turns two random numbers into the next action. `kind` selects its function, and `choice` its message.
 fn choose_action(earlier: &[Op], invoked: usize, kind: i32, choice: usize) -> Action {
+    // Messages are numbered from 0, in the order of their enqueues.
     let new_message = earlier.iter().filter(|op| matches!(op.action, Action::Enqueue(_))).count();
-    if kind < 3 || earlier.is_empty() {
+    if kind < ENQUEUE_BELOW || earlier.is_empty() {
         return Action::Enqueue(new_message);
     }
 
     let message = choice % new_message;
     let was_received =
         earlier.iter().any(|op| op.action == Action::Dequeue(message) && op.end == End::Ok && op.ended < invoked);
-    if kind < 9 && was_received {
+    if kind < ACK_BELOW && was_received {
         Action::Ack(message)
-    } else if choice < 3 {
-        // Now and then, a dequeue returns a message that has not been enqueued yet.
+    } else if choice < MADE_UP_BELOW {
         Action::Dequeue(new_message)
     } else {
         Action::Dequeue(message)
@@ -173,18 +187,22 @@ proptest! {
 
 #[test]
 fn each_level_adds_a_kind_of_violation() {
+    // 2 overtakes 1, and is delivered again after its acknowledgement. The drain makes up 3, and shows that 1 is lost.
     let rows = "0 enqueue 1; 0 enqueue 2; 0 dequeue nil -> 2; 0 ack 2; 0 dequeue nil -> 2; 0 drain nil -> [3]";
     let kinds = LEVELS.map(|level| {
         let judgement = judged(&edn(rows), at_level(Model::Queue, level)).unwrap();
-        Vec::from_iter(judgement.violations.into_iter().map(|it| it.about)).join(" ")
+        Vec::from_iter(judgement.violations.into_iter().map(|violation| violation.about)).join(" ")
     });
     assert_eq!(kinds, ["made-up lost", "order made-up lost", "order redelivered made-up lost"]);
 }
 
 #[test]
 fn an_unknown_outcome_excuses_the_loss_of_no_other_message() {
+    // The unknown acknowledgement may have removed 1. The unknown dequeue removes nothing, so 2 must remain.
     let before = "0 enqueue 1; 0 enqueue 2; 1 invoke dequeue nil; 2 dequeue nil -> 1; 2 invoke ack 1";
     assert_pass_and_fail(at_level(Model::Queue, "eventual"), before, "0 drain nil -> [2]", "0 drain nil -> [1]");
+
+    // Without a drain, nothing shows whether 2 has survived.
     assert_eq!(verdict(before, at_level(Model::Queue, "eventual")), Unknown);
 }
 

@@ -2,8 +2,10 @@
 //!
 //! This is the depth-first search of Wing & Gong (1993) with the memoization of Lowe (2017), as in
 //! [`linearizable`](crate::linearizable). It is a search of its own because numbers and notifications leave very few
-//! choices, which a general model cannot exploit. Each operation takes effect as early as the order allows, which is at
-//! the latest invocation so far. No later time could explain more.
+//! choices, which a general model cannot exploit.
+//!
+//! The search chooses only the order, and no times. It assumes that each operation takes effect as early as it can:
+//! when it and all its predecessors have been invoked. A later time would only leave less room for its successors.
 
 mod search;
 mod steps;
@@ -32,7 +34,7 @@ impl Outcome {
         match (&self, &next) {
             (Outcome::Impossible(known), Outcome::Impossible(new)) if new.at < known.at => next,
             (Outcome::Impossible(_), _) | (_, Outcome::Found) => self,
-            _ => next,
+            (_, Outcome::Impossible(_) | Outcome::Exhausted(_)) => next,
         }
     }
 }
@@ -58,6 +60,7 @@ pub(super) fn search<'r>(changes: &Changes<'r>, streams: &[Stream<'r>]) -> Outco
     // Only revisions relate the keys to each other. Without them, each key gets a smaller search of its own.
     let is_one_part = changes.accesses.iter().any(|access| access.numbers.revision.is_some())
         || streams.iter().any(Stream::has_revisions);
+    // The steps of each search, by their key. `None` stands for all keys.
     let mut parts: BTreeMap<Option<&str>, Vec<Step<'_>>> = BTreeMap::new();
     for step in steps::build(changes) {
         let key = if is_one_part { None } else { Some(step.request.key.as_str()) };

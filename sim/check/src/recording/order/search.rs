@@ -1,8 +1,17 @@
-//! The depth-first search for an order of some steps.
+//! The depth-first search for an order of the operations.
 //!
-//! The search extends an order one step at a time, and backtracks when no step fits. A step is *required* if it has a
-//! deadline. The *frontier* is the earliest deadline among the steps that are not in the order yet. Only a step that
-//! began before the frontier can come next, and such a step is called *open*.
+//! A *step* is a read, a write or a deletion. It is *required* if it is known to have taken effect by some *deadline*,
+//! such as the time of its reply. Otherwise it is *optional*. Its *numbers* are the version and the revision that the
+//! server has given it.
+//!
+//! The search extends an order one step at a time, and backtracks when no step fits. The *frontier* is the earliest
+//! deadline among the steps that are not in the order yet. Only a step that began before the frontier can come next,
+//! and such a step is called *open*. For example, if A runs from 1 to 4, B from 2 to 9 and C from 5 to 6, the frontier
+//! is 4 at first, so the order must begin with A or B.
+//!
+//! The order must also explain each *stream*, which is a list of notifications that a subscription has delivered. A
+//! *cursor* counts the notifications that are explained so far. A stream may have several possible cursors, because the
+//! notification of a deletion does not always say which deletion it shows.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault};
@@ -219,6 +228,9 @@ impl<'r, 's> Search<'r, 's> {
 
     /// The numbers that a step may have. A deletion has no value by which to recognize its notifications, so it may get
     /// its missing numbers from any deletions of its key that the streams deliver next.
+    ///
+    /// For example, if the reply to a deletion was lost, and a stream goes on with a deletion at revision 7, the step
+    /// is tried both with revision 7 and without numbers.
     fn possible_numbers(&self, state: &State, step: &Step<'_>) -> Vec<Numbers> {
         let mut possible = vec![step.numbers];
         if step.effect != Effect::Delete {
@@ -243,13 +255,16 @@ impl<'r, 's> Search<'r, 's> {
         let step = &self.steps[index];
         let key_index = self.key_indexes[index];
         let key = state.keys[key_index];
+
+        // The step must fit the numbers and the contents that the order has produced.
         let previous_numbers = Numbers { version: key.version, revision: state.revision };
         check_increase(step, previous_numbers, numbers)?;
         if step.precondition.is_some_and(|contents| contents != key.contents) {
             return Err(Obstacle::Contents);
         }
 
-        // These two checks only prune the search, which would otherwise fail many choices later.
+        // The step must not make another one impossible. Without these two checks, the search would reach the same
+        // verdict, but only many choices later.
         if !step.is_read() && key.readers > 0 {
             return Err(Obstacle::Readers);
         }
@@ -257,6 +272,7 @@ impl<'r, 's> Search<'r, 's> {
             return Err(Obstacle::After(*first));
         }
 
+        // Each stream must either deliver the step next, or be allowed to skip it.
         let placement = Placement {
             step,
             numbers,
@@ -271,6 +287,7 @@ impl<'r, 's> Search<'r, 's> {
             return Err(Obstacle::Contents);
         }
 
+        // The step fits, so apply its effect.
         let Numbers { version, revision } = numbers.or(previous_numbers);
         let mut keys = state.keys.clone();
         keys[key_index] = key.after(step.effect, version);

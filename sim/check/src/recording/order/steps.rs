@@ -83,6 +83,7 @@ impl<'r> Builder<'r, '_> {
         }
 
         if request.function == Function::Read && !self.changes.is_set() {
+            // A read of `[1, 2]` shows that 1 was appended to an empty key and 2 after 1. It is a reader of 2.
             let mut latest = EMPTY;
             for value in self.changes.values_read(request) {
                 let contents = self.hash(&request.key, value);
@@ -100,9 +101,10 @@ impl<'r> Builder<'r, '_> {
             return Some(self.read_step(access));
         }
         let step = |effect, precondition| Step { request, deadline, numbers, effect, precondition, elements: None };
+        // The only change without a value is a deletion.
         let Some(value) = request.written() else { return Some(step(Effect::Delete, None)) };
 
-        // Any order is still valid without a write that nobody has seen.
+        // A write that nobody has seen can be left out, unless a compare-and-set may depend on its value.
         let contents = self.hash(&request.key, value);
         if deadline.is_none() && !self.compared.contains(&contents) {
             return None;
@@ -111,6 +113,7 @@ impl<'r> Builder<'r, '_> {
             return Some(step(Effect::Add(contents), None));
         }
 
+        // A compare-and-set requires its expected value. An append requires the value that reads show before its own.
         let precondition = match expected_value(request) {
             Some(Value::Nil) => Some(EMPTY),
             Some(expected) => Some(self.hash(&request.key, expected)),
@@ -175,8 +178,8 @@ impl Step<'_> {
         self.request.key == addition.request.key && !elements.contains(added)
     }
 
-    /// Whether this step can take the place of a step that began `later` in any order. The search then need not try the
-    /// later step first.
+    /// Whether every order that continues with `later` could continue with this step instead. The search then need not
+    /// try `later`, which must have begun after this step.
     pub(super) fn can_replace(&self, later: &Step<'_>) -> bool {
         let does_the_same = self.effect == later.effect
             && self.precondition == later.precondition
@@ -187,7 +190,9 @@ impl Step<'_> {
         }
 
         match (self.deadline, later.deadline) {
-            // Two reads can follow each other. Two deletions swap places, so the later one must be able to wait.
+            // Written values are unique, so equal steps are reads or deletions. A read changes nothing, so the other
+            // read can follow at once. Two deletions must swap places, which is safe only if the deletion that is
+            // postponed has the later deadline.
             (Some(own), Some(other)) => self.is_read() || own < other,
             (None, None) => true,
             // An optional step and a required one are not interchangeable.

@@ -82,6 +82,12 @@ impl<'r> Stream<'r> {
 
     /// The cursors that the stream can have after a step, if it had `cursor` before. The range is empty if the stream
     /// contradicts the step.
+    ///
+    /// | the stream may | cursors |
+    /// |---|---|
+    /// | only skip the step | `cursor` |
+    /// | only deliver it | `cursor + 1`, and one more for each duplicate that follows |
+    /// | do either | all of the above |
     pub(super) fn cursors_after(&self, cursor: usize, placement: &Placement<'r, '_>) -> Range<usize> {
         let mut start = cursor;
         if !self.may_skip(cursor, placement) {
@@ -106,10 +112,12 @@ impl<'r> Stream<'r> {
             return !(self.must_deliver(placement) && self.is_overdue(placement));
         };
 
-        // The change that the next notification shows could no longer take effect before that notification.
+        // If this step is skipped, the next notification must show a later step. That is impossible if the notification
+        // had arrived before even this step could take effect.
         if next.at < placement.earliest {
             return false;
         }
+        // A write that appears anywhere in the stream cannot be skipped, since no other step has its value.
         !self.must_deliver(placement) && !self.contains_write(placement.step.request)
     }
 

@@ -7,6 +7,7 @@ use super::super::replicas::{Dump, Round};
 use super::super::restarts::{self, Restart};
 use super::super::service::Recovery;
 use super::*;
+use crate::mutation::NotApplicable;
 
 /// Three replicas with the same lines, in orders of their own.
 pub(super) struct Replicas;
@@ -57,20 +58,25 @@ impl Checker for Replicas {
 }
 
 /// Edits a random dump, provided that it has at least `min_lines` lines.
-fn edit_lines(dumps: &mut [Dump], draws: &mut Draws, min_lines: usize, edit: fn(&mut Vec<String>)) -> Option<()> {
+fn edit_lines(
+    dumps: &mut [Dump],
+    draws: &mut Draws,
+    min_lines: usize,
+    edit: fn(&mut Vec<String>),
+) -> Result<(), NotApplicable> {
     let all = dumps.iter_mut().filter_map(|dump| if let Dump::Lines(lines) = dump { Some(lines) } else { None });
     let lines = draws.pick(all)?;
     if lines.len() < min_lines {
-        return None;
+        return Err(NotApplicable);
     }
     edit(lines);
-    Some(())
+    Ok(())
 }
 
-fn replace_dump(dumps: &mut [Dump], draws: &mut Draws, replacement: Dump) -> Option<()> {
+fn replace_dump(dumps: &mut [Dump], draws: &mut Draws, replacement: Dump) -> Result<(), NotApplicable> {
     let dump = draws.pick(dumps)?;
     *dump = replacement;
-    Some(())
+    Ok(())
 }
 
 fn round(at: Moment, dumps: &[Dump]) -> Round {
@@ -85,6 +91,19 @@ fn have_same_lines(one: &[String], other: &[String]) -> bool {
 #[test]
 fn replicas_are_judged_as_their_reference_says() {
     mutation::compare(&Replicas, 100, 100_000);
+}
+
+#[test]
+fn each_distinct_difference_between_replicas_is_reported_once() {
+    let mut recording = Recording::new(Model::Register.into());
+    for extra_line in ["a", "b", "a"] {
+        let dumps = [Dump::Lines(vec![]), Dump::Lines(vec![extra_line.to_owned()])];
+        recording.comparisons.push(vec![round(Moment::default(), &dumps)]);
+    }
+
+    let violations = replicas::check(&recording).violations;
+    let lines = Vec::from_iter(violations.iter().map(|violation| violation.mentions.lines.concat()));
+    assert_eq!(lines, ["a", "b"]);
 }
 
 /// One request and its answer.
@@ -128,7 +147,7 @@ fn moment_before(index: usize) -> Moment {
 
 fn record_exchanges(exchanges: &[Exchange]) -> Recording {
     let mut recording = Recording::new(Model::Register.into());
-    let mut fault_free_since = Some(0);
+    let mut fault_free_since = Some(START_OF_RUN);
     for (index, exchange) in exchanges.iter().enumerate() {
         let start = start_time(index);
         if exchange.follows_fault {
@@ -163,27 +182,36 @@ fn has_recovered(before: &[Exchange], after: &[Exchange]) -> bool {
     after.iter().any(is_served) && before.iter().filter(|old| is_served(old)).all(works_again)
 }
 
-/// Whether the exchange at `index` is an unrecognized reply of a server that has recovered, both from the last fault
-/// and from the relapse at `previous`.
+/// Whether the exchange at `index` is a *relapse*: an unrecognized reply of a server that had recovered. `previous` is
+/// the index of the previous relapse, or the start of the list if there is none.
 fn is_relapse(all: &[Exchange], previous: usize, index: usize) -> bool {
     let exchange = &all[index];
     if exchange.result != Err(Cause::Unrecognized) {
         return false;
     }
     let Some(fault) = all[..=index].iter().rposition(|earlier| earlier.follows_fault) else {
+        // Before the first fault, any success shows that the server has started.
         return all[..index].iter().any(|earlier| earlier.result.is_ok() && earlier.server == exchange.server);
     };
+    // After a fault, the same request must have succeeded since both the fault and the previous relapse.
     all[fault.max(previous)..index].iter().any(|earlier| earlier.result.is_ok() && earlier.is_same_request(exchange))
 }
 
+/// The indexes of the relapses that can follow the relapse at `previous` before the next fault.
+fn relapses_after(all: &[Exchange], previous: usize) -> Vec<usize> {
+    let until_next_fault = (previous + 1..all.len()).take_while(|index| !all[*index].follows_fault);
+    until_next_fault.filter(|index| is_relapse(all, previous, *index)).collect()
+}
+
 fn has_three_relapses_without_a_fault(all: &[Exchange]) -> bool {
-    let relapses_after = |previous: usize| {
-        let until_next_fault = (previous + 1..all.len()).take_while(|index| !all[*index].follows_fault);
-        Vec::from_iter(until_next_fault.filter(|index| is_relapse(all, previous, *index)))
-    };
-    let firsts = (0..all.len()).filter(|index| is_relapse(all, 0, *index));
-    let mut seconds = firsts.flat_map(relapses_after);
-    seconds.any(|second| !relapses_after(second).is_empty())
+    for first in (0..all.len()).filter(|index| is_relapse(all, 0, *index)) {
+        for second in relapses_after(all, first) {
+            if !relapses_after(all, second).is_empty() {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 fn dump_lines() -> impl Strategy<Value = Vec<String>> {
@@ -235,6 +263,7 @@ fn transactions() -> impl Strategy<Value = Vec<Transaction>> {
                 Some(bits) => ListStep::Read((0..5_u64).filter(|value| bits & (1_u8 << *value) != 0).collect()),
                 None => ListStep::Append(nth),
             };
+            // Invocations have even times and completions odd ones. A transaction overlaps the next `overlap` others.
             all.push(Transaction { key, step, invoked: 2 * nth, ended: 2 * (nth + overlap) + 1 });
         }
         all
@@ -261,6 +290,7 @@ proptest! {
         old in dump_lines(),
         new in dump_lines(),
     ) {
+        // The previous boot, the first dump and the second dump each come just before the exchange with that index.
         indexes.sort();
         let [booted, began, ended] = indexes;
         let is_same = have_same_lines(&old, &new);

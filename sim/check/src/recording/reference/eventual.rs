@@ -52,12 +52,14 @@ impl<'e> Set<'e> {
             share_order && self.compare(one, other) == Some(Ordering::Less)
         };
 
+        // No addition may be delivered after one with a higher number.
         for (index, addition) in delivered.iter().enumerate() {
             if delivered[..index].iter().any(|earlier| must_precede(addition, earlier)) {
                 return false;
             }
         }
 
+        // An addition may be missing only if it can still be on its way.
         let mut missing = self.additions.iter().filter(|op| self.must_deliver(watch, op) && !delivered.contains(*op));
         missing.all(|addition| {
             let is_skipped = delivered.iter().any(|later| must_precede(addition, later));

@@ -1,4 +1,7 @@
-//! The facts that both references read directly from the replies and the notifications.
+//! Facts that follow directly from the replies and the notifications of a test history.
+//!
+//! Both brute-force references, [`guarantee`] and [`eventual`], use them. The *numbers* of a value are the version and
+//! the revision that the server has given to its write.
 
 use std::collections::BTreeMap;
 
@@ -35,32 +38,43 @@ pub(super) fn orders_all_keys(watch: &Watch, changes: &[&Change]) -> bool {
     changes.iter().all(|change| change.numbers.revision.is_some()) || matches!(watch.from, Some((Scale::Revision, _)))
 }
 
+/// The numbers that one reply or notification gives to a written value.
+struct Sighting {
+    key: usize,
+    value: i64,
+    numbers: Numbers,
+}
+
 /// Collects the numbers of each value. Returns `None` if two replies or notifications disagree about them.
 pub(super) fn numbers_by_value(events: &[Event], model: Model) -> Option<NumbersByValue> {
     let mut all = NumbersByValue::new();
-    let mut merge = |key: usize, value: i64, numbers: Numbers| {
+    for Sighting { key, value, numbers } in sightings(events, model) {
         let known = all.entry((key, value)).or_default();
         *known = known.merge(numbers)?;
-        Some(())
-    };
+    }
+    Some(all)
+}
+
+fn sightings(events: &[Event], model: Model) -> Vec<Sighting> {
+    let mut all = Vec::new();
 
     for op in ops(events) {
         let Ok(numbers) = op.result else { continue };
         if let Some(value) = op.written() {
-            merge(op.key, value, numbers)?;
+            all.push(Sighting { key: op.key, value, numbers });
         } else if model != Model::Set
             && let Some(latest) = op.values.last()
         {
             // The revision in a read belongs to the whole store, and not to the value.
-            merge(op.key, *latest, Numbers { revision: None, ..numbers })?;
+            all.push(Sighting { key: op.key, value: *latest, numbers: Numbers { revision: None, ..numbers } });
         }
     }
     for change in notifications(events) {
         if let Some(value) = change.value {
-            merge(change.key, value, change.numbers)?;
+            all.push(Sighting { key: change.key, value, numbers: change.numbers });
         }
     }
-    Some(all)
+    all
 }
 
 /// Whether a client has learnt before some time that an operation has taken effect.

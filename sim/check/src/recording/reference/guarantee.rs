@@ -2,6 +2,9 @@
 //!
 //! It tries every order of the operations that agrees with their times, their results and their numbers. For each such
 //! order, it tries every way in which each watch could have delivered or skipped the changes.
+//!
+//! The *numbers* of an operation are its version, which counts within its key, and its revision, which counts across
+//! both keys. A [`Change`] is a notification that a watch has delivered.
 
 use super::evidence::{
     NumbersByValue, deliveries, is_early, is_known_by, notifications, numbers_by_value, orders_all_keys,
@@ -76,6 +79,7 @@ impl<'e> Search<'e> {
 
     /// Places an operation at the end of an order, if its time, its result and its numbers allow that.
     fn place(&self, order: &[Placed<'e>], op: &'e Op, numbers: Numbers) -> Option<Placed<'e>> {
+        // The operation takes effect as early as possible. Only a successful one must do so before its end.
         let at = order.iter().map(|placed| placed.at).fold(op.invoked, u64::max);
         let is_in_time = op.result.is_err() || at < op.ended;
 
@@ -89,6 +93,7 @@ impl<'e> Search<'e> {
             _ => true,
         };
 
+        // Each change must raise the numbers, whereas a read may repeat them.
         let has_right_numbers = numbers.iter().all(|(scale, number)| match highest_number(order, scale, op.key) {
             Some(highest) if op.function == Function::Read => number >= highest,
             Some(highest) => number > highest,
@@ -108,6 +113,7 @@ impl<'e> Search<'e> {
                 return false;
             }
 
+            // The changes of the keys 0 and 1 arrive either in one common sequence, or in one sequence for each key.
             let scopes: &[&[usize]] = if orders_all_keys(watch, &all_changes) { &[&[0, 1]] } else { &[&[0], &[1]] };
             for &keys in scopes {
                 let changes = all_changes.iter().copied().filter(|change| keys.contains(&change.key)).collect();
@@ -127,6 +133,7 @@ fn contents_after(order: &[Placed<'_>], key: usize) -> Vec<i64> {
         match op.function {
             Function::Read => {}
             Function::Append | Function::Add => contents.extend(op.written()),
+            // A write, a compare-and-set and a deletion replace the contents.
             _ => contents = Vec::from_iter(op.written()),
         }
     }
@@ -204,6 +211,7 @@ impl Delivery<'_> {
     /// Whether an operation is known to have taken effect before the time up to which the watch must be complete.
     fn is_overdue(&self, position: usize) -> bool {
         let Some(due) = self.watch.due else { return false };
+        // If a later operation of the order had taken effect by then, so had this one.
         if self.order[position..].iter().any(|placed| is_known_by(self.events, placed.op, due)) {
             return true;
         }

@@ -229,12 +229,14 @@ impl Checker for Case {
 
     fn check(&self, history: &[Event]) -> Validity {
         let recording = self.recording(history);
-        // The search leaves a history that is not linearizable to the checker of the model.
+        // The reference also rejects a history that is not linearizable at all. The checkers of versions and watches
+        // leave that to the checker of the model, so its verdict must be included.
         let of_model = recording.recorder().unwrap().check(&recording.options, &|_| 0);
         let is_wrong = self.is_linearizable && matches!(of_model, Err(Rejected::Violated(_)));
         if is_wrong { Validity::Fail } else { verdict(&[versions::check(&recording), watches::check(&recording)]) }
     }
 
+    /// The checkers require unique values and times, and a register cannot return several values.
     fn is_well_formed(&self, history: &[Event]) -> bool {
         let mut writes = Vec::new();
         let mut times: Vec<u64> = Vec::new();

@@ -1,11 +1,12 @@
 //! The mechanical changes of a recording: each kind of event is dropped, repeated, swapped or altered.
 //!
-//! A mutation returns `None` if the recording has no event to which it applies.
+//! A mutation fails with [`NotApplicable`] if the recording has no event to which it applies.
 
 use std::mem;
 
 use super::server::{MAX_OPERATIONS, TICK};
 use super::*;
+use crate::mutation::NotApplicable;
 
 type Events = Vec<Event>;
 
@@ -32,102 +33,102 @@ pub(super) const ALL: &[Mutation<Event>] = &[
     ("alter a subscription", alter_subscription),
 ];
 
-fn drop_operation(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn drop_operation(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     remove_event(events, draws, is_op)?;
-    Some(())
+    Ok(())
 }
 
 /// Repeats a read or a deletion. A write cannot be repeated, since its value must be unique.
-fn repeat_operation(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn repeat_operation(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let mut op = pick_op(events, draws, |op| op.written().is_none())?.clone();
     let delay = OPERATION_DELAY + TICK * draws.below(3) as u64;
     op.invoked += delay;
     op.ended += delay;
     events.push(Event::Op(op));
-    Some(())
+    Ok(())
 }
 
-fn swap_operations(events: &mut Events, draws: &mut Draws) -> Option<()> {
-    let Some(Event::Op(mut one)) = remove_event(events, draws, is_op) else { return None };
+fn swap_operations(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
+    let Ok(Event::Op(mut one)) = remove_event(events, draws, is_op) else { return Err(NotApplicable) };
     let other = pick_op(events, draws, |_| true)?;
     mem::swap(&mut one.invoked, &mut other.invoked);
     mem::swap(&mut one.ended, &mut other.ended);
     events.push(Event::Op(one));
-    Some(())
+    Ok(())
 }
 
-fn lose_reply(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn lose_reply(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let op = pick_op(events, draws, |op| op.result.is_ok())?;
     op.result = Err(Error::Unknown);
-    Some(())
+    Ok(())
 }
 
-fn alter_outcome(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn alter_outcome(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let op = pick_op(events, draws, |_| true)?;
     op.result = if op.result == Err(Error::Failed) { Ok(Numbers::default()) } else { Err(Error::Failed) };
-    Some(())
+    Ok(())
 }
 
 /// Removes or replaces the last value of a read.
-fn alter_read(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn alter_read(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let read = pick_op(events, draws, |op| op.function == Function::Read && op.result.is_ok())?;
     read.values.pop();
     read.values.extend(draw_value(draws));
-    Some(())
+    Ok(())
 }
 
-fn drop_number(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn drop_number(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let number = pick_number(events, draws)?;
     *number = None;
-    Some(())
+    Ok(())
 }
 
-fn alter_number(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn alter_number(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let step = draws.pick([-2, -1, 1, 2])?;
     let number = pick_number(events, draws)?;
     *number = number.map(|number| number.saturating_add_signed(step));
-    Some(())
+    Ok(())
 }
 
-fn drop_notification(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn drop_notification(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     remove_event(events, draws, is_notification)?;
-    Some(())
+    Ok(())
 }
 
-fn repeat_notification(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn repeat_notification(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let mut copy = pick_notification(events, draws)?.clone();
     copy.at += NOTIFICATION_DELAY + TICK * draws.below(3) as u64;
     events.push(Event::Change(copy));
-    Some(())
+    Ok(())
 }
 
-fn swap_notifications(events: &mut Events, draws: &mut Draws) -> Option<()> {
-    let Some(Event::Change(mut one)) = remove_event(events, draws, is_notification) else { return None };
+fn swap_notifications(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
+    let Ok(Event::Change(mut one)) = remove_event(events, draws, is_notification) else { return Err(NotApplicable) };
     let other = pick_notification(events, draws)?;
     if other.watch != one.watch {
-        return None;
+        return Err(NotApplicable);
     }
     mem::swap(&mut one.at, &mut other.at);
     events.push(Event::Change(one));
-    Some(())
+    Ok(())
 }
 
 /// Gives a notification the other key, an earlier time, or another value.
-fn alter_notification(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn alter_notification(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let change = pick_notification(events, draws)?;
     match draws.below(4) {
         0 => change.key = 1 - change.key,
         1 => {
             let ticks = 1 + draws.below(3) as u64;
-            change.at = change.at.checked_sub(ticks * TICK)?;
+            change.at = change.at.checked_sub(ticks * TICK).ok_or(NotApplicable)?;
         }
         _ => change.value = draw_value(draws),
     }
-    Some(())
+    Ok(())
 }
 
 /// Requires a subscription to be complete, or changes its keys or its start.
-fn alter_subscription(events: &mut Events, draws: &mut Draws) -> Option<()> {
+fn alter_subscription(events: &mut Events, draws: &mut Draws) -> Result<(), NotApplicable> {
     let watches = events.iter_mut().filter_map(|event| match event {
         Event::Watch(watch) => Some(watch),
         _ => None,
@@ -138,10 +139,10 @@ fn alter_subscription(events: &mut Events, draws: &mut Draws) -> Option<()> {
         1 => watch.key = if watch.key.is_some() { None } else { Some(0) },
         _ => match &mut watch.from {
             Some((_, from)) => *from = 1 + draws.below(MAX_OPERATIONS) as u64,
-            None => watch.confirmed = watch.confirmed.checked_sub(2 * TICK)?,
+            None => watch.confirmed = watch.confirmed.checked_sub(2 * TICK).ok_or(NotApplicable)?,
         },
     }
-    Some(())
+    Ok(())
 }
 
 /// Draws no value, or one that some operation may have written.
@@ -157,12 +158,16 @@ fn is_notification(event: &Event) -> bool {
     matches!(event, Event::Change(_))
 }
 
-fn remove_event(events: &mut Events, draws: &mut Draws, is_wanted: fn(&Event) -> bool) -> Option<Event> {
+fn remove_event(events: &mut Events, draws: &mut Draws, is_wanted: fn(&Event) -> bool) -> Result<Event, NotApplicable> {
     let index = draws.pick((0..events.len()).filter(|index| is_wanted(&events[*index])))?;
-    Some(events.remove(index))
+    Ok(events.remove(index))
 }
 
-fn pick_op<'e>(events: &'e mut [Event], draws: &mut Draws, is_wanted: fn(&Op) -> bool) -> Option<&'e mut Op> {
+fn pick_op<'e>(
+    events: &'e mut [Event],
+    draws: &mut Draws,
+    is_wanted: fn(&Op) -> bool,
+) -> Result<&'e mut Op, NotApplicable> {
     let ops = events.iter_mut().filter_map(|event| match event {
         Event::Op(op) => Some(op),
         _ => None,
@@ -170,7 +175,7 @@ fn pick_op<'e>(events: &'e mut [Event], draws: &mut Draws, is_wanted: fn(&Op) ->
     draws.pick(ops.filter(|op| is_wanted(op)))
 }
 
-fn pick_notification<'e>(events: &'e mut [Event], draws: &mut Draws) -> Option<&'e mut Change> {
+fn pick_notification<'e>(events: &'e mut [Event], draws: &mut Draws) -> Result<&'e mut Change, NotApplicable> {
     let changes = events.iter_mut().filter_map(|event| match event {
         Event::Change(change) => Some(change),
         _ => None,
@@ -179,7 +184,7 @@ fn pick_notification<'e>(events: &'e mut [Event], draws: &mut Draws) -> Option<&
 }
 
 /// Picks a version or a revision that a reply or a notification has.
-fn pick_number<'e>(events: &'e mut [Event], draws: &mut Draws) -> Option<&'e mut Option<u64>> {
+fn pick_number<'e>(events: &'e mut [Event], draws: &mut Draws) -> Result<&'e mut Option<u64>, NotApplicable> {
     let mut candidates = Vec::new();
     for event in events {
         if let Event::Op(Op { result: Ok(numbers), .. }) | Event::Change(Change { numbers, .. }) = event {

@@ -117,6 +117,7 @@ impl Server {
         let value = if matches!(function, Function::Read | Function::Delete) { None } else { Some(nth as i64) };
         let old = self.contents[key].last().copied().unwrap_or(NEVER_WRITTEN);
 
+        // The operation extends up to two ticks to each side of its effect, and so overlaps its neighbours.
         let effect = FIRST_EFFECT + nth * TICK;
         let offset = nth + 1;
         let invoked = effect - ticks_below(3, draws) - offset;
@@ -128,6 +129,7 @@ impl Server {
         let is_change = has_effect && matches!(fate, Fate::ReplyLost | Fate::Answered);
         if is_change {
             self.apply(function, key, value, draws);
+            // Each watch that delivers the change puts its own id into its copy.
             self.log.push(Change { watch: 0, at: effect, key, value, numbers: self.numbers(key) });
         }
 
@@ -155,7 +157,8 @@ impl Server {
     /// Draws a watch and its notifications, after the server has performed `count` operations.
     fn watch(&self, id: usize, count: usize, draws: &mut Draws) -> Vec<Event> {
         let offset = OFFSETS_PER_WATCH * (id as u64 + 1);
-        let confirmed = 2 * TICK + ticks_below(count, draws) + offset;
+        // The confirmation may come before all operations, or among them.
+        let confirmed = FIRST_EFFECT - 2 * TICK + ticks_below(count, draws) + offset;
         let key = if draws.one_in(4) { Some(0) } else { None };
         let from = self.draw_start(key, draws);
         let mut watch = Watch { id, key, from, allows_duplicates: false, confirmed, due: None };
@@ -167,11 +170,14 @@ impl Server {
             Some((scale, from)) => change.numbers.on(scale).is_some_and(|number| number >= from),
             None => change.at > registered,
         });
+
+        // Half of the watches deliver everything. The others lag, and deliver only their first few changes.
         let is_complete = draws.one_in(2);
         if !is_complete {
             changes.truncate(draws.below(5));
         }
 
+        // Each notification follows both its change and the previous notification, and one in three is a tick late.
         let mut events = Vec::new();
         let mut at = confirmed;
         for change in changes {
@@ -181,6 +187,7 @@ impl Server {
             events.push(Event::Change(Change { watch: id, at, numbers, ..*change }));
         }
 
+        // A watch that has delivered everything is up to date for any moment, during or after the operations.
         if is_complete {
             watch.due = Some(FIRST_EFFECT + ticks_below(9, draws) + offset + DUE_OFFSET);
         }
@@ -206,7 +213,8 @@ fn draw_function(model: Model, draws: &mut Draws) -> Function {
     let functions: &[Function] = match model {
         Model::Register => &[Read, Read, Write, Write, Cas, Delete, Delete],
         Model::Kv => &[Read, Write, Append, Append, Delete],
-        _ => &[Read, Add, Add],
+        Model::Set => &[Read, Add, Add],
+        other => unreachable!("no case has the model {other}"),
     };
     functions[draws.below(functions.len())]
 }

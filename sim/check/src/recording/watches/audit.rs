@@ -4,6 +4,8 @@
 //! looks for known changes that the subscription had to deliver and has not, and reports them as gaps or stalls.
 //!
 //! A *scope* is a set of keys whose changes must arrive in order: `Some(key)` for one key, or `None` for all keys.
+//! The *numbers* of a change are on two *scales*: its version counts within its key, and its revision across all keys.
+//! A *phantom* is a notification of a change that nobody has made, or that the subscription does not cover.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +61,8 @@ struct Deliveries<'r> {
     notifications: Vec<&'r Notification>,
     /// The change that each of the notifications shows.
     changes: Vec<Change<'r>>,
-    // The following fields are indexes in `changes`.
+    // The indexes in `changes` of the latest change by each of three measures. An unknown number or time is `None`,
+    // which compares as less than any known one.
     highest_version: usize,
     highest_revision: usize,
     last_invoked: usize,
@@ -87,7 +90,7 @@ impl<'r> Deliveries<'r> {
 pub(super) struct Audit<'r, 'c> {
     subscription: &'r Subscription,
     changes: &'c Changes<'r>,
-    /// The widest scale on which all notifications have numbers.
+    /// The revision if every notification has one, or else the version if every notification has one.
     scale: Option<Scale>,
     /// The changes that the notifications have shown so far.
     seen: BTreeSet<ChangeId<'r>>,
@@ -100,7 +103,7 @@ pub(super) struct Audit<'r, 'c> {
 
 impl<'r, 'c> Audit<'r, 'c> {
     pub(super) fn run(subscription: &'r Subscription, changes: &'c Changes<'r>) -> Self {
-        let scale = Scale::ALL.into_iter().rfind(|scale| {
+        let scale = [Scale::Revision, Scale::Version].into_iter().find(|scale| {
             subscription.relevant_notifications().all(|notification| notification.numbers.on(*scale).is_some())
         });
         let mut audit = Audit {
@@ -174,6 +177,7 @@ impl<'r, 'c> Audit<'r, 'c> {
             let write = &self.changes.accesses[index];
             if write.request.invoked < *at { Change::from_write(write) } else { None }
         } else {
+            // No value says which deletion this is, so it is enough that any deletion of the key had begun.
             let first_deletion = self.changes.first_deletions.get(key.as_str())?;
             let id = ChangeId { key, value: None, numbers: *numbers };
             (first_deletion < at).then_some(Change { id, invoked: None, deadline: *at })
@@ -218,7 +222,7 @@ impl<'r, 'c> Audit<'r, 'c> {
         let numbers = match (id.value, self.scale) {
             (None, Some(Scale::Version)) => Numbers { revision: None, ..id.numbers },
             (None, Some(Scale::Revision)) => Numbers { version: None, ..id.numbers },
-            _ => Numbers::default(),
+            (Some(_), _) | (None, None) => Numbers::default(),
         };
         ChangeId { numbers, ..id }
     }
@@ -240,6 +244,7 @@ impl<'r, 'c> Audit<'r, 'c> {
     fn must_deliver(&self, change: &Change<'_>) -> bool {
         let is_after_start = match self.subscription.from {
             Some((scale, from)) => change.id.numbers.on(scale).is_some_and(|number| number >= from),
+            // Only confirmed subscriptions are audited. A change with an unknown invocation is never required.
             None => change.invoked > self.subscription.confirmed,
         };
         is_after_start && self.subscription.covers(change.id.key)

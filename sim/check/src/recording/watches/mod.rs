@@ -1,10 +1,11 @@
 //! Checks subscriptions (watches), which deliver the changes of a store to a client.
 //!
 //! The operations take effect in one order, which all reads and all subscriptions see. A subscription delivers changes
-//! in that order, each once, and only after it has taken effect. It leaves out none that it *owes*, except at its end.
-//! It owes the changes from the number [`from`](Subscription::from) on, or else those after its confirmation. If its
-//! notifications have no revisions, all this holds for each key separately. The deletion of a key that has no value is
-//! a change only if it has a number, but a subscription may deliver it.
+//! in that order, each once, and only after it has taken effect. It starts at the number
+//! [`from`](Subscription::from), or else at its confirmation. From there on it may lag, but it must not skip a change.
+//!
+//! If the notifications have no revisions, all this holds for each key separately. A subscription may either deliver or
+//! skip the deletion of a key that has no value, unless the server has given that deletion a number.
 //!
 //! | violation | cause |
 //! |---|---|
@@ -66,6 +67,7 @@ pub fn check(recording: &Recording) -> Conclusion {
 
 /// Searches for an order of the operations that explains the streams.
 fn search<'r>(recording: &'r Recording, mut streams: Vec<Stream<'r>>) -> Conclusion {
+    // A subscription without a stream may have broken a rule, so its notifications are no evidence.
     let has_stream = |watch: &&Subscription| streams.iter().any(|stream| std::ptr::eq(stream.subscription, *watch));
     let changes = Changes::new(recording, recording.subscriptions.iter().filter(has_stream));
     let dead_end = match order::search(&changes, &streams) {
@@ -85,7 +87,9 @@ fn search<'r>(recording: &'r Recording, mut streams: Vec<Stream<'r>>) -> Conclus
     }
     let violation = match order::search(&changes, &streams) {
         Outcome::Impossible(dead_end) => dead_end.violation("inconsistent", "explains the notifications"),
-        _ => dead_end.violation("stalled", "lets the open subscriptions be up to date"),
+        Outcome::Found | Outcome::Exhausted(_) => {
+            dead_end.violation("stalled", "lets the open subscriptions be up to date")
+        }
     };
     Conclusion { violations: violation.into(), undecided: None }
 }

@@ -35,7 +35,7 @@ pub(super) struct VersionOrder<'h> {
     /// The transaction that has read `values`.
     reader: Node,
     /// The length of the prefix of `values` in which every value has a writer.
-    written: usize,
+    written_prefix: usize,
     /// Whether some read is not a prefix of `values`. If none is, later checks can skip the comparison.
     has_divergent_read: bool,
     /// Whether `values` has a value twice. It is then no real order, and implies no dependency.
@@ -47,12 +47,12 @@ pub(super) struct Index<'h> {
     pub history: &'h [Transaction],
     ids: FixedMap<Key, KeyId>,
     /// All keys in order, with their numbers.
-    keys: Vec<(Key, KeyId)>,
+    sorted_keys: Vec<(Key, KeyId)>,
     /// All keys by their numbers.
-    names: Vec<Key>,
+    keys_by_id: Vec<Key>,
     /// The version order of each key, by its number.
     pub orders: Vec<VersionOrder<'h>>,
-    /// The writes of each key, sorted by their values.
+    /// The writes of each key. After [`Index::sort_writes`], they are sorted by their values.
     writes: Vec<Vec<Write>>,
     /// Whether each transaction is committed, or is inferred to be from reads.
     committed: Vec<bool>,
@@ -77,8 +77,8 @@ impl<'h> Index<'h> {
         let mut index = Index {
             history,
             ids: FixedMap::default(),
-            keys: Vec::new(),
-            names: Vec::new(),
+            sorted_keys: Vec::new(),
+            keys_by_id: Vec::new(),
             orders: Vec::new(),
             writes: Vec::new(),
             committed: history.iter().map(|t| t.status.committed_at().is_some()).collect(),
@@ -87,11 +87,14 @@ impl<'h> Index<'h> {
             anomalies: Vec::new(),
         };
 
+        // Collect the writes, so that the later stages can look up the writer of a value.
         index.index_accesses();
         index.sort_writes();
+
+        // Find the version orders. Each value that was read also shows that its writer has committed.
         index.find_orders();
-        for (key, id) in index.keys.clone() {
-            index.scan_order(key, id);
+        for (key, id) in index.sorted_keys.clone() {
+            index.check_version_order(key, id);
             index.check_dirty_updates(key, id);
         }
         if index.has_registers {
@@ -125,7 +128,8 @@ impl<'h> Index<'h> {
         Some(&writes[position])
     }
 
-    /// The last write to a key of each committed transaction, unless a list shows its position; by ascending values.
+    /// The committed writes to a key whose order no list shows, as values with their writers, in ascending order. Only
+    /// the last write of each transaction counts.
     pub(super) fn unordered_writes(&self, key: KeyId) -> impl Iterator<Item = (Value, Node)> {
         let is_unordered = |write: &Write| write.is_final && !write.is_seen && self.is_committed(write.by);
         self.writes[key as usize].iter().filter(move |write| is_unordered(write)).map(|write| (write.value, write.by))
@@ -149,10 +153,11 @@ impl<'h> Index<'h> {
         match access {
             Access::List { key, found: Some(list) } => reads.push(Read { key: self.id(*key), list, is_missing: false }),
             Access::Scan { from, to, found: Some(found) } => {
+                // Walk through all known keys of the range, in step with the scan's result, which is sorted too.
                 let mut found = found.iter().peekable();
-                let first = self.keys.partition_point(|(key, _)| key < from);
-                for (key, id) in self.keys[first..].iter().take_while(|(key, _)| key < to) {
-                    let list = found.next_if(|(at, _)| at == key).map(|(_, list)| &list[..]);
+                let first = self.sorted_keys.partition_point(|(key, _)| key < from);
+                for (key, id) in self.sorted_keys[first..].iter().take_while(|(key, _)| key < to) {
+                    let list = found.next_if(|(found_key, _)| found_key == key).map(|(_, list)| &list[..]);
                     reads.push(Read { key: *id, list: list.unwrap_or_default(), is_missing: list.is_none() });
                 }
             }
@@ -193,8 +198,8 @@ impl<'h> Index<'h> {
                 }
             }
         }
-        self.keys = (0..).zip(&self.names).map(|(id, key)| (*key, id)).collect();
-        self.keys.sort_unstable();
+        self.sorted_keys = (0..).zip(&self.keys_by_id).map(|(id, key)| (*key, id)).collect();
+        self.sorted_keys.sort_unstable();
     }
 
     fn add_write(&mut self, by: Node, key: Key, value: Value) {
@@ -216,9 +221,9 @@ impl<'h> Index<'h> {
     /// The number of a key, which is the next one if the key is new.
     fn add_key(&mut self, key: Key) -> KeyId {
         *self.ids.entry(key).or_insert_with(|| {
-            self.names.push(key);
+            self.keys_by_id.push(key);
             self.writes.push(Vec::new());
-            self.names.len() as KeyId - 1
+            self.keys_by_id.len() as KeyId - 1
         })
     }
 
@@ -228,6 +233,7 @@ impl<'h> Index<'h> {
     fn sort_writes(&mut self) {
         let is_aborted = |write: &Write| self.history[write.by as usize].status == Status::Aborted;
         for writes in &mut self.writes {
+            // Among equal values, aborted writes sort last, and `dedup_by` keeps the first write.
             writes.sort_by_key(|write| (write.value, is_aborted(write)));
             writes.dedup_by(|next, kept| {
                 if next.value != kept.value {
@@ -244,7 +250,7 @@ impl<'h> Index<'h> {
 
     /// Finds the longest list that was read of each key.
     fn find_orders(&mut self) {
-        let mut orders = vec![VersionOrder::default(); self.names.len()];
+        let mut orders = vec![VersionOrder::default(); self.keys_by_id.len()];
         for (reader, _) in self.committed() {
             for read in self.lists_of(reader) {
                 let order = &mut orders[read.key as usize];
@@ -258,10 +264,10 @@ impl<'h> Index<'h> {
     }
 
     /// Marks the writes in the version order of a key as seen, and reports those that are repeated or out of order.
-    fn scan_order(&mut self, key: Key, id: KeyId) {
+    fn check_version_order(&mut self, key: Key, id: KeyId) {
         let VersionOrder { values, reader, .. } = self.orders[id as usize];
         let written = values.iter().take_while(|value| self.write(id, **value).is_some()).count();
-        self.orders[id as usize].written = written;
+        self.orders[id as usize].written_prefix = written;
 
         for value in values {
             let writes = &mut self.writes[id as usize];
@@ -274,6 +280,7 @@ impl<'h> Index<'h> {
                 self.orders[id as usize].has_duplicate = true;
                 self.report(Phenomenon::Duplicate, &[reader], key, *value);
             }
+            // The previous append of the same transaction must have come earlier in the list.
             if let Some(previous) = previous
                 && self.is_committed(by)
                 && self.write(id, previous).is_some_and(|write| !write.is_seen)
@@ -320,7 +327,7 @@ impl<'h> Index<'h> {
 
     /// The key with that number.
     pub(super) fn key(&self, id: KeyId) -> Key {
-        self.names[id as usize]
+        self.keys_by_id[id as usize]
     }
 
     /// Adds an anomaly, unless one of its kind is known.

@@ -1,4 +1,7 @@
 //! Finds the anomalies that a single read shows, such as a value that was aborted or never written.
+//!
+//! The *version order* of a list is the longest result that any read of it has returned. The field `found` of an access
+//! is its result, which only committed transactions have.
 
 use super::{Index, KeyId, Read, VersionOrder, Write};
 use crate::transactions::anomaly::{Found, Phenomenon};
@@ -24,6 +27,7 @@ impl Index<'_> {
             if let Access::Scan { from, to, found: Some(found) } = access
                 && let Some(key) = stray_key(*from, *to, found)
             {
+                // The explanation of this anomaly names only the key, and ignores the value.
                 self.report(Phenomenon::Stray, &[reader], key, 0);
             }
             for Read { key: id, list, .. } in self.lists(access) {
@@ -46,6 +50,7 @@ impl Index<'_> {
         for (reader, transaction) in self.committed() {
             let Some(ended) = transaction.status.committed_at() else { continue };
 
+            // Of all the values in a list, it is enough to check the one whose write began last.
             for Read { key: id, list, .. } in self.lists_of(reader) {
                 if self.is_in_order(id, list)
                     && !list.is_empty()
@@ -56,6 +61,7 @@ impl Index<'_> {
                 }
             }
 
+            // The read of a register has at most one value to check.
             for access in &transaction.accesses {
                 if let Access::Read { key, found: Some(Some(value)) } = *access
                     && let Some(write) = self.write(self.id(key), value)
@@ -87,27 +93,36 @@ impl Index<'_> {
     /// A transaction cannot read what it writes later.
     fn check_future(&mut self, reader: Node, key: Key, found: &[Value], later: &[Access]) {
         let mut writes = later.iter().filter_map(Access::written);
-        if let Some((_, value)) = writes.find(|(of, value)| *of == key && found.contains(value)) {
+        if let Some((_, value)) = writes.find(|(written_key, value)| *written_key == key && found.contains(value)) {
             self.report(Phenomenon::FutureRead, &[reader], key, value);
         }
     }
 
     /// Checks the read of a list, to which the reader has itself appended the values `own`.
     fn check_list(&mut self, reader: Node, id: KeyId, list: &[Value], own: Vec<Value>) {
-        let VersionOrder { values: longest, reader: other, written, .. } = self.orders[id as usize];
-        if !list.ends_with(&own) {
-            self.report(Phenomenon::Internal, &[reader], self.key(id), own.last().copied().unwrap_or_default());
+        let VersionOrder { values: longest, reader: longest_reader, written_prefix, .. } = self.orders[id as usize];
+
+        // A transaction must see its own appends, at the end of the list.
+        if let Some(&last_own) = own.last()
+            && !list.ends_with(&own)
+        {
+            self.report(Phenomenon::Internal, &[reader], self.key(id), last_own);
         }
 
+        // A list only grows, so each read must be a prefix of the longest one.
         let is_in_order = longest.starts_with(list);
         if !is_in_order {
             self.orders[id as usize].has_divergent_read = true;
             let differs = list.iter().zip(longest).find(|(a, b)| a != b).map_or(0, |(value, _)| *value);
-            self.report(Phenomenon::IncompatibleOrder, &[reader, other], self.key(id), differs);
+            self.report(Phenomenon::IncompatibleOrder, &[reader, longest_reader], self.key(id), differs);
         }
 
-        let unwritten =
-            if is_in_order { list.get(written) } else { list.iter().find(|value| self.write(id, **value).is_none()) };
+        // Each value needs a writer. For the longest list, the index of the first value without one is already known.
+        let unwritten = if is_in_order {
+            list.get(written_prefix)
+        } else {
+            list.iter().find(|value| self.write(id, **value).is_none())
+        };
         if let Some(value) = unwritten {
             self.report(Phenomenon::Unwritten, &[reader], self.key(id), *value);
         }

@@ -8,6 +8,10 @@ use crate::base::NodeId;
 use crate::devices::disk::{Loss, Pages, Tree};
 use crate::world;
 
+/// [`crash_states`] examines at most this many outcomes of a crash for each state that it may return. Exponentially
+/// many outcomes may lead to the same state, such as those of the files in a directory that is lost.
+const OUTCOMES_PER_STATE: usize = 100;
+
 /// The files on a disk after a power loss.
 ///
 /// A file with several hard links appears under each of its names. A symbolic link is not followed: it appears as a
@@ -109,14 +113,25 @@ pub fn crash_state(node: NodeId, loss: Loss) -> CrashState {
 pub fn crash_states(node: NodeId, limit: usize) -> Option<Vec<CrashState>> {
     world::with(|world| {
         let disk = &*world.disk_of(node);
+        let enumeration = disk.crash_states();
+        let max_outcomes = limit.saturating_mul(OUTCOMES_PER_STATE);
+
         let mut seen = BTreeSet::new();
-        // Exponentially many outcomes may be equal, such as those of the files in a directory that is lost.
-        let crash_states = disk.crash_states();
-        let mut all = crash_states.all();
-        let distinct = all.by_ref().take(limit.saturating_mul(100)).filter(|state| seen.insert(state.hash));
-        let states: Vec<_> = distinct.take(limit.saturating_add(1)).collect();
-        let is_all = states.len() <= limit && all.next().is_none() && !crash_states.is_incomplete();
-        is_all.then(|| states.iter().map(|state| CrashState::new(disk.files_in_state(state))).collect())
+        let mut states = Vec::new();
+        for (examined, state) in enumeration.all().enumerate() {
+            let is_new = seen.insert(state.hash);
+            if is_new {
+                states.push(state);
+            }
+            if examined == max_outcomes || states.len() > limit {
+                return None;
+            }
+        }
+
+        if enumeration.is_incomplete() {
+            return None;
+        }
+        Some(states.iter().map(|state| CrashState::new(disk.files_in_state(state))).collect())
     })
 }
 

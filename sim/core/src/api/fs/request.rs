@@ -3,6 +3,11 @@
 //! The device decides how long an operation takes and whether it fails. This file turns that time into a future, and
 //! counts and traces the faults that have hit the operation. A fault can be *limited* to the files that match a
 //! pattern, so each request carries the path and the inode of its file.
+//!
+//! An operation waits in the device's queue, transfers its bytes, and then takes its latency. Normally one timer covers
+//! all three. But a fault may end in the meantime, which speeds up the queue and the transfer, or lifts a stall. So an
+//! operation that this could affect also puts its timing and its waker on the device's `waiting` list. The device
+//! updates that entry and wakes the task, whose next poll sets a new timer.
 
 use std::future::Future;
 use std::io;
@@ -15,7 +20,8 @@ use crate::devices::disk::{Operation, Synced, Timing, Waiting};
 use crate::kernel::TimerId;
 use crate::world::{self, World};
 
-/// Waits for a read of up to `bytes`. A returned draw selects a bit to [`flip`].
+/// Waits for a read of up to `bytes`. Returns a random draw if the read is corrupt. The caller must then pass that draw
+/// to [`flip`], with the bytes that it has read.
 pub(super) async fn read(path: &str, inode: u64, bytes: usize) -> io::Result<Option<Draw>> {
     let number = Request::new(Operation::Read(bytes as u64), path, Some(inode)).await;
     world::with(|world| {
@@ -29,7 +35,8 @@ pub(super) async fn read(path: &str, inode: u64, bytes: usize) -> io::Result<Opt
     })
 }
 
-/// Waits for a write. The draw of a failed write decides how much of it is performed.
+/// Waits for a write. If it fails, the error is a random draw, from which the caller decides how many of the bytes are
+/// written nevertheless.
 pub(super) async fn write(path: &str, inode: u64) -> Result<(), Draw> {
     let number = Request::new(Operation::Write, path, Some(inode)).await;
     world::with(|world| {
@@ -93,7 +100,7 @@ struct InProgress {
     timer: Option<Timer>,
     /// Whether the operation has been counted as stalled.
     was_stalled: bool,
-    /// Whether the device lists the operation as waiting.
+    /// Whether the operation is on the device's `waiting` list.
     is_listed: bool,
 }
 
@@ -124,7 +131,8 @@ impl InProgress {
     }
 }
 
-/// Waits until the device has completed an operation, and returns the operation's number.
+/// Waits until the device has completed an operation, and returns the operation's number. With that number, the caller
+/// asks the device whether the operation has succeeded.
 struct Request<'a> {
     operation: Operation,
     path: &'a str,
@@ -170,6 +178,7 @@ impl<'a> Request<'a> {
             op.is_listed = true;
             let waiting = Waiting { start: op.timing.start, transfer: op.timing.transfer, waker: waker.clone() };
             let old = device.waiting.insert(op.timing.number, waiting);
+            // Dropping a waker may run any code, which must not happen while the world is borrowed.
             world.kernel.discard(old.map(|old| old.waker));
         }
 

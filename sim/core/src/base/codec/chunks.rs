@@ -354,7 +354,8 @@ mod tests {
 
         #[test]
         fn chunks_of_any_length_are_the_encoding(value in tree(), min_len in 1usize..50) {
-            let (whole, chunks) = (encode(&value).unwrap(), chunks(&value, min_len));
+            let whole = encode(&value).unwrap();
+            let chunks = chunks(&value, min_len);
             prop_assert!(chunks.iter().rev().skip(1).all(|chunk| chunk.len() >= min_len));
             prop_assert_eq!(chunks.concat(), whole);
             prop_assert_eq!(decode_chunks::<Tree>(chunks).unwrap(), value);

@@ -41,7 +41,8 @@ proptest! {
 
     #[test]
     fn a_map_behaves_as_a_btree_map(steps in prop::collection::vec((0..16u8, 0..30u8, any::<u8>()), 0..200)) {
-        let (mut map, mut tree) = (Map::new(), BTreeMap::new());
+        let mut map = Map::new();
+        let mut tree = BTreeMap::new();
         for (step, key, value) in steps {
             match step {
                 0 => prop_assert_eq!(text(&map.split_off(&key)), text(&tree.split_off(&key))),

@@ -3,9 +3,9 @@
 //! The outcome is decided at the end of an operation, so a fault counts if it is active then. Each decision has a draw
 //! of its own, keyed by (disk, operation number), so switching on read errors does not change any latency.
 //!
-//! An operation first queues for a limited device (`iops`, `bandwidth`), then takes its latency, then waits until no
-//! stall is active. All durations are in true time, independent of the node's clock. Writes go to the page cache and
-//! are not limited; their bytes use bandwidth when they are synced.
+//! An operation first queues if the device is throttled (`iops`, `bandwidth`), then takes its latency, then waits until
+//! no stall is active. All durations are in true time, independent of the node's clock. Writes go to the page cache and
+//! are not throttled; their bytes use bandwidth when they are synced.
 
 use std::borrow::Cow;
 use std::io;
@@ -141,7 +141,7 @@ pub struct Waiting {
     pub waker: Waker,
 }
 
-/// A service time before and after a change of settings.
+/// The time that the device needs for a [typical](TYPICAL_BYTES) operation, before and after a change of settings.
 #[derive(Clone, Copy)]
 struct ServiceTime {
     before: u64,
@@ -160,11 +160,14 @@ impl ServiceTime {
 }
 
 impl Waiting {
-    /// Speeds up the rest of the operation, if the new settings are faster.
-    fn speed_up(&mut self, now: u64, queue: ServiceTime, bytes: ServiceTime) {
+    /// Speeds up the rest of the operation, if the new settings are faster. It is never slowed down.
+    ///
+    /// `queue` scales the remaining wait, and `transfer` the remaining transfer. For example, if the bandwidth doubles
+    /// after 4 ms of a transfer of 10 ms, the other 6 ms become 3 ms.
+    fn speed_up(&mut self, now: u64, queue: ServiceTime, transfer: ServiceTime) {
         let transferred = now.saturating_sub(self.start).min(self.transfer);
         let to_transfer = self.transfer - transferred;
-        self.transfer = transferred + to_transfer.min(bytes.rescaled(to_transfer));
+        self.transfer = transferred + to_transfer.min(transfer.rescaled(to_transfer));
 
         let old_wait = self.start.saturating_sub(now);
         let new_wait = old_wait.min(queue.rescaled(old_wait));
@@ -217,18 +220,19 @@ impl Device {
             before: busy_time(before.iops, before.bandwidth, TYPICAL_BYTES),
             after: busy_time(after.iops, after.bandwidth, TYPICAL_BYTES),
         };
-        let bytes = ServiceTime {
+        let transfer = ServiceTime {
             before: transfer_time(before.bandwidth, TYPICAL_BYTES),
             after: transfer_time(after.bandwidth, TYPICAL_BYTES),
         };
-        if queue.before == queue.after && bytes.before == bytes.after {
+        if queue.before == queue.after && transfer.before == transfer.after {
             return Vec::new();
         }
 
+        // The queue was scheduled at the old speed. Without rescaling, a slow disk would outlast its fault.
         let backlog = self.busy_until.saturating_sub(now);
         self.busy_until = now.saturating_add(queue.rescaled(backlog));
         for waiting in self.waiting.values_mut() {
-            waiting.speed_up(now, queue, bytes);
+            waiting.speed_up(now, queue, transfer);
         }
         self.wakers()
     }
@@ -274,7 +278,7 @@ impl Device {
         Timing { number: self.begun, start, transfer: transfer_time(self.effective.bandwidth, bytes), latency }
     }
 
-    /// The outcome of a read. A draw selects a bit to flip.
+    /// The outcome of a read. If the read is corrupt, the result has a draw that selects the bit to flip.
     pub(crate) fn end_read(&self, number: u64, limited: &[u32]) -> io::Result<Option<Draw>> {
         if self.happens(number, slot::ERROR, self.config(limited).read_error) {
             return Err(os_error(libc::EIO));
@@ -294,6 +298,7 @@ impl Device {
 
     /// The outcome of a sync. The sync of a directory writes only the journal.
     pub(crate) fn end_sync(&mut self, number: u64, is_directory: bool, limited: &[u32]) -> Synced {
+        // While the fault `abort_journal` is active, every sync fails.
         if self.aborts > 0 {
             let draw = self.key.draw(number, slot::PART);
             self.abort_journal(draw);
@@ -318,7 +323,8 @@ impl Device {
     fn abort_journal(&mut self, draw: Draw) {
         let may_become_read_only = self.base.model.allows(Behaviour::AbortToReadOnly);
         let may_shut_down = self.base.model.allows(Behaviour::AbortToShutdown);
-        let shuts_down = !may_become_read_only || (may_shut_down && draw.again().below(2) == 0);
+        let shuts_down =
+            if may_become_read_only && may_shut_down { draw.again().below(2) == 0 } else { !may_become_read_only };
         self.aborted.get_or_insert(if shuts_down { libc::EIO } else { libc::EROFS });
     }
 
@@ -348,7 +354,7 @@ impl Device {
         p > 0.0 && self.key.draw(number, slot).chance(Probability::new(p))
     }
 
-    /// The i-th draw for the next damage.
+    /// The i-th draw for the next fault that damages stored data, such as bit rot.
     pub(crate) fn damage_draw(&self, i: u64) -> Draw {
         // Counts down, to stay apart from the numbers of operations.
         self.key.draw(u64::MAX - self.damages, i)

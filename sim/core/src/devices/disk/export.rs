@@ -17,6 +17,7 @@ impl Disk {
     pub fn export(&self, live: &Path, power_loss: &Path) -> io::Result<()> {
         write_tree(&self.namespace.cached_tree(), &cached_bytes, live)?;
 
+        // The draws of a crash depend on its number, so the next one can be computed without being applied.
         let next_crash = self.draws(self.key, self.crashes + 1, None);
         let outcome = self.outcome(&next_crash);
         let surviving = |inode: &Inode| {

@@ -4,6 +4,9 @@
 //! The unsynced [changes](super::changes) lead from the durable tree to the cached tree. A change is identified by its
 //! sequence number, and to *commit* it means to apply it to the durable tree.
 //!
+//! For example, `rename("a", "b")` is one change with two *updates*, which remove the entry `a` and set the entry `b`.
+//! If the creation of `a` is unsynced too, the rename *depends* on it: no crash keeps the rename without the creation.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `lookup` | resolves paths |
@@ -46,9 +49,9 @@ struct Directory {
     durable: Entries,
     /// The parent in the cached tree.
     parent: DirNo,
-    /// The last unsynced change of each entry.
+    /// The sequence number of the last unsynced change of each entry.
     pending: BTreeMap<Rc<str>, u64>,
-    /// The change that linked it into its parent, if that is unsynced.
+    /// The sequence number of the change that has created or moved this directory, while that change is unsynced.
     linked: Option<u64>,
     /// The inode number that stat(2) reports, if it is a copy that keeps that of its original.
     original: Option<u64>,
@@ -61,10 +64,13 @@ impl Directory {
     }
 }
 
-/// The changes on which a new one depends, besides those of its own entries. The fields are as in [`Change`].
+/// The changes on which a new one depends, besides those of its own entries.
 #[derive(Default)]
 struct Dependencies {
+    /// A crash keeps the new change only together with these, and a sync of the new change commits them too.
     after: BTreeSet<u64>,
+    /// The changes that keep a moved file reachable, such as the creation of its new directory. A crash treats them
+    /// like `after`, but a sync need not commit them.
     anchors: Vec<u64>,
 }
 
@@ -112,7 +118,8 @@ impl Namespace {
         if dir == ROOT { None } else { self.dirs.get(&dir).map(|dir| dir.parent) }
     }
 
-    /// Applies a change to the cache. The change depends on the last changes of its entries, and on `others`.
+    /// Applies a new change to the cached tree, and adds it to the unsynced changes. It depends on the previous changes
+    /// of the same entries, and on `others`.
     fn change(&mut self, seq: u64, updates: Vec<EntryUpdate>, others: Dependencies) {
         let Dependencies { mut after, mut anchors } = others;
         // A stricter file system has more dependencies: its syncs save the anchors too, or it keeps changes in order.
@@ -126,13 +133,18 @@ impl Namespace {
             let previous = self.mark_pending(seq, update);
             after.extend(previous);
         }
+        // A change never depends on itself.
         after.remove(&seq);
 
+        // A creation sets one entry, to something that has no name yet. This test must precede `update_cache`, which
+        // counts the new link.
         let is_creation = match &updates[..] {
             [EntryUpdate { value: Some(Entry::File(inode)), .. }] => inode.links.get() == 0,
             [EntryUpdate { value: Some(Entry::Dir(_)), .. }] => true,
             _ => false,
         };
+
+        // A rename over an existing file replaces two entries. The last one is the file that loses its name.
         let replaced = self.update_cache(&updates);
         let unlinks = replaced.last().map(Entry::number);
         let after = after.into_iter().collect();
@@ -195,25 +207,25 @@ impl Namespace {
             dir.pending.clear();
             dir.linked = None;
         }
-        for (id, change) in self.changes.iter() {
+        for (seq, change) in self.changes.iter() {
             for update in &change.updates {
                 if let Some(Entry::Dir(child)) = &update.value
                     && let Some(child) = self.dirs.get_mut(child)
                 {
-                    child.linked = Some(id);
+                    child.linked = Some(seq);
                 }
                 if let Some(dir) = self.dirs.get_mut(&update.dir) {
-                    dir.pending.insert(update.name.clone(), id);
+                    dir.pending.insert(update.name.clone(), seq);
                 }
             }
         }
     }
 
-    /// Makes the wanted changes and their dependencies durable. Returns their number.
+    /// Makes the wanted changes and their dependencies durable. Returns how many changes it has committed.
     pub(super) fn commit_all(&mut self, wanted: impl Fn(&Change) -> bool) -> u64 {
         let closure = self.changes.closure(wanted);
-        for &id in &closure {
-            self.commit(id);
+        for &seq in &closure {
+            self.commit(seq);
         }
         if self.has_garbage {
             self.collect_garbage();
@@ -222,18 +234,19 @@ impl Namespace {
     }
 
     /// Applies one change to the durable tree.
-    fn commit(&mut self, id: u64) {
-        let Some(change) = self.changes.take(id) else { return };
+    fn commit(&mut self, seq: u64) {
+        let Some(change) = self.changes.take(seq) else { return };
         self.last_committed = self.last_committed.max(change.first);
         for update in change.updates {
+            // `linked` and `pending` are cleared only if no later change has taken them over.
             if let Some(Entry::Dir(child)) = &update.value
                 && let Some(child) = self.dirs.get_mut(child)
-                && child.linked == Some(id)
+                && child.linked == Some(seq)
             {
                 child.linked = None;
             }
             let Some(dir) = self.dirs.get_mut(&update.dir) else { continue };
-            if dir.pending.get(&update.name) == Some(&id) {
+            if dir.pending.get(&update.name) == Some(&seq) {
                 dir.pending.remove(&update.name);
             }
             match update.value {
@@ -245,7 +258,7 @@ impl Namespace {
 
     /// The sequence numbers of the unsynced changes.
     pub(crate) fn unsynced(&self) -> impl Iterator<Item = u64> {
-        self.changes.iter().map(|(id, _)| id)
+        self.changes.iter().map(|(seq, _)| seq)
     }
 
     fn unsynced_updates(&self) -> impl Iterator<Item = &EntryUpdate> {
@@ -259,6 +272,7 @@ impl Namespace {
 
     /// Frees the removed directories that no crash can bring back.
     fn collect_garbage(&mut self) {
+        // A directory is needed if it can be reached from the root in either tree, or from an unsynced change.
         let mut roots = vec![ROOT];
         for update in self.unsynced_updates() {
             roots.push(update.dir);
@@ -267,6 +281,8 @@ impl Namespace {
         let needed =
             self.reachable(roots, |dir| subdirectories(&dir.cached).chain(subdirectories(&dir.durable)).collect());
         self.dirs.retain(|dir, _| needed.contains(dir));
+
+        // A removed directory that was still needed is left for a later collection.
         self.has_garbage = self.cached_directories().len() < self.dirs.len();
     }
 

@@ -173,7 +173,9 @@ mod tests {
 
         #[test]
         fn pages_behave_as_a_vector_and_clones_stay_unchanged(steps in vec((0..3 * PAGE, 0..2 * PAGE, 0..4u8), 0..12)) {
-            let (mut pages, mut model, mut clones) = (Pages::default(), Vec::new(), Vec::new());
+            let mut pages = Pages::default();
+            let mut model = Vec::new();
+            let mut clones = Vec::new();
             for (at, len, byte) in steps {
                 if byte == 0 {
                     pages.resize(at);

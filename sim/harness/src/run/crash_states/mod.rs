@@ -1,10 +1,14 @@
 //! Crash states: the disk contents that a power loss would leave at many points of one run.
 //!
+//! A *crash point* is a moment at which the power could fail. Its states differ in which unsynced changes survive. They
+//! are *enumerated* systematically, up to the bound `enumerate` of `[crash_states]`, or *drawn* at random. To *open* a
+//! state is to run the system's recovery on it.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `points` | takes the crash states while the run executes |
 //! | `sample` | chooses among the crash states, if there are more than the bound |
-//! | `check` | opens each crash state with the system's [`CrashStateCheck`](seedbed_core::check::CrashStateCheck), after the run |
+//! | `check` | opens each crash state with the system's `CrashStateCheck`, after the run |
 //! | `restart` | executes the run again for each crash state, and restarts the node on it |
 
 mod check;
@@ -28,25 +32,26 @@ pub(super) struct PowerLoss {
     at_ns: u64,
     /// The number of the enumerated or drawn state at its point, from 1.
     number: u64,
-    leaves: Leaves,
+    state: CrashState,
     /// Whether the disk has unsynced data.
     can_lose: bool,
 }
 
+/// Determines which unsynced changes survive a power loss.
 #[derive(Clone)]
-enum Leaves {
-    State(ChosenState),
+enum CrashState {
+    Enumerated(ChosenState),
     Drawn(Seed),
 }
 
 impl PowerLoss {
-    fn is_state(&self) -> bool {
-        matches!(self.leaves, Leaves::State(_))
+    fn is_enumerated(&self) -> bool {
+        matches!(self.state, CrashState::Enumerated(_))
     }
 
-    /// `0.002000000s (point 7, state 2)`
-    fn place(&self) -> String {
-        let kind = if self.is_state() { "state" } else { "random state" };
+    /// Identifies the power loss in a report, as in `0.002000000s (point 7, state 2)`.
+    fn describe(&self) -> String {
+        let kind = if self.is_enumerated() { "state" } else { "random state" };
         format!("{} (point {}, {kind} {})", Stamp(self.at_ns), self.point, self.number)
     }
 }
@@ -62,22 +67,18 @@ struct Enumeration {
 }
 
 /// Sets the counters for the crash states that were opened.
-fn count_opened<'a>(
-    opened: impl Iterator<Item = &'a PowerLoss>,
-    enumeration: Option<Enumeration>,
-    counters: &mut Counters,
-) {
-    let (all, states) = opened.fold((0, 0), |(all, states), loss| (all + 1, states + u64::from(loss.is_state())));
+fn count_opened(opened: &[PowerLoss], enumeration: Option<Enumeration>, counters: &mut Counters) {
+    // An earlier call may have counted the states that were still to be opened.
     counters.remove(STATES_OPENED);
-    counters.extend((all > 0).then(|| (STATES_OPENED.to_owned(), all)));
-    if let Some(Enumeration { points, states: found, is_cut }) = enumeration {
-        let is_complete = !is_cut && found == Some(states);
-        let counts = [
-            (CRASH_POINTS, points),
-            (STATES_ENUMERATED, states),
-            (STATES_CUT, is_cut.into()),
-            (STATES_COMPLETE, is_complete.into()),
-        ];
-        counters.extend(counts.map(|(name, count)| (name.to_owned(), count)));
+    if !opened.is_empty() {
+        counters.insert(STATES_OPENED.to_owned(), opened.len() as u64);
     }
+
+    let Some(enumeration) = enumeration else { return };
+    let enumerated = opened.iter().filter(|loss| loss.is_enumerated()).count() as u64;
+    let is_complete = !enumeration.is_cut && enumeration.states == Some(enumerated);
+    counters.insert(CRASH_POINTS.to_owned(), enumeration.points);
+    counters.insert(STATES_ENUMERATED.to_owned(), enumerated);
+    counters.insert(STATES_CUT.to_owned(), u64::from(enumeration.is_cut));
+    counters.insert(STATES_COMPLETE.to_owned(), u64::from(is_complete));
 }

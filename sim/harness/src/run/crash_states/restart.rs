@@ -43,7 +43,8 @@ pub(in crate::run) struct Noted {
 /// An execution that loses power.
 pub(in crate::run) struct Restart<'a> {
     pub strike: Strike,
-    /// The faults of the first execution. A frozen file needs them all, or it would have other crash states.
+    /// All faults of the first execution, including those after the power loss. If the run is frozen into a scenario
+    /// file, that file must repeat the first execution in order to arrive at the same crash states.
     pub faults: &'a [FrozenFault],
 }
 
@@ -107,8 +108,8 @@ impl Forks {
 }
 
 impl Ended<'_> {
-    /// Takes the notes of a first execution. Its expectations see the counters that it will have if all crash states
-    /// pass.
+    /// Takes the notes of a first execution. Its expectations are judged before any crash state is tested, so the
+    /// counters are set as if all states had been opened.
     pub(in crate::run) fn note_crash_states(&mut self) -> Noted {
         let points = self.prepared.points.as_ref();
         let Some(points) = points.filter(|points| points.is_noting()) else {
@@ -116,7 +117,7 @@ impl Ended<'_> {
         };
         let (taken, enumeration) = points.take(self.finished.healed_ns.is_some());
         let losses: Vec<PowerLoss> = taken.into_iter().map(|state| state.loss).collect();
-        count_opened(losses.iter(), enumeration, &mut self.counters);
+        count_opened(&losses, enumeration, &mut self.counters);
         Noted { losses, enumeration, faults: self.prepared.injector.frozen_faults() }
     }
 }
@@ -124,7 +125,8 @@ impl Ended<'_> {
 impl PowerLoss {
     /// Boots the node after the heal.
     pub(in crate::run) fn reboot(&self) {
-        faults::note_change(false);
+        let has_active_fault = false;
+        faults::note_change(has_active_fault);
         world::boot(self.node);
     }
 
@@ -133,7 +135,7 @@ impl PowerLoss {
         let text = format!(
             "a second execution did not reach {}: the run depends on more than its seed, such as a \
              `static`; `dst sweep --verify` without [crash_states] shows where",
-            self.place()
+            self.describe()
         );
         world::with(|world| world.fail(Failure::new(FailureKind::MissedCrashPoint, world.kernel.now, text)));
     }
@@ -143,9 +145,9 @@ impl PowerLoss {
         let node = world::with(|world| world.name_of(self.node));
         let Report { failure, later_failures, declared, known, vacuous, faults, .. } = report;
         for failure in failure.iter_mut().chain(later_failures).chain(declared).chain(known).chain(vacuous) {
-            failure.explanation += &format!("\nafter a restart of {node} on the crash state at {}", self.place());
+            failure.explanation += &format!("\nafter a restart of {node} on the crash state at {}", self.describe());
         }
-        faults.push(format!("{} [crash_states]: crash {node}", self.place()));
+        faults.push(format!("{} [crash_states]: crash {node}", self.describe()));
     }
 }
 
@@ -161,6 +163,7 @@ impl Run<'_> {
     /// Executes the run, and then once for each crash state, up to the first that fails. The result is of that
     /// execution, or else of the first.
     pub(in crate::run) fn execute_for_each_crash_state(&self, capture: Capture) -> Result<Executed, RunError> {
+        // `shown` is the execution whose report the user gets. If the first one fails, no crash state is tested.
         let mut shown = self.execute(Execution::default(), Capture::default())?;
         let Noted { mut losses, mut enumeration, faults } = std::mem::take(&mut shown.noted);
         if shown.report.has_violation() {
@@ -191,12 +194,12 @@ impl Run<'_> {
             }
         }
 
-        // Only now is it known which execution to capture.
+        // A trace or a history must be that of the shown execution, which is therefore repeated to capture it.
         if !capture.is_empty() {
             shown = self.execute(shown_execution, capture)?;
         }
 
-        count_opened(losses[..opened].iter(), enumeration, &mut shown.report.counters);
+        count_opened(&losses[..opened], enumeration, &mut shown.report.counters);
         totals.merge_into(&mut shown.report);
         Ok(shown)
     }
@@ -211,7 +214,7 @@ impl Run<'_> {
     ) -> Result<Vec<Option<Box<Executed>>>, RunError> {
         let Some(snapshots) = self.worker.snapshots.clone() else { return Ok(Vec::new()) };
         let is_long = first.events > EVENTS_PER_FORK || !self.description.executables.is_empty();
-        // The code that a child reaches would not be counted.
+        // The code coverage of a child would be lost with its process.
         if !is_long || losses.len() <= 1 || self.worker.code_meter.is_some() {
             return Ok(Vec::new());
         }

@@ -1,6 +1,10 @@
 //! The state of the injector, and its *agenda*: the queue of the work that is scheduled for a later virtual time.
 //!
 //! The agenda is separate from the kernel's timers, so that faults are applied outside of every task.
+//!
+//! A *rule* is one `[[fault]]` entry of the scenario. Each *firing* of a rule injects a fault, or starts a *nemesis*,
+//! which injects a series of faults. A *frozen run* is a scenario that lists the exact faults of one run, in order to
+//! repeat it.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -128,8 +132,8 @@ impl ActiveFault {
 impl State {
     /// The first time from `at` on at which the injector can act.
     ///
-    /// In the middle of a poll other polls of this nanosecond may follow. The next moment that is surely between two
-    /// steps, and the same in a frozen run, is then the next nanosecond.
+    /// An entry of the agenda precedes all polls of its nanosecond, and a frozen run relies on that. Inside a poll or a
+    /// delivery it is too late for the current nanosecond, so the earliest time is the next one.
     pub(super) fn between_polls(&self, at: u64) -> u64 {
         let is_in_poll = world::with(|world| world.kernel.current.node != NodeId::HOST);
         if is_in_poll || self.is_at_occurrence { at.max(world::now() + 1) } else { at }
@@ -163,7 +167,7 @@ impl State {
         if matches!(due, Due::Step { .. } | Due::Fire { .. }) && at >= self.main_ends {
             return;
         }
-        // The kernel may be running towards a later horizon.
+        // The kernel returns control to the injector at its horizon, which must not be later than this entry.
         world::with(|world| world.kernel.horizon = world.kernel.horizon.min(at));
         self.agenda.push(Reverse((at, due)));
     }

@@ -2,6 +2,9 @@
 //!
 //! Such a fault is undone through the agenda, one nanosecond after the match. It then has an ordinary duration, which
 //! is all that a frozen file needs to repeat it.
+//!
+//! For example, a partition with `until = { event = "elected" }` adds an [`Ending`] to the state when it begins. Each
+//! `elected` is then a *candidate*, which ends the partition if it meets the other conditions of the trigger.
 
 use seedbed_core::world;
 

@@ -2,6 +2,10 @@
 //!
 //! Applying or undoing a fault can cause events whose triggers call back into the injector. The state is therefore
 //! never borrowed during `fault::apply` and `fault::undo`.
+//!
+//! A *rule* is one `[[fault]]` entry of the scenario. Each *firing* of a rule injects a fault, or starts a *nemesis*,
+//! which injects a series of faults. A *frozen run* is a scenario that lists the exact faults of one run, in order to
+//! repeat it.
 
 use seedbed_core::base::{NodeId, Stamp};
 use seedbed_core::fault::{self, Fault, SystemHooks};
@@ -45,6 +49,8 @@ impl Injector {
         if !state.rules[index].may_fire() {
             return;
         }
+
+        // The number of the round selects the draws. A shrunk cluster test admits only some of the rounds.
         let round = state.rules[index].begin_round();
         let is_admitted = state.admit_firing(index, round);
 
@@ -132,6 +138,7 @@ impl Injector {
         if !fault.is_momentary() && state.rules[rule].entry.until.is_some() {
             state.await_until(rule, Endable::Fault(id));
         } else if lasts.is_none() {
+            // Nothing ends this fault before the heal, so the rules that name it in `after` follow at once.
             state.note_end_of_firing(rule);
         }
     }
@@ -184,6 +191,7 @@ impl Injector {
     fn activate(&self, id: u32, cause: Cause<'_>, fault: &Fault<Vec<NodeId>>, lasts: Option<u64>) {
         let mut state = self.state.borrow_mut();
         let ends = lasts.map(|lasts| state.between_polls(world::now().saturating_add(lasts)));
+        // `count_if_idle` compares this counter, such as that of blocked messages, with its value at the end.
         let effects_before = match fault.evidence() {
             Some((count_effects, _)) => world::with(|world| count_effects(&world.effects)),
             None => 0,

@@ -1,5 +1,9 @@
 //! The log of injected faults, for the counters, the report and the frozen file, and the reasons why others were
 //! skipped.
+//!
+//! A *rule* is one `[[fault]]` entry of the scenario. Each *firing* of a rule injects a fault, or starts a *nemesis*,
+//! which injects a series of faults. A *frozen run* is a scenario that lists the exact faults of one run, in order to
+//! repeat it.
 
 use std::ops::Range;
 
@@ -127,12 +131,14 @@ impl Injector {
     }
 }
 
-/// Returns the obligations of a rule: its triggers, and each alternative that it has attempted.
+/// Returns the parts of a rule that must take effect in some run of a sweep, with their counts: its triggers, and each
+/// alternative that it has attempted.
 fn obligations_of(rule: &Rule) -> Vec<Obligation> {
     let name = &rule.name;
     let action = rule.entry.what.get_ref();
 
-    // A nemesis may have begun too late for its first step. Its trigger does not count then.
+    // A rule that has a fault, but has never attempted it, does not count as triggered. That happens if a nemesis
+    // begins so late that the main phase ends before its first step.
     let is_late = rule.attempts.is_empty() && *action != Action::Nothing;
     let fired = if is_late { 0 } else { rule.tried };
     let mut all = vec![Obligation::new(ObligationKind::Trigger, name, Attempts { made: fired, effective: fired })];

@@ -54,12 +54,12 @@ impl Rule {
         }
 
         let direction = if self.trigger(edge).sent.is_some() { "to" } else { "from" };
-        let found = candidate.found;
-        let peer = found.peer.map_or(String::new(), |peer| format!(" {direction} {}", peer.name()));
-        let place = format!("on {}{peer} at {}", found.node.name(), Stamp(world::now()));
+        let site = candidate.site;
+        let peer = site.peer.map_or(String::new(), |peer| format!(" {direction} {}", peer.name()));
+        let place = format!("on {}{peer} at {}", site.node.name(), Stamp(world::now()));
 
         let detail = match unmet {
-            Condition::Group => found.group.map(|group| format!("it concerned {}", group.name())),
+            Condition::Group => site.group.map(|group| format!("it concerned {}", group.name())),
             // If no plain value was wrong, a `same_as` has failed.
             Condition::Where if candidate.wrong_field.is_none() => {
                 let mut reasons = Vec::new();

@@ -10,6 +10,10 @@
 //! Each fault is recorded with its time and, if it fired inside a poll, with a trigger that finds exactly that match.
 //! These records become the rules of a frozen run.
 //!
+//! Since the injector drives the kernel, it also handles two other things that happen at a given time. A *reseeding*
+//! switches the run to new random draws. A *stop* ends it early for a [branch](super::branch), on which the user looks
+//! inside a node.
+//!
 //! | files | contents |
 //! |---|---|
 //! | `agenda`, `rule` | the state of the injector and of each rule |
@@ -236,12 +240,14 @@ impl Injector {
 
             // The kernel runs until the injector has work again.
             let next = self.next_due();
-            if next.is_none_or(|next| next > deadline) && now >= deadline {
+            let has_work_left = next.is_some_and(|next| next <= deadline);
+            if now >= deadline && !has_work_left {
                 return true;
             }
             let horizon = next.map_or(deadline, |next| next.min(deadline));
-            if world::run_to(self.limit_to_stop(horizon)) == Stop::Idle {
-                // An event may have triggered a fault meanwhile, whose end is on the agenda now.
+            let reason = world::run_to(self.limit_to_stop(horizon));
+            if reason == Stop::Idle {
+                // Only the agenda can wake an idle world. A trigger may have added to it while the kernel ran.
                 if self.next_due().is_none() && !done() {
                     return false;
                 }
@@ -277,7 +283,7 @@ impl Injector {
 
     fn stop_if_due(&self) {
         if self.has_stopped() {
-            // All phases end at a failure, and leave the world as it is. This one is never reported.
+            // A failure is the way to make every phase return at once. A branch is not judged, so nobody sees this one.
             world::with(|world| world.fail(Failure::new(FailureKind::Host, world.kernel.now, "stopped for a branch")));
         }
     }

@@ -101,13 +101,15 @@ impl Injector {
             Err(why) => self.note_missed(cause.alternative, why),
         }
 
+        // With `for`, `begin_nemesis` has scheduled the end already. Otherwise the nemesis ends with its last fault.
         let has_own_duration = now.saturating_add(time_left) != main_ends;
         let mut state = self.state.borrow_mut();
-        match step.then {
-            Some(delay) if delay < time_left => state.push(now.saturating_add(delay), Due::Step { nemesis: id }),
-            // A nemesis without a duration ends with its last fault.
-            None if ends_before_heal && !has_own_duration => state.push(fault_ends, Due::EndNemesis { nemesis: id }),
-            _ => {}
+        if let Some(delay_to_next) = step.then {
+            if delay_to_next < time_left {
+                state.push(now.saturating_add(delay_to_next), Due::Step { nemesis: id });
+            }
+        } else if ends_before_heal && !has_own_duration {
+            state.push(fault_ends, Due::EndNemesis { nemesis: id });
         }
     }
 

@@ -3,6 +3,10 @@
 //!
 //! The world announces only the occurrences that a [`Watch`] asks for. This file builds that watch from the rules, and
 //! turns each announced occurrence into a candidate, whose conditions `triggers` then tests.
+//!
+//! A rule has up to two triggers, `when` and `until`, which an [`Edge`] tells apart. When a rule fires, its trigger is
+//! also *narrowed* to that one match. A frozen run, which lists the exact faults of a run, needs this because a time
+//! alone does not say which of the messages in one nanosecond was hit.
 
 use std::rc::Rc;
 
@@ -16,7 +20,7 @@ use seedbed_core::world;
 use toml::{Table, Value};
 
 use super::fire::FiringPoint;
-use super::triggers::{Candidate, Field, Match, wrong_field};
+use super::triggers::{Candidate, Field, Site, wrong_field};
 use super::{Injector, Rule};
 use crate::scenario::FaultRule;
 use crate::scenario::fields::is_reference;
@@ -32,7 +36,7 @@ pub(super) struct Matcher {
     /// The time of the latest match.
     recent_ns: u64,
     /// All matches at that time. A frozen run identifies a match by its position among them.
-    recent: Vec<Match>,
+    recent: Vec<Site>,
 }
 
 /// The occurrences that these rules wait for.
@@ -99,10 +103,10 @@ impl Injector {
     /// edge.
     fn handle_occurrence(&self, watching: &[(usize, Edge)], node: NodeId, occurrence: Occurrence<'_>) {
         let now = world::now();
-        let mut found = Match { node, group: None, peer: None, message_type: None };
+        let mut site = Site { node, group: None, peer: None, message_type: None };
         if let Occurrence::Sent(message) | Occurrence::Delivered(message) = occurrence {
-            found.peer = Some(message.peer);
-            found.message_type = message.message_type;
+            site.peer = Some(message.peer);
+            site.message_type = message.message_type;
         }
 
         for &(index, edge) in watching {
@@ -114,7 +118,7 @@ impl Injector {
             if !state.is_listening(index, edge) {
                 continue;
             }
-            let Some(candidate) = state.rules[index].candidate(edge, occurrence, found, now) else { continue };
+            let Some(candidate) = state.rules[index].candidate(edge, occurrence, site, now) else { continue };
             drop(state);
 
             let must_fire = self.match_candidate(index, edge, &candidate, now);
@@ -126,7 +130,7 @@ impl Injector {
 
     /// Fires a rule whose `when` has matched an occurrence, or schedules it if it has a `delay`.
     fn fire_at_occurrence(&self, index: usize, candidate: Candidate, occurrence: Occurrence<'_>, now: u64) {
-        let found = candidate.found;
+        let site = candidate.site;
         let matched = self.state.borrow_mut().rules[index].remember(candidate);
         let delay = self.state.borrow().rules[index].entry.delay.nanos();
 
@@ -134,7 +138,7 @@ impl Injector {
         if delay > 0 {
             self.state.borrow_mut().schedule_triggered(now + delay, index, matched);
         } else {
-            let narrowed = self.state.borrow().rules[index].narrowed_to(Some(occurrence), found);
+            let narrowed = self.state.borrow().rules[index].narrowed_to(Some(occurrence), site);
             self.fire(index, FiringPoint::Match(&narrowed), Some(matched));
         }
         self.state.borrow_mut().is_at_occurrence = false;
@@ -143,7 +147,7 @@ impl Injector {
 
 impl Rule {
     /// Returns the occurrence as a candidate if the trigger waits for its kind, wherever it happens.
-    fn candidate(&mut self, edge: Edge, occurrence: Occurrence<'_>, found: Match, now: u64) -> Option<Candidate> {
+    fn candidate(&mut self, edge: Edge, occurrence: Occurrence<'_>, site: Site, now: u64) -> Option<Candidate> {
         let when = self.entry.trigger(edge)?.when;
         let matcher = &mut self.matchers[edge as usize];
         let is_awaited = matcher.is_awaited(when, occurrence);
@@ -153,22 +157,24 @@ impl Rule {
 
         let wrong_field = if when.fields.is_empty() { None } else { wrong_field_of(occurrence, &when.fields) };
         if wrong_field.is_none() {
-            matcher.note(found, now);
+            matcher.note(site, now);
         }
         let fields = self.compared_fields(edge, |name| {
             let (Occurrence::Sent(message) | Occurrence::Delivered(message)) = occurrence else { return None };
             let data = message.data()?;
             Value::try_from(first_field(&data, name)?).ok()
         });
-        Some(Candidate { found, wrong_field, fields })
+        Some(Candidate { site, wrong_field, fields })
     }
 
     /// Returns a trigger for a frozen run that finds the latest match again if it is armed at the beginning of this
     /// nanosecond, such as `{ sent = "Vote", node = "server-0", peer = "server-1", nth = 2 }`.
     ///
     /// `occurrence` is `None` if the match is an event or the invocation of an operation.
-    pub(super) fn narrowed_to(&self, occurrence: Option<Occurrence<'_>>, found: Match) -> Table {
+    pub(super) fn narrowed_to(&self, occurrence: Option<Occurrence<'_>>, site: Site) -> Table {
         let when = self.trigger(Edge::When);
+
+        // Start from the trigger without the conditions that depend on the state of the run.
         let mut plain = When { nth: None, node: None, peer: None, group: None, ..when.clone() };
         // A frozen run may lack the rule that a reference names, so matches are counted regardless of references.
         plain.fields.retain(|_, value| !is_reference(value));
@@ -178,23 +184,25 @@ impl Rule {
             narrowed.remove("where");
         }
 
-        if let Some(message_type) = found.message_type
+        // Name the exact type of message, node and peer.
+        if let Some(message_type) = site.message_type
             && let Some(awaited) = when.awaited().next()
         {
             narrowed.insert(awaited.key().to_owned(), regex_lite::escape(&message_type.name()).into());
         }
-        narrowed.insert("node".to_owned(), found.node.name().into());
-        if let Some(peer) = found.peer {
+        narrowed.insert("node".to_owned(), site.node.name().into());
+        if let Some(peer) = site.peer {
             narrowed.insert("peer".to_owned(), peer.name().into());
         }
         if let Some(Occurrence::FirstCall { name: function, .. }) = occurrence {
-            // The other matches of this nanosecond were calls of other functions.
+            // A pattern such as `raft.*` matches only the first call of each function, so the name needs no `nth`.
             narrowed.insert("function".to_owned(), function.into());
             return narrowed;
         }
 
+        // If earlier matches of this nanosecond fit that description too, `nth` skips them.
         let recent = &self.matchers[Edge::When as usize].recent;
-        let nth = recent.iter().filter(|other| is_indistinguishable(&found, other)).count();
+        let nth = recent.iter().filter(|other| is_indistinguishable(&site, other)).count();
         if nth > 1 {
             narrowed.insert("nth".to_owned(), Value::Integer(nth as i64));
         }
@@ -223,12 +231,12 @@ impl Matcher {
     }
 
     /// Adds a match to those of the current nanosecond.
-    pub(super) fn note(&mut self, found: Match, now: u64) {
+    pub(super) fn note(&mut self, site: Site, now: u64) {
         if self.recent_ns != now {
             self.recent_ns = now;
             self.recent.clear();
         }
-        self.recent.push(found);
+        self.recent.push(site);
     }
 
     pub(super) fn types_met(&self) -> impl Iterator<Item = MessageType> {
@@ -247,12 +255,12 @@ impl Matcher {
     }
 }
 
-/// Whether the trigger that is narrowed to `found` also matches `other`.
-fn is_indistinguishable(found: &Match, other: &Match) -> bool {
-    if other.node != found.node || other.peer != found.peer {
+/// Whether the trigger that is narrowed to `site` also matches `other`.
+fn is_indistinguishable(site: &Site, other: &Site) -> bool {
+    if other.node != site.node || other.peer != site.peer {
         return false;
     }
-    let Some(name) = found.message_type.map(MessageType::name) else { return true };
+    let Some(name) = site.message_type.map(MessageType::name) else { return true };
     let Some(other_name) = other.message_type.map(MessageType::name) else { return false };
     // The pattern `Put` also matches a longer type, such as `Client/Put`.
     other_name == name || other_name.split(SEPARATOR).any(|part| part == &*name)
@@ -264,9 +272,9 @@ fn wrong_field_of(occurrence: Occurrence<'_>, wanted: &Table) -> Option<String> 
         Occurrence::Sent(message) | Occurrence::Delivered(message) => {
             let data = message.data();
             wrong_field(wanted, |name| {
-                let found = first_field(data.as_deref()?, name)?;
-                let value = Value::try_from(found).ok()?;
-                Some(Field { value, is_node: matches!(found, Data::Node(_)) })
+                let field = first_field(data.as_deref()?, name)?;
+                let value = Value::try_from(field).ok()?;
+                Some(Field { value, is_node: matches!(field, Data::Node(_)) })
             })
         }
         Occurrence::SyscallEntry(call) | Occurrence::SyscallExit(call) => {
@@ -282,8 +290,8 @@ fn wrong_field_of(occurrence: Occurrence<'_>, wanted: &Table) -> Option<String> 
 fn first_field<'a>(data: &'a Data, name: &str) -> Option<&'a Data> {
     let mut queue = std::collections::VecDeque::from([data]);
     while let Some(data) = queue.pop_front() {
-        if let Some(found) = data.field(name) {
-            return Some(found);
+        if let Some(field) = data.field(name) {
+            return Some(field);
         }
         if !matches!(data, Data::List(_) | Data::Map(_)) {
             queue.extend(data.parts().into_iter().map(|(_, part)| part));

@@ -2,6 +2,9 @@
 //!
 //! For example, `where = { term = { same_as = "vote" } }` matches only if `term` has the value that it had in the match
 //! at which the rule `vote` fired. That rule therefore remembers the fields that others refer to.
+//!
+//! A rule can fire several times, and each firing may need its own values. They are appended to the rule's
+//! `remembered`, and the [`FiringMatch`] has their index there.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +38,7 @@ impl Rule {
     /// Turns the candidate at which the rule is to fire into a match, and stores the fields that other triggers refer
     /// to.
     pub(super) fn remember(&mut self, candidate: Candidate) -> FiringMatch {
-        let mut matched = FiringMatch { node: candidate.found.node, peer: candidate.found.peer, fields: None };
+        let mut matched = FiringMatch { node: candidate.site.node, peer: candidate.site.peer, fields: None };
         if !self.referred_fields.is_empty() {
             matched.fields = Some(self.remembered.len());
             self.remembered.push(candidate.fields);
@@ -48,8 +51,8 @@ impl State {
     /// Whether the candidate has the right value for each `same_as` of a trigger.
     pub(super) fn references_hold(&self, when: &When, involved: &Involved, candidate: &Candidate) -> bool {
         when.field_references().all(|reference| {
-            let found = candidate.fields.get(reference.key);
-            found.is_some() && found == self.referred_value(reference, involved)
+            let value = candidate.fields.get(reference.key);
+            value.is_some() && value == self.referred_value(reference, involved)
         })
     }
 

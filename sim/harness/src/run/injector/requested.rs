@@ -54,7 +54,7 @@ impl Injector {
         if origin != Origin::Call {
             self.max_down.replace(plan.run.max_down.clone());
             self.set_nodes(self.nodes(), plan.run.zones);
-            // The request itself counts as an attempt, since it may have drawn no rule, or its rules may never fire.
+            // The request itself is counted, so that a sweep notices if it never leads to a fault.
             note_attempts(ObligationKind::Fault, DRAWN, 1);
         }
 
@@ -64,6 +64,7 @@ impl Injector {
         let first = state.rules.len();
         for mut rule in Rule::from_entries(&plan.faults, seed) {
             rule.origin = origin;
+            // The rule knows its own index, which has so far counted from the start of this plan.
             rule.involved.rule += first;
             state.rules.push(rule);
         }
@@ -99,6 +100,7 @@ impl Injector {
         state.is_at_occurrence = true;
         drop(state);
 
+        // A frozen run does not list this fault, so the trigger that would find the write again can be empty.
         self.fire(index, FiringPoint::Match(&toml::Table::new()), None);
         self.state.borrow_mut().is_at_occurrence = false;
     }

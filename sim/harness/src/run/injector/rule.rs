@@ -4,7 +4,8 @@
 //! and the number of the round. A plan can therefore predict when an `every` fires.
 //!
 //! A rule with `when` counts matches only while it is *armed*. `at` arms it once, `every` again after each interval,
-//! and `after` at each end of the named fault.
+//! and `after` at each end of the named fault. For example, with `every = "1s"` and `when.sent = "Vote"`, a rule waits
+//! for a second, fires at the next `Vote`, and then waits for a second again.
 
 use std::collections::BTreeMap;
 
@@ -74,6 +75,7 @@ pub(crate) struct Rule {
     pub scheduled: u64,
     /// How often the rule has tried to fire, including the tries whose fault was skipped.
     pub tried: u64,
+    /// The number of tries that were not skipped. `times` limits it.
     pub fired: u64,
     /// The number of faults. A nemesis injects several in one firing.
     pub injected: u64,
@@ -91,7 +93,7 @@ pub(crate) struct Rule {
 
     /// The virtual time before which `when` cannot match: that of `at`, or the start of the main phase.
     pub(super) armed_from: u64,
-    /// The state of `when`. With `every`, each type of message has its own.
+    /// The state of `when`. With `every`, each type of message has its own. All other matches share the key `None`.
     armings: Map<Option<MessageType>, Arming>,
     /// The state of both triggers, indexed by [`Edge`].
     pub(super) matchers: [Matcher; 2],
@@ -249,6 +251,7 @@ impl Rule {
     fn arming(&mut self, message_type: Option<MessageType>) -> &mut Arming {
         let key = if self.entry.every.is_some() { message_type } else { None };
         if !self.armings.contains_key(&key) {
+            // With `after`, only `arm` ends the wait. With `every`, the first interval must pass.
             let wait = if self.entry.after.is_some() { NEVER } else { self.arming_interval(key, 0).unwrap_or(0) };
             self.armings.insert(key, Arming { from: self.armed_from.saturating_add(wait), matches: 0, number: 0 });
         }

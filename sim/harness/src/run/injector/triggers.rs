@@ -3,6 +3,10 @@
 //! A [`Candidate`] is anything of the kind that a trigger waits for, such as an event with the right name. The rule
 //! fires at a candidate that meets all conditions: the *filters* `where`, `node`, `peer` and `group`, the rule's own
 //! timing keys, and `nth`. Messages and system calls become candidates in `occurrences`.
+//!
+//! A rule has up to two triggers, `when` and `until`, which an [`Edge`] tells apart. A `when` is *armed* while the
+//! rule's timing keys let it count matches. Each fault is recorded with a trigger that is *narrowed* to its one match,
+//! so that a frozen run, which lists the exact faults of a run, can inject it at the same moment.
 
 use std::rc::Rc;
 
@@ -26,7 +30,7 @@ use crate::scenario::when::{Edge, Trigger, When};
 
 /// Where something has happened that a trigger waits for.
 #[derive(Clone, Copy)]
-pub(super) struct Match {
+pub(super) struct Site {
     pub node: NodeId,
     /// The group that an event is about. Anything else belongs to the group of its node.
     pub group: Option<GroupId>,
@@ -37,7 +41,7 @@ pub(super) struct Match {
 
 /// Something that a trigger waits for, before its other keys have narrowed it.
 pub(super) struct Candidate {
-    pub found: Match,
+    pub site: Site,
     /// The description of the first field that differs from its plain value in `where`, if any does.
     pub wrong_field: Option<String>,
     /// The fields that a `same_as` compares or refers to.
@@ -118,11 +122,11 @@ impl Injector {
         }
 
         let rule = &mut state.rules[index];
-        let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
+        let site = Site { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
         let wrong_field = reported.and_then(|reported| reported.wrong_field(&rule.trigger(edge).fields));
-        rule.matchers[edge as usize].note(found, moment.at_ns);
+        rule.matchers[edge as usize].note(site, moment.at_ns);
         let fields = rule.compared_fields(edge, |name| reported?.event.fields().remove(name));
-        let candidate = Candidate { found, wrong_field, fields };
+        let candidate = Candidate { site, wrong_field, fields };
         drop(state);
 
         let must_fire = self.match_candidate(index, edge, &candidate, moment.at_ns);
@@ -134,24 +138,25 @@ impl Injector {
     /// Fires a rule whose `when` has matched an event or an operation: in the current poll if possible, or else later.
     fn fire_at_event(&self, index: usize, candidate: Candidate, moment: &Moment) {
         let mut state = self.state.borrow_mut();
-        let found = candidate.found;
+        let site = candidate.site;
         let matched = state.rules[index].remember(candidate);
 
-        // Outside of a poll, the fault goes through the agenda, which gives all faults of this nanosecond the same
-        // order as in a frozen run. So it does if the event was caused by a fault at an occurrence.
+        // The fault goes through the agenda in three cases: it has a delay, no task has reported the event, or the
+        // event stems from a fault that is acting on a message or a system call. The agenda gives the faults of one
+        // nanosecond the same order as a frozen run does.
         let delay = state.rules[index].entry.delay.nanos();
         if delay > 0 || !moment.is_in_poll || state.is_at_occurrence {
             state.schedule_triggered(moment.at_ns + delay, index, matched);
             return;
         }
 
-        // If another fault has caused the event, as with `sim.crashed`, this fault is recorded with the same trigger.
-        // Either fault can then be removed from a frozen run without the other.
+        // Suppose that rule A crashes a node at `elected`, and this rule fires at the resulting `sim.crashed`. Both are
+        // then recorded with A's trigger, so that this fault still happens if the shrinker removes A.
         let trigger_of_cause = match state.injected.last() {
             Some(cause) if state.is_applying => cause.when.clone(),
             _ => None,
         };
-        let narrowed = trigger_of_cause.unwrap_or_else(|| state.rules[index].narrowed_to(None, found));
+        let narrowed = trigger_of_cause.unwrap_or_else(|| state.rules[index].narrowed_to(None, site));
         state.pending.push(PendingFiring { rule: index, matched, narrowed });
         drop(state);
 
@@ -166,8 +171,9 @@ impl Injector {
             return false;
         }
 
-        // Resolving targets is expensive, and most triggers of a swarm are unarmed most of the time.
-        let is_armed = self.state.borrow_mut().rules[index].is_armed(candidate.found.message_type, now);
+        // Resolving targets is expensive, and most triggers of a swarm are unarmed most of the time. An unarmed trigger
+        // is tested only if the candidate could improve the explanation of why the rule never fired.
+        let is_armed = self.state.borrow_mut().rules[index].is_armed(candidate.site.message_type, now);
         if !is_armed && !self.state.borrow().rules[index].is_nearest_miss(edge, Condition::Armed) {
             return false;
         }
@@ -192,7 +198,7 @@ impl Injector {
         self.check_while(index)?;
 
         // `nth` comes last, so that it counts only the candidates that meet all other conditions.
-        self.state.borrow_mut().rules[index].count_match(candidate.found.message_type, now)
+        self.state.borrow_mut().rules[index].count_match(candidate.site.message_type, now)
     }
 
     /// Tests the filters of a trigger, and fails with the first that the candidate does not pass.
@@ -208,23 +214,23 @@ impl Injector {
 
         // The targets of a trigger have no random parts, so no draw is used.
         let resolve = |targets: &Targets| self.resolve(targets, &[], involved, &mut || Draw(0));
-        let found = candidate.found;
+        let site = candidate.site;
         if let Some(wanted) = &when.node
-            && !resolve(wanted).contains(&found.node)
+            && !resolve(wanted).contains(&site.node)
         {
             return Err(Condition::Node);
         }
         if let Some(wanted) = &when.peer
-            && let Some(peer) = found.peer
+            && let Some(peer) = site.peer
             && !resolve(wanted).contains(&peer)
         {
             return Err(Condition::Peer);
         }
 
         let Some(wanted) = &when.group else { return Ok(()) };
-        let group = match found.group {
+        let group = match site.group {
             Some(group) => group.name(),
-            None => self.roster.borrow().nodes[found.node.index()].group.clone(),
+            None => self.roster.borrow().nodes[site.node.index()].group.clone(),
         };
         if glob_matches(wanted, &group) { Ok(()) } else { Err(Condition::Group) }
     }

@@ -28,6 +28,7 @@ thread_local! {
 /// Calls `work` in a forked child, and returns its result. Returns `None` if `work` does, or if the child dies or
 /// exceeds the limits of a run.
 pub(in crate::run) fn look_ahead(worker: &Worker, work: &mut dyn FnMut() -> Option<Vec<u8>>) -> Option<Vec<u8>> {
+    // The fork must reach the host, and not the simulated C library.
     let passthrough = Passthrough::begin();
     let forked = fork().ok()?;
     let parent = match forked {
@@ -37,7 +38,7 @@ pub(in crate::run) fn look_ahead(worker: &Worker, work: &mut dyn FnMut() -> Opti
 
     // Only the child gets here.
     parent.die_with();
-    // Dropping the former role would end this process.
+    // The inherited role may hold the connection to another parent, and dropping a connection ends the process.
     std::mem::forget(ROLE.replace(Role::Lookahead(parent)));
     drop(passthrough);
 
@@ -56,6 +57,7 @@ fn await_result(child: &Child, worker: &Worker) -> Option<Vec<u8>> {
     let is_fork = ROLE.with_borrow(|role| matches!(role, Role::Snapshot(..) | Role::Continuation(_)));
     let is_within_limits = |usage: Usage| worker.supervisor.as_ref().is_none_or(|limits| limits.permits(usage));
     loop {
+        // A fork leaves the limits of its child to the worker. The worker itself enforces them while it waits.
         let message = if is_fork {
             ask_worker_to_supervise(child.pid());
             child.receive_unsupervised()

@@ -4,14 +4,19 @@
 //! For each later run that begins in the same way, it forks once more, and that child, the *continuation*, becomes the
 //! later run.
 //!
-//! | the runs have in common | the snapshot waits | they differ in |
-//! |---|---|---|
-//! | all that their setup reads | at the beginning of the main phase | faults, workloads and the length of that phase |
-//! | the scenario and the seed | just before the [reseeding](super::reseed) | the moment and the seed of that |
-//! | the setup and the baseline of their [attempts](super::attempt) | after the baseline; a child of it at a request | their points |
+//! The [`Origin`] of a snapshot is the moment at which it waits, with a *key* that hashes all that the run has read by
+//! then. There are three such moments:
 //!
-//! **A snapshot is only a cache.** Each child has the report of the same run from its start. So if anything goes wrong,
-//! from a failed fork to a child that hangs, the run is simply made from its start, which also diagnoses it.
+//! - The beginning of the main phase, for runs with the same setup. They may differ in their faults, their workloads
+//!   and the length of that phase.
+//! - Just before a [reseeding](super::reseed), for runs with the same scenario and seed. They differ in when they
+//!   switch to new random draws, and to which.
+//! - After a test suite has run without faults, for [attempts](super::attempt) with the same setup. They differ in the
+//!   fault that they inject into the suite.
+//!
+//! **A snapshot is only a cache.** A continuation reports exactly what its run would report without one. So if anything
+//! goes wrong, from a failed fork to a child that hangs, the run is simply made from its start, which also diagnoses
+//! it.
 //!
 //! This file has the worker's side. `origin` says which runs begin in the same way, and `process` has the code that
 //! runs on the thread of a run. Crash states [fork](super::crash_states::restart) too, but keep no process between
@@ -70,7 +75,7 @@ struct Snapshot {
 
 /// The run that the worker asks a snapshot to make.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Request {
+pub(super) struct Assignment {
     pub source: Source,
     pub seed: u64,
     pub reseed: Option<Reseed>,
@@ -154,18 +159,19 @@ impl Snapshots {
         if let Some(Snapshot { process, .. }) = fitting {
             let source = run.scenario.draft().source().clone();
             let point = run.plan.run.point.as_ref().map(|point| point.number);
-            process.send(&encode(&Request { source, seed: run.seed, reseed: run.variant.reseed, point }));
+            process.send(&encode(&Assignment { source, seed: run.seed, reseed: run.variant.reseed, point }));
 
             if let Moment::Reseeding(_) = origin.moment
                 && let Some(snapshot) = lock(&self.kept).iter_mut().find(|kept| kept.origin.key == origin.key)
             {
-                // The snapshot itself runs on to a later moment.
+                // The snapshot advances to the time of this reseeding, and can no longer serve earlier ones.
                 snapshot.origin = origin.clone();
             }
 
             match self.await_report(&process) {
                 Some(executed) => return Ok(Beginning::Continued(executed)),
                 None if self.is_cancelled() => return Err(RunError::Cancelled),
+                // The continuation has failed, so the run is made from its start.
                 None => {}
             }
         }

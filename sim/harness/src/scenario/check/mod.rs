@@ -119,6 +119,7 @@ pub(super) fn unmet_preconditions(plan: &Plan, instance: &dyn Instance, nodes: &
     for rule in &plan.faults {
         for what in rule.what.get_ref().all() {
             if let What::Fault(Fault::Action { name, args, .. }) = what {
+                // An action runs on a single operator.
                 admit(name, 1, args, rule.what.span());
             }
         }
@@ -202,9 +203,9 @@ impl NameChecker<'_> {
     fn check_exclusions(&mut self, workloads: &[WorkloadTable]) {
         for (nth, name) in workloads.iter().map(|workload| workload.name.get_ref()).enumerate() {
             let Some(excluded) = self.description.excluded.get(name) else { continue };
-            let is_excluded = |&index: &usize| index != nth && excluded.contains(workloads[index].name.get_ref());
-            if let Some(index) = (0..workloads.len()).rfind(is_excluded) {
-                let other = &workloads[index].name;
+            let mut others = workloads.iter().enumerate().filter(|(index, _)| *index != nth);
+            if let Some((_, other)) = others.rfind(|(_, other)| excluded.contains(other.name.get_ref())) {
+                let other = &other.name;
                 let problem = Diagnostic::error(format!("the workload `{name}` excludes `{}`", other.get_ref()));
                 let help = "put them in separate scenarios";
                 self.report(problem.at(other.span()).label(format!("cannot run with `{name}`")).help(help));

@@ -111,9 +111,12 @@ impl NameChecker<'_> {
     /// Checks that a pattern matches one of the system's messages, if it has declared them.
     fn check_messages(&mut self, pattern: &MessagePattern, span: &Range<usize>) {
         let Description { name: system, messages, executables, .. } = self.description;
+        // The messages of programs are matched by their bytes, so any pattern may be right for them.
         if messages.is_empty() || !executables.is_empty() || messages.iter().any(|name| pattern.matches_type(name)) {
             return;
         }
+
+        // The pattern may also be a nested type such as `Client/Put`, whose parts are declared separately.
         let written = pattern.as_str();
         if let Some(unknown) = written.split(SEPARATOR).find(|part| !messages.contains(part)) {
             let help = suggest(unknown, &format!("messages of `{system}`"), messages.iter().copied());

@@ -48,7 +48,8 @@ impl Display for ScenarioFile {
 }
 
 impl ScenarioFile {
-    /// The text of a part, with its comment and its examples.
+    /// The text of a part, with its comment and its *examples*: settings that are commented out, for the user to
+    /// enable.
     fn text_of(&self, part: Part) -> String {
         let mut blocks = self.blocks(part);
         for example in self.examples.iter().flat_map(|examples| examples.blocks(part)) {
@@ -185,6 +186,14 @@ fn add_expectations(blocks: &mut Vec<String>, expect: &Expect) {
 
 /// Adds `[system]`, or the table below it at `path`. The tables directly in `[system]` get headers of their own, and so
 /// do the tables in these that would not fit on a line, such as the roles of programs. Deeper ones get dotted keys.
+///
+/// ```toml
+/// [system.roles]
+/// server = { command = "server" }  # A short table stays inline.
+///
+/// [system.roles.client]            # A long one gets a header.
+/// operations.put.send = "..."      # A long one below that gets dotted keys.
+/// ```
 fn add_system_table(blocks: &mut Vec<String>, header: &str, path: &[&str], table: &Table) {
     let mut entries = Vec::new();
     let is_dotted = path.len() > MAX_HEADER_PARENTS;
@@ -315,6 +324,7 @@ mod tests {
 
     #[test]
     fn long_tables_of_a_system_get_headers_and_keep_their_values() {
+        // A value with a line break counts as long, so each `\r\n` keeps its tables from being written inline.
         let text = rewritten(
             r#"
             [system]

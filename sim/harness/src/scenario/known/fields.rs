@@ -46,7 +46,8 @@ impl PartialEq for FieldPattern {
 }
 
 impl FieldPattern {
-    /// Says why a field does not match. All of its values must, so that a known difference hides no other beside it.
+    /// Says why a field does not match, in words that complete "the known bug needs ...". All values of the field must
+    /// match, so that a known difference hides no other beside it.
     pub(super) fn mismatch(&self, field: FailureField, failure: &Failure) -> Option<String> {
         let FieldPattern(regex) = self;
         let (name, values) = match field {

@@ -250,6 +250,8 @@ impl Known {
         for (path, expected) in &self.with {
             match setting(&run.settings, path) {
                 Some(found) if found == expected => {}
+                // The `settings` of programs are kept as text, even if the scenario gives a number or a boolean.
+                Some(toml::Value::String(text)) if !expected.is_str() && *text == expected.to_string() => {}
                 Some(found) => return Some(format!("`{path}` = {expected}, but this run has {found}")),
                 None => return Some(format!("`{path}` = {expected}, but this run has no such setting")),
             }

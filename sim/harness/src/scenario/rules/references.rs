@@ -57,7 +57,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks values such as `{ same_as = "snapshot" }`.
+    /// Checks values such as `{ same_as = "vote" }`.
     fn check_field_references(&mut self, when: &When, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
         for (key, value) in when.fields.iter().filter(|(_, value)| is_reference(value)) {
             let span = self.places.of_item(Item::Key(key), within);
@@ -98,7 +98,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks targets such as `node(snapshot)`.
+    /// Checks the targets that name a *party* to a firing of a rule: `node(cut)`, `peer(cut)` and `victims(cut)`.
     fn check_parties(&mut self, targets: &Targets, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
         for target in &targets.0 {
             for (party, name) in target.references() {
@@ -183,8 +183,10 @@ impl Validator<'_> {
     }
 }
 
-/// The first beginning or the first end of the fault with a name. They are told apart because a fault may well last
-/// until the end of one that waits for its beginning.
+/// A vertex in the graph of what waits for what: the first beginning or the first end of the fault with a name.
+///
+/// One vertex for each fault would give false cycles. If `a` has `until = "b"`, and `b` has `while = "a"`, each names
+/// the other. Yet nothing is stuck: `a` begins, `b` begins, `b` ends, and `a` ends.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Stage<'a> {
     Begin(&'a str),

@@ -16,6 +16,7 @@ const MAX_FIRINGS: u64 = 1_000_000;
 impl Validator<'_> {
     /// Checks that the rule at `index` can fire within the main phase, and that its durations and its count are valid.
     pub(super) fn check_times(&mut self, index: usize, rule: &FaultRule) {
+        // A main phase whose length may vary counts as endless, so that no time is too late for it.
         let main = if self.is_main_fixed_for(rule) { self.plan.run.main } else { Time::from_nanos(u64::MAX) };
         let never = |time: Time| format!("{time} is not before the end of the main phase, which lasts {main}");
         if let Some(at) = &rule.at {
@@ -110,13 +111,14 @@ impl Validator<'_> {
             return false;
         }
 
-        // A swarm draws the length unless the file states it. In that case, the generated rules need not fit.
+        // A swarm draws the length unless the file states it. Even then, the generated rules need not fit.
         let is_generated = rule.name.as_ref().is_some_and(|name| name.get_ref().starts_with(swarm::PREFIX));
         if self.plan.swarm.is_some() && (is_generated || key_at(self.tree, &["run", "main"]).is_none()) {
             return false;
         }
 
-        // The main phase of a frozen run can be shortened without removing its later faults.
+        // A `main` with an error of its own is `suppressed`, so its length is unknown. The main phase of a frozen run
+        // can be shortened without removing its later faults.
         !self.suppressed.main && self.plan.frozen().is_none()
     }
 }

@@ -14,7 +14,7 @@ use crate::scenario::entries;
 impl Generator<'_> {
     /// Draws the episode of the run, if it has one, and makes the main phase long enough for it.
     pub(super) fn choose_episode(&mut self, system: &ConfiguredSystem<'_>) -> Option<&'static Episode> {
-        // A run that enables all entries is meant to exercise the usual faults.
+        // Validation and the tests of extreme values enable all usual faults, which an episode would displace.
         if self.choices.enables_all_entries() {
             return None;
         }
@@ -43,7 +43,8 @@ impl Generator<'_> {
 
     /// The length of the main phase, if the scenario sets it.
     fn given_main(&self) -> Option<Time> {
-        self.read::<Table>("run")?.remove("main")?.try_into().ok()
+        let mut run: Table = self.read("run").ok()?;
+        run.remove("main")?.try_into().ok()
     }
 
     /// Whether the scenario's own keys allow an episode.
@@ -105,6 +106,7 @@ impl Generator<'_> {
     }
 
     /// Appends a rule for each server, beginning with any of them. The times are spread evenly up to that of the rule.
+    /// With `at = "3s"` and three servers, they are hit after 1, 2 and 3 seconds.
     fn add_for_each_server(&mut self, system: &ConfiguredSystem<'_>, name: &str, rule: &Rule) {
         let mut servers = system.servers();
         let first = self.choices.index(&format!("fault[{name}]#first"), servers.len().max(1));

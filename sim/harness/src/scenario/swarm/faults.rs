@@ -1,10 +1,14 @@
 //! Chooses the faults and the actions of a swarm. `template.toml` has the rules, and explains their placeholders.
+//!
+//! A rule of the template is a `[[fault]]` entry with a chance and with placeholders, as in `crash =
+//! "random($crashes)"`. A placeholder has no value if it does not apply to the system. Each draw is identified by a
+//! path such as `fault[NAME]#pace`, and depends only on that path and the seed.
 
 use seedbed_core::base::Time;
 use seedbed_core::base::collections::Set;
 use toml::Value;
 
-use super::placeholders::substitute;
+use super::placeholders::{Placeholders, substitute};
 use super::template::{Actions, Rule};
 use super::{ConfiguredSystem, Generator, PREFIX, scale};
 use crate::document;
@@ -167,11 +171,9 @@ impl Generator<'_> {
             placeholders.insert("server", server.into());
         }
         if let Some(Value::Array(alternatives)) = keys["do"].get_mut("one_of") {
-            alternatives.retain_mut(|alternative| substitute(alternative, &placeholders));
-            // Some rules inject the same one of their alternatives at each firing.
-            let Some(one) = self.choose(&format!("{path}#alternative"), alternatives).cloned() else { return false };
-            if self.resolve(&format!("{path}#one"), mix.one_alternative.clone()) == Value::Boolean(true) {
-                *alternatives = vec![one];
+            self.narrow_alternatives(system, &path, alternatives, &placeholders);
+            if alternatives.is_empty() {
+                return false;
             }
         }
         if let Some(Value::Array(triggers)) = keys.get_mut("when").and_then(|when| when.get_mut("one_of")) {
@@ -183,11 +185,29 @@ impl Generator<'_> {
             return false;
         }
 
+        // The scenario's own draws have been made already, so those of the new rule are made here.
         let mut rule = document::with_span(rule, &self.span);
         let mut draws = Draws::new(self.choices);
         draws.visit_rule(&path, rule.get_mut());
         assert!(draws.problems.is_empty(), "the draws of the template are valid: {:?}", draws.problems);
         self.push("fault", rule);
         true
+    }
+
+    /// Fills in the alternatives of the rule at `path`, and drops those that lack a placeholder. In some runs only one
+    /// is kept, so that the rule injects the same kind of fault each time.
+    fn narrow_alternatives(
+        &mut self,
+        system: &ConfiguredSystem<'_>,
+        path: &str,
+        alternatives: &mut Vec<Value>,
+        placeholders: &Placeholders,
+    ) {
+        alternatives.retain_mut(|alternative| substitute(alternative, placeholders));
+        let Some(chosen) = self.choose(&format!("{path}#alternative"), alternatives).cloned() else { return };
+        let keeps_one = self.resolve(&format!("{path}#one"), system.template().mix.one_alternative.clone());
+        if keeps_one == Value::Boolean(true) {
+            *alternatives = vec![chosen];
+        }
     }
 }

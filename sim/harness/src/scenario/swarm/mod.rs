@@ -16,6 +16,8 @@
 //! | `timers` | finds the leases and timeouts among the parameters |
 //! | `template` | reads the template |
 //! | `crash_states` | lets some runs enumerate crash states |
+//!
+//! Each draw has a *path*, such as `run.main`. Its result depends only on the seed and that path.
 
 mod crash_states;
 mod episodes;
@@ -48,6 +50,19 @@ use crate::system::{Affected, Description, DynSystem, Instance, Swarm};
 /// The names of generated faults begin with this.
 pub(super) const PREFIX: &str = "swarm-";
 
+/// The generator has given up. The error is among its `problems`, or will be found when the plan is validated.
+struct InvalidScenario;
+
+/// What the faults of a run consist of.
+enum RunKind {
+    /// Independent rules.
+    Usual,
+    /// One coordinated sequence of faults.
+    Episode(&'static Episode),
+    /// The crash states of the disks, which are best checked without other faults.
+    CrashStates,
+}
+
 /// The generator of one run's swarm. It adds to the tree of a scenario whose own draws are already made.
 pub(super) struct Generator<'a> {
     tree: &'a mut Table,
@@ -70,26 +85,31 @@ impl<'a> Generator<'a> {
     }
 
     /// Generates the swarm. `phases` are those whose workloads the scenario specifies.
-    ///
-    /// Gives up with `None` if a table of the scenario cannot be read. Reading the plan reports why.
-    pub(super) fn generate(
+    pub(super) fn generate(&mut self, system: &dyn DynSystem, description: &Description, phases: &mut Set<Phase>) {
+        // An invalid scenario keeps an incomplete swarm, since it will never run.
+        _ = self.try_generate(system, description, phases);
+    }
+
+    fn try_generate(
         &mut self,
         system: &dyn DynSystem,
         description: &Description,
         phases: &mut Set<Phase>,
-    ) -> Option<()> {
+    ) -> Result<(), InvalidScenario> {
         let schemas = description.inlined_schemas.get_or_init(|| {
             let mut settings = SchemaSettings::draft07();
             settings.inline_subschemas = true;
             system.schemas(&mut settings.into_generator())
         });
 
+        // Stage 1: the parameters of the system.
         let mut params: toml::Table = self.read("system")?;
         params.remove("name");
         let params = self.draw_settings("system", &schemas.params, params, &|params| system.refuses(params.clone()));
         self.add("system", params.clone());
 
-        let instance = system.instantiate(params).ok()?;
+        // Stage 2: the nodes that follow from these parameters, and the faults that they survive.
+        let instance = system.instantiate(params).map_err(|_| InvalidScenario)?;
         let swarm = self.read_swarm(instance.as_ref())?;
         let timers = timers::find(swarm.timeout, &instance.params());
         let mut configured =
@@ -97,34 +117,38 @@ impl<'a> Generator<'a> {
         let problems = self.validate(&configured);
         if !problems.is_empty() {
             self.problems.extend(problems);
-            return None;
+            return Err(InvalidScenario);
         }
         self.faults_off = faults::left_out(&configured.swarm);
 
+        // Stage 3: the workloads, which an episode may replace.
         let episode = self.choose_episode(&configured);
         let mut args = configured.template().args.clone();
         if let Some(episode) = episode {
             self.adapt_workloads(&configured, episode, &mut args, phases);
         }
         self.add_workloads(&configured, &schemas.workloads, &args, phases)?;
-        let has_crash_states = match episode {
-            Some(_) => false,
-            None => self.add_crash_states(&configured)?,
+
+        // Stage 4: the settings of the run. The kind of run comes first, because it may set the length of the main
+        // phase.
+        let kind = match episode {
+            Some(episode) => RunKind::Episode(episode),
+            None => self.choose_crash_states(&configured)?,
         };
         self.add_run(&configured)?;
         self.add_point(&configured);
 
-        match episode {
-            Some(episode) => self.add_episode(&configured, episode),
-            // Crash states are best checked in a run without other faults.
-            None if has_crash_states => self.add_actions(&configured, Actions::Usual),
-            None => self.add_usual_faults(&mut configured),
+        // Stage 5: the faults and the actions.
+        match kind {
+            RunKind::Usual => self.add_usual_faults(&mut configured),
+            RunKind::Episode(episode) => self.add_episode(&configured, episode),
+            RunKind::CrashStates => self.add_actions(&configured, Actions::Usual),
         }
-        Some(())
+        Ok(())
     }
 
     /// Returns the system's own declaration of its swarm, overridden by the keys of `[swarm]`.
-    fn read_swarm(&self, instance: &dyn Instance) -> Option<Swarm> {
+    fn read_swarm(&self, instance: &dyn Instance) -> Result<Swarm, InvalidScenario> {
         let mut declared = toml::Table::try_from(instance.swarm()).expect("a declaration can be written as TOML");
         let given: toml::Table = self.read("swarm")?;
         if given.contains_key("application") {
@@ -132,11 +156,11 @@ impl<'a> Generator<'a> {
             declared.extend(toml::toml! { crashes = false partitions = false crash_states = false });
         }
         declared.extend(given);
-        let merged: Swarm = from_toml(declared).ok()?;
+        let merged: Swarm = from_toml(declared).map_err(|_| InvalidScenario)?;
 
         // These two fields are not keys of `[swarm]`.
         let Swarm { failpoints, workloads, .. } = instance.swarm().clone();
-        Some(Swarm { failpoints, workloads, ..merged })
+        Ok(Swarm { failpoints, workloads, ..merged })
     }
 
     /// Applies the workload of an episode, and adds the episode's arguments to `args`.
@@ -170,7 +194,7 @@ impl<'a> Generator<'a> {
     }
 
     /// Adds the keys of `[run]` that the scenario does not have.
-    fn add_run(&mut self, configured: &ConfiguredSystem<'_>) -> Option<()> {
+    fn add_run(&mut self, configured: &ConfiguredSystem<'_>) -> Result<(), InvalidScenario> {
         let given: toml::Table = self.read("run")?;
         let has_failpoints = configured.swarm.failpoints && !configured.description.failpoints.is_empty();
         for (key, value) in &configured.template().run {
@@ -179,11 +203,11 @@ impl<'a> Generator<'a> {
                 self.set("run", key, value);
             }
         }
-        Some(())
+        Ok(())
     }
 
-    /// Gives most seeds of an application a point, in ascending order. They keep their faults, which serve if the suite
-    /// turns out to have no points.
+    /// Gives most seeds of an application a *point*: the number of one fault at one call of its test suite, which the
+    /// run injects in place of the generated faults. These still serve if the suite turns out to have no points.
     fn add_point(&mut self, configured: &ConfiguredSystem<'_>) {
         let Swarm { application: Some(application), points: Some(points), bad_links, kills, .. } = &configured.swarm
         else {
@@ -191,14 +215,16 @@ impl<'a> Generator<'a> {
         };
         let (Choices::Seed(seed) | Choices::Shared { seed, .. }) = self.choices else { return };
 
-        // In each period, `points` seeds get consecutive points, and the last seed makes an ordinary run.
+        // In each period, `points` seeds get consecutive points, and the last seed makes an ordinary run. With
+        // `points = 2`, the seeds 0, 1, 3 and 4 get the points 0 to 3, and the seeds 2 and 5 are ordinary.
         let period = u64::from(*points) + 1;
         if seed % period == period - 1 {
             return;
         }
 
-        // The integers of TOML are signed.
-        let number = (seed - seed / period) & (u64::MAX >> 1);
+        // The highest bit is cleared, because the integers of TOML are signed.
+        let earlier_ordinary_runs = seed / period;
+        let number = (seed - earlier_ordinary_runs) & (u64::MAX >> 1);
         let mut point = toml::toml! { number = (number as i64) application = (application.clone()) };
         if let Some(target) = configured.nodes_of(bad_links, true) {
             point.insert("bad_links".to_owned(), target.into());
@@ -209,9 +235,10 @@ impl<'a> Generator<'a> {
         self.add("run", toml::toml! { point = point });
     }
 
-    /// A top-level value of the scenario, or its default if it is absent. `None` if it is of another type.
-    fn read<T: DeserializeOwned + Default>(&self, key: &str) -> Option<T> {
-        self.tree.get(key).map_or(Some(T::default()), |value| document::from_value(value).ok())
+    /// A top-level value of the scenario, or its default if it is absent. Fails if it is of another type.
+    fn read<T: DeserializeOwned + Default>(&self, key: &str) -> Result<T, InvalidScenario> {
+        let Some(value) = self.tree.get(key) else { return Ok(T::default()) };
+        document::from_value(value).map_err(|_| InvalidScenario)
     }
 
     /// Replaces the draws in a value by their results. `path` is the key of the draws.

@@ -73,7 +73,7 @@ impl Generator<'_> {
         }
 
         if system.swarm.drift_ppm > 0 {
-            // Both rules of drift need the same direction, so it is drawn once for the run.
+            // `$counter_drift` in one rule must oppose `$drift` in another, so the direction is drawn once for the run.
             let sign: i64 = if self.choices.index("swarm.drift", 2) == 0 { -1 } else { 1 };
             let drift = sign * i64::from(system.swarm.drift_ppm);
             all.insert("drift", Value::Integer(drift));
@@ -154,6 +154,7 @@ fn as_strs(names: &[String]) -> Vec<&str> {
 pub(super) fn substitute(value: &mut Value, placeholders: &Placeholders) -> bool {
     match value {
         Value::String(text) => {
+            // `random($role)` splits into `random(` and `role)`. Each part but the first begins with a name.
             let mut parts = text.split('$');
             let mut replaced = parts.next().unwrap_or_default().to_owned();
             for part in parts {

@@ -75,7 +75,7 @@ impl ConfiguredSystem<'_> {
         self.nodes.iter().filter(|node| roles.contains(&&*node.role)).map(|node| node.name.as_str()).collect()
     }
 
-    /// The target of a kind of fault, if the system survives it.
+    /// Returns a target such as `all & !client` for the nodes that a kind of fault may hit, or `None` if it is off.
     pub(super) fn nodes_of(&self, affected: &Affected, with_clients: bool) -> Option<String> {
         match affected {
             Affected::None => None,
@@ -85,6 +85,7 @@ impl ConfiguredSystem<'_> {
                 if !with_clients && let Some(role) = self.instance.client_role() {
                     target += &format!(" & !{role}");
                 }
+                // Only a system with actions has operators.
                 if !self.description.actions.is_empty() {
                     target += &format!(" & !{OPERATOR}");
                 }

@@ -80,7 +80,8 @@ pub(super) struct Rule {
     pub name: String,
     /// The probability that a run has the rule, or `None` if that is not drawn for this kind of system.
     pub chance: Option<f64>,
-    /// The name of the rule whose end triggers this one. A run has either both or only the other.
+    /// The name of the rule whose end triggers this one. This rule has no chance of its own: it is added whenever that
+    /// one is.
     pub after: Option<String>,
     /// The number of independent entries, if there are several.
     pub copies: Option<i64>,

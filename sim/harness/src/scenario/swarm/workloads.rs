@@ -5,7 +5,7 @@ use seedbed_core::base::Phase;
 use seedbed_core::base::collections::Set;
 use toml::{Table, Value};
 
-use super::{ConfiguredSystem, Generator, underlay};
+use super::{ConfiguredSystem, Generator, InvalidScenario, underlay};
 use crate::document;
 use crate::scenario::plan::WorkloadTable;
 use crate::system::{Description, Suggested};
@@ -20,7 +20,7 @@ impl Generator<'_> {
         schemas: &[(String, Schema)],
         preferred: &Table,
         phases: &mut Set<Phase>,
-    ) -> Option<()> {
+    ) -> Result<(), InvalidScenario> {
         for phase in [Phase::Main, Phase::Final] {
             let is_specified = !phases.insert(phase);
             if is_specified {
@@ -37,7 +37,8 @@ impl Generator<'_> {
         let mut sizes = Table::new();
         for phase in [Phase::Main, Phase::Final] {
             for (index, workload) in workloads.iter().enumerate().filter(|(_, workload)| workload.phase == phase) {
-                let (_, schema) = schemas.iter().find(|(name, _)| name == workload.name.get_ref())?;
+                let (_, schema) =
+                    schemas.iter().find(|(name, _)| name == workload.name.get_ref()).ok_or(InvalidScenario)?;
                 let mut keys = Table::new();
                 let args = if phase == Phase::Main {
                     keys.extend(system.swarm.client_restarts.then(|| ("restart".to_owned(), true.into())));
@@ -50,11 +51,13 @@ impl Generator<'_> {
                     args_with(system, workload, schema, &sizes)
                 };
                 keys.extend((!args.is_empty()).then(|| ("args".to_owned(), args.into())));
-                let document::Value::Array(entries) = self.tree.get_mut("workload")?.get_mut() else { return None };
-                underlay(entries[index].get_mut().as_table_mut()?, keys, &self.span);
+                let list = self.tree.get_mut("workload").ok_or(InvalidScenario)?;
+                let document::Value::Array(entries) = list.get_mut() else { return Err(InvalidScenario) };
+                let entry = entries[index].get_mut().as_table_mut().ok_or(InvalidScenario)?;
+                underlay(entry, keys, &self.span);
             }
         }
-        Some(())
+        Ok(())
     }
 
     /// One of the swarm's workloads that can run with these parameters, or else those that the system suggests.

@@ -167,6 +167,7 @@ fn two_faults(a: &str, b: &str) -> String {
 #[test]
 fn a_reference_needs_a_field_of_an_earlier_match() {
     let event = "when.event = 'pb.became_primary'";
+    // Each case has the trigger of `a`, a reference in the trigger of `b`, and a part of the error.
     for (earlier, reference, expected) in [
         (event, "same_as = 'c'", "no fault is named `c`"),
         (event, "same_as = 'a', feld = 'view'", "malformed reference"),
@@ -183,10 +184,14 @@ fn a_reference_needs_a_field_of_an_earlier_match() {
 #[test]
 fn faults_must_not_wait_for_each_other_through_until() {
     let until_b = "at = '1s'\nuntil = 'b'";
+
+    // `a` ends only when `b` does. It is a cycle if `b` needs the end of `a` in order to end, or to begin.
     for b in ["at = '1s'\nuntil = 'a'", "after = 'a'\nfor = '1s'"] {
         let rendered = error(&two_faults(until_b, b)).to_string();
         assert!(rendered.contains("faults wait for each other"), "{b}: {rendered}");
     }
+
+    // It is no cycle if `for` ends `b` anyway, or if `b` needs only the beginning of `a`.
     for b in ["at = '1s'\nuntil = 'a'\nfor = '1s'", "at = '2s'\nwhile = 'a'\nfor = '1s'"] {
         scenario(&two_faults(until_b, b)).plan(0).unwrap();
     }
@@ -409,6 +414,9 @@ fn errors_in_parameters_and_arguments_point_into_the_file() {
     struct Tuning {
         batch: u64,
     }
+
+    // The same invalid keys are given to the system and to a workload. Both read them without spans, so the error must
+    // be located by its path.
     let render = |lines: &str| {
         let inline = lines.replace('\n', ", ");
         let scenario = scenario(&format!("{HEADER}{lines}\n[[workload]]\nname = \"mixed\"\nargs = {{ {inline} }}\n"));
@@ -419,6 +427,8 @@ fn errors_in_parameters_and_arguments_point_into_the_file() {
         let table = &plan.workloads[0];
         format!("{}\n\n{}\n", scenario.system_error(&plan, &system), scenario.workload_error(table, &args))
     };
+
+    // An unknown key, a wrong type, an unknown nested key, and a missing key.
     let all = ["srvers = 3", "servers = \"three\"", "servers = 3\ntuning = { bach = 1 }", "tuning = { batch = 1 }"];
     let rendered = all.map(render).join("\n");
     insta::assert_snapshot!(rendered);
@@ -436,5 +446,7 @@ fn warnings_and_errors_are_rendered_in_file_order() {
     let problems = vec![Diagnostic::error("second").at(6..7), Diagnostic::warning("first").at(0..1).label("here")];
     let error = ScenarioError::new(Source::new("x.toml", source), problems);
     insta::assert_snapshot!(error);
+
+    // With colours, the text has escape sequences.
     assert!(error.render(true).contains("\u{1b}["));
 }

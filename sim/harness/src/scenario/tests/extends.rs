@@ -32,7 +32,8 @@ fn composed(files: &[(&str, &str)]) -> Table {
     load(files).unwrap_or_else(|error| panic!("{error}")).source().parse().unwrap()
 }
 
-/// The keys of `own` over those of `base`, apart from the system's name.
+/// Lets `own` extend `base` without the `omitted` keys, such as `'-swarm'`. Returns the result without the system's
+/// name, which only makes the scenario valid, and without empty tables.
 #[track_caller]
 fn merged(base: &str, omitted: &str, own: &str) -> Table {
     let own = format!("extends = ['base.toml', {omitted}]\n{own}");
@@ -63,11 +64,13 @@ fn tables_are_merged_and_values_are_replaced() {
     for (base, own, expected) in [
         ("a = { b = 1, c.d = 2 }", "a.c.e = 3", toml! { a = { b = 1, c = { d = 2, e = 3 } } }),
         ("a = [1, 2]", "a = [3]", toml! { a = [3] }),
+        // A draw or a distribution is written as a table, but counts as one value.
         ("a.one_of = [1, 2]", "a.limits = [3, 4]", toml! { a = { limits = [3, 4] } }),
         ("a.one_of = [{ b = 1 }]", "a.b = 2", toml! { a = { b = 2 } }),
         ("a.b = 2", "a.chance = 0.5", toml! { a = { chance = 0.5 } }),
         ("a.chance = 0.5", "a = false", toml! { a = false }),
         ("a.uniform = [1, 2]", "a.constant = 1", toml! { a = { constant = 1 } }),
+        // So does each entry of `files`.
         (
             "files = { '/a'.text = 'a', '/b' = {} }",
             "files.'/a'.host = 'a'",
@@ -79,6 +82,7 @@ fn tables_are_merged_and_values_are_replaced() {
     }
 }
 
+/// A base with named and unnamed entries. Its `replay` is never inherited.
 const ENTRIES: &str = "
 swarm.timeout = '1s'
 replay.seed = 1
@@ -89,6 +93,8 @@ workload = [{ name = 'mixed', phase = 'setup' }, { name = 'mixed', args = { keys
 
 #[test]
 fn an_entry_changes_the_one_of_its_name_and_is_otherwise_added() {
+    // `cut` and the first `mixed` change the inherited entries with the same name and phase. The unnamed fault is
+    // appended, and so is the second `mixed`, since an inherited entry is changed only once.
     let own = "fault = [{ at = '3s', do.crash = 'c' }, { name = 'cut', do.pause = 'a' }]
         workload = [{ name = 'mixed', phase = 'main', args.keys = 5 }, { name = 'mixed' }]";
     let expected = toml! {
@@ -123,9 +129,13 @@ fn each_path_is_relative_to_the_file_that_has_it() {
     let own = "extends = '../b/base.toml'\nsystem.files.'/a'.one_of = [{ include = 'c.py' }]\nsystem.x.include = 'x'";
     let base = "extends = 'etcd'\nsystem.files.'/b'.include = 'c.py'";
     let system = &composed(&[("a/own.toml", own), ("a/c.py", "a"), ("b/base.toml", base), ("b/c.py", "b")])["system"];
+
+    // `include = PATH` has become `include = [PATH, TEXT]`. The file `/c` comes from the preset.
     assert_eq!(system["files"]["/a"]["one_of"][0]["include"][1].as_str(), Some("a"));
     assert_eq!(system["files"]["/b"]["include"][1].as_str(), Some("b"));
     assert_eq!(system["files"]["/c"]["include"][1].as_str(), Some(CLIENT));
+
+    // Outside of `files`, `include` is an ordinary key.
     assert_eq!(system["x"]["include"].as_str(), Some("x"));
 }
 

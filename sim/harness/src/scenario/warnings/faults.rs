@@ -1,6 +1,10 @@
 //! The warnings about `[[fault]]` rules that can have no effect in the cluster of a sample.
 //!
 //! A parameter `within` is the span of the fault in question, inside of which a warning looks for its exact place.
+//!
+//! A *sample* is the scenario with one choice for each draw. A warning is shown only if it applies to all samples, so
+//! `warn_if` is called even if its condition is false, which refutes the warning. Its second argument, such as
+//! `"weight"`, only tells apart the warnings at one place.
 
 use std::ops::Range;
 
@@ -21,15 +25,16 @@ use crate::scenario::when::{Trigger, When};
 impl Linter<'_, '_> {
     pub(super) fn lint_rule(&mut self, rule: &FaultRule) {
         let tree = self.warnings.tree;
-        let what = rule.what.span();
-        let all = rule.what.get_ref().all();
-        if rule.lasts.is_some() && !all.is_empty() {
-            self.lint_duration(&all, what.clone());
+        let span = rule.what.span();
+        let alternatives = rule.what.get_ref().all();
+        if rule.lasts.is_some() && !alternatives.is_empty() {
+            self.lint_duration(&alternatives, span.clone());
         }
 
-        let choices = table_at(tree, &what).and_then(|table| table.get("one_of")?.get_ref().as_array());
-        for (index, what) in all.iter().enumerate() {
-            let within = choices.and_then(|choices| choices.get(index)).map_or(rule.what.span(), Spanned::span);
+        // The plan has no spans for the alternatives of a `one_of`, but the tree of the file does.
+        let written = table_at(tree, &span).and_then(|table| table.get("one_of")?.get_ref().as_array());
+        for (index, what) in alternatives.iter().enumerate() {
+            let within = written.and_then(|written| written.get(index)).map_or(span.clone(), Spanned::span);
             if let Action::OneOf(choices) = rule.what.get_ref() {
                 self.warn_if(within.clone(), "weight", choices[index].weight == 0, || {
                     Diagnostic::warning("this alternative is never drawn")
@@ -234,9 +239,11 @@ impl Linter<'_, '_> {
                 _ => false,
             };
             let applies = !group.0.is_empty() && group.0.iter().all(is_taken);
+
             let table = table_at(self.warnings.tree, within);
             let written = table.and_then(|table| value_at(table, &["partition", "groups", &index.to_string()]));
             let place = written.map_or(within.clone(), Spanned::span);
+
             for target in &group.0 {
                 names.insert(target.to_string());
                 taken.extend(self.cluster.nodes_of(target).unwrap_or_default());

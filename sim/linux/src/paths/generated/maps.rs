@@ -53,7 +53,8 @@ pub(super) fn smaps(thread: &Thread) -> String {
 
 /// One line of `maps`, such as `400000-452000 r-xp 00000000 00:00 0 /usr/bin/cat`.
 fn describe_mapping(process: &Process, space: &AddressSpace, range: &Range<usize>, area: &Area) -> String {
-    // The clean pages of a shared mapping are write-protected only on the host.
+    // The simulator write-protects a shared mapping in order to notice stores. The program must still see the
+    // protection that it has asked for, which `mappings` has for the files of the node.
     let protection = process.memory().mappings.at(range.start).map_or(area.protection, |mapping| mapping.protection);
     let mut permissions = String::new();
     for (right, letter) in [(PROT_READ, 'r'), (PROT_WRITE, 'w'), (PROT_EXEC, 'x')] {
@@ -62,6 +63,7 @@ fn describe_mapping(process: &Process, space: &AddressSpace, range: &Range<usize
     permissions.push(if area.is_shared { 's' } else { 'p' });
 
     let offset = match area.backing {
+        // `origin` is the address that the first byte of the file would have.
         Backing::File { origin, .. } => range.start.wrapping_sub(origin),
         _ => 0,
     };
@@ -81,11 +83,13 @@ fn path_on_node(process: &Process, address: usize, name: &str) -> String {
     if path == exe.file.contents.path() {
         format!("/{}", exe.file.path)
     } else if name.is_empty() {
+        // Only the simulator's preloaded library has no name.
         PRELOADED.to_owned()
     } else if process.memory().mappings.at(address).is_some() {
         // It is a file of the node, so this is already the path that the program knows.
         name.to_owned()
     } else {
+        // It is a file of the host, or in a replay a saved copy of one.
         let program = process.program();
         mounts::path_of_mapped(program, &program.host.original_of(path))
     }

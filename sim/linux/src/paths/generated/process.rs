@@ -1,5 +1,8 @@
 //! Generates `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). Init and zombies have only a few of
 //! the files.
+//!
+//! Paths have no leading slash. In a function that takes a path, `thread` is the thread that looks it up, and the
+//! *owner* is the thread that the path describes.
 
 use std::fmt::Write;
 use std::rc::{Rc, Weak};
@@ -129,15 +132,18 @@ impl Stream for Setting {
     fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
         let (Setting::Name(owner) | Setting::OomScore(owner)) = self;
         let owner = owner.upgrade().ok_or(ESRCH)?;
-        if let Setting::Name(_) = self {
-            let name = String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_THREAD_NAME)]);
-            owner.name.replace(name.trim_end_matches('\0').to_owned());
-        } else {
-            let score: i32 = String::from_utf8_lossy(bytes).trim().parse().map_err(|_| EINVAL)?;
-            require((-1000..=1000).contains(&score), EINVAL)?;
-            // Only a privileged process can make itself a less likely victim.
-            require(score >= 0, EACCES)?;
-            owner.process.oom_score_adjustment.set(score);
+        match self {
+            Setting::Name(_) => {
+                let name = String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_THREAD_NAME)]);
+                owner.name.replace(name.trim_end_matches('\0').to_owned());
+            }
+            Setting::OomScore(_) => {
+                let score: i32 = String::from_utf8_lossy(bytes).trim().parse().map_err(|_| EINVAL)?;
+                require((-1000..=1000).contains(&score), EINVAL)?;
+                // Only a privileged process can make itself a less likely victim.
+                require(score >= 0, EACCES)?;
+                owner.process.oom_score_adjustment.set(score);
+            }
         }
         Ok(bytes.len())
     }
@@ -145,14 +151,14 @@ impl Stream for Setting {
 
 /// The target of a symbolic link in `proc/PID`.
 pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {
-    let (thread, rest) = split(thread, path)?;
+    let (owner, rest) = split(thread, path)?;
     match rest {
-        "cwd" => path_of_descriptor(&thread, Fd::CWD),
-        "exe" => Some(format!("/{}", thread.process.exe().file.path)),
+        "cwd" => path_of_descriptor(&owner, Fd::CWD),
+        "exe" => Some(format!("/{}", owner.process.exe().file.path)),
         "root" => Some("/".to_owned()),
         _ => {
             let number = rest.strip_prefix("fd/")?.parse().ok()?;
-            describe_descriptor(&thread, Fd(number))
+            describe_descriptor(&owner, Fd(number))
         }
     }
 }

@@ -8,7 +8,7 @@ use super::maps::virtual_size;
 use super::system;
 use crate::abi::signal::{SIGNALS, SignalSet, set_of};
 use crate::abi::time::ticks;
-use crate::abi::{INIT, RESIDENT};
+use crate::abi::{Fd, INIT, RESIDENT};
 use crate::process::credentials::{Credentials, Ids};
 use crate::process::{Process, Thread};
 use crate::time::cpu_time;
@@ -119,6 +119,7 @@ fn stack_top(process: &Process) -> Option<usize> {
 
 pub(super) fn stat(thread: &Thread) -> String {
     let process = &thread.process;
+    // The main thread reports the CPU time of the whole process.
     let steps = if thread.id == process.id { &process.clocks.steps } else { &thread.cpu.steps };
     let nice = i64::from(thread.scheduling.get().nice);
 
@@ -138,8 +139,6 @@ pub(super) fn status(thread: &Thread) -> String {
     let process = &thread.process;
     let ignored = signals_where(|signal| process.signals.action(signal).handler == libc::SIG_IGN);
     let caught = signals_where(|signal| process.signals.is_handled(signal));
-    // On Linux, the table of descriptors begins with 64 slots, and grows in powers of two.
-    let descriptor_slots = process.descriptors.borrow().files().count().next_power_of_two().max(64);
     let Credentials { user, group, groups, capabilities } = &*thread.credentials();
     let size = format!("{:>8} kB", virtual_size(thread) >> 10);
     let resident = format!("{:>8} kB", RESIDENT >> 10);
@@ -154,7 +153,7 @@ pub(super) fn status(thread: &Thread) -> String {
         ("TracerPid", "0".to_owned()),
         ("Uid", format_ids(user)),
         ("Gid", format_ids(group)),
-        ("FDSize", descriptor_slots.to_string()),
+        ("FDSize", descriptor_slots(process).to_string()),
         ("Groups", groups.iter().map(|group| format!("{group} ")).collect()),
         ("VmPeak", size.clone()),
         ("VmSize", size),
@@ -164,7 +163,7 @@ pub(super) fn status(thread: &Thread) -> String {
         ("VmData", resident),
         ("VmSwap", format!("{:>8} kB", 0)),
         ("Threads", process.thread_count().to_string()),
-        ("SigPnd", format!("{:016x}", thread.pending_signals() & !process.signals.pending_set())),
+        ("SigPnd", format!("{:016x}", thread.own_pending_signals())),
         ("ShdPnd", format!("{:016x}", process.signals.pending_set())),
         ("SigBlk", format!("{:016x}", thread.blocked())),
         ("SigIgn", format!("{ignored:016x}")),
@@ -179,6 +178,13 @@ pub(super) fn status(thread: &Thread) -> String {
         ("nonvoluntary_ctxt_switches", "0".to_owned()),
     ];
     fields.map(|(name, value)| format!("{name}:\t{}\n", value.trim_end())).concat()
+}
+
+/// The size of a table that has room for the highest open descriptor. On Linux, the table begins with 64 slots, and
+/// grows in powers of two.
+fn descriptor_slots(process: &Process) -> usize {
+    let highest = process.descriptors.borrow().files().map(|(Fd(number), _)| number as usize).max().unwrap_or(0);
+    (highest + 1).next_power_of_two().max(64)
 }
 
 fn signals_where(is_member: impl Fn(i32) -> bool) -> SignalSet {

@@ -285,8 +285,8 @@ impl Thread {
         self.signals.pending.set() | self.process.signals.pending.set()
     }
 
-    /// The signals that are pending for the thread alone.
-    pub(super) fn own_pending_signals(&self) -> SignalSet {
+    /// The signals that are pending for the thread itself, whether or not they are also pending for its process.
+    pub(crate) fn own_pending_signals(&self) -> SignalSet {
         self.signals.pending.set()
     }
 

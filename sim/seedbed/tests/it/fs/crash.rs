@@ -2,6 +2,13 @@
 //!
 //! A test builds a [`Crash`] from two functions: one writes before the crash, and the other describes the disk after
 //! it. That description is the *outcome*. It is usually the text of a file, or one letter for each of its [`sectors`].
+//! For example, `A.B` is a sector of `A`, one of zeros, and one of `B`.
+//!
+//! Some tests rely on the timing of an experiment. Each sync takes 10 ms, so [`durable`] takes 20 ms. The crash comes
+//! at 100 ms, or at 180 ms in an experiment with a disk fault, which is active from 50 to 80 ms.
+//!
+//! The crate `seeds` chooses the seeds of these tests. A *search* is its mode with many fresh seeds, and only a search
+//! has enough runs to check how often something happens.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,13 +32,14 @@ pub(super) fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// The main function of the node. It returns `None` before the crash, and the outcome after it.
-type Code = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<String>>>> + Send + Sync>;
+/// The life of the node from one boot on. It ends with `None` before the crash, and with the outcome after it.
+type Incarnation = Pin<Box<dyn Future<Output = Option<String>>>>;
 
 /// An experiment in which a node writes, crashes after 100 ms, and looks at its disk in the next incarnation.
 pub(super) struct Crash {
     disk: DiskConfig,
-    code: Code,
+    /// The main function of the node.
+    code: Arc<dyn Fn() -> Incarnation + Send + Sync>,
     /// A fault that changes the properties of the disk between 50 and 80 ms. The crash then comes at 180 ms.
     patch: Option<DiskPatch>,
 }
@@ -41,7 +49,7 @@ pub(super) fn after_crash(
     write: impl AsyncFn() + Copy + Send + Sync + 'static,
     inspect: impl AsyncFn() -> String + Copy + Send + Sync + 'static,
 ) -> Crash {
-    let code: Code = Arc::new(move || {
+    let code = Arc::new(move || -> Incarnation {
         Box::pin(async move {
             if node::incarnation() > 1 {
                 return Some(inspect().await);
@@ -59,10 +67,12 @@ impl Crash {
         Crash { disk: DiskConfig { atomic, ..self.disk }, ..self }
     }
 
+    /// Adds a disk fault during which each sync fails.
     pub(super) fn with_failing_syncs(self) -> Crash {
         Crash { patch: Some(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() }), ..self }
     }
 
+    /// Adds a disk fault during which a sync reports success without making the data durable.
     fn with_lying_syncs(self) -> Crash {
         Crash { patch: Some(DiskPatch { lying_sync: Some(true), ..DiskPatch::default() }), ..self }
     }
@@ -71,17 +81,21 @@ impl Crash {
     pub(super) fn outcome(&self, seed: u64) -> String {
         let disk = DiskConfig { sync: Latency::Constant(Time::new(ms(10))), ..self.disk };
         let run = Simulation::builder().seed(seed).disks(disk).build().unwrap().run(|sim| {
-            let found = Rc::new(RefCell::new(None));
-            let log = found.clone();
+            let outcome = Rc::new(RefCell::new(None));
+            let sink = outcome.clone();
             let code = self.code.clone();
             let node = sim.node("a", move || {
-                let log = log.clone();
-                let code = code();
-                async move { drop(log.replace(code.await)) }
+                let sink = sink.clone();
+                let incarnation = code();
+                async move {
+                    let result = incarnation.await;
+                    *sink.borrow_mut() = result;
+                }
             });
 
             if let Some(patch) = self.patch {
                 sim.run_for(ms(50));
+                // The fault ends when this guard is dropped.
                 let _injected = sim.inject(Fault::Disk { nodes: vec![node], files: None, set: Box::new(patch) });
                 sim.run_for(ms(30));
             }
@@ -89,7 +103,7 @@ impl Crash {
             sim.crash(node);
             sim.boot(node);
             sim.run_for(ms(100));
-            found.take()
+            outcome.take()
         });
         let run = run.unwrap();
         assert_eq!(run.failures, [], "seed {seed}");
@@ -151,6 +165,16 @@ pub(super) async fn durable(path: &str, data: &[u8]) -> File {
     open(path).await
 }
 
+/// Waits until the disk fault has begun, at 50 ms. The caller must have spent 20 ms on one call of [`durable`].
+pub(super) async fn wait_for_disk_fault() {
+    time::sleep(ms(30)).await;
+}
+
+/// Waits until the disk fault has ended, at 80 ms. The caller must have spent the fault's first 10 ms on one sync.
+pub(super) async fn wait_for_end_of_disk_fault() {
+    time::sleep(ms(20)).await;
+}
+
 /// The bytes as text with `.` for each zero, or the kind of the error.
 fn text_or_error(read: io::Result<Vec<u8>>) -> String {
     match read {
@@ -203,6 +227,8 @@ fn a_rename_without_a_sync_may_leave_an_empty_file() {
         fs::rename("new", "f").await.unwrap();
     };
     let crash = after_crash(write, async || read_text("f").await);
+
+    // If the rename survives, the new file may lack its length, or have zeros or garbage in place of its data.
     let usual = ["old", "", "NEW", "..."];
     crash.may_leave(&usual);
     crash.may_leave_some("garbage", |outcome| !usual.contains(&outcome));
@@ -228,6 +254,8 @@ fn a_rename_never_loses_its_file_and_a_move_may_keep_both_names() {
         }
         all.replace("NotFound", "-")
     };
+
+    // A dash is a missing file. In each outcome, the data `new` has at least one name.
     assert_outcomes(
         &after_crash(write, inspect),
         &["f=old g=new d/f=- ", "f=new g=- d/f=new ", "f=old g=new d/f=new ", "f=new g=- d/f=- ", "f=- g=- d/f=new "],
@@ -286,6 +314,8 @@ fn a_tail_that_was_not_synced_may_be_missing_zero_or_garbage() {
         file.append(&[b'B'; 2 * SECTOR]).await.unwrap();
     };
     let crash = after_crash(write, async || read_sectors("f").await);
+
+    // A lost sector of the tail may even show the data of the other file, as in `AOB`. The synced sector is safe.
     crash.may_leave(&["A", "ABB", "AB", "A..", "AB.", "A.B", "A?B", "AOB"]);
     let found = crash.sample();
     assert!(found.keys().all(|outcome| outcome.starts_with('A') && outcome.len() <= 3), "{found:?}");
@@ -348,6 +378,7 @@ fn a_sync_covers_what_was_written_before_it_and_no_more() {
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         let other = file.clone();
         task::spawn(async move {
+            // This write comes halfway through the sync, so it may be lost, whereas `B` may not.
             time::sleep(ms(5)).await;
             other.write_all_at(&[b'C'; 2 * SECTOR], 0).await.unwrap();
         });
@@ -364,6 +395,7 @@ fn syncs_of_one_file_follow_each_other() {
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         let other = file.clone();
         let second = task::spawn(async move {
+            // The second sync is requested during the first. It has to wait, so the two take 20 ms together.
             time::sleep(ms(1)).await;
             other.write_all_at(&[b'C'; SECTOR], 0).await.unwrap();
             other.sync_all().await.unwrap();
@@ -380,7 +412,10 @@ fn a_sync_interrupted_by_a_crash_guarantees_nothing() {
     let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
-        time::sleep(ms(95).saturating_sub(Duration::from_nanos(time::now().as_nanos()))).await;
+
+        // The sync begins at 95 ms, so the crash comes halfway through it.
+        let now = Duration::from_nanos(time::now().as_nanos());
+        time::sleep(ms(95).saturating_sub(now)).await;
         file.sync_all().await.unwrap();
     };
     assert_outcomes(&after_crash(write, async || read_sectors("f").await), &["A", "B"]);
@@ -414,12 +449,12 @@ fn a_cancelled_sync_guarantees_nothing() {
 /// returned between the two syncs.
 async fn fail_one_sync() {
     let file = durable("f", &[b'A'; 2 * SECTOR]).await;
-    time::sleep(ms(30)).await;
+    wait_for_disk_fault().await;
     file.write_all_at(&[b'B'; 2 * SECTOR], 0).await.unwrap();
     assert_eq!(file.sync_all().await.unwrap_err().raw_os_error(), Some(libc::EIO));
     // The cache shows the new bytes still, or has evicted them.
     let mut cached = vec![0; 2 * SECTOR];
-    time::sleep(ms(20)).await;
+    wait_for_end_of_disk_fault().await;
     file.read_exact_at(&mut cached, 0).await.unwrap();
     file.sync_all().await.unwrap();
     put("cached", sectors(&cached).as_bytes()).await.sync_all().await.unwrap();
@@ -430,6 +465,8 @@ async fn fail_one_sync() {
 fn after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds() {
     let inspect = async || format!("{} then {}", read_text("cached").await, read_sectors("f").await);
     let crash = after_crash(fail_one_sync, inspect).with_failing_syncs();
+
+    // The disk never has both new sectors. Before the crash, a read returns either all new data or the disk's own.
     assert_outcomes(&crash, &["BB then AA", "BB then AB", "BB then BA", "AA then AA", "AB then AB", "BA then BA"]);
 }
 
@@ -437,11 +474,11 @@ fn after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds() {
 fn data_dropped_by_a_failed_sync_is_durable_after_a_rewrite() {
     let write = async || {
         let file = durable("f", &[b'A'; 2 * SECTOR]).await;
-        time::sleep(ms(30)).await;
+        wait_for_disk_fault().await;
         file.write_all_at(&[b'B'; 2 * SECTOR], 0).await.unwrap();
         file.append(&[b'C'; SECTOR]).await.unwrap();
         assert!(file.sync_all().await.is_err());
-        time::sleep(ms(20)).await;
+        wait_for_end_of_disk_fault().await;
         file.write_all_at(&[b'B'; 2 * SECTOR], 0).await.unwrap();
         file.write_all_at(&[b'C'; SECTOR], 2 * SECTOR as u64).await.unwrap();
 
@@ -456,7 +493,7 @@ fn data_dropped_by_a_failed_sync_is_durable_after_a_rewrite() {
 fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
     let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
-        time::sleep(ms(30)).await;
+        wait_for_disk_fault().await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         file.sync_all().await.unwrap();
     };
@@ -465,10 +502,10 @@ fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
     // Here a second sync follows after the fault has ended.
     let write = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
-        time::sleep(ms(30)).await;
+        wait_for_disk_fault().await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         file.sync_all().await.unwrap();
-        time::sleep(ms(20)).await;
+        wait_for_end_of_disk_fault().await;
         file.sync_all().await.unwrap();
     };
     assert_outcomes(&after_crash(write, async || read_sectors("f").await).with_lying_syncs(), &["B"]);
@@ -502,6 +539,7 @@ fn crash_states_show_the_possible_outcomes_without_changing_the_disk() {
             assert!(drawn.iter().any(|found| found == outcome), "{outcome}");
         }
 
+        // `durable_bytes` returns a range only if all of it is durable, which here is the first 1024 bytes of `f`.
         assert_eq!(durable_bytes(node, "f", 500, 520), Some(vec![b'A'; 20]));
         assert_eq!(durable_bytes(node, "f", 1020, 1025), None, "beyond the durable end");
         assert_eq!(durable_bytes(node, "new", 0, 1), None);

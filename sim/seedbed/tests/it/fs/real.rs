@@ -222,7 +222,8 @@ proptest! {
             let said = Rc::new(RefCell::new(Vec::new()));
             let log = said.clone();
             sim.node("a", move || {
-                let (log, steps) = (log.clone(), code.clone());
+                let log = log.clone();
+                let steps = code.clone();
                 async move {
                     let mut slots: [Option<File>; SLOTS] = Default::default();
                     for step in &steps {

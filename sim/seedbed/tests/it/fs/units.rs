@@ -1,20 +1,34 @@
-//! Crash outcomes of `set_len`, and of each atomic write unit.
+//! Tests what a power loss can leave after `set_len`, and on disks with different atomic write units.
 //!
-//! An outcome has one character for each sector of the file: `A.B` is a sector of `A`, one of zeros, and one of `B`.
+//! The *unit* is the number of bytes that the disk writes atomically. A sector has 512 bytes, and a page has eight
+//! sectors. Either is *torn* if it holds a mixture of versions that never existed in the cache.
+//!
+//! An *outcome* describes the file after the crash, with one character for each sector: `A.B` is a sector of `A`, one
+//! of zeros, and one of `B`. [`assert_outcomes`] takes all possible outcomes, and [`Crash::may_leave`] some of them.
+//!
+//! The crate `seeds` chooses the seeds of these tests. A *search* is its mode with many fresh seeds, and only a search
+//! has enough runs to check how often something happens.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use seedbed::fs::{self, File};
-use seedbed::{node, time};
+use seedbed::node;
 
-use super::crash::{Crash, after_crash, assert_outcomes, durable, read_sectors, read_text, sectors};
+use super::crash::{
+    Crash, after_crash, assert_outcomes, durable, read_sectors, read_text, sectors, wait_for_disk_fault,
+    wait_for_end_of_disk_fault,
+};
 
 const SECTOR: usize = 512;
 
 /// An experiment on a disk that writes `atomic` bytes atomically. Its outcome describes the sectors of the file `f`.
 fn crash_with_unit(atomic: u16, write: impl AsyncFn() + Copy + Send + Sync + 'static) -> Crash {
     after_crash(write, async || read_sectors("f").await).with_unit(atomic)
+}
+
+/// Whether each block of `size` bytes is filled with a single letter, and so comes from a single write.
+fn has_uniform_blocks(bytes: &[u8], size: usize) -> bool {
+    bytes.chunks(size).all(|block| block.iter().all(|byte| *byte == block[0]))
 }
 
 // ---- lengths -----------------------------------------------------------------------------------------------------
@@ -26,10 +40,11 @@ fn a_truncation_leaves_the_old_or_the_new_length_until_either_sync() {
         file.set_len(SECTOR as u64).await.unwrap();
         file
     }
-    assert_outcomes(
-        &after_crash(async || drop(truncate().await), async || read_sectors("f").await),
-        &["A", "A..", "A.A", "AA.", "AAA"],
-    );
+
+    // The length and the data reach the disk independently. So if the old length survives, each of the two sectors
+    // that were cut off may still have its data, or may read as zeros.
+    let unsynced = after_crash(async || drop(truncate().await), async || read_sectors("f").await);
+    assert_outcomes(&unsynced, &["A", "A..", "A.A", "AA.", "AAA"]);
 
     let synced = async || truncate().await.sync_data().await.unwrap();
     assert_outcomes(&after_crash(synced, async || read_sectors("f").await), &["A"]);
@@ -61,9 +76,11 @@ fn truncated_data_does_not_return_when_the_file_grows_again() {
         file.append(&[b'C'; 2 * SECTOR]).await.unwrap();
     };
     let crash = after_crash(write, async || read_sectors("f").await);
+    // The file may end after any new sector, and a lost append reads as zeros.
     crash.may_leave(&["AAA", "A", "AB", "ABC", "ABCC", "A.CC"]);
 
-    // Only sectors 1 and 2 are checked, because a sector beyond the old end may hold any data of the disk.
+    // A length other than three shows that the truncation has survived, so sectors 1 and 2 must have lost their `A`.
+    // Sector 3 is not checked, because a sector beyond the old end may hold any data of the disk.
     for outcome in crash.sample().keys() {
         let has_old_length = outcome.len() == 3;
         let has_truncated_data = outcome.chars().skip(1).take(2).any(|sector| sector == 'A');
@@ -79,14 +96,13 @@ fn a_sector_is_torn_where_the_unit_is_smaller() {
         let file = durable("f", &[b'A'; SECTOR]).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
     };
-    let is_whole = |unit: &[u8]| unit.iter().all(|byte| *byte == unit[0]);
 
-    // A piece is a run of bytes that are all old or all new.
+    // Here an outcome has one letter for each byte. A piece is a run of equal letters, so `AABBBA` has three pieces.
     let pieces = |outcome: &str| outcome.as_bytes().chunk_by(|a, b| a == b).count();
     for atomic in [1, 8, 512, 4096] {
         let crash = after_crash(overwritten, async || read_text("f").await).with_unit(atomic);
         for outcome in crash.sample().keys() {
-            assert!(outcome.as_bytes().chunks(atomic.into()).all(is_whole), "{atomic}: {outcome}");
+            assert!(has_uniform_blocks(outcome.as_bytes(), atomic.into()), "{atomic}: {outcome}");
         }
         crash.may_leave_some("one piece", |outcome| pieces(outcome) == 1);
         if usize::from(atomic) < SECTOR {
@@ -100,8 +116,8 @@ fn a_sector_is_torn_where_the_unit_is_smaller() {
 fn a_page_is_not_torn_where_the_unit_is_a_page() {
     let overwritten = async || {
         let file: File = durable("f", &[b'A'; 16 * SECTOR]).await;
-        for half in [0, 4, 8, 12] {
-            file.write_all_at(&[b'B'; 4 * SECTOR], half * SECTOR as u64).await.unwrap();
+        for first_sector in [0, 4, 8, 12] {
+            file.write_all_at(&[b'B'; 4 * SECTOR], first_sector * SECTOR as u64).await.unwrap();
         }
     };
 
@@ -117,11 +133,14 @@ fn a_page_is_not_torn_where_the_unit_is_a_page() {
 fn a_whole_page_may_keep_any_version_that_it_had() {
     let overwritten = async || {
         let file = durable("f", &[b'A'; 8 * SECTOR]).await;
-        for (byte, sectors) in [(b'B', 1), (b'C', 8), (b'D', 8), (b'E', 8)] {
-            file.write_all_at(&vec![byte; sectors * SECTOR], 0).await.unwrap();
+        for (byte, sector_count) in [(b'B', 1), (b'C', 8), (b'D', 8), (b'E', 8)] {
+            file.write_all_at(&vec![byte; sector_count * SECTOR], 0).await.unwrap();
         }
+
+        // The list of all crash states has five pages: the synced one, and one for each write.
         let states = fs::crash_states(node::this(), 5).unwrap();
-        assert_eq!(BTreeSet::from_iter(states.iter().map(|state| sectors(state.read("f").unwrap()))).len(), 5);
+        let pages = BTreeSet::from_iter(states.iter().map(|state| sectors(state.read("f").unwrap())));
+        assert_eq!(pages.len(), 5);
     };
 
     let versions = ["AAAAAAAA", "BAAAAAAA", "CCCCCCCC", "DDDDDDDD", "EEEEEEEE"];
@@ -140,20 +159,27 @@ fn a_whole_page_may_keep_any_version_that_it_had() {
 
 #[test]
 fn a_page_is_not_torn_although_its_sectors_forget_different_versions() {
-    // Each write raises the letter of one half, so the first half is never more than one letter ahead.
+    // The two halves of the page take turns: AAAAAAAA, BBBBAAAA, BBBBBBBB, CCCCBBBB, and so on up to P. That is more
+    // versions than the simulated disk remembers for a sector, so it has to forget some.
     let overwritten = async || {
         let file = durable("f", &[b'A'; 8 * SECTOR]).await;
         for byte in b'B'..=b'P' {
-            for half in [0, 4] {
-                file.write_all_at(&[byte; 4 * SECTOR], half * SECTOR as u64).await.unwrap();
+            for first_sector in [0, 4] {
+                file.write_all_at(&[byte; 4 * SECTOR], first_sector * SECTOR as u64).await.unwrap();
             }
         }
         assert_eq!(fs::crash_states(node::this(), 1000), None, "the list of states would be incomplete");
     };
 
     let found = crash_with_unit(4096, overwritten).sample();
-    let was_cached = |page: &[u8]| [page[4], page[4] + 1].contains(&page[0]);
-    assert!(found.keys().all(|page| was_cached(page.as_bytes())), "{found:?}");
+    for page in found.keys() {
+        // In each version that has existed, the first half equals the second or is one letter ahead.
+        let first_half = page.as_bytes()[0];
+        let second_half = page.as_bytes()[4];
+        assert!(first_half == second_half || first_half == second_half + 1, "{page} is torn");
+    }
+
+    // The page has had 31 versions. Although each run forgets some, a search must see two thirds of them.
     let minimum = if seeds::is_search() { 21 } else { 2 };
     assert!(found.len() >= minimum, "{found:?}");
 }
@@ -162,7 +188,7 @@ fn a_page_is_not_torn_although_its_sectors_forget_different_versions() {
 fn a_failed_sync_often_drops_whole_pages_or_everything() {
     let write = async || {
         let file = durable("f", &[b'A'; 64 * SECTOR]).await;
-        time::sleep(Duration::from_millis(30)).await;
+        wait_for_disk_fault().await;
         file.write_all_at(&[b'B'; 64 * SECTOR], 0).await.unwrap();
         assert!(file.sync_all().await.is_err());
     };
@@ -170,9 +196,8 @@ fn a_failed_sync_often_drops_whole_pages_or_everything() {
     // The outcome names the largest unit in which old and new data are not mixed.
     let largest_whole_unit = async || {
         let bytes = fs::read("f").await.unwrap();
-        let is_whole = |size| bytes.chunks(size).all(|part| part.iter().all(|byte| *byte == part[0]));
         let units = [(64 * SECTOR, "everything"), (8 * SECTOR, "pages"), (SECTOR, "sectors")];
-        let (_, name) = units.into_iter().find(|(size, _)| is_whole(*size)).unwrap();
+        let (_, name) = units.into_iter().find(|(size, _)| has_uniform_blocks(&bytes, *size)).unwrap();
         name.to_owned()
     };
 
@@ -188,12 +213,12 @@ fn a_failed_sync_often_drops_whole_pages_or_everything() {
 fn a_failed_sync_drops_whole_units() {
     let write = async || {
         let file = durable("f", &[b'A'; 16 * SECTOR]).await;
-        time::sleep(Duration::from_millis(30)).await;
+        wait_for_disk_fault().await;
         file.write_all_at(&[b'B'; 16 * SECTOR], 0).await.unwrap();
         assert!(file.sync_all().await.is_err());
-        time::sleep(Duration::from_millis(20)).await;
-        let shown = fs::read("f").await.unwrap();
-        assert!(shown.chunks(8 * SECTOR).all(|page| page.iter().all(|byte| *byte == page[0])), "torn");
+        wait_for_end_of_disk_fault().await;
+        let cached = fs::read("f").await.unwrap();
+        assert!(has_uniform_blocks(&cached, 8 * SECTOR), "torn");
     };
 
     // At least one of the two pages is lost.

@@ -48,7 +48,9 @@ fn errors_in(page: &str) -> Vec<String> {
 #[ignore = "needs the Linux manual: .ci/run differential"]
 fn the_manual_lists_each_error_that_a_fault_can_inject() {
     let mut undocumented = BTreeSet::new();
+    // Any executable will do, since it only provides the list of the simulated system calls.
     for call in Executable::installed("sh").runtime().system_calls() {
+        // Include the errors that need particular circumstances.
         let errnos = errnos_of(call, &|_| true);
         // The pages of the other members of a family refer to that of the first.
         if errnos.is_empty() || family_of(call)[0] != call {

@@ -2,6 +2,9 @@
 //!
 //! Most tests run a shell line and compare its standard output. A command that must fail, such as `cat` on a hidden
 //! file, writes only to standard error, and so adds no line.
+//!
+//! In the scripts, `${0%/*}` is the directory of the script. The *prefix* of `PREFIX/bin/NAME` is the directory in
+//! which that executable is installed.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -121,6 +124,7 @@ fn no_link_of_a_root_directory_leads_to_the_host() {
     create_files(host.path(), &files);
     install_commands(&root);
 
+    // `/app` must lead to the copy in the root directory, and `/up` nowhere. No path may reach the file `of-host`.
     let inspect = "ls /app/ /up/; cat /app/of-host || cat /up/of-host || cat /no/../app/of-host || echo hidden";
     assert_eq!(lines(&shell_in(&root, inspect)), ["/app/:", "of-image", "hidden"]);
 
@@ -128,17 +132,19 @@ fn no_link_of_a_root_directory_leads_to_the_host() {
     let given = shell_in(&root, inspect).file("/app/a", "").mount(root.join("etc"), "/up/b");
     assert_eq!(lines(&given), ["/app/:", "a", "of-image", "", "/up/:", "b", "hidden"]);
 
-    // A directory of the disk takes the place of the link, with or without its removal.
+    // The host's file also stays hidden if the program replaces the link by a directory.
     assert_eq!(
         lines(&shell_in(&root, &format!("rm /app; mv /var/lib/app /app; {inspect}"))),
         ["/app/:", "kept", "hidden"]
     );
+
+    // The same holds if the node's disk already has a directory at the path of the link.
     let program = shell_in(&root, inspect);
-    let below_directory = || async move {
+    let create_and_inspect = || async move {
         seedbed::fs::create_dir_all("/app").await.unwrap();
         output(program).await.0
     };
-    let run = seedbed::simulate(0, |sim| sim.wait(sim.client("a", below_directory()), SECOND).unwrap());
+    let run = seedbed::simulate(0, |sim| sim.wait(sim.client("a", create_and_inspect()), SECOND).unwrap());
     assert_eq!(run.unwrap().value, ["/app/:", "of-image", "hidden"]);
 }
 
@@ -189,21 +195,22 @@ fn an_installed_executable_keeps_its_path_and_sees_its_installation_alone() {
     create_files(host.path(), &[("prefix/bin/serve", script), ("prefix/share/word", "shared\n"), ("other", "")]);
     let path = host.path().join("prefix/bin/serve");
     assert_eq!(lines(&Program::new(&path)), [path.to_str().unwrap(), "shared", "hidden"]);
-    // Another program gets it only on request.
+
+    // Another program sees the executable only with `install`. Otherwise the shell exits with 127, for "not found".
     assert_eq!(lines(&shell("serve").install(path.to_str().unwrap()))[1], "shared");
     assert_eq!(exit_code(&shell(path.to_str().unwrap())), 127);
 }
 
 #[test]
 fn any_other_executable_is_at_the_same_path_wherever_it_was_built() {
-    let digests = [(); 2].map(|()| {
+    let digest_in_new_directory = || {
         let host = tempfile::tempdir().unwrap();
         create_files(host.path(), &[("tool", "#!/bin/sh\necho $0; cat ${0%/*}/word\n"), ("word", "beside\n")]);
         let run = run(&Program::new(host.path().join("tool")), 1, Policy::Random);
         assert_eq!(run.value.0, ["/opt/tool/tool", "beside"]);
         run.digest
-    });
-    assert_eq!(digests[0], digests[1]);
+    };
+    assert_eq!(digest_in_new_directory(), digest_in_new_directory());
 }
 
 #[test]
@@ -211,6 +218,7 @@ fn a_root_directory_is_all_that_a_program_reads() {
     let root = tempfile::tempdir().unwrap();
     install_commands(root.path());
     let line = "ls /etc/app; cat /etc/app/one /etc/hostname; /bin/ls /usr/bin; test -e /usr/share || echo hidden";
+    // The simulator adds `/etc/hostname`, with the name of the node. The rest comes from `install_commands`.
     let expected = ["one", "two", "1", "a", "cat", "ls", "mv", "rm", "sh", "sync", "hidden"];
     assert_eq!(lines(&shell_in(&root, line)), expected);
 }
@@ -259,9 +267,14 @@ fn a_user_is_looked_up_in_the_root_directory() {
 #[test]
 fn the_owners_and_accounts_of_a_root_directory_apply_to_a_program_with_a_user() {
     let root = root_with_users();
+
+    // Each permitted step prints a word: `2` needs the group `staff`; `3`, `kept` and `wrote` need the user `app`; and
+    // `removed` needs root. The last word shows whose `/etc/group` the program sees.
     let line = "cat /etc/app/two /var/lib/app/kept; ls /var/lib/app; echo >>/var/lib/app/kept && echo wrote; \
                 rm -f /etc/app/one && echo removed; read first </etc/group; echo $first";
     let program = shell(line).root(root.path());
+
+    // Without a user, the owners do not apply, and the simulator provides the accounts.
     assert_eq!(lines(&program).join(" "), "2 3 kept wrote removed root:x:0:");
     for (user, expected) in
         [("root", "2 3 kept wrote removed app:x:8:"), ("app", "2 3 kept wrote app:x:8:"), ("42", "app:x:8:")]
@@ -298,6 +311,7 @@ fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
         run.unwrap().value
     };
 
+    // The words are the contents of the files that remain, and then the names in `/var/lib`.
     assert_eq!(after_power_loss(format!("{change}; sync"), 0), "1 more 3 moved new");
 
     // Without a sync, some power loss undoes all changes, and none loses a file of the image that was only moved.
@@ -338,6 +352,8 @@ fn an_initial_disk_keeps_links_owners_and_removals() {
         output(shell(line)).await.0
     };
     let run = seedbed::simulate(0, |sim| sim.wait(sim.client("b", inspect(disk)), SECOND)).unwrap();
+
+    // Both links still lead to `f`, which has kept its group. The FIFO and the removal have survived too.
     assert_eq!(run.value.unwrap(), ["a", "b", "8", "fifo", "gone"]);
 }
 
@@ -346,19 +362,25 @@ fn the_name_server_knows_the_nodes() {
     let source = r#"
         #include <resolv.h>
         #include <stdio.h>
-        int main(int count, char **names) {
-            for (int index = 1; index < count; index++) {
-                unsigned char reply[512];
-                res_init();
-                _res.options |= index == 2 ? RES_USEVC : 0;
-                int len = res_query(names[index], C_IN, index == 3 ? T_PTR : T_A, reply, sizeof reply);
-                printf("%d\n", len < 0 ? -1 : reply[len - (index == 3 ? 2 : 1)]);
-            }
+        // Prints the byte of the reply that lies this far before its end, or -1 if there is no answer.
+        void query(const char *name, int type, int options, int from_end) {
+            unsigned char reply[512];
+            res_init();
+            _res.options |= options;
+            int len = res_query(name, C_IN, type, reply, sizeof reply);
+            printf("%d\n", len < 0 ? -1 : reply[len - from_end]);
+        }
+        int main() {
+            query("a", T_A, 0, 1);                       // The last byte of the address, over UDP.
+            query("A.", T_A, RES_USEVC, 1);              // The same over TCP.
+            query("1.0.0.10.in-addr.arpa", T_PTR, 0, 2); // The last letter of the name.
+            query("b", T_A, 0, 1);                       // No node has this name.
         }"#;
     let host = tempfile::tempdir().unwrap();
     let program = Program::new(compile(&host.path().join("query"), source, &["-lresolv"]));
-    // The last byte of an address over UDP and over TCP, the last letter of a name, and a name that no node has.
-    assert_eq!(lines(&program.args(["a", "A.", "1.0.0.10.in-addr.arpa", "b"])), ["1", "1", "97", "-1"]);
+
+    // The node has the address 10.0.0.1 and the name `a`, which is 97 in ASCII.
+    assert_eq!(lines(&program), ["1", "1", "97", "-1"]);
 }
 
 /// `.ci/run processors` runs the same program on processors of both vendors.
@@ -403,6 +425,9 @@ fn the_cpu_id_is_fixed_and_rdrand_comes_from_the_seed() {
     let host = tempfile::tempdir().unwrap();
     let program = Program::new(compile(&host.path().join("ask"), source, &[]));
     let [first, again, other] = [1, 1, 2].map(|seed| run(&program, seed, Policy::Random).value.0);
+
+    // The first line has the number of the CPU from `cpuid`, the same from the limit of segment 0x7B, where Linux keeps
+    // it, and the success flag of `rdrand`. The second line is the random number.
     assert_eq!(first[0], "0 0 1");
     assert_eq!(first, again);
     assert_ne!(first, other);
@@ -410,6 +435,7 @@ fn the_cpu_id_is_fixed_and_rdrand_comes_from_the_seed() {
 
 #[test]
 fn the_settings_of_the_terminal_can_be_changed() {
+    // `stty` works on its standard input, whereas the terminal is the standard output.
     let line = "exec <&1; stty echo rows 30 && stty size && stty -a | grep -ow -- '-*echo'";
     assert_eq!(lines(&shell(line).terminal(true)), ["30 0", "echo"]);
 }
@@ -418,7 +444,9 @@ fn the_settings_of_the_terminal_can_be_changed() {
 #[ignore = "needs the sanitizers of GCC: .ci/run programs_runtimes"]
 fn sanitizers_run_or_are_refused_by_name() {
     let host = tempfile::tempdir().unwrap();
-    // AddressSanitizer replaces the functions for mutexes, and so does our preloaded library.
+
+    // Without arguments, the program is correct. With one, it reads past its buffer, and with two, it shifts by 33
+    // bits. It locks a mutex because both AddressSanitizer and our preloaded library replace that function.
     let source = "#include <pthread.h>
         int main(int count) {
             static pthread_mutex_t mutex;
@@ -483,7 +511,8 @@ fn the_monotonic_clock_and_the_boot_id_change_at_a_reboot_but_not_at_a_kill() {
         [first, killed, inspect()]
     });
 
-    // Each output has the uptime in its first line, and the boot id in its second.
+    // Each output has the uptime in its first line, and the boot id in its second. The uptime begins at one day in a
+    // new run, and at 30 s after a reboot. Each inspection sleeps for 2 s.
     let [first, killed, rebooted] = run.unwrap().value;
     assert_eq!([&first[0], &killed[0], &rebooted[0]], ["86402.00 86402.00", "86404.00 86404.00", "32.00 32.00"]);
     assert!(first[1] == killed[1] && killed[1] != rebooted[1], "{first:?} {killed:?} {rebooted:?}");

@@ -1,4 +1,11 @@
-//! Crash states and known failures, on a log whose recovery rewrites it.
+//! Tests of the table `[crash_states]`, and of known failures.
+//!
+//! A *crash state* is a disk that a power loss could leave, and a *crash point* is a moment at which the harness takes
+//! such states. To *open* a state is to run a check on it, in place of the system's recovery. The key `count` draws
+//! that many states at a point, whereas `enumerate` opens all states of the run, up to a bound.
+//!
+//! There are two systems: [`Log`] has planted bugs, and the states of [`Blocks`] are easy to count. Their clients only
+//! record operations, because a run without any would be vacuous.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,6 +18,10 @@ use seedbed::{
 
 use super::toy::{Answer, Ask};
 
+const RECORD_BYTES: usize = 700;
+const BLOCK_BYTES: usize = 4096;
+
+/// A server that appends records to a file. It emits [`Acked`] with the number of bytes that it promises to keep.
 struct Log;
 
 seedbed::event! {
@@ -21,8 +32,10 @@ impl System for Log {
     type Params = NoArgs;
 
     fn describe(m: &mut Manifest<Self>) {
-        m.name("log", "Appends to a file.").role("server", serve).client_role("client").event::<Acked>().ops::<Ask>();
-        m.crash_state_check::<Kept>("server").workload("idle", async |cx: Client<NoArgs>, _: NoArgs| {
+        m.name("log", "Appends to a file.").role("server", serve).client_role("client");
+        m.event::<Acked>().ops::<Ask>();
+        m.crash_state_check::<Kept>("server");
+        m.workload("idle", async |cx: Client<NoArgs>, _: NoArgs| {
             while cx.running() {
                 cx.invoke(Ask::Ping).ok(Answer::Put { value: 0 });
                 time::sleep(Duration::from_millis(5)).await;
@@ -39,24 +52,27 @@ async fn serve(_: Rc<NoArgs>) {
     let log = fs::File::create("log").await.unwrap();
     fs::sync_dir("").await.unwrap();
     for record in 1.. {
-        log.append(&[1; 700]).await.unwrap();
+        log.append(&[1; RECORD_BYTES]).await.unwrap();
         if !planted!("log.no-sync") {
             log.sync_all().await.unwrap();
         }
-        observe!(Acked { len: record * 700 });
+        observe!(Acked { len: record * RECORD_BYTES });
         always!(!planted!("log.asserts"), "log.fine");
         time::sleep(Duration::from_millis(1)).await;
     }
 }
 
+/// Checks that a crash state has all acknowledged bytes of the log.
 #[derive(Clone, Default)]
-struct Kept(usize);
+struct Kept {
+    acked: usize,
+}
 
 impl CrashStateCheck<NoArgs> for Kept {
     const NAME: &'static str = "kept";
 
     fn subscribe(on: &mut On<Self>) {
-        on.fold::<Acked>(|this, _, acked| this.0 = acked.len);
+        on.fold::<Acked>(|this, _, event| this.acked = event.len);
     }
 
     async fn open(self, _: Rc<NoArgs>) -> Result<(), Violation> {
@@ -64,13 +80,15 @@ impl CrashStateCheck<NoArgs> for Kept {
         if planted!("log.stuck") {
             std::future::pending::<()>().await;
         }
+
+        // The recovery rewrites the log. If it does so in place, a second crash during the recovery loses data.
         let bytes = fs::read("log").await.unwrap_or_default();
         let path = if planted!("log.rewrites-in-place") { "log" } else { "new" };
         let copy = fs::File::create(path).await.unwrap();
         copy.append(&bytes).await.unwrap();
         copy.sync_all().await.unwrap();
         fs::rename(path, "log").await.unwrap();
-        ensure!(bytes.starts_with(&vec![1; self.0]), "acknowledged bytes are lost");
+        ensure!(bytes.starts_with(&vec![1; self.acked]), "acknowledged bytes are lost");
         Ok(())
     }
 }
@@ -81,6 +99,7 @@ fn scenario(tables: &str) -> Scenario {
     Scenario::parse("log.toml", &format!("[system]\nname = 'log'\n[run]\nmain = '40ms'\n{tables}")).unwrap()
 }
 
+/// Runs [`Log`] with further tables in its scenario, and with these planted bugs.
 fn run(tables: &str, bugs: &[&str]) -> Report {
     seedbed::run(&Log, &scenario(tables), 1, RunOptions::default().planted(bugs).freeze(true)).unwrap()
 }
@@ -89,12 +108,19 @@ fn run(tables: &str, bugs: &[&str]) -> Report {
 fn crash_states_of_a_correct_system_pass_and_leave_the_run_unchanged() {
     let without = run("", &[]);
     let all = run(CRASH_STATES, &[]);
-    assert_eq!((&all.failure, all.virtual_ns, &all.metrics), (&None, without.virtual_ns, &without.metrics));
+    assert_eq!(all.failure, None);
+    assert_eq!(all.virtual_ns, without.virtual_ns);
+    assert_eq!(all.metrics, without.metrics);
+
+    // By default, each change of the disk gets one state, and one more for a crash during the recovery from it.
     let changes = without.counters["disk.ops"];
-    assert_eq!((all.counters["crash_states.opened"], all.counters["crash_states.of_recovery"]), (changes, changes));
+    assert_eq!(all.counters["crash_states.opened"], changes);
+    assert_eq!(all.counters["crash_states.of_recovery"], changes);
+
     let opened = |keys: &str| run(&format!("{CRASH_STATES}{keys}"), &[]).counters["crash_states.opened"];
     assert!(opened("every = 5").abs_diff(changes / 5) <= 1);
-    // Every other change is a sync, which leaves one outcome.
+
+    // An append gets three states, but the sync after it leaves only one possible state. That averages two.
     assert!(opened("count = 3").abs_diff(changes * 2) <= 1);
 }
 
@@ -111,20 +137,23 @@ fn crash_states_find_bugs_without_a_fault_also_in_a_frozen_run() {
         let failure = report.failure.expect(bug);
         assert!(failure.matches(signature) && failure.at_ns < 40_000_000, "{failure:?}");
         assert_eq!(failure.explanation.contains("and again after change"), needs_two_crashes, "{failure:?}");
+
+        // The frozen file repeats the run.
         let frozen = Scenario::parse("frozen.toml", &report.frozen.unwrap()).unwrap();
         assert_eq!(seedbed::run(&Log, &frozen, 0, RunOptions::default()).unwrap().world, report.world);
     }
 }
 
-/// Writes the blocks of a file one by one, and acknowledges them all.
+/// A server that writes the blocks of a file one by one, and then emits [`Acked`] with their number.
 struct Blocks;
 
 #[derive(Clone, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 struct Shape {
     blocks: u64,
+    /// Whether the server syncs before it acknowledges.
     #[serde(default)]
     syncs: bool,
-    /// The check rejects the state in which exactly these blocks are new.
+    /// A bit mask. The check rejects the state in which exactly these blocks are new.
     #[serde(default)]
     rejects: Option<u64>,
 }
@@ -134,13 +163,12 @@ impl System for Blocks {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name("blocks", "Overwrites blocks.").role("server", overwrite).client_role("client").event::<Acked>();
-        m.ops::<Ask>().crash_state_check::<NewBlocks>("server").workload(
-            "ping",
-            async |cx: Client<Shape>, _: NoArgs| {
-                time::sleep(Duration::from_millis(150)).await;
-                cx.invoke(Ask::Ping).ok(Answer::Put { value: 0 });
-            },
-        );
+        m.ops::<Ask>().crash_state_check::<NewBlocks>("server");
+        m.workload("ping", async |cx: Client<Shape>, _: NoArgs| {
+            // This operation comes after the main phase, which lasts 100 ms.
+            time::sleep(Duration::from_millis(150)).await;
+            cx.invoke(Ask::Ping).ok(Answer::Put { value: 0 });
+        });
     }
 
     fn build(&self, _: &Shape, cluster: &mut Cluster) {
@@ -151,10 +179,10 @@ impl System for Blocks {
 async fn overwrite(shape: Rc<Shape>) {
     let file = fs::File::create("file").await.unwrap();
     fs::sync_dir("").await.unwrap();
-    file.set_len(shape.blocks * 4096).await.unwrap();
+    file.set_len(shape.blocks * BLOCK_BYTES as u64).await.unwrap();
     file.sync_all().await.unwrap();
     for block in 0..shape.blocks {
-        file.write_all_at(&[1; 4096], block * 4096).await.unwrap();
+        file.write_all_at(&[1; BLOCK_BYTES], block * BLOCK_BYTES as u64).await.unwrap();
     }
     if shape.syncs {
         file.sync_all().await.unwrap();
@@ -162,25 +190,39 @@ async fn overwrite(shape: Rc<Shape>) {
     observe!(Acked { len: shape.blocks as usize });
 }
 
+/// Checks that a crash state has all acknowledged blocks. A block is *new* if its write has survived.
 #[derive(Clone, Default)]
-struct NewBlocks(usize);
+struct NewBlocks {
+    acked: usize,
+}
 
 impl CrashStateCheck<Shape> for NewBlocks {
     const NAME: &'static str = "new";
 
     fn subscribe(on: &mut On<Self>) {
-        on.fold::<Acked>(|this, _, acked| this.0 = acked.len);
+        on.fold::<Acked>(|this, _, event| this.acked = event.len);
     }
 
     async fn open(self, shape: Rc<Shape>) -> Result<(), Violation> {
         let bytes = fs::read("file").await.unwrap_or_default();
-        let new = bytes.chunks(4096).rfold(0u64, |new, block| new << 1 | u64::from(block == [1; 4096]));
-        ensure!(Some(new) != shape.rejects && new.count_ones() as usize >= self.0, "the new blocks are {new:b}");
+
+        // Bit `i` is set if block `i` is new.
+        let mut mask = 0_u64;
+        for (index, block) in bytes.chunks(BLOCK_BYTES).enumerate() {
+            if block == [1; BLOCK_BYTES] {
+                mask |= 1 << index;
+            }
+        }
+
+        let is_rejected = shape.rejects == Some(mask);
+        let has_acked_blocks = mask.count_ones() as usize >= self.acked;
+        ensure!(has_acked_blocks && !is_rejected, "the new blocks are {mask:b}");
         Ok(())
     }
 }
 
-fn blocks(shape: &str, states: u64, seed: u64) -> Report {
+/// Runs [`Blocks`] with these keys of [`Shape`], and enumerates at most `states` crash states.
+fn run_blocks(shape: &str, states: u64, seed: u64) -> Report {
     let text = format!(
         "[system]\nname = 'blocks'\n{shape}\n[run]\nmain = '100ms'\n[disk]\nmodel = 'ext4'\n\
          [crash_states]\nof = 'new'\ncount = 0\nenumerate = {states}"
@@ -188,41 +230,79 @@ fn blocks(shape: &str, states: u64, seed: u64) -> Report {
     seedbed::run(&Blocks, &Scenario::parse("blocks.toml", &text).unwrap(), seed, RunOptions::default()).unwrap()
 }
 
-/// The states that were opened, whether the bound left some out, and whether they were all.
-pub(super) fn enumerated(report: &Report) -> [u64; 3] {
-    ["crash_states.enumerated", "crash_states.cut", "crash_states.complete"].map(|name| report.counters[name])
+/// The counters of a run about the key `enumerate`.
+#[derive(Debug, PartialEq)]
+pub(super) struct Enumeration {
+    /// The number of states that were opened.
+    pub(super) states: u64,
+    /// Whether the bound has left states out.
+    pub(super) is_cut: bool,
+    /// Whether all states were opened, which the bound or a failure can prevent.
+    pub(super) is_complete: bool,
 }
+
+pub(super) fn enumeration(report: &Report) -> Enumeration {
+    Enumeration {
+        states: report.counters["crash_states.enumerated"],
+        is_cut: report.counters["crash_states.cut"] == 1,
+        is_complete: report.counters["crash_states.complete"] == 1,
+    }
+}
+
+const FOUR_BLOCKS: &str = "blocks = 4\nsyncs = true";
+
+/// There is a state without the file, one with an empty file, and one for each of the 16 subsets of the blocks. The
+/// state with all blocks is opened again after the acknowledgement, since the check then demands more.
+const STATES_OF_FOUR_BLOCKS: u64 = 2 + 16 + 1;
 
 #[test]
 fn each_state_is_opened_once_for_each_acknowledgement() {
-    // No file, an empty file, each subset of four blocks; and after the acknowledgement the last of them again.
-    let all = 2 + 16 + 1;
-    let report = blocks("blocks = 4\nsyncs = true", all, 1);
-    assert_eq!(
-        (&report.failure, enumerated(&report), report.counters["crash_states.opened"]),
-        (&None, [all, 0, 1], all)
-    );
-    assert_eq!(enumerated(&blocks("blocks = 4\nsyncs = true", all - 1, 1)), [all - 1, 1, 0]);
-    for rejected in 0..16 {
-        let report = blocks(&format!("blocks = 4\nsyncs = true\nrejects = {rejected}"), all, 1);
-        assert!(report.failure.is_some() && enumerated(&report)[2] == 0, "{rejected}");
+    let states = STATES_OF_FOUR_BLOCKS;
+    let report = run_blocks(FOUR_BLOCKS, states, 1);
+    assert_eq!(report.failure, None);
+    assert_eq!(enumeration(&report), Enumeration { states, is_cut: false, is_complete: true });
+    assert_eq!(report.counters["crash_states.opened"], states);
+}
+
+#[test]
+fn a_bound_below_the_number_of_states_cuts_the_enumeration() {
+    let states = STATES_OF_FOUR_BLOCKS - 1;
+    let report = run_blocks(FOUR_BLOCKS, states, 1);
+    assert_eq!(enumeration(&report), Enumeration { states, is_cut: true, is_complete: false });
+}
+
+#[test]
+fn each_subset_of_the_blocks_is_among_the_states() {
+    for mask in 0..16 {
+        let report = run_blocks(&format!("{FOUR_BLOCKS}\nrejects = {mask}"), STATES_OF_FOUR_BLOCKS, 1);
+        assert!(report.failure.is_some(), "{mask}");
+        assert!(!enumeration(&report).is_complete, "{mask}");
     }
 }
 
 #[test]
 fn an_acknowledgement_is_a_point_although_the_disk_never_changes_again() {
-    let failure = blocks("blocks = 1", 100, 1).failure.unwrap();
+    // The server changes its disk five times, so the acknowledgement of the unsynced block is point 6.
+    let failure = run_blocks("blocks = 1", 100, 1).failure.unwrap();
     assert!(failure.explanation.ends_with("(point 6, state 1): server-0: the new blocks are 0"), "{failure:?}");
 }
 
 #[test]
 fn a_small_bound_is_spread_over_the_points_and_over_the_blocks() {
-    // Only the last point has states that fail, and there are 2^16 before it. Its first states have few new blocks.
+    // States fail only at the last point, the acknowledgement, and the earlier points have 2^16 states. So a bound of
+    // 30 finds the failure only if it is shared among the points.
     let new_blocks = |seed| {
-        let report = blocks("blocks = 16", 30, seed);
-        assert_eq!(enumerated(&report)[1..], [1, 0]);
-        report.failure.unwrap().explanation.rsplit(' ').next().unwrap().matches('1').count()
+        let report = run_blocks("blocks = 16", 30, seed);
+        assert!(enumeration(&report).is_cut);
+        assert!(!enumeration(&report).is_complete);
+
+        // The explanation ends with the mask of the new blocks, in binary.
+        let explanation = report.failure.unwrap().explanation;
+        let (_, mask) = explanation.rsplit_once(' ').unwrap();
+        mask.matches('1').count()
     };
+
+    // The first states of a point have few new blocks, so this shows that the states are not simply taken in order.
     assert!((0..8).any(|seed| new_blocks(seed) > 5));
 }
 
@@ -233,25 +313,36 @@ fn a_failing_crash_state_is_a_loss_and_passes_if_it_loses_nothing() {
         let report = run(CRASH_STATES, &[bug]);
         assert_eq!(report.first_loss_ns, Some(report.failure.unwrap().at_ns));
     }
+
+    // If a power loss keeps all unsynced data, the missing sync does no harm.
     let options = RunOptions::default().planted(["log.no-sync"]).lossless(true);
     assert_eq!(seedbed::run(&Log, &scenario(CRASH_STATES), 1, options).unwrap().failure, None);
 }
 
 #[test]
 fn a_run_that_fails_by_itself_has_not_opened_all_states() {
-    assert_eq!(enumerated(&run(&format!("{CRASH_STATES}enumerate = 1000"), &["log.asserts"])), [0, 0, 0]);
+    let report = run(&format!("{CRASH_STATES}enumerate = 1000"), &["log.asserts"]);
+    assert_eq!(enumeration(&report), Enumeration { states: 0, is_cut: false, is_complete: false });
 }
 
 #[test]
 fn a_known_failure_is_counted_and_hides_no_other() {
-    let knowing =
+    // The run has two bugs. The assertion `log.fine` fails first, and the check `kept` only if the run continues.
+    let run_with_known =
         |known: &str| run(&format!("{CRASH_STATES}[expect]\nknown = {known}"), &["log.asserts", "log.no-sync"]);
-    assert_eq!(knowing("[]").failure.unwrap().signature, "always:log.fine");
-    assert_eq!(knowing("[{ continue_after = 'always' }]").failure.unwrap().signature, "kept");
-    let stopped = knowing("['always']");
-    assert_eq!((stopped.failure, stopped.known.len()), (None, 1));
-    let both = knowing("[{ continue_after = 'always:log.*' }, 'kept']");
-    assert_eq!((both.failure, both.known.len(), both.counters["known:kept"]), (None, 2, 1));
+    assert_eq!(run_with_known("[]").failure.unwrap().signature, "always:log.fine");
+    assert_eq!(run_with_known("[{ continue_after = 'always' }]").failure.unwrap().signature, "kept");
+
+    // Without `continue_after`, a known failure ends the run.
+    let stopped = run_with_known("['always']");
+    assert_eq!(stopped.failure, None);
+    assert_eq!(stopped.known.len(), 1);
+
+    // If both failures are known, both are counted.
+    let both = run_with_known("[{ continue_after = 'always:log.*' }, 'kept']");
+    assert_eq!(both.failure, None);
+    assert_eq!(both.known.len(), 2);
+    assert_eq!(both.counters["known:kept"], 1);
 }
 
 #[test]

@@ -1,6 +1,9 @@
-//! Rules that build on each other: `until`, references to earlier matches, and why a trigger never fired.
+//! Tests of rules that build on each other: `until`, references to earlier matches, and why a trigger never fired.
 //!
-//! Each server of the toy beats every 100 ms from time 0 on, and then sends `Gossip` to the next one.
+//! They run the toy system, whose main phase lasts 3 s. Each of its three servers emits `toy.beat` every 100 ms, and
+//! then sends `Gossip` to the next server. Both carry a `round`: round 1 is at 0 ms, round 2 at 100 ms, and so on.
+//!
+//! A rule without a name is called `fault-N`, after its position in the scenario.
 
 use seedbed::{Report, RunOptions, Scenario};
 
@@ -42,6 +45,7 @@ fn end_of(keys: &str) -> Option<u64> {
 
 #[test]
 fn until_ends_a_fault_at_a_match_and_for_is_its_limit() {
+    // Round 8 is at 700 ms.
     let pause = "do.pause = 'server-2'\nuntil = { event = 'toy.beat', node = 'server-0', where.round = 8 }";
     assert_eq!(end_of(pause), Some(700));
     assert_eq!(end_of(&format!("{pause}\nfor = '1s'")), Some(700));
@@ -53,6 +57,7 @@ fn until_ends_a_fault_at_a_match_and_for_is_its_limit() {
 
 #[test]
 fn until_counts_its_matches_from_the_beginning_of_the_fault() {
+    // The first three beats after 250 ms are at 300, 400 and 500 ms.
     assert_eq!(end_of("do.pause = 'server-2'\nuntil = { event = 'toy.beat', node = 'server-0', nth = 3 }"), Some(500));
 
     // An event that the fault itself causes does not count.
@@ -63,9 +68,11 @@ fn until_counts_its_matches_from_the_beginning_of_the_fault() {
 
 #[test]
 fn until_can_wait_for_another_fault_and_can_end_a_nemesis() {
+    // The other fault ends at 630 ms.
     let other = "until = 'other'\n[[fault]]\nname = 'other'\nat = '400ms'\nfor = '230ms'\ndo.pause = 'server-1'";
     assert_eq!(end_of(&format!("do.pause = 'server-2'\n{other}")), Some(630));
 
+    // A nemesis is a sequence of faults. This one crashes its node at 250, 400 and 550 ms, each time for 100 ms.
     let looping = format!("do.crash_loop = {{ nodes = 'server-2', up = '50ms', down = '100ms' }}\n{other}");
     assert_eq!(end_of(&looping), Some(630));
     let report = passed(&format!("[[fault]]\nat = '250ms'\n{looping}"));
@@ -121,6 +128,9 @@ fn a_target_can_name_the_node_the_peer_and_the_victims_of_another_rule() {
         at = '100ms'
         do.crash = 'victims(cut)'
     ";
+
+    // At 500 ms, server-1 sends round 6 to server-2. So server-1 is the node of `gossip`, and server-2 is its peer and
+    // the victim of `cut`, whose next beat is at 600 ms. The last rule comes before `cut` has any victims.
     let expected = [
         "510 cut: one_way server-0 server-1 server-2 -/-> server-2",
         "530 fault-3: pause server-1",
@@ -148,6 +158,8 @@ fn a_trigger_can_wait_for_the_value_of_an_earlier_match() {
         for = '1ms'
         do.pause = 'server-0'
     ";
+
+    // The stall begins at 300 ms, and ends with the second further beat of the same server.
     assert_eq!(episode(rules)[1], "500 fault-2: pause server-0");
 }
 
@@ -211,11 +223,12 @@ fn a_rule_is_left_out_with_the_rule_that_it_refers_to() {
         until = 'cut'
         do.pause = 'server-1'
     ";
-    assert_eq!(episode(rules), [""; 0]);
+    assert_eq!(episode(rules), Vec::<String>::new());
 }
 
 #[test]
 fn a_trigger_that_never_fires_names_its_last_condition_and_its_nearest_miss() {
+    // `cut` begins just before the end of the main phase, and `beat` matches only once, at 200 ms.
     let cut = "[[fault]]\nname = 'cut'\nat = '2950ms'\ndo.isolate = 'client-0'";
     let beat = "event = 'toy.beat', node = 'server-1', where.round = 3";
 
@@ -267,6 +280,8 @@ fn an_until_that_never_matches_is_explained_and_is_an_obligation() {
             "
         )
     };
+
+    // The obligation counts how often the `until` has ended a fault.
     let effects = |report: &Report| {
         report
             .obligations
@@ -282,5 +297,6 @@ fn an_until_that_never_matches_is_explained_and_is_an_obligation() {
         skipped.contains("its `until` never ended it") && skipped.ends_with("was not among `server-0`"),
         "{skipped}"
     );
-    assert_eq!([effects(&missed), effects(&passed(&rule("server-1")))], [Some(0), Some(1)]);
+    assert_eq!(effects(&missed), Some(0));
+    assert_eq!(effects(&passed(&rule("server-1"))), Some(1));
 }

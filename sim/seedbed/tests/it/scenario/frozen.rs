@@ -1,4 +1,10 @@
 //! Tests of frozen runs. A frozen file lists the faults of one run at their exact moments, and must repeat that run.
+//!
+//! The tests run the toy system, whose main phase lasts 3 s. `scenario` takes further keys of `[system]`, further keys
+//! of `[run]`, and the rules. The long lists of rules only provide variety: no test expects particular times from them.
+//!
+//! The crate `seeds` chooses the seeds of these tests. A *search* is its mode with many fresh seeds, and only a search
+//! has enough runs to check how often something happens.
 
 use super::toy::{run, scenario};
 use seedbed::scenario::ScenarioFile;
@@ -250,7 +256,7 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
         "on-boot",
         "at-once",
         "blink",
-        "fault-9",
+        "fault-9", // The ninth rule has no name.
         "upgrade",
         "meanwhile",
         "loop",
@@ -295,6 +301,8 @@ fn a_frozen_run_repeats_planted_bugs_and_failpoints() {
     }
 }
 
+/// Removing a fault, as the shrinker does, changes the rest of the run. A later fault that has only a time must still
+/// be on time. One that also waits for a match of `when` may be late, but never early.
 #[test]
 fn in_an_edited_file_each_fault_fires_at_its_time_or_at_its_next_match() {
     let scenario = scenario("", "", RULES);
@@ -498,6 +506,9 @@ fn a_frozen_run_has_the_same_verdict_on_expectations_about_rules() {
         at = '1s'
         do = { crash = ['server-0', 'server-2'] }
     ";
+
+    // `down-2` is due every 300 ms, and misses every other time because its node is still down. The fault budget
+    // refuses `both`. Each row has minimum values of counters, and whether the run reaches them.
     for (expected, met) in [
         ("\"rule.down-2\" = 4\n\"fault.refused\" = 1\n\"fault.missed\" = 4", true),
         ("\"rule.down-2\" = 99", false),

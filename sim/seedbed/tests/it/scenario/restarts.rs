@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use seedbed::trace::{Kind, Record, Recorder};
 use seedbed::{Report, RunOptions, Scenario};
 
-use super::crash_states::enumerated;
+use super::crash_states::{Enumeration, enumeration};
 use super::store::Store;
 
 const STATES: &str = "count = 0\nenumerate = 100\n";
@@ -30,11 +30,15 @@ fn a_correct_server_passes_on_all_states_and_the_report_is_of_the_first_executio
     let on_crash_state = || _ = CALLS.fetch_add(1, Ordering::Relaxed);
     let more = "enumerate = 100\n[expect.run]\nops_ok = 4\n'crash_states.complete' = 1";
     let report = run_with("nothing", more, RunOptions::default().on_progress(on_crash_state));
-    let [states, ..] = enumerated(&report);
+    let states = enumeration(&report).states;
     let opened = report.counters["crash_states.opened"];
-    assert_eq!((&report.failure, &report.faults, enumerated(&report)), (&None, &vec![], [states, 0, 1]));
+    assert_eq!((&report.failure, &report.faults), (&None, &vec![]));
+    assert_eq!(enumeration(&report), Enumeration { states, is_cut: false, is_complete: true });
     assert!(states > 10 && opened > states && opened == CALLS.load(Ordering::Relaxed), "{states} {opened}");
-    assert_eq!(enumerated(&run("nothing", "enumerate = 10")), [10, 1, 0]);
+    assert_eq!(
+        enumeration(&run("nothing", "enumerate = 10")),
+        Enumeration { states: 10, is_cut: true, is_complete: false }
+    );
 }
 
 #[test]
@@ -42,7 +46,7 @@ fn each_bug_is_found_without_a_fault() {
     for forgets in ["file", "directory", "waiting", "recovery"] {
         let report = run(forgets, STATES);
         let failure = report.failure.as_ref().expect(forgets);
-        assert_eq!((&*failure.signature, enumerated(&report)[2]), ("linearizable", 0));
+        assert_eq!((&*failure.signature, enumeration(&report).is_complete), ("linearizable", false));
         assert!(failure.explanation.contains("after a restart of server-0 on the crash state at 0."), "{failure:?}");
     }
     assert!(run("file", "count = 5").failure.unwrap().explanation.contains(", random state "));
@@ -62,7 +66,7 @@ fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
     let frozen = Scenario::parse("frozen.toml", &traced.frozen.take().unwrap()).unwrap();
     assert_eq!(Vec::from_iter(records.try_iter()), ["main", "heal", "final"]);
     assert_eq!(traced, run("waiting", more));
-    assert_eq!((traced.failure.is_some(), traced.faults.len(), enumerated(&traced)[1]), (true, 1, 1));
+    assert_eq!((traced.failure.is_some(), traced.faults.len(), enumeration(&traced).is_cut), (true, 1, true));
     let again = seedbed::run(&Store, &frozen, 0, RunOptions::default()).unwrap();
     assert_eq!((again.world, again.counters), (traced.world, traced.counters));
 }
@@ -72,12 +76,12 @@ fn known_failures_do_not_end_the_search() {
     // The restart on a crash state is the crash that the bug needs.
     let known = "known = [{ continue_after = 'linearizable', needs = { crash = 1 } }]";
     let report = run("file", &format!("count = 0\nenumerate = 300\n[expect]\n{known}"));
-    assert_eq!((&report.failure, report.known.len(), enumerated(&report)[2]), (&None, 1, 1));
+    assert_eq!((&report.failure, report.known.len(), enumeration(&report).is_complete), (&None, 1, true));
     assert_eq!(report.counters["known:linearizable"], 1);
 }
 
 #[test]
 fn a_check_that_an_early_loss_of_power_leaves_nothing_to_check_is_not_unknown() {
     let report = run("nothing", &format!("{STATES}[[workload]]\nname = 'other'\nphase = 'final'"));
-    assert_eq!((&report.failure, enumerated(&report)[2]), (&None, 1));
+    assert_eq!((&report.failure, enumeration(&report).is_complete), (&None, true));
 }

@@ -1,6 +1,9 @@
 //! Tests of fault rules: their triggers and targets, the fault budget, and the heal.
 //!
 //! They run the toy system, whose servers emit the event `toy.beat` every 100 ms, and whose main phase lasts 3 s.
+//!
+//! The toy has three servers and two clients. Its selector `first` is the lowest server that is up. `passed` runs it
+//! with some rules and a seed, and requires the run to pass.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -119,6 +122,7 @@ fn a_crashed_client_resumes_only_if_its_workload_has_restart() {
         report.counters
     };
 
+    // The client crashes at 1 s and at 2 s. Without `restart`, it works for only the first of the three seconds.
     let stopped = counters(false);
     assert_eq!(stopped["client.lost"], 1);
 
@@ -265,10 +269,14 @@ fn one_of_is_drawn_each_time_by_weight() {
     let report = passed(rule, 1);
     let pauses = report.counters["pause"];
     let clogs = report.counters["clog"];
+
+    // The rule fires about 300 times, and three quarters of these, or about 225, should be pauses.
     assert!(pauses + clogs >= 299 && (200..=250).contains(&pauses), "{pauses} and {clogs}");
     assert_eq!(report.counters.get("isolate"), None);
 }
 
+/// A server that handles a put emits `toy.handling`. Its further work shows as the events `toy.handled`, `toy.spawned`
+/// and `toy.written`, which a crash at the first event must prevent.
 #[test]
 fn a_crash_at_an_observation_takes_effect_there() {
     let crash = "
@@ -286,6 +294,7 @@ fn a_crash_at_an_observation_takes_effect_there() {
     // The rest of the interrupted poll has no effect: it sends nothing, writes nothing, and emits no event.
     let effects = [Kind::Send, Kind::Disk, Kind::Op, Kind::Log];
     let own = records[at + 1..end].iter().filter(|record| record.node == server && effects.contains(&record.kind));
+    // The crash itself records what the disk has lost.
     let own: Vec<&Record> = own.filter(|record| !record.text.starts_with("fault: crash lost")).collect();
     assert!(own.is_empty(), "{own:?}");
     for kind in ["handled", "spawned", "written"] {
@@ -293,7 +302,8 @@ fn a_crash_at_an_observation_takes_effect_there() {
         assert!(!event_times(&records[..at], &format!("toy.{kind}")).is_empty(), "{kind} happens at all");
     }
 
-    // The handler of each put leaves a note when it is dropped, including the one that the crash has interrupted.
+    // Destructors still run. The handler of each put leaves a note when it is dropped, in the list that `notes = 1` has
+    // selected. So the interrupted handler adds one note to those of the completed ones.
     let handled = event_times(&records[..at], "toy.handled").len();
     assert_eq!(notes_of(1).len(), handled + 1);
 
@@ -342,6 +352,8 @@ fn the_budget_refuses_a_fault_that_takes_too_many_nodes_down() {
         at = '1500ms'
         do = { wipe = 'server-0' }
     ";
+
+    // Each row ends with the numbers of injected and of refused faults. A minority of three servers is one.
     for (max_down, rules, happened, refused) in [
         ("'minority'", two, 0, 1),
         ("1", two, 0, 1),
@@ -494,6 +506,8 @@ fn a_selector_is_asked_when_the_fault_fires() {
         ",
         1,
     );
+
+    // server-0 is down from 1 s to 2 s, and meanwhile `first` is server-1.
     let descriptions: Vec<String> = faults(&report).into_iter().map(|(_, what)| what).collect();
     let [crash, second, third] = &descriptions[..] else { panic!("{descriptions:?}") };
     assert!(crash.contains("crash server-0"), "{descriptions:?}");
@@ -529,24 +543,29 @@ fn a_fault_without_a_target_is_counted_as_missed() {
 #[test]
 fn failpoints_and_planted_bugs_are_off_unless_enabled() {
     // Counts the failpoints and the planted bugs that fire in each of 40 runs.
-    let counts = |run_table: &str, planted: &[&str]| -> BTreeMap<&str, Vec<u64>> {
+    let counts = |run_table: &str, bug: &str| {
         let scenario = scenario("", run_table, "");
-        let planted: Vec<String> = planted.iter().map(|&name| name.to_owned()).collect();
-        let counters = |seed| run(&scenario, seed, RunOptions::default().planted(&planted)).counters;
-        let all_counters: Vec<_> = (0..40).map(counters).collect();
-        let per_run =
-            |name: &str| all_counters.iter().map(|counters| counters.get(name).copied().unwrap_or(0)).collect();
-        BTreeMap::from([("failpoints", per_run("failpoints.fired")), ("planted", per_run("planted"))])
+        let mut counts: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+        for seed in 0..40 {
+            let counters = run(&scenario, seed, RunOptions::default().planted([bug])).counters;
+            for name in ["failpoints.fired", "planted"] {
+                let count = counters.get(name).copied().unwrap_or(0);
+                counts.entry(name).or_default().push(count);
+            }
+        }
+        counts
     };
 
-    let plain = counts("", &["toy.other"]);
+    // Enabling a bug with another name must not enable `toy.wrong-echo`.
+    let plain = counts("", "toy.other");
     assert!(plain.values().flatten().all(|count| *count == 0), "{plain:?}");
 
-    let allowed = counts("failpoints = true", &["toy.wrong-echo"]);
-    // Enabled in a quarter of the runs, and then fired in a quarter of some 90 beats.
-    let enabled_runs = allowed["failpoints"].iter().filter(|count| **count > 0).count();
+    let allowed = counts("failpoints = true", "toy.wrong-echo");
+
+    // A failpoint is enabled in about a quarter of the runs, and then fires in about a quarter of some 90 beats.
+    let enabled_runs = allowed["failpoints.fired"].iter().filter(|count| **count > 0).count();
     assert!((4..=18).contains(&enabled_runs), "{allowed:?}");
-    assert!(allowed["failpoints"].iter().all(|count| *count == 0 || (8..60).contains(count)), "{allowed:?}");
+    assert!(allowed["failpoints.fired"].iter().all(|count| *count == 0 || (8..60).contains(count)), "{allowed:?}");
     assert!(allowed["planted"].iter().all(|count| *count > 0), "{allowed:?}");
 }
 
@@ -563,6 +582,8 @@ fn the_heal_ends_failpoints() {
         assert!(event_times(&records[heal..], "toy.beat").len() > 20, "seed {seed}");
         enabled += u32::from(fired(&records[..heal]) > 8);
     }
+
+    // The test would prove nothing unless the failpoint had fired often before the heal in some runs.
     assert!(enabled > 1, "{enabled}");
 }
 
@@ -601,7 +622,7 @@ fn the_heal_restarts_every_node_and_undoes_every_fault() {
     }
 }
 
-/// The parameter `batch` of each event `toy.holding`, in order.
+/// The parameter `batch` at each boot of server-0, which reports it in `toy.holding` if the toy has `holders = 1`.
 fn batch_sizes(records: &[Record]) -> Vec<&str> {
     let values = records.iter().filter_map(|record| record.text.strip_prefix("toy.holding { batch: "));
     values.map(|value| value.trim_end_matches(" }")).collect()
@@ -617,7 +638,17 @@ fn temporary_parameters_are_undone_in_any_order_and_by_the_heal() {
     let rules = [("at = '1s'\nfor = '1s'", 7), ("at = '1200ms'\nfor = '100ms'", 8), ("at = '1500ms'", 9)];
     let (records, report) = recorded("holders = 1", "protect_data = false", &rules.map(rule).concat());
     assert_eq!(report.failure, None);
-    assert_eq!(batch_sizes(&records), ["1", "7", "8", "7", "9", "9", "1"]);
+
+    let expected = [
+        "1", // The default.
+        "7", // The first fault begins at 1 s.
+        "8", // The second begins at 1.2 s.
+        "7", // The second ends at 1.3 s.
+        "9", // The third begins at 1.5 s.
+        "9", // The first ends at 2 s, but the third still applies.
+        "1", // The heal ends the third.
+    ];
+    assert_eq!(batch_sizes(&records), expected);
 }
 
 #[test]
@@ -626,6 +657,8 @@ fn reconfigured_parameters_stay_until_they_are_replaced() {
     let rule = &[("1s", "batch = 7"), ("1200ms", "version = 'v2'"), ("1500ms", "batch = 8")].map(rule).concat();
     let (records, report) = recorded("holders = 1", "protect_data = false", rule);
     assert_eq!(report.failure, None);
+
+    // The second fault changes only `version`, so the server restarts with the same `batch`.
     assert_eq!(batch_sizes(&records), ["1", "7", "7", "8"]);
 }
 

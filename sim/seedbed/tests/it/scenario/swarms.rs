@@ -1,6 +1,9 @@
 //! Tests of `[swarm]`: the settings, workloads, faults and crash points that it generates.
 //!
 //! Most tests make no run. They inspect the plans of 200 seeds, whose generated rules have names such as `swarm-hold`.
+//!
+//! A *plan* is a scenario with all its values drawn for one seed. Bounds such as `> 70` count these plans, and only
+//! show that a choice is common.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -144,7 +147,11 @@ impl System for Idle {
     }
 }
 
-/// The keys that are on by default.
+// The positions of the workloads in a plan.
+const MAIN: usize = 0;
+const FINAL: usize = 1;
+
+/// The keys of `[swarm]` that are on by default.
 const DEFAULTS: [&str; 8] =
     ["crashes", "kills", "pauses", "partitions", "bad_links", "slow_disks", "disk_errors", "crash_states"];
 
@@ -155,9 +162,16 @@ fn scenario_text(system: &str, swarm: &str) -> String {
 
 /// The keys of a swarm in which all kinds of fault but one are turned off.
 fn only(key: &str, value: &str) -> String {
-    let others = DEFAULTS.into_iter().chain(["wipes"]).filter(|other| *other != key);
-    let actions = if key == "actions" { "" } else { "actions = []\n" };
-    others.map(|other| format!("{other} = false\n")).collect::<String>() + &format!("{actions}{key} = {value}\n")
+    let mut keys = String::new();
+    for other in DEFAULTS.into_iter().chain(["wipes"]) {
+        if other != key {
+            keys += &format!("{other} = false\n");
+        }
+    }
+    if key != "actions" {
+        keys += "actions = []\n";
+    }
+    format!("{keys}{key} = {value}\n")
 }
 
 /// The plans of the first 200 seeds.
@@ -190,10 +204,12 @@ fn faults(scenario: &Scenario, seed: u64) -> Vec<String> {
 fn parameters_have_their_limits_their_defaults_and_all_magnitudes_between() {
     let segments: Vec<u64> = plans("", "").iter().map(|plan| params(plan).log.segment).collect();
     let count = |wanted: u64| segments.iter().filter(|segment| **segment == wanted).count();
+    // The default is 0, and the limits are 16 and 2^20.
     assert!(count(0) > 70 && count(16) > 20 && count(1 << 20) > 20, "{segments:?}");
 
-    let digits: BTreeSet<u32> = segments.iter().filter_map(|segment| segment.checked_ilog10()).collect();
-    assert_eq!(digits, (1..=6).collect());
+    // Every power of ten between the limits has some value.
+    let magnitudes: BTreeSet<u32> = segments.iter().filter_map(|segment| segment.checked_ilog10()).collect();
+    assert_eq!(magnitudes, (1..=6).collect());
 }
 
 #[test]
@@ -209,14 +225,14 @@ fn values_in_the_file_are_not_drawn() {
             plan.workloads.iter().map(|workload| (workload.name.get_ref().as_str(), workload.phase)).collect();
         assert_eq!(workloads, [("other", Phase::Main), ("last", Phase::Final)]);
         assert_eq!(plan.run.main, Time::from_millis(70));
-        assert_eq!(plan.workloads[0].args.as_ref().unwrap().get_ref()["keys"].as_integer(), Some(5));
+        assert_eq!(plan.workloads[MAIN].args.as_ref().unwrap().get_ref()["keys"].as_integer(), Some(5));
     }
 }
 
 #[test]
 fn all_workloads_run_by_default_except_those_of_other_phases() {
     let plans = plans("", "");
-    let runs_of = |name: &str| plans.iter().filter(|plan| plan.workloads[0].name.get_ref() == name).count();
+    let runs_of = |name: &str| plans.iter().filter(|plan| plan.workloads[MAIN].name.get_ref() == name).count();
     assert!(runs_of("read") > 70 && runs_of("other") > 70 && runs_of("last") == 0);
 }
 
@@ -232,6 +248,7 @@ fn only_a_system_that_declares_it_loses_nodes_forever_and_then_has_no_actions() 
     }
 }
 
+/// The key `load` names an action that the rule `swarm-load` performs while the rule `swarm-lag` cuts off a server.
 #[test]
 fn the_load_runs_only_while_a_server_lags_and_mostly_without_other_faults() {
     let mut without_other_faults = 0;
@@ -257,6 +274,9 @@ fn episodes_are_timed_by_the_durations_among_the_parameters() {
         let named = rules.filter(|rule| rule_name(rule) == name);
         named.map(|rule| rule.lasts.unwrap().to_string()).collect()
     };
+
+    // Such a fault lasts from 0.8 to 2 times a duration that matters to the system. Without a parameter that is a
+    // duration, that is 500 ms or 1 s.
     for name in ["swarm-hold", "swarm-new-epoch"] {
         assert_eq!(durations("", name), ["400ms to 1s", "800ms to 2s"].map(String::from).into());
         assert!(durations("lease = '300ms'", name).contains("240ms to 600ms"));
@@ -269,7 +289,9 @@ fn a_held_node_is_followed_by_faults_that_refer_to_it() {
     let has_episode = |seed| {
         let faults = seedbed::run(&Idle, &scenario, seed, RunOptions::default()).unwrap().faults;
         let position = |rule: &str| faults.iter().position(|line| line.contains(rule));
-        position("swarm-return:").is_some_and(|returned| position("swarm-hold:").unwrap() < returned)
+        let Some(returned) = position("swarm-return:") else { return false };
+        let held = position("swarm-hold:").unwrap();
+        held < returned
     };
     assert!((0..200).any(has_episode));
 }
@@ -280,7 +302,9 @@ fn single_messages_are_left_alone_on_fifo_links_and_without_bad_links() {
         let is_of_messages = |rule: &FaultRule| format!("{:?}", rule.what).contains("Message(");
         plans("", swarm).iter().any(|plan| plan.faults.iter().any(is_of_messages))
     };
-    assert_eq!(["", "bad_links = false", "[network]\norder = 'fifo'"].map(has_message_faults), [true, false, false]);
+    assert!(has_message_faults(""));
+    assert!(!has_message_faults("bad_links = false"));
+    assert!(!has_message_faults("[network]\norder = 'fifo'"));
 }
 
 #[test]
@@ -294,12 +318,14 @@ fn a_value_that_the_system_refuses_is_not_used() {
 
     // The precondition of `read` refuses more than ten keys on one server.
     let keys = |plan: &Plan, nth: usize| plan.workloads[nth].args.as_ref()?.get_ref().get("keys")?.as_integer();
-    assert!(plans.iter().all(|plan| params(plan).servers > 1 || keys(plan, 0).is_none_or(|keys| keys <= 10)));
-    assert!(plans.iter().any(|plan| keys(plan, 0) == Some(20)));
+    assert!(plans.iter().all(|plan| params(plan).servers > 1 || keys(plan, MAIN).is_none_or(|keys| keys <= 10)));
+    assert!(plans.iter().any(|plan| keys(plan, MAIN) == Some(20)));
 
     // The final workload inherits `keys` from the main one, but not `think`.
-    assert!(plans.iter().all(|plan| keys(plan, 1) == keys(plan, 0)), "the final workload reads the same keys");
-    assert!(plans.iter().all(|plan| plan.workloads[1].args.iter().all(|args| !args.get_ref().contains_key("think"))));
+    assert!(plans.iter().all(|plan| keys(plan, FINAL) == keys(plan, MAIN)), "the final workload reads the same keys");
+    assert!(
+        plans.iter().all(|plan| plan.workloads[FINAL].args.iter().all(|args| !args.get_ref().contains_key("think")))
+    );
 
     // The precondition of `shrink` refuses to remove the last server.
     let shrinks = |plan: &Plan| has_rule(plan, "swarm-shrink");
@@ -307,6 +333,7 @@ fn a_value_that_the_system_refuses_is_not_used() {
     assert!(!plans.iter().any(|plan| shrinks(plan) && params(plan).servers == 1));
 }
 
+/// The `one_of` of [`Params`] sets `is_mirrored` and `quorum` together, and only a mirrored system allows wipes.
 #[test]
 fn keys_that_go_together_are_drawn_together_and_decide_the_faults() {
     let plans = plans("", "");
@@ -376,6 +403,8 @@ fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
     let usual = plans("", "actions = []");
     let slow = plans("", "actions = []\ntimeout = '3s'");
     assert!((5..30).contains(&usual.iter().filter(|plan| plan.faults.is_empty()).count()));
+
+    // The default timeout is 1 s.
     assert!(usual.iter().zip(&slow).all(|(usual, slow)| 3 * usual.run.main.nanos() == slow.run.main.nanos()));
 }
 
@@ -383,12 +412,14 @@ fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
 fn the_name_of_a_workload_can_be_drawn() {
     let workloads = plans("", "[[workload]]\nname.one_of = ['read', 'other']")
         .into_iter()
-        .map(|plan| plan.workloads[0].name.to_string());
+        .map(|plan| plan.workloads[MAIN].name.to_string());
     assert_eq!(workloads.collect::<BTreeSet<_>>().len(), 2);
 }
 
 #[test]
 fn crash_states_find_a_missing_sync_without_any_fault() {
+    // `forgets` names what the store does not sync. `max_down = 0` refuses all crashes, so only a crash state can show
+    // the bug.
     let fails = |forgets: &str, crash_states: bool, seed| {
         let swarm = only("crashes", "true").replace("crash_states = false", &format!("crash_states = {crash_states}"));
         let text = format!("[system]\nname = 'store'\nforgets = '{forgets}'\n[run]\nmax_down = 0\n[swarm]\n{swarm}");
@@ -422,7 +453,8 @@ fn a_restart_on_a_crash_state_spares_the_last_copy_in_memory() {
         let report = seedbed::run(&Idle, &Scenario::parse("idle.toml", &text).unwrap(), 0, RunOptions::default());
         report.unwrap().counters.contains_key("crash_states.opened")
     };
-    assert_eq!([opened(false), opened(true)], [true, false]);
+    assert!(opened(false));
+    assert!(!opened(true), "the restart would destroy the only copy");
 }
 
 #[test]

@@ -33,6 +33,7 @@ struct Gauges;
 struct Params {
     /// The key of this run in `SEEN`.
     run: u64,
+    /// This parameter and the next have no effect. They are only reported, to show the fault `reconfigure`.
     batch: u64,
     version: String,
 }
@@ -44,7 +45,9 @@ impl Default for Params {
 }
 
 seedbed::event! {
-    "gauge.booted" => struct Booted { run: u64, gauge: u16, incarnation: u32, found: String, batch: u64 }
+    "gauge.booted" => struct Booted {
+        run: u64, gauge: u16, incarnation: u32, files: String, version: String, batch: u64
+    }
     "gauge.tick" => struct Tick { run: u64, gauge: u16, monotonic: u64, skew: i64, spin: u64, fired: bool }
     "gauge.heard" => struct Heard { run: u64, from: u16, to: u16, number: u64 }
     "gauge.disk" => struct Disk { run: u64, gauge: u16, what: String }
@@ -150,15 +153,15 @@ async fn gauge(params: Rc<Params>) {
     let me = node::this().index() as u16;
 
     // Report which files of the last incarnation have survived, and leave a durable and an unsynced one for the next.
-    let mut found = fs::read_dir("").await.unwrap();
-    found.retain(|name| name != "used");
-    found.sort();
-    let found = found.join(" ");
+    let mut files = fs::read_dir("").await.unwrap();
+    files.retain(|name| name != "used"); // That file belongs to `try_disk`.
+    files.sort();
     observe!(Booted {
         run,
         gauge: me,
         incarnation: node::incarnation(),
-        found: found + &params.version,
+        files: files.join(" "),
+        version: params.version.clone(),
         batch: params.batch
     });
     fs::File::create("kept").await.unwrap().sync_all().await.unwrap();
@@ -307,7 +310,7 @@ fn order(window: &Window) -> String {
     if in_order { "in order".to_owned() } else { "out of order".to_owned() }
 }
 
-/// How late beats are: the n-th is sent n times 10 ms after the boot.
+/// Whether some beat has taken more than 30 ms. Beat 1 is sent at time 0, and each further one 10 ms later.
 fn delay(window: &Window) -> String {
     let late = window.beats().iter().map(|(at, number)| at.saturating_sub((number - 1) * 10_000_000)).max().unwrap();
     if late > 30_000_000 { "late".to_owned() } else { "in time".to_owned() }
@@ -332,17 +335,22 @@ fn rate(window: &Window) -> String {
     let (to, last) = ticks[ticks.len() - 1];
     let shown = last.monotonic - first.monotonic;
     let passed = to - from;
-    (((shown * 100 + passed / 2) / passed) as i64 - 100).to_string()
+    let percent = (shown * 100 + passed / 2) / passed;
+    (percent as i64 - 100).to_string()
 }
 
+/// Whether the failpoint of gauge 0 has fired.
 fn fired(window: &Window) -> String {
     window.ticks(0).iter().any(|(_, tick)| tick.fired).to_string()
 }
 
-/// `INCARNATION:BATCH:FILES` for each boot of gauge 0.
+/// `INCARNATION:BATCH:FILES` for each boot of gauge 0, followed by the parameter `version`. For example, `2:1:kept` is
+/// a second boot with the default parameters, which has found only the durable file.
 fn boots(window: &Window) -> String {
     let boot = |(_, seen): &(u64, Seen)| match seen {
-        Seen::Booted(boot) if boot.gauge == 0 => Some(format!("{}:{}:{}", boot.incarnation, boot.batch, boot.found)),
+        Seen::Booted(boot) if boot.gauge == 0 => {
+            Some(format!("{}:{}:{}{}", boot.incarnation, boot.batch, boot.files, boot.version))
+        }
         _ => None,
     };
     window.0.iter().filter_map(boot).collect::<Vec<_>>().join(", ")
@@ -374,13 +382,15 @@ fn disk(window: &Window) -> String {
     Vec::from_iter(faulty).join(" ")
 }
 
+/// Whether the action `grow` has succeeded.
 fn acted(window: &Window) -> String {
     window.0.iter().any(|(_, seen)| matches!(seen, Seen::Acted)).to_string()
 }
 
 // ---- the tables --------------------------------------------------------------------------------------------------
 
-/// The keys of triggers that all fire about one second into the main phase.
+/// The keys of triggers that all fire about one second into the main phase. Ticks come every 10 ms and operations every
+/// 50 ms from time 0 on, so tick 101 and operation 21 are at 1 s.
 const TRIGGERS: [&str; 9] = [
     "at = '1s'",
     "every = '1s'\ntimes = 1",
@@ -468,8 +478,10 @@ const FAULTS: [Row; 40] = [
     ("disk_full = { nodes = 'gauge-0', free = '512B' }", disk, ["well", "ENOSPC", "well"]),
     ("bit_rot = { nodes = 'gauge-0', files = 'u*d' }", disk, ["well", "well wrong", "well"]),
     ("bad_sectors = { nodes = 'gauge-0' }", disk, ["well", "EIO well", "well"]),
+    // `halves` cuts one gauge off from two, and `bridge` separates one pair, each in both directions.
     ("halves = 'gauge'", silent_count, ["0", "4", "0"]),
     ("bridge = 'gauge'", silent_count, ["0", "2", "0"]),
+    // Ten cycles of 60 ms fit into the fault. A rolling loop restarts each gauge once.
     ("crash_loop = { nodes = 'gauge-0', up = '20ms', down = '40ms' }", boot_count, ["0", "10", "0"]),
     ("crash_loop = { nodes = 'gauge', up = '50ms', down = '100ms', rolling = true }", boot_count, ["0", "3", "0"]),
     ("swizzle = 'gauge'", gaps, ["0", "6", "0"]),
@@ -524,7 +536,8 @@ fn measure_windows(seen: &[(u64, Seen)], at: u64, fault: &str, measure: Measure)
         _ => Window::between(seen, at + ms(100), at + ms(DURATION_MS - 10)),
     };
 
-    // The nodes need time to catch up after the fault, but a boot comes at its very end.
+    // Most measures leave the nodes 400 ms to catch up. But a node boots at the very moment at which its fault ends, so
+    // the window of a measure of boots must begin there.
     let measures_boots = [boots as Measure, boots_after_loss].iter().any(|boots| std::ptr::fn_addr_eq(measure, *boots));
     let recovery_ms = if measures_boots { 0 } else { 400 };
     let recovered = at + ms(DURATION_MS + recovery_ms);
@@ -571,7 +584,8 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
 
 #[test]
 fn an_action_is_a_trigger_only_if_it_succeeds() {
-    let pauses_and_effects = |by: u64| {
+    // The action succeeds once with `by = 2`, and fails with `by = 0`.
+    for (by, successes) in [(2, 1), (0, 0)] {
         let text = format!(
             "
             system.name = 'gauges'
@@ -595,9 +609,9 @@ fn an_action_is_a_trigger_only_if_it_succeeds() {
         let is_reported =
             report.skipped_faults.contains(&"the action grow was started, but never succeeded".to_owned());
         assert_eq!(is_reported, by == 0);
-        (report.counters.get("pause").copied(), effects)
-    };
-    assert_eq!([pauses_and_effects(2), pauses_and_effects(0)], [(Some(1), Some(1)), (None, Some(0))]);
+        assert_eq!(effects, Some(successes));
+        assert_eq!(report.counters.get("pause").copied().unwrap_or(0), successes);
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@
 //! answer   {"type": "ok", "value": "v1"}
 //! ```
 //!
-//! The first argument is the model, such as `register`. Any of these options may follow:
+//! The field `f` names the operation. The first argument is the model, such as `register`. These options may follow:
 //!
 //! | option | effect |
 //! |---|---|
@@ -103,8 +103,8 @@ impl Connection {
     fn single_command(&mut self, model: &str, operation: &str, request: &str) -> Result<Fields, Error> {
         let command = command_for(model, operation);
         let words = [command, field(request, "key"), field(request, "old"), field(request, "value")];
-        // An absent field leaves two spaces in a row.
-        let reply = self.ask(&words.join(" ").replace("  ", " "))?;
+        let present_words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
+        let reply = self.ask(&present_words.join(" "))?;
 
         // Besides its values, a reply can have words of the form `NAME=NUMBER`.
         let mut fields = Fields::new();
@@ -113,6 +113,7 @@ impl Connection {
             match word.split_once('=') {
                 Some((name, number)) if has_option("numbered-replies") => {
                     fields.push((name.into(), number.into()));
+                    // A write gets only `revision=N`, which is also the key's new version. `look` gets both numbers.
                     if command != "look" {
                         fields.push(("version".into(), number.into()));
                     }
@@ -174,6 +175,7 @@ impl Connection {
 
         loop {
             let line = self.read_line()?;
+            // A notification has a keyword, the key, the revision and the new value, which is empty for a deletion.
             let [_, key, revision, value] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
             let value = if value.is_empty() { "null".to_owned() } else { json_string(value) };
             let mut fields: Fields = vec![("key".into(), format!("\"{key}\"")), ("value".into(), value)];
@@ -205,6 +207,8 @@ fn command_for<'a>(model: &str, operation: &'a str) -> &'a str {
 
 /// Encodes the values of a reply as the JSON that the model expects for this operation.
 fn encode_result(model: &str, operation: &str, values: &[String]) -> String {
+    // A step of a scenario can give a whole command, such as `get k000`, as its operation. An empty reply to that is an
+    // empty list, whereas for an operation of the model it means that there is no value.
     let is_whole_command = operation.contains(' ');
     match (model, values) {
         (_, []) if !is_whole_command => "null".to_owned(),

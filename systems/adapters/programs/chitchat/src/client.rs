@@ -2,6 +2,10 @@
 //!
 //! Each member owns a *state*, which is a set of versioned keys. The owner has the *original*, and gossip gives every
 //! other member a *copy*.
+//!
+//! Each change of a state gets the next version, and a copy at version N claims to reflect all changes up to N. A
+//! member's [`View`] has its name, all states that it knows, the members that it takes to be `live`, and the `watched`
+//! states, which chitchat has published to its subscribers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,6 +18,7 @@ use crate::member::{PATIENCE, Request, State, View};
 /// The kind of a wrong result, and its details.
 pub type Violation = (&'static str, String);
 
+/// The kind of violation that a known bug of chitchat causes.
 pub const UNDELETED: &str = "a deleted key has come back";
 
 fn members() -> Vec<Peer> {
@@ -33,6 +38,8 @@ fn compare(copy: &State, original: &State) -> Result<(), Violation> {
     if lacks_item(copy, original) {
         return Err(("a key is missing", details()));
     }
+
+    // A copy that lags may still have a key that the owner has deleted. A copy that is up to date may not.
     if copy.version >= original.version && lacks_item(original, copy) {
         return Err((UNDELETED, details()));
     }
@@ -91,7 +98,8 @@ async fn check_agreement() -> Result<(), Violation> {
 
     let all: BTreeSet<_> = views.iter().map(|view| view.me.clone()).collect();
     for View { me, states, live, watched } in &views {
-        if *live != all || !watched.keys().eq(&all) || !states.keys().eq(&all) {
+        let knows_exactly_all = *live == all && watched.keys().eq(&all) && states.keys().eq(&all);
+        if !knows_exactly_all {
             return Err(("wrong members", format!("{me} has {live:?}, {:?} and {:?}", watched.keys(), states.keys())));
         }
         for owner in &views {
@@ -101,6 +109,7 @@ async fn check_agreement() -> Result<(), Violation> {
             compare(copy, original)?;
             compare(watched, original)?;
 
+            // Once the changes have stopped, each copy must catch up, and each item that expires must vanish.
             let is_behind = copy != original || watched.version != original.version;
             let awaits_expiry = copy.items.values().any(|item| item.expires);
             if is_behind || awaits_expiry {

@@ -1,4 +1,8 @@
 //! Cluster tests of chitchat. `tools/book/findings/projects/chitchat.md` explains the one that fails.
+//!
+//! chitchat spreads the keys of each member by gossip. If a member's copy of them lags so far that the owner has
+//! discarded the tombstones of deleted keys, the copy is *reset* and sent again. [`work`] changes keys for some
+//! seconds, and [`settle`] waits for some seconds until all copies agree.
 
 #![cfg(test)]
 
@@ -70,7 +74,8 @@ async fn deleted_key(cluster: Cluster) -> Result<(), Violation> {
     let [owner, reset, stale] = start(&cluster, settings)[..] else { unreachable!() };
     work(2).await?;
 
-    // One member is reset over a slow link, while the other still has the old keys.
+    // Both members miss the owner's deletions for longer than the tombstones last. The first then returns, and is reset
+    // over a slow link. Meanwhile it gossips with the second, which is still cut off and has the old keys.
     cluster.lasting(Duration::from_millis(1500)).partition(owner, reset);
     let faults = cluster.lasting(Duration::from_secs(4));
     faults.partition(owner, stale);

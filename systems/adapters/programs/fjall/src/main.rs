@@ -54,7 +54,8 @@ fn open_keyspace(database: &Database, settings: &Settings, name: &str) -> Result
 macro_rules! transact {
     ($this:expr, $database:expr, $transaction:expr, $batch:expr, $home:expr) => {{
         let keyspace = |name| $database.keyspace(name, || $this.settings.keyspace());
-        let (shared, home) = (keyspace(SHARED)?, keyspace($home)?);
+        let shared = keyspace(SHARED)?;
+        let home = keyspace($home)?;
         let mut transaction = $transaction;
         let get = |key: u64| Ok(transaction.get(&shared, key.to_be_bytes())?.map(|value| value.to_vec()));
         let count = $batch.count(Isolation::Serializable, get)?.map(|(key, value)| (key, Some(value)));

@@ -1,4 +1,7 @@
 //! Reads, writes and administers the cluster. The settings are `sessions`, `think`, `reads`, `admin` and `admin_pause`.
+//!
+//! A write is the text `KEY=VALUE` for a put, or `KEY+VALUE` for an append. Only the leader serves a [`Read::Index`],
+//! whereas any member that has caught up serves a [`Read::Follower`].
 
 use std::time::Duration;
 
@@ -36,6 +39,7 @@ impl Session {
     /// Calls the target. After a failure, the new target is the leader if the reply names one, or else a random server.
     async fn call(&mut self, call: Call) -> Reply {
         let reply = self.servers[self.target].call(Request::<()>::Client(call), CALL_TIMEOUT).await;
+        // After a timeout or a broken connection, the outcome is unknown, and there is no hint about the leader.
         let reply = reply.unwrap_or(Err(Failure::Unknown(None)));
         match reply {
             Ok(_) => {}
@@ -60,6 +64,7 @@ impl Session {
         match &reply {
             Ok(read) if function == "get" => operation.ok(read),
             Ok(_) => operation.ok(()),
+            // An operation that is dropped has an unknown outcome.
             Err(Failure::Unknown(_)) => drop(operation),
             Err(Failure::Refused(_)) => operation.fail(),
         }
@@ -91,7 +96,7 @@ impl Session {
 
     /// Draws a call of one of the kinds that the setting `admin` can list.
     fn random_admin_call(&self, kind: &str) -> Call {
-        // The set has fewer voters if a server is drawn twice.
+        // Draw at least two servers as voters. The set is smaller if a server is drawn twice.
         let draws = self.random_server() + 2;
         let voters = (0..draws).map(|_| self.random_server()).collect();
         match (kind, rng().u8(..4)) {

@@ -13,7 +13,8 @@ use tokio::runtime::Builder;
 
 const PORT: u16 = 7000;
 
-/// The test and all its nodes have the same settings.
+/// The settings of the test, as a JSON object. The test and each node have their own copy of this variable, which
+/// [`start`] and [`run`] set. Until then, [`setting`] blocks.
 static SETTINGS: OnceLock<Value> = OnceLock::new();
 
 /// Returns a setting of the test, or `default` if the test does not set it.
@@ -29,7 +30,9 @@ pub fn duration(name: &str, default: &str) -> Duration {
     humantime::parse_duration(&setting(name, default.to_owned())).expect(name)
 }
 
-/// A generator that depends on the seed of the run. By default, fastrand's depends on the clock.
+/// A new random generator that depends on the seed of the run.
+///
+/// fastrand would seed it from the clock. The keys of `RandomState` come from the simulator, and differ for each call.
 pub fn rng() -> fastrand::Rng {
     fastrand::Rng::with_seed(RandomState::new().hash_one(0))
 }

@@ -145,7 +145,8 @@ mod tests {
         /// The master's names do what the specification says.
         #[test]
         fn the_master_does_as_specified(ops in prop::collection::vec((0..4, path(), path()), 0..30)) {
-            let (mut names, mut files) = (Namespace::default(), Names::init());
+            let mut names = Namespace::default();
+            let mut files = Names::init();
             for (index, (kind, from, to)) in ops.into_iter().enumerate() {
                 let (op, ret) = match kind {
                     0 => (NameOp::Create(from.clone()), NameRet::Done(names.create(&from, 0))),

@@ -1,22 +1,23 @@
-//! Checks the code blocks of the README and of the book. A page's blocks are taken in order, in one directory:
+//! Checks that the code blocks of the README and of the book show real commands, output and code.
 //!
-//! | block | test |
+//! The *kind* of a block is the text after its opening fence. The blocks of a page are taken in order, in one
+//! directory:
+//!
+//! | kind | check |
 //! |---|---|
-//! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
-//! | a command in it that runs `gdb`, a large scenario or an example program | is run only by an ignored test |
-//! | the same, on the pages of the course and of the shop | is run by an ignored test, in a copy of their example |
-//! | `console shop`, in the README | is run after the page of the shop |
-//! | `toml`, `c` | is written to the file that its first line names, for later commands |
-//! | `console installed`, and a file such as `go installed` | the same, but by an ignored test, in an empty directory |
-//! | `rust` | is an excerpt of the template of `dst new system`, of an example program, or of a cluster test |
-//! | `yaml` | is an excerpt of its nightly workflow |
-//! | `text` | is a diagram |
-//! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
+//! | `console` | Each `$` command is run. It must print the shown lines in order, and fail if they say `FAIL`. |
+//! | `toml`, `c` | The block is written to the file that its first line names, for later commands. |
+//! | `console installed`, `go installed` and so on | The same, with the installed `dst` in an empty directory. |
+//! | `console shop` | This block of the README is run after the tutorial on the example shop. |
+//! | `rust`, `yaml` | The block must be an excerpt of a file: see [`source_of_excerpt`]. |
+//! | `sh` | The command is too slow as shown, so [`crate::examples`] runs it with fewer seeds. |
+//! | `text` | The block is a diagram, and is not checked. |
 //!
-//! A line `...` stands for omitted lines, and `…` for a part of a line. The word `SEED` in a command stands for the
-//! run that the last failure has offered for a replay, and `TIME` for the time of that failure. The README shows
-//! the numbers of one such run, which another build of Redis would change, so any numbers match them. The references
-//! are tested beside the code that they describe.
+//! Whatever is slow or needs other software is left to the ignored tests. The reference pages are not checked here, but
+//! beside the code that they describe.
+//!
+//! In the shown output, a line `...` stands for omitted lines, and `…` for a part of a line. In a command, `SCENARIO`,
+//! `SEED` and `TIME` stand for those of the last failure that the page has shown.
 
 mod links;
 mod shell;
@@ -66,6 +67,7 @@ fn every_code_block_matches_the_real_output_or_source() {
     assert!(commands >= 20, "{commands}");
 }
 
+/// The README has two such commands. Their numbers depend on the build of Redis, so any numbers match.
 #[test]
 #[ignore = "needs Redis: .ci/run readme"]
 fn the_blocks_of_the_readme_are_real() {
@@ -91,8 +93,8 @@ fn the_blocks_of_a_new_crate_are_real() {
     assert!(check_installed(&root().join(NEW_CRATE), str::to_owned) >= 8);
 }
 
-/// `cargo test` has built the template as an example. With the name of the template in place of the tutorial's, that
-/// program stands for `cargo dst` in the new crate.
+/// Checks the same page without building a crate. The tutorial creates `my_lock` from the template `first_lock`, which
+/// `cargo test` has already built as an example. So this test replaces the name, and runs that example as `cargo dst`.
 #[test]
 #[ignore = "sweeps 600 seeds: .ci/run tutorials"]
 fn tutorial_blocks_of_a_new_crate_are_those_of_the_template() {
@@ -182,7 +184,7 @@ fn tutorial_blocks_of_the_course_are_real() {
 fn shop_in(directory: &Path) -> Shell {
     let mut shell = Shell::in_a_clone(directory);
     let example = root().join("systems/apps/shop");
-    // Someone may have followed the tutorial in the original.
+    // Remove the files that the tutorial writes, in case someone has followed it in the original directory.
     shell.check(&format!("cp -R '{}'/* . && rm -rf scenarios small.toml", example.display()), "");
     shell
 }
@@ -201,7 +203,8 @@ fn the_blocks_of_the_shop_are_real() {
     assert!(commands >= 10, "{commands}");
 }
 
-/// One bug can fail all tests. So each of the bugs that the tutorial does not follow must also be found alone.
+/// The shop has several planted bugs, and one of them can hide the others. This enables, one at a time, the bugs that
+/// the tutorial does not follow. Without any bug, the shop must pass.
 #[test]
 #[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run programs_shop"]
 fn each_bug_of_the_shop_is_found_alone() {

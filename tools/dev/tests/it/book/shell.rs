@@ -1,4 +1,7 @@
 //! Runs the commands of a page, and compares their exit codes and their output with what the page shows.
+//!
+//! A command may have the placeholders `SCENARIO`, `SEED` and `TIME`, as in `dst replay SCENARIO SEED`. Their values
+//! come from the last failure that an earlier command of the page has reported.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -10,6 +13,11 @@ use tempfile::TempDir;
 
 use super::{APPS, GDB, INSTALLED, LARGE, blocks, steps, write_file};
 use crate::{FIXED_DATE, STORE, files, root};
+
+// Exit codes of `dst` and of Cargo.
+const BUG_FOUND: i32 = 1;
+const INCONCLUSIVE: i32 = 4;
+const CARGO_TEST_FAILED: i32 = 101;
 
 /// The state that the commands of one page share.
 pub(super) struct Shell {
@@ -133,6 +141,7 @@ impl Shell {
         let script = format!("PATH='{}':$PATH; {}{line} 2>&1", self.bin.path().display(), self.prelude);
 
         let mut shell = Command::new("sh");
+        // The argument after the script becomes its `$0`, which has replaced `target/debug/dst` above.
         shell.args(["-c", &script, env!("CARGO_BIN_EXE_dst")]);
         shell.env("DST_STORE", STORE).current_dir(&self.directory).output().unwrap()
     }
@@ -161,11 +170,11 @@ fn expected_exit_code(command: &str, shown: &str) -> i32 {
     // `dst explain` describes a failure without failing itself.
     let fails = shown.lines().any(is_failure) && !command.contains("dst explain ");
     if fails && command.starts_with("cargo test") {
-        101
+        CARGO_TEST_FAILED
     } else if fails {
-        1
+        BUG_FOUND
     } else if shown.contains("NOT THE SAME RUN") {
-        4
+        INCONCLUSIVE
     } else {
         0
     }
@@ -199,6 +208,7 @@ pub(super) fn assert_shows<'a>(
 fn matches(real: &str, shown: &str) -> bool {
     let Some((start, rest)) = shown.split_once('…') else { return real == shown };
     let Some(real) = real.strip_prefix(start) else { return false };
+    // Try each length for the omitted text. `get` rejects a position within a character.
     (0..=real.len()).filter_map(|omitted| real.get(omitted..)).any(|real| matches(real, rest))
 }
 

@@ -52,17 +52,21 @@ fn assertions_that_never_hold_are_listed() {
     assert!(never["at"].as_str().unwrap().starts_with("asserting/src/main.rs:"), "{never}");
 }
 
+/// The program reports its assertions through the Antithesis SDK, which could hide a failure in two ways.
 #[test]
 #[ignore = "builds the example programs: .ci/run programs_assertions"]
 fn assertions_fail_each_run_of_a_worker_whatever_the_host_has() {
     let dst = Dst::in_repository();
-    // The SDK reports only the first failure of a process, and here one worker makes all runs.
+
+    // First, the SDK reports only the first failure of a process. One worker makes all runs here, and yet more than one
+    // of them must fail.
     let flags = format!("--seeds 20 --jobs 1 --bundles {}", dst.file("bugs"));
     let failure = dst.sweep(&dst.failing_scenario("apps/assertions/waits-once"), &flags).first_failure();
     assert_eq!(failure["signature"], "always:the limit holds");
     assert!(failure["count"].as_u64().unwrap() > 1, "{failure}");
 
-    // If the host has Antithesis' library, the SDK prefers it. Plant a stub of it, which must not swallow the report.
+    // Second, the SDK sends its reports to Antithesis' library `libvoidstar` if the host has it. Add a stub of that
+    // library to the saved run, whose replay must still report the failure.
     let bundle = failure["bundle"].as_str().unwrap();
     let source = dst.file("voidstar.c");
     fs::write(&source, "void fuzz_json_data() {} void fuzz_flush() {} long fuzz_get_random() { return 0; }").unwrap();

@@ -2,6 +2,9 @@
 //!
 //! A *limit* is an anomaly that a server's manual documents, and a *bug* is one that it does not allow. A *control* is
 //! a similar scenario that must pass, for example because it has a safer setting or another release.
+//!
+//! Scenarios are edited as TOML tables: [`key`] returns the value at a dotted path, and [`omit`] removes an inherited
+//! one. `expect` asserts the exit code of a command.
 
 use std::env;
 
@@ -47,8 +50,9 @@ fn limits_are_found_shrunk_and_explained() {
     for Limit { name, signature, causes } in LIMITS {
         let dst = Dst::in_repository();
         let mut scenario = dst.failing_scenario(name);
-        // A preset excuses what its manual documents.
-        if !name.contains('/') {
+        // A preset lists the documented anomalies as known failures, which would keep the sweep from reporting them.
+        let is_preset = !name.contains('/');
+        if is_preset {
             omit(&mut scenario, "expect.known");
         }
         let swept = dst.sweep(&scenario, "--seeds 40 --fail-fast --jobs 1");
@@ -56,6 +60,7 @@ fn limits_are_found_shrunk_and_explained() {
         let seed = swept.first_failure()["seed"].take();
         println!("{name}: found with seed {seed} in {cpu_seconds} CPU seconds");
 
+        // `sweep` has written the scenario to this file.
         let scenario = dst.file("swept.toml");
         let minimal = dst.file("minimal.toml");
         let shrunk = dst.run(&format!("shrink {scenario} {seed} --for 1m --output {minimal} --json")).expect(0).json();

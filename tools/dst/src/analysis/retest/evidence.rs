@@ -2,6 +2,9 @@
 //!
 //! Passing runs are evidence of a fix only if they could have shown the bug: its faults must still take effect, the
 //! check that has found it must still be evaluated, and other failures must not end most runs first.
+//!
+//! A bug in an application may have been found at a *point*: a single fault at one of the calls that a request of its
+//! test suite causes. `bug.request` then names that request, and the search must disturb the same request again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -44,6 +47,7 @@ enum RunClass {
 
 /// What the runs of a search have shown.
 pub(crate) struct Evidence<'a> {
+    /// The table `[replay]` of the saved run, which describes the bug and the sweep that found it.
     bug: &'a Replay,
     goal: Goal,
     pub runs: u64,
@@ -186,8 +190,10 @@ impl<'a> Evidence<'a> {
             return Some(format!("the check that has found the bug was evaluated in none of {runs}"));
         }
 
-        // A frozen run lists every fault that was injected, including those that hit nothing even then.
-        if self.bug.frozen.is_some() && self.bug.faults.is_empty() && !self.effective.is_empty() {
+        // If the bug's own faults are unknown, all faults of the scenario are required. That is too strict for a frozen
+        // run, which also lists faults that had no effect originally. There, any effective fault suffices.
+        let may_require_idle_faults = self.bug.frozen.is_some() && self.bug.faults.is_empty();
+        if may_require_idle_faults && !self.effective.is_empty() {
             return None;
         }
         let silent = self.required.iter().find(|fault| !self.effective.contains_key(*fault))?;
@@ -196,7 +202,7 @@ impl<'a> Evidence<'a> {
 
     /// A fault of the bug that too few passing runs have had. An edit may have made the fault rare, and not the bug.
     pub(crate) fn rare_fault(&self) -> Option<&String> {
-        // Points are enumerated, and not drawn.
+        // The search tries each point of a request in turn, so no fault can be missed by chance.
         if self.bug.request.is_some() {
             return None;
         }
@@ -209,7 +215,8 @@ impl<'a> Evidence<'a> {
         let task = subject.task();
         let mut replay = saved::replay_table(report, &subject.planted);
         replay.other_failures = self.bug.other_failures.clone();
-        // The old rate applies only to the old bug. Otherwise this is the one failure among the runs so far.
+        // A rate is `[failing runs, all runs]`. The old rate applies only to the old bug. Otherwise the search, which
+        // ends at its first failure, provides the rate.
         replay.rate = match self.bug.rate {
             Some(rate) if shows(self.bug, report) => Some(rate),
             _ => Some([1, self.runs]),

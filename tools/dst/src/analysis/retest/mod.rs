@@ -71,7 +71,8 @@ pub(crate) fn unpinned<'a>(loaded: Loaded<'a>, registry: &'a Registry<'_>) -> Re
 }
 
 /// Returns the name of a table in which the conditions of a bug have changed, given the old and the new text of its
-/// scenario. The settings of the system may be a part of the fix, and triggers have to follow the code.
+/// scenario. `[system]` is not compared, because its settings may be a part of the fix. Neither are the triggers of
+/// faults, which may have to change with the code.
 pub(crate) fn changed_conditions(old: &str, new: &str) -> Option<&'static str> {
     let old = conditions(old)?;
     let new = conditions(new)?;
@@ -103,7 +104,9 @@ pub(crate) fn sample(
     batch: &Batch,
     on_report: impl FnMut(Box<Report>) -> ControlFlow<()>,
 ) -> Result<()> {
-    // The last seed of each period draws random faults. The stride also skips the seeds that share a setup.
+    // A period consists of the seeds that try points and one last seed with random faults. With `points = 3` its length
+    // is 4, and the wanted seeds are 3, 7, 11 and so on. If 10 seeds share a setup, the stride is 12, which gives 3, 15
+    // and 27. Without points, the length of a period is 1.
     let period = points_per_swarm(subject) + 1;
     let stride = subject.loaded.scenario.draft().seeds_per_setup().next_multiple_of(period);
     let first = first.next_multiple_of(period) + period - 1;
@@ -114,7 +117,7 @@ pub(crate) fn sample(
 fn points_per_swarm(subject: &RunSubject<'_>) -> u64 {
     let task = subject.task();
     let tries_point = |seed: u64| task.plan(seed).is_ok_and(|plan| plan.run.point.is_some());
-    // It equals the first seed that tries no point.
+    // With `points = N`, the seeds below N try points, so N is the first seed that tries none.
     (0..=u64::from(u8::MAX)).find(|&seed| !tries_point(seed)).unwrap_or(0)
 }
 
@@ -140,6 +143,7 @@ pub(crate) fn seeds_of_request(subject: &RunSubject<'_>, name: &str, batch: &Bat
     let mut seeds = Vec::new();
     for (point, &request) in (0_u64..).zip(&points.request_of) {
         if points.requests[request].name == name {
+            // One random seed follows every `per_swarm` points. With `points = 3`, point 7 has the seed 7 + 2.
             let earlier_random_seeds = point / per_swarm;
             seeds.push(point + earlier_random_seeds);
         }
@@ -167,6 +171,7 @@ pub(crate) fn run_seeds(
         batch.run(&tasks, &runs, |index, report| {
             flow = match report {
                 Some(report) => on_report(report),
+                // A run has no report if the scenario is invalid with its seed.
                 None => {
                     invalid = Some(runs[index].seed);
                     ControlFlow::Break(())

@@ -99,14 +99,16 @@ fn names_in(directory: &Path) -> BTreeSet<OsString> {
     fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
 }
 
-/// How a file or a directory that was found at `path` differs from what is at `real` now.
+/// Compares what a run has recorded under `path` with the file or directory that is at `real` now. The record has the
+/// hash of a file that was read, and only the length of one that was merely looked up.
 fn compare_file(files: &HostFiles, path: &Path, real: &Path) -> Option<ChangeKind> {
     let Ok(now) = fs::metadata(real) else { return Some(ChangeKind::Missing) };
     // Reading a FIFO that has taken its place might never end.
     let has_hash = |hash: &String| (now.is_file() || now.is_dir()) && hash_of(real).is_ok_and(|found| found == *hash);
     let modified = files.modified.get(path);
     let was_runnable = files.runnable.contains(path);
-    // The mode of a file is recorded together with its time.
+    // A file that is absent from `runnable` may simply not have been examined. Its mode is known only if its time is,
+    // since a run records both together.
     let is_mode_known = modified.is_some() || was_runnable;
 
     if files.read.get(path).is_some_and(|hash| !has_hash(hash)) {
@@ -152,6 +154,7 @@ mod tests {
         fs::write(at("edited"), "2").unwrap();
         fs::write(at("grown"), "12").unwrap();
         fs::rename(at("removed"), at("added")).unwrap();
+        // Recording another time has the same effect as touching the file.
         files.modified.insert("./touched".into(), 7);
         let changes = Vec::from_iter(since(&files, project.path()).iter().map(Change::to_string));
         assert_eq!(

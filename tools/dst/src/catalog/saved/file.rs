@@ -43,7 +43,7 @@ pub(crate) fn text(run: &SavedRun) -> String {
             Ok(within_project) => Path::new(".").join(within_project),
             Err(_) => path.clone(),
         };
-        // Nobody else has this home directory.
+        // Leave out other files in the home directory, whose paths would mean nothing to another user.
         if !path.starts_with(&inputs.places.home) {
             hashes.insert(path.display().to_string(), hash.clone());
         }
@@ -60,9 +60,12 @@ pub(crate) fn text(run: &SavedRun) -> String {
 ///
 /// If the file cannot be written.
 pub(crate) fn write(file: &Destination, mut run: SavedRun, sources: &[Source], observer: &dyn Observer) -> Result<()> {
+    // The store gets the self-contained text, and the file gets the version with paths.
     run.scenario = text(&run);
     let text = with_paths_of_includes(&run.scenario, sources, files::directory(file.path()));
     file.write(text.as_str())?;
+
+    // The new file becomes a source of the run, so that a replay does not report it as changed.
     run.sources.insert(hash_of_text(&Source::new("", &text)));
     store::save(&Key::of_file(&text), &run, observer);
     Ok(())

@@ -67,11 +67,15 @@ impl SavedRun {
         self.replay.from.get_or_insert_with(|| file::in_project(path));
     }
 
-    /// The run as a frozen scenario, if its report has one.
+    /// Converts the run to a *frozen* one, whose scenario lists all drawn values and faults. Returns `None` if the
+    /// report lacks that scenario.
     pub(crate) fn frozen(mut self, report: &Report) -> Option<SavedRun> {
-        // The comment in its first line names the scenario.
-        let text = report.frozen.as_ref()?.replacen(&report.scenario, &file::in_project(&report.scenario), 1);
+        let frozen = report.frozen.as_ref()?;
+        // The comment in the first line has the path of the scenario, which must not be specific to this host.
+        let text = frozen.replacen(&report.scenario, &file::in_project(&report.scenario), 1);
         self.derive(&report.scenario, text);
+
+        // Freezing changes the digest, but not the world digest, which covers only what the system could observe.
         self.replay.frozen = Some(report.world.clone());
         self.replay.digest = None;
         Some(self)

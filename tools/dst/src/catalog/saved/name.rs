@@ -69,7 +69,8 @@ pub(crate) fn digest(report: &Report) -> Option<String> {
     Some(format!("{:032x}", XxHash3_128::oneshot(text.as_bytes())))
 }
 
-/// The digest that a saved run records. A frozen run lacks the draws of its original, so it records the world digest.
+/// The digest that a saved run records. Freezing a run changes its digest, so a frozen run records its *world digest*
+/// instead, under the key `frozen`. That covers only what the system under test could observe.
 pub(crate) fn recorded(replay: &Replay) -> Option<&str> {
     replay.digest.as_deref().or(replay.frozen.as_deref())
 }
@@ -77,6 +78,7 @@ pub(crate) fn recorded(replay: &Replay) -> Option<&str> {
 /// Returns the digest of a run if it differs from the [recorded] one, and `None` if they match or either is unknown.
 pub(crate) fn differing_digest(replay: &Replay, report: &Report) -> Option<String> {
     let expected = recorded(replay)?;
+    // A run that has ended its process reports no world digest.
     let is_world_digest = replay.digest.is_none() && !report.world.is_empty();
     let found = if is_world_digest { report.world.clone() } else { digest(report)? };
     let is_same = expected.len() >= DIGITS && found.starts_with(expected);

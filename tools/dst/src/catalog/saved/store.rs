@@ -295,6 +295,9 @@ mod tests {
         for name in [RUNS, FILES] {
             fs::create_dir(store.directory.join(name)).unwrap();
         }
+
+        // The files have 100 bytes each, and are listed from the oldest to the newest. The first lacks the suffix of an
+        // entry, so it is not counted. Two of the three entries fit within the limit.
         let files = [
             store.directory.join("runs/0123456789abcdef"),
             store.file_of(&Key(1)),
@@ -305,6 +308,8 @@ mod tests {
             fs::write(file, [0; 100]).unwrap();
             File::open(file).unwrap().set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(second)).unwrap();
         }
+
+        // Using entry 1 leaves entry 2 as the least recently used.
         touch(&files[1]);
         store.evict().unwrap();
         assert_eq!(files.map(|file| file.exists()), [true, true, false, true]);

@@ -130,7 +130,8 @@ fn trace_with_nearest(
     ])
 }
 
-/// Makes a run with the executables of the latest [`Origin`], and returns its trace and its report.
+/// Makes a run, and returns its trace and its report. [`Origin::resolve`] selects the executables for the whole
+/// process, so a run must be traced before the next one is resolved.
 fn record_trace(task: Task<'_>, seed: u64, batch: &Batch) -> Result<(Trace, Box<Report>)> {
     batch.with_runner(&[task], |runner| Trace::record(runner, Run { scenario: 0, seed }))
 }

@@ -141,6 +141,8 @@ mod tests {
         let bin = directory.path().canonicalize().unwrap();
         let search_path = [bin.join("empty"), bin.clone()];
         assert_eq!(server_name(MARIADB, &search_path), MARIADB);
+
+        // MySQL is chosen while it is the only server. Once the directory has both, MariaDB is preferred.
         for name in [MYSQL, MARIADB] {
             fs::write(bin.join(name), "").unwrap();
             assert_eq!(

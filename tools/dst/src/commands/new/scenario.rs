@@ -118,6 +118,7 @@ pub(super) fn crashes(entry: &Entry<'_>) -> Result<ScenarioFile> {
 pub(super) fn swarm(entry: &Entry<'_>) -> Result<ScenarioFile> {
     let (instance, required) = instantiate(entry)?;
     let mut params = optional_parameters(instance.as_ref(), &required);
+    // A parameter that the swarm varies is shown with its draw, in place of its default.
     for Setting { name, swarm, .. } in Settings::of(entry.system).parameters {
         if let Some(draw) = swarm
             && let Some(value) = nested_value(&mut params, &name)

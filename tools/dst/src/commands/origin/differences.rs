@@ -3,6 +3,10 @@
 //! Before a replay, [`Origin::announcement`] lists the files that differ from the saved copies which the replay uses.
 //! If the replay then has another digest, [`Origin::first_difference`] looks for the cause in the planted bugs, the
 //! scenario, the files of the host and the build of `dst`.
+//!
+//! What can be compared depends on where the run was saved. The store has its scenario and its *inputs*, which are the
+//! files of the host that it has read. A bundle has the inputs. A file alone has only their hashes, in its table
+//! `[inputs]`.
 
 use std::path::Path;
 
@@ -24,12 +28,14 @@ const MAX_LISTED: usize = 5;
 /// A line for each of the files of a scenario that has changed.
 pub(super) fn changed_sources(run: &SavedRun, today: &Draft) -> Vec<String> {
     let source = today.source();
+    // A file that cannot be read gives an empty draft.
     if source.text().is_empty() {
         return vec![format!("`{}` is missing", source.path())];
     }
 
     let changed = saved::files_of(source).iter().filter(|file| !run.has_source(file));
     let mut lines = Vec::from_iter(changed.map(|file| format!("`{}` has other contents", file.path())));
+    // If no text has changed, and the draft still lacks its system, a base or an included file could not be read.
     if lines.is_empty() && today.system().is_none() {
         lines.push(format!("a file that `{}` names is missing", source.path()));
     }
@@ -66,7 +72,8 @@ impl Origin<'_> {
             Some(bundle) => format!("using the inputs stored in `{}`", bundle.display()),
             None => "using the saved inputs of this run".to_owned(),
         };
-        // The sources of a build are no inputs, so an edit of them is not among the changes.
+        // If `dst` builds a program, only the executable was saved. An edit of its source code is then not among the
+        // changes, so the user must be told that the old build runs.
         let executables = &self.subject.loaded.entry.description.executables;
         let is_built = copies.is_some() && executables.iter().any(|executable| executable.is_built());
         if is_built {
@@ -124,6 +131,7 @@ impl Origin<'_> {
 
     /// Describes the first changed file that the replay has used, whether of the scenario or of the host.
     fn describe_changed_input(&self) -> Option<String> {
+        // A changed file can be the cause only if the replay has used it, and not a saved copy.
         if self.args.build.is_current
             && let Some(first) = self.changed_sources().into_iter().next()
         {
@@ -161,6 +169,7 @@ impl Origin<'_> {
         for (name, path) in &Executables::provided().paths {
             let then = match saved {
                 Some(inputs) => inputs.executables.get(name).map(|path| executable_version(path)),
+                // The table `[inputs]` has the digests of images, but not the paths of commands.
                 None if image_named(name).is_some() => self.subject.loaded.inputs.get(name).cloned(),
                 None => None,
             };

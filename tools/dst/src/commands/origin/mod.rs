@@ -7,6 +7,10 @@
 //! | the file of a saved run | those in the store, or else today's | the digest in the file |
 //! | a bundle, or a file in it | those in the bundle | the digest in the file |
 //!
+//! The *inputs* are the files of the host that the programs of a run have read. The *store* is the user's cache of
+//! reported runs with copies of their inputs, and a *bundle* is a directory with one such run. With `--current-build`,
+//! today's files are used in all forms.
+//!
 //! `differences` says what has changed since the run was saved.
 
 mod differences;
@@ -38,7 +42,9 @@ use crate::exec::recording::{RecordOptions, Recording};
 use crate::exec::subject::RunSubject;
 use crate::report::bundle::SCENARIO;
 
-/// The run that a command names. The executables of this process are those that it needs.
+/// The run that a command names.
+///
+/// Resolving it selects the inputs for all later runs of this process, so only the latest `Origin` can be run.
 pub(crate) struct Origin<'a> {
     pub subject: RunSubject<'a>,
     pub seed: u64,
@@ -51,7 +57,8 @@ pub(crate) struct Origin<'a> {
     /// Today's text of the scenario.
     today: Draft,
     args: RunArgs,
-    /// Whether a replay has turned out to be another run, or could not be compared.
+    /// Whether a replay has turned out to be another run, or could not be compared. [`Origin::compare`] sets it, and
+    /// [`Origin::exit`] reads it.
     is_other_run: Cell<bool>,
 }
 
@@ -68,18 +75,19 @@ impl<'a> Origin<'a> {
         let stored = find_in_store(args, &path, &today, console);
         let bundle = if stored.is_none() { enclosing_bundle(&path) } else { None };
         if bundle.is_some() || stored.as_ref().is_some_and(|run| run.inputs.is_some()) {
+            // Only runs of programs have inputs. If this `dst` cannot run programs, one that can may take over here.
             programs::prefer("this run")?;
         }
 
-        // This comes first, because loading a scenario looks for its commands.
+        // Select the inputs before the scenario is loaded, because loading checks that its commands exist.
         inputs::forget();
         let is_current = args.build.is_current;
         if !is_current {
             provide_inputs(stored.as_ref(), bundle.as_deref(), console)?;
         }
 
-        // Even --current-build needs the saved text if the file is gone. The scenarios of `dst test` vanish with the
-        // directory of the build.
+        // If the scenario has changed, its saved text is loaded. With --current-build that happens only if the file is
+        // gone, as the scenarios of `dst test` are after `cargo clean`.
         let prefers_saved_text = !is_current || !path.exists();
         let draft = match &stored {
             Some(run) if prefers_saved_text && !differences::changed_sources(run, &today).is_empty() => {
@@ -136,7 +144,8 @@ impl<'a> Origin<'a> {
         format!("{} {subcommand} {scenario}{seed}{}{build}", text::dst(), text::planted_flags(&planted.names))
     }
 
-    /// If a replay is not the run that was named, says so, and returns the first difference that is known.
+    /// Compares a replay with the run that was named. If their digests differ, tells the user, and returns the first
+    /// known difference. Nothing is compared for a bare seed, or for a replay that was stopped and so has no digest.
     pub(crate) fn compare(&self, report: &Report, console: &Console) -> Option<String> {
         let record = self.record.as_ref()?;
         if name::digest(report).is_none() {
@@ -184,13 +193,17 @@ impl<'a> Origin<'a> {
     /// A replay of this run as a saved run. It keeps what is known about the bug, even if the replay has passed.
     pub(crate) fn saved_run(&self, report: &Report) -> SavedRun {
         let RunSubject { loaded, planted } = &self.subject;
-        let own = saved::replay_table(report, planted);
-        let replay = match self.record.clone().filter(|record| record.failure.is_some()) {
-            Some(record) => Replay { planted: own.planted, digest: own.digest, ..record },
-            None => own,
+        let of_replay = saved::replay_table(report, planted);
+        let mut replay = match &self.record {
+            Some(record) if record.failure.is_some() => {
+                Replay { planted: of_replay.planted, digest: of_replay.digest, ..record.clone() }
+            }
+            _ => of_replay,
         };
-        let frozen = loaded.frozen().map(|_| report.world.clone());
-        let mut run = SavedRun::new(&loaded.scenario, loaded.entry.system, Replay { frozen, ..replay }, report);
+        // A frozen run is recognized by its world digest, which it has under the key `frozen`.
+        replay.frozen = loaded.frozen().map(|_| report.world.clone());
+
+        let mut run = SavedRun::new(&loaded.scenario, loaded.entry.system, replay, report);
         if !self.args.build.is_current {
             run.original = self.original_text();
         }

@@ -33,12 +33,12 @@ struct Target<'a> {
     watchdog: Watchdog,
 }
 
-/// The outcome of looking inside a node.
-struct Visit {
-    /// The node and the time, in words.
-    place: String,
-    /// The text for the user, or the reason for a failure.
-    result: Result<String, String>,
+/// The outcome of looking inside a node, once the run has reached the moment.
+enum Visit {
+    /// It has succeeded, with this text for the user.
+    Succeeded(String),
+    /// It has failed. `place` names the node and the time.
+    Failed { place: String, why: String },
 }
 
 /// Runs up to `--break-at` and looks inside the node, if the arguments [ask for that](ReplayArgs::inspects).
@@ -80,6 +80,7 @@ pub(super) fn run(
 fn start_watchdog(limits: Limits, console: &Console) -> Result<Watchdog> {
     let console = console.clone();
     let end = move |overrun: Option<Overrun>| {
+        // A call without an overrun is only a heartbeat.
         let Some(overrun) = overrun else { return };
         let flag = if overrun == Overrun::Memory { "--memory" } else { "--timeout" };
         console.say(&format!(
@@ -90,7 +91,8 @@ fn start_watchdog(limits: Limits, console: &Console) -> Result<Watchdog> {
         process::exit(Exit::BadInput as i32);
     };
     let watchdog = Watchdog::start(limits.run_time(), limits.memory_bytes(), end)?;
-    watchdog.begin(limits.run_time(), 1);
+    let time_factor = 1;
+    watchdog.begin(limits.run_time(), time_factor);
     Ok(watchdog)
 }
 
@@ -113,7 +115,8 @@ impl Target<'_> {
             let title = format!("cannot create `{name}`: {}", error.kind());
             BadInput::error(title, "choose a path in a directory that you can write to")
         })?;
-        // Until the moment, only the name is needed. A run that is interrupted then leaves nothing behind.
+        // Creating the directory has shown that its place is writable, and has chosen a unique name. It is removed
+        // until the copy begins, so that an interrupted run leaves nothing behind.
         fs::remove_dir(&staged)?;
 
         let copy = staged.path().to_owned();
@@ -136,8 +139,8 @@ impl Target<'_> {
         })
     }
 
-    /// Runs up to the moment, and returns the result of `look`. Its second argument names the node and the time. `verb`
-    /// completes the error message "cannot ...".
+    /// Runs up to the moment, and returns the result of `look`. That function gets the stopped simulation, and a
+    /// description such as `server-0 at 2s`. `verb` completes the error message "cannot ...".
     fn visit(
         self,
         verb: &str,
@@ -148,25 +151,27 @@ impl Target<'_> {
         let node = self.node.to_owned();
         let options = self.options.branch(self.at.clone(), self.node, move |reached| {
             self.watchdog.end();
-            let visit = match reached {
-                Ok(branch) => {
-                    let place = format!("{node} at {}", Stamp(branch.now_ns()));
-                    let result = look(branch, &place);
-                    Ok(Visit { place, result })
+            let visit = reached.map(|branch| {
+                let place = format!("{node} at {}", Stamp(branch.now_ns()));
+                match look(branch, &place) {
+                    Ok(text) => Visit::Succeeded(text),
+                    Err(why) => Visit::Failed { place, why },
                 }
-                Err(unreached) => Err(unreached),
-            };
+            });
             _ = sender.send(visit);
         });
 
         match seedbed::run(self.loaded.entry.system, &self.loaded.scenario, self.seed, options) {
+            // A run is cancelled once its node has been inspected.
             Ok(_) | Err(RunError::Cancelled) => {}
             Err(RunError::Scenario(error)) => return Err(BadScenarios::from(*error).into()),
             Err(error) => return Err(error.into()),
         }
 
         match receiver.recv()? {
-            Ok(Visit { place, result }) => result.map_err(|why| BadInput::error(format!("cannot {verb} {place}"), why)),
+            Ok(Visit::Succeeded(text)) => Ok(text),
+            Ok(Visit::Failed { place, why }) => Err(BadInput::error(format!("cannot {verb} {place}"), why)),
+            // The run has ended before the moment, or did not have the node then.
             Err(run) => {
                 super::require_nodes(&[self.node.to_owned()], &run.nodes, "at that moment")?;
                 Err(breakpoint::unreached(self.at, &format!("it ends at {}", Stamp(run.end_ns)), &run.events))

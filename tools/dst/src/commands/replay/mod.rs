@@ -2,6 +2,10 @@
 //!
 //! The output has a header, the trace (with `--trace`), the faults, the verdict, the digest and the draws (with
 //! `--verbose`). It says so if the replay is not the run that was named.
+//!
+//! `--break-at` has two modes. With `--node` and no flag that asks for a trace, a separate run *inspects* that node at
+//! the given moment, before the replay begins. Otherwise the moment is a *breakpoint* in the replay itself, and
+//! `--node` only filters the trace.
 
 mod breakpoint;
 mod debugger;
@@ -204,7 +208,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let subject = &origin.subject;
     let plan = subject.loaded.plan(origin.seed).map_err(BadScenarios::from)?;
     let nodes = recording::nodes(subject.loaded.entry.system, &plan)?;
-    // Only its run shows the nodes of a cluster test.
+    // A cluster test creates its nodes while it runs, so their names cannot be checked in advance.
     if subject.loaded.scenario.system() != programs::TEST {
         require_nodes(&args.node, &nodes, "with this seed")?;
     }
@@ -258,7 +262,7 @@ fn make_run(
     let reseed = args.reseed();
     let task =
         Task { reseed: reseed.map(|reseed| (origin.seed, reseed)), model: args.file_system, ..origin.subject.task() };
-    // For a reseeded task, the seed of a run selects the new draws.
+    // With `--reseed-at TIME:N`, the task holds the original seed, and N takes the place of the seed of the run.
     let seed = reseed.map_or(origin.seed, |reseed| reseed.number);
 
     let tracer = trace::Tracer::new(args, nodes, console)?;

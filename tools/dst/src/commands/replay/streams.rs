@@ -1,4 +1,8 @@
 //! The standard streams of `dst`, forwarded to a command inside the simulation.
+//!
+//! While the command runs, Ctrl-C sets a flag, which the simulator takes and passes on to the command. If the flag is
+//! still set at the next Ctrl-C, the simulator is stuck, and `dst` ends. Before and after the command the flag is kept
+//! set, so that the first Ctrl-C ends `dst` as usual.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
@@ -49,8 +53,7 @@ impl Streams {
         let copy = |stream: BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
         let files = [copy(io::stdin().as_fd())?, console.raw_stdout()?, copy(io::stderr().as_fd())?];
 
-        // The first handler ends the process if the flag is set, and the second sets it. The flag is set until the
-        // command begins, so that Ctrl-C has its usual effect until then.
+        // The first handler ends the process if the flag is set, and the second sets it.
         let is_interrupted = Arc::new(AtomicBool::new(true));
         flag::register_conditional_default(SIGINT, is_interrupted.clone())?;
         flag::register(SIGINT, is_interrupted.clone())?;
@@ -101,6 +104,7 @@ impl UserStreams for Streams {
         }
     }
 
+    /// Waits for input. The result is empty at the end of the input, and `None` after Ctrl-C.
     fn read(&self) -> Option<Vec<u8>> {
         let mut input = &self.files[STDIN];
         while !self.is_interrupted.load(Ordering::Relaxed) {

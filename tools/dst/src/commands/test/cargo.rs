@@ -130,8 +130,8 @@ impl CargoFlags {
             shows_output: libtest.nocapture,
             stop: Stop::AfterSuite,
             omits_doctests: self.selection.is_empty(),
-            help_if_none: "`cargo dst test -- --list` shows the tests; in a Cargo workspace, a command after `--` needs \
-                           a path, such as `./run-tests` or `/bin/sh`",
+            help_if_none: "`cargo dst test -- --list` shows the tests; in a Cargo workspace, a command after `--` \
+                           needs a path, such as `./run-tests` or `/bin/sh`",
         })
     }
 }

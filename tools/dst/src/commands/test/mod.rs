@@ -160,7 +160,7 @@ impl TestArgs {
             ));
         }
 
-        // Shards are numbered from 1. The product may exceed 64 bits.
+        // Shards are numbered from 1, so shard 2 of 4 gets 25..50 of the seeds 0..100. The product may exceed 64 bits.
         let bound = |index: u64| seeds.start + (u128::from(count) * u128::from(index) / u128::from(shard.of)) as u64;
         Ok(Some(bound(shard.index - 1)..bound(shard.index)))
     }
@@ -227,6 +227,7 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
 
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console).interruptible()?;
+    // `Execution` sets `deadline`, `cases` and `on_run` anew for each suite.
     let driver = &TestDriver {
         registry,
         batch,

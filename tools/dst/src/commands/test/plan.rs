@@ -134,7 +134,7 @@ impl Execution<'_> {
             let fraction = suite.tests.len() as f64 / tests_left.max(1) as f64;
             let share = time_left.map(|left| left.mul_f64(fraction));
             let results = match self.run_suite(suite, share) {
-                // The signal has also ended the compiler.
+                // Ctrl-C also ends a compiler that is building the suite, which is not an error to report.
                 Err(_) if stop.is_interrupted() => break,
                 results => results?,
             };
@@ -168,6 +168,7 @@ impl Execution<'_> {
             console.say("note: warnings do not affect the exit code; --strict makes them failures\n");
         }
         console.say(&report::reach(all));
+        // Only libraries have doctests. The name of a suite contains the kind of its Cargo target.
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");
         }
@@ -189,7 +190,9 @@ impl Execution<'_> {
         Ok(verdict.exit())
     }
 
-    /// Leaves each N-th of the tests that would be run. Tests that run together count as one.
+    /// Removes the tests that belong to other shards. The cases of all suites are numbered from 1, and dealt out in
+    /// turn: shard 2 of 3 keeps the cases 2, 5, 8, and so on. Each shard keeps the ignored tests, which it only
+    /// reports.
     fn keep_shard(&self, suites: &mut [Suite], shard: Shard) -> Result<()> {
         let mut cases = 0;
         for suite in suites {
@@ -199,6 +202,7 @@ impl Execution<'_> {
                     suite.tests.push(test);
                     continue;
                 }
+                // The count so far is also the number of this test's case. With --together, a suite is one case.
                 cases = if self.is_together { cases_before_suite + 1 } else { cases + 1 };
                 if cases % shard.of == shard.index % shard.of {
                     suite.tests.push(test);
@@ -224,7 +228,7 @@ impl Execution<'_> {
         if is_new {
             let signature = text::signature(&failure.signature);
             self.console.say(&format!("{} {signature} in {test} with seed {}\n", "found".red().bold(), report.seed));
-            // If the output is broken, the line of the test reports that.
+            // A write error cannot be returned from here. It recurs when the result of the test is printed.
             _ = self.console.print_verbatim(&self.plan.style.found(test, report));
         }
     }
@@ -264,6 +268,8 @@ impl Execution<'_> {
     fn run_rounds(&self, cases: &[Case<'_>], lasts: Option<Duration>, results: &mut Results) -> Result<()> {
         let Execution { plan, console, .. } = *self;
         let began = Instant::now();
+        // Both this function and the driver's callback update the progress. A report does not name its test, so
+        // `current` must be set before each call that makes runs.
         let progress = RefCell::new(Progress::new(console, cases.len(), began));
         let driver = TestDriver {
             seeds: self.driver.seeds.clone(),

@@ -47,6 +47,7 @@ impl<'a> InProcess<'a> {
 /// must not differ merely because a file has grown in a directory that the run has listed.
 fn separate_host_details(report: &mut Report, capture: &Capture) {
     let mut files = std::mem::take(&mut report.programs.files);
+    // Only the hashes of the files that were read remain in the part that is compared.
     report.programs.files.read = files.read.clone();
 
     // The times and the order are needed only to save the inputs of the run.

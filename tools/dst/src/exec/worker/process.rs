@@ -1,4 +1,11 @@
 //! The parent's handle of a worker process: start, requests, timeouts and cleanup.
+//!
+//! A new worker gets its *setup* (limits and executables), which is fixed for its life, and then its *tasks* (the
+//! scenarios), which it answers with [`Reply::Ready`]. After that it makes one run for each request. An idle worker can
+//! be reused with other tasks, but only with the same setup.
+//!
+//! A worker enforces the limits of its runs itself, and sends heartbeats. The parent only notices when these cease. The
+//! *last words* of a worker are what it has left to explain its death: a reported failure, and its last output.
 
 use std::io::{self, ErrorKind};
 use std::net::Shutdown;
@@ -213,7 +220,8 @@ impl WorkerProcess {
     }
 
     /// Gives an idle worker new tasks, and returns whether it has become ready for them. It may first have to finish a
-    /// run that was asked for speculatively. If that takes unusually long, a new worker is cheaper.
+    /// run that its previous user requested, and then did not wait for. If that takes unusually long, a new worker is
+    /// cheaper.
     fn replace_tasks(&mut self, launch: &Launch) -> bool {
         let deadline = Instant::now() + GRACE_PERIOD + 2 * self.longest_run;
         if self.send_in_background(launch.tasks.clone()).is_err() {
@@ -248,6 +256,7 @@ impl WorkerProcess {
         loop {
             match self.inbox.next_reply() {
                 Ok(Some(Reply::Alive)) => continue,
+                // The worker is about to die. Its explanation is kept for `last_words`.
                 Ok(Some(Reply::Fatal(failure, files))) => {
                     self.files = *files;
                     self.fatal = Some(*failure);
@@ -320,6 +329,7 @@ impl WorkerProcess {
 
     /// Reads what a worker that has ended has left in the socket and in the pipe.
     fn last_words(&mut self) -> LastWords {
+        // The replies are discarded, but `receive` stores a `Reply::Fatal` among them in `fatal` and `files`.
         while let Received::Reply(_) = self.receive(POLL_INTERVAL, &Stop::default()) {}
         LastWords {
             failure: self.fatal.take(),
@@ -331,8 +341,9 @@ impl WorkerProcess {
 
 impl Drop for WorkerProcess {
     fn drop(&mut self) {
-        // A worker with a snapshot is first asked to exit, by closing its socket. Only the worker can reap that child,
-        // whose CPU time would otherwise be missing from that of the command.
+        // A worker may have a forked child, which holds a snapshot of a simulation. The CPU time of that child is
+        // counted for the command only if the worker reaps it. So such a worker is first asked to exit, by closing its
+        // socket.
         if has_children(self.child.id()) && !self.has_exited() {
             let closed = self.stream.shutdown(Shutdown::Write);
             if closed.is_ok() {

@@ -265,7 +265,10 @@ mod tests {
 
     #[test]
     fn a_malformed_frame_is_an_error() {
-        for nonsense in [&b"not a frame at all"[..], &[1, 0, 0, 0, 9], &[4, 0, 0, 0, 99, 0, 0, 0]] {
+        let excessive_length: &[u8] = b"not a frame at all";
+        let truncated_variant: &[u8] = &[1, 0, 0, 0, 9];
+        let unknown_variant: &[u8] = &[4, 0, 0, 0, 99, 0, 0, 0];
+        for nonsense in [excessive_length, truncated_variant, unknown_variant] {
             let mut inbox = Inbox::default();
             inbox.fill(nonsense).unwrap();
             assert!(inbox.next::<Reply>().is_err());

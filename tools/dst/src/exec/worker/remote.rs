@@ -1,5 +1,12 @@
 //! The runner that sends its runs to a worker process. If the worker dies, the runner turns that into the result of the
 //! current run, and starts a new worker for the next one.
+//!
+//! [`Runner::begin`] sends the request for a run, and [`Runner::finish`] waits for the oldest request. A worker answers
+//! in order, and at most two runs are in flight. Workers are started lazily: dropping `process` kills the worker, and
+//! the next wait starts a new one and sends it all unanswered requests again.
+//!
+//! A run is retried once if the death of its worker may have another cause: a signal from outside, or memory that
+//! earlier runs have leaked.
 
 use std::collections::VecDeque;
 use std::sync::PoisonError;
@@ -39,6 +46,7 @@ pub(crate) struct Remote<'a> {
     side: Side,
     tasks: &'a [Task<'a>],
     stop: &'a Stop,
+    /// The worker. It is `None` before the first run, and after a worker has ended or was discarded.
     process: Option<WorkerProcess>,
     /// The runs that were requested and have not been answered yet, oldest first.
     in_flight: VecDeque<Run>,
@@ -87,6 +95,7 @@ impl<'a> Remote<'a> {
 
     fn is_due_for_replacement(&self) -> bool {
         let runs = self.finished_runs();
+        // One more run may already be in flight.
         runs + 1 >= MAX_RUNS || (runs.is_multiple_of(MEASURE_EVERY) && self.has_grown())
     }
 
@@ -122,7 +131,7 @@ impl<'a> Remote<'a> {
 
     /// Waits for the result of `run`, which is the oldest request, and retries it if necessary. Returns `None` if the
     /// sweep was stopped.
-    fn wait(&mut self, run: Run, items: &mut ItemSink<'_>) -> Option<(RunResult, Duration)> {
+    fn wait_with_retry(&mut self, run: Run, items: &mut ItemSink<'_>) -> Option<(RunResult, Duration)> {
         loop {
             match self.wait_once(run, items) {
                 Awaited::Finished(result, took) => return Some((result, took)),
@@ -136,13 +145,14 @@ impl<'a> Remote<'a> {
     }
 
     fn wait_once(&mut self, run: Run, items: &mut ItemSink<'_>) -> Awaited {
-        if let Err(why) = self.start() {
+        if let Err(why) = self.ensure_worker() {
             // The signal that ends the sweep may have ended the worker.
             if self.stop.is_interrupted_soon() {
                 return Awaited::Stopped;
             }
             return Awaited::Finished(RunResult::NoWorker(why), Duration::ZERO);
         }
+        // There is still no worker if the sweep was stopped while one was starting.
         let Some(process) = &mut self.process else { return Awaited::Stopped };
 
         let result = match items.receive(process, self.launch.blocked_limit(), self.stop) {
@@ -150,6 +160,7 @@ impl<'a> Remote<'a> {
                 process.finished_runs += 1;
                 process.longest_run = process.longest_run.max(took);
                 if is_last {
+                    // The worker exits after this reply.
                     self.process = None;
                 }
                 self.protocol_errors = 0;
@@ -168,11 +179,11 @@ impl<'a> Remote<'a> {
             Received::Reply(Reply::Cannot(why)) | Received::Malformed(why) => self.protocol_error(&why),
             Received::Reply(_) => self.protocol_error("an unexpected reply"),
         };
-        self.finished_now(result)
+        self.with_elapsed_time(result)
     }
 
     /// Ends a run whose worker has not reported its duration.
-    fn finished_now(&self, result: RunResult) -> Awaited {
+    fn with_elapsed_time(&self, result: RunResult) -> Awaited {
         Awaited::Finished(result, self.run_began.elapsed())
     }
 
@@ -190,7 +201,7 @@ impl<'a> Remote<'a> {
             Ok(end) => end,
             Err(error) => {
                 let why = format!("cannot wait for a worker process: {error}");
-                return self.finished_now(RunResult::Broken(why));
+                return self.with_elapsed_time(RunResult::Broken(why));
             }
         };
 
@@ -202,9 +213,11 @@ impl<'a> Remote<'a> {
                 return Awaited::Retry;
             }
             let why = format!("two worker processes in a row were killed by {signal}; {cause}");
+            // These signals come from a seccomp filter or a limit on file sizes, which would kill every further worker
+            // too. `NoWorker` ends the sweep, whereas `Broken` gives up only this run.
             let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
             let result = if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) };
-            return self.finished_now(result);
+            return self.with_elapsed_time(result);
         }
 
         let files = std::mem::take(&mut last_words.files);
@@ -215,10 +228,10 @@ impl<'a> Remote<'a> {
             }
             if let Some(limit) = limits::limit_of_host() {
                 let why = format!("the host refused to allocate memory for the run: raise `{limit}`");
-                return self.finished_now(RunResult::Broken(why));
+                return self.with_elapsed_time(RunResult::Broken(why));
             }
         }
-        self.finished_now(self.death_result(run, failure, files))
+        self.with_elapsed_time(self.death_result(run, failure, files))
     }
 
     /// Ends a worker whose run has exceeded its time or its memory.
@@ -235,17 +248,18 @@ impl<'a> Remote<'a> {
             _ => LastWords::default(),
         };
 
+        // The failure names the limit that applied. A traced run gets more time, but only while it makes progress.
         let was_making_progress = matches!(overrun, Overrun::Slow | Overrun::SlowCheck);
         let factor = if was_making_progress { self.capture.time_factor() } else { 1 };
         let time_limit = self.launch.timeout.saturating_mul(factor);
         let files = std::mem::take(&mut last_words.files);
         let failure = death::failure(Death::Overran(overrun, time_limit, profile), last_words);
-        self.finished_now(self.death_result(run, failure, files))
+        self.with_elapsed_time(self.death_result(run, failure, files))
     }
 
     /// Waits for the oldest run, and prepares for the next.
     fn complete(&mut self, run: Run, sink: &mut dyn FnMut(Item)) -> Option<(RunResult, Duration)> {
-        let (mut result, took) = self.wait(run, &mut ItemSink { sink, delivered: 0 })?;
+        let (mut result, took) = self.wait_with_retry(run, &mut ItemSink { sink, delivered: 0 })?;
         if let Some(report) = result.report_mut() {
             report.measured.is_retry = self.is_retry;
         }
@@ -268,7 +282,7 @@ impl<'a> Remote<'a> {
     }
 
     /// Starts a worker if none is running, and sends it the pending requests. Starts none if the sweep has ended.
-    fn start(&mut self) -> Result<(), String> {
+    fn ensure_worker(&mut self) -> Result<(), String> {
         if self.process.is_none() {
             self.process = WorkerProcess::start(self.launch, self.side, self.stop)?;
             for run in &self.in_flight {
@@ -298,7 +312,8 @@ struct ItemSink<'a> {
 }
 
 impl ItemSink<'_> {
-    /// Passes on the items of one attempt, and returns what follows them.
+    /// Passes on the records and the history that a worker sends, and returns the first reply of another kind. A
+    /// retried run is deterministic, so the items that were delivered before are skipped by their count.
     fn receive(&mut self, process: &mut WorkerProcess, limit: Duration, stop: &Stop) -> Received {
         let mut received = 0;
         let mut history = String::new();
@@ -327,6 +342,7 @@ impl ItemSink<'_> {
 }
 
 impl Drop for Remote<'_> {
+    /// Keeps a healthy worker for the next runner, if workers are reused.
     fn drop(&mut self) {
         if let Some(idle) = &self.launch.idle
             && !self.needs_replacement

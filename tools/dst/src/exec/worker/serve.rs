@@ -3,6 +3,10 @@
 //! One thread reads requests, and another thread executes them. When the parent is gone, the reader ends the process,
 //! even during a run. A third thread is the [watchdog](super::watchdog). A worker may have further processes, which are
 //! its [snapshots](Snapshots).
+//!
+//! The requests come in this order: `Setup`, `Tasks`, `Run`, `Run`, ..., `Tasks`, `Run`, ... New tasks make all earlier
+//! runs obsolete. The reader sees them first, and sets the flag *cancelled* of the snapshots. The executing thread then
+//! skips the queued runs, and clears the flag when it reaches the new tasks.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -56,6 +60,7 @@ pub(crate) fn run(registry: &Registry<'_>) -> Result<Exit> {
     forward_fatal_failures(outbox.clone());
     let watchdog = start_watchdog(&setup, outbox.clone())?;
 
+    // A worker that runs unmodified programs gives up the network and write access to the host.
     #[cfg(target_os = "linux")]
     if !setup.executables.paths.is_empty() {
         super::confinement::confine();
@@ -154,11 +159,15 @@ fn notify(outbox: &Mutex<Outbox>, reply: &Reply) {
 /// Creates the worker's snapshots, whose forked children get the limits of a run. A run that exceeds a limit in a child
 /// is repeated in the worker itself, where the watchdog can diagnose it.
 fn supervised_snapshots(&Setup { timeout, memory, side, .. }: &Setup) -> Snapshots {
+    // This callback is polled while a child runs, and returns whether the child may continue.
     let snapshots = Snapshots::new(move |Usage { pid, cpu }| {
+        // The worker itself is only waiting, which its own watchdog must not take for a hang.
         watchdog::restart_account();
         cpu < timeout && memory.is_none_or(|limit| memory_in_use(pid) <= Some(limit))
     });
-    // The second side makes each run from its start, so a comparison also shows that snapshots change nothing.
+
+    // The second side of a comparison makes each run from its start, which also shows that snapshots change nothing. A
+    // worker for a single run would never reuse a snapshot.
     if matches!(side, Side::First | Side::Measuring) { snapshots } else { snapshots.disabled() }
 }
 
@@ -240,18 +249,24 @@ fn lock(outbox: &Mutex<Outbox>) -> MutexGuard<'_, Outbox> {
 fn make_run(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mutex<Outbox>>) -> Reply {
     // Separate the output of this run from that of the last. A write error must not fail the run.
     let _ = io::stderr().write_all(&[MARK, b'\n']);
-    // Polls and timers are most of the records. If they only connect causes, a crash may as well lose the last few.
+
+    // A record is normally sent at once, so that it survives a crash of the worker. Polls, timers and preemptions are
+    // most of the records. If they serve only to link causes to effects, they are sent in batches instead.
     let defers_steps = matches!(capture.trace, Tracing::WithCauses { .. });
     let (mut result, took) = runner.stream(run, capture, move |item| _ = send_item(&item, defers_steps, &outbox));
     // Output without a final newline would otherwise be lost, or attributed to the next run.
     let _ = io::stdout().flush();
     let measured = Box::new(result.take_measured());
-    Reply::Ran { seed: run.seed, took, result, measured, is_last: seedbed::boundary::is_panic_hook_taken() }
+
+    // Code that installs a panic hook once per process would behave differently in a later run, so the worker ends.
+    let is_last = seedbed::boundary::is_panic_hook_taken();
+    Reply::Ran { seed: run.seed, took, result, measured, is_last }
 }
 
 /// The bytes of a history that one frame holds.
 const HISTORY_PART_BYTES: usize = 1 << 20;
 
+/// Sends a record or the history. With `defers_steps`, polls, timers and preemptions may wait for the next frame.
 fn send_item(item: &Item, defers_steps: bool, outbox: &Mutex<Outbox>) -> io::Result<()> {
     match item {
         Item::Record(record) => {

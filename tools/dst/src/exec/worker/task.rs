@@ -25,8 +25,9 @@ pub(crate) struct Task<'a> {
     pub system: &'a dyn DynSystem,
     /// The planted bugs that are on.
     pub planted: Vec<String>,
-    /// Branches the runs from this base seed: the draws differ from a given moment on, and the seed of a run selects
-    /// the branch.
+    /// Makes all runs continuations of one original run. With `(17, reseed)`, each run repeats seed 17 up to the moment
+    /// in `reseed`, and makes other random choices after it. The seed that is passed to [`run`] then only selects the
+    /// continuation.
     pub reseed: Option<(u64, Reseed)>,
     /// The file system, in place of the scenario's.
     pub model: Option<FileSystem>,
@@ -71,6 +72,7 @@ impl<'a> Task<'a> {
         let path = self.scenario.path().as_ref();
         let run = SavedRun::new(&self.scenario, self.system, record, report);
         store::save(&Key::of_name(path, run.replay.seed, &digest), &run, observer);
+        // The digest of a run that has ended its process is less specific, so it also gets a key with the whole path.
         if death::is_death(report) {
             store::save(&Key::of_path(path, run.replay.seed, &digest), &run, observer);
         }

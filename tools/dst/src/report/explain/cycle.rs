@@ -83,6 +83,7 @@ fn draw_lane(lane: usize, transaction: &Involved, left: usize, right: usize) -> 
     let name = format!("T{} {}", lane + 1, escaped(&transaction.client));
     let name_y = lane_middle(lane) + BASELINE;
     let tooltip = escaped(&transaction.accesses);
+    // The style sheet draws an `open` bar with dashes.
     let class = if transaction.ended_ns.is_some() { "placed" } else { "open" };
     let top = lane_middle(lane) - BAR_HEIGHT / 2;
     let width = (right - left).max(MIN_BAR_WIDTH);
@@ -124,6 +125,7 @@ mod tests {
     #[test]
     fn transactions_are_drawn_with_an_arrow_for_each_reason() {
         // Write skew: two concurrent transactions each find one list empty, and append to the other.
+        // Each reads the list `key`, and appends the number of its process to the list `other`.
         let transaction = |process, invoked, key, other| Transaction {
             process,
             invoked,
@@ -133,6 +135,7 @@ mod tests {
             ],
             status: Status::Committed { at: invoked + 20 },
         };
+        // A later transaction reads both lists, which shows the checker that both appends took effect.
         let last = Transaction {
             process: 9,
             invoked: 90,

@@ -2,6 +2,15 @@
 //!
 //! There are two sources. A built-in client records each request and reply completely, in a trace record that is called
 //! a *note* here. For a client program, the trace has only an *excerpt* with the first bytes of each TCP segment.
+//!
+//! An *event* is an index into the records of the run. A built-in client has both sources, in this order:
+//!
+//! ```text
+//! event 10   note of the request    becomes { event: 10, segment: Some(11) }
+//! event 11   a segment is sent
+//! event 25   a segment arrives
+//! event 26   note of the reply      becomes { event: 26, segment: Some(25) }
+//! ```
 
 use std::collections::BTreeSet;
 
@@ -29,6 +38,7 @@ pub(super) struct RequestOrReply<'a> {
 impl RequestOrReply<'_> {
     /// Whether this comes from a note, as opposed to excerpts of segments.
     pub(super) fn is_note(&self) -> bool {
+        // An entry that was made from excerpts has its first segment as its own event.
         self.segment != Some(self.event)
     }
 }

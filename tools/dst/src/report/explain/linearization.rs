@@ -3,6 +3,9 @@
 //! Each process has a lane, and each operation a bar. Numbered points show the longest legal order, and operations
 //! outside that order are red. Time is not to scale, because only the order matters: each invocation and response has
 //! its own column. A table below gives the state after each operation.
+//!
+//! The checker describes each operation as a [`Step`]. Its `place` is its number in the legal order, or `None` if it
+//! does not fit. The steps that have a place come in that order.
 
 use std::collections::BTreeSet;
 
@@ -142,6 +145,7 @@ fn draw(operations: &[Step], clock: Clock<'_>) -> String {
 }
 
 fn draw_bar(step: &Step, Bar { left, right, top }: Bar, clock: Clock<'_>) -> String {
+    // In the style sheet, `stuck` is red and `open` is dashed.
     let class = match (step.place, step.ended_ns) {
         (None, _) => "stuck",
         (Some(_), None) => "open",
@@ -268,19 +272,19 @@ mod tests {
 
     use super::*;
 
-    /// Explains a stale read of "a", which follows a read of `value`. A completion time of 0 means no completion.
+    /// Explains a stale read of "a", which follows a read of `value`.
     fn explanation(value: &str) -> Explanation {
-        let operation = |process, op, invoked, at, ret| {
-            let outcome = if at == 0 { Outcome::Unknown } else { Outcome::Ok { at, ret } };
-            Operation { process, op, invoked, outcome }
-        };
+        let completed =
+            |process, op, invoked, at, ret| Operation { process, op, invoked, outcome: Outcome::Ok { at, ret } };
         let put = |value: &str| KvOp::Put { key: "k".into(), value: value.into() };
         let get = || KvOp::Get { key: "k".into() };
         let history = [
-            operation(1, put("a"), 1_000, 4_000, KvRet::Done),
-            operation(2, put(value), 2_000, 0, KvRet::Done),
-            operation(3, get(), 5_000, 6_000, KvRet::Value(value.into())),
-            operation(4, get(), 7_000, 8_000, KvRet::Value("a".into())),
+            completed(1, put("a"), 1_000, 4_000, KvRet::Done),
+            // This write never completes, but the next read shows that it has replaced "a".
+            Operation { process: 2, op: put(value), invoked: 2_000, outcome: Outcome::Unknown },
+            completed(3, get(), 5_000, 6_000, KvRet::Value(value.into())),
+            // So this read is stale.
+            completed(4, get(), 7_000, 8_000, KvRet::Value("a".into())),
         ];
         match check::<Kv>(&history, 1_000) {
             Linearizability::Violation(violation) => violation.data,
@@ -315,7 +319,7 @@ mod tests {
     #[test]
     fn every_point_is_on_its_bar() {
         let page = html(&explanation("b"), &virtual_time);
-        let numbers = |line: &str, key: &str| -> usize {
+        let attribute = |line: &str, key: &str| -> usize {
             let rest = line.split(&format!(" {key}=\"")).nth(1).unwrap();
             rest.split('"').next().unwrap().parse().unwrap()
         };
@@ -325,12 +329,15 @@ mod tests {
             .collect();
         let points: Vec<_> = page.lines().filter(|line| line.starts_with("<circle")).collect();
         assert_eq!((bars.len(), points.len()), (3, 3));
-        let mut last = 0;
+
+        let mut previous_x = 0;
         for (bar, point) in bars.into_iter().zip(points) {
-            let from = numbers(bar, "x");
-            let x = numbers(point, "cx");
-            assert!((from..=from + numbers(bar, "width")).contains(&x) && x > last, "{page}");
-            last = x;
+            let left = attribute(bar, "x");
+            let right = left + attribute(bar, "width");
+            let x = attribute(point, "cx");
+            assert!((left..=right).contains(&x), "{page}");
+            assert!(x > previous_x, "{page}");
+            previous_x = x;
         }
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn crashes(run: &Recording) -> Vec<Crash<'_>> {
         let Payload::Unsynced(unsynced) = &record.payload else { continue };
         let loss = Loss { event, unsynced };
         match crashes.last_mut() {
-            // The losses of one crash are consecutive events.
+            // The losses of one crash are consecutive events, and its summary directly precedes them.
             Some(crash) if crash.summary + crash.losses.len() + 1 == event => crash.losses.push(loss),
             _ => crashes.push(Crash {
                 node: record.node.as_deref().unwrap_or_default(),

@@ -1,5 +1,8 @@
 //! Encodes a run for the script of the HTML page: as JSON with an array for each field of the events, compressed with
 //! gzip, in base64. `page/run.js` decodes it.
+//!
+//! The arrays, or *columns*, hold only numbers. Texts are stored once, in `strings`, and the columns refer to them by
+//! index. The script depends on the names of all fields, and on the values that stand for "none".
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -23,6 +26,11 @@ use crate::exec::recording::Recording;
 /// The length limit of the result of an operation.
 const MAX_OUTPUT_BYTES: usize = 500;
 
+/// The index of a node, a string or an event that does not exist.
+const NO_INDEX: i64 = -1;
+/// The value of the column `message` for an event without a message. That column counts from 1.
+const NO_MESSAGE: usize = 0;
+
 /// The data of the page. In the columns from `at` to `message`, the i-th element belongs to the i-th event.
 #[derive(Default, Serialize)]
 struct Packed<'a> {
@@ -39,18 +47,19 @@ struct Packed<'a> {
     losses: Vec<Caption>,
     /// Nanoseconds since the event before.
     at: Vec<u64>,
-    /// The index in `nodes`, or -1.
-    node: Vec<i32>,
+    /// The index in `nodes`, or [`NO_INDEX`].
+    node: Vec<i64>,
     /// The index in `kinds`.
     kind: Vec<u8>,
-    /// The index in `strings` of the event's text, or -1. The text of a message is in `messages`, so for a message this
-    /// is only the reason why it was lost.
+    /// The index in `strings` of the event's text, or [`NO_INDEX`]. The text of a message is in `messages`, so for a
+    /// message this is only the reason why it was lost.
     text: Vec<i64>,
-    /// The index in `strings` of the name of a protocol event, or -1.
+    /// The index in `strings` of the name of a protocol event, or [`NO_INDEX`].
     name: Vec<i64>,
-    /// The index in `messages` plus 1, or 0 if the event has no message.
+    /// The index in `messages` plus 1, or [`NO_MESSAGE`].
     message: Vec<usize>,
-    /// For each event: the number of its causes, then the distance back to each cause.
+    /// For each event: the number of its causes, then the distance back to each cause. If event 9 has the causes 4
+    /// and 8, it adds `2, 5, 1`.
     causes: Vec<u64>,
     messages: Messages,
     ops: Vec<Op>,
@@ -82,7 +91,7 @@ struct Messages {
     port: Vec<u16>,
     name: Vec<i64>,
     content: Vec<i64>,
-    /// The index in `strings` of the label beside its arrow, or -1 for a segment without data.
+    /// The index in `strings` of the label beside its arrow, or [`NO_INDEX`] for a segment without data.
     label: Vec<i64>,
 }
 
@@ -98,11 +107,11 @@ struct Op {
     blamed: bool,
     /// `lost` or `missed`, for a write that another operation does not reflect.
     fate: Option<&'static str>,
-    /// Its place in the longest legal order.
+    /// Its number in the longest legal order of a history that is not linearizable.
     place: Option<usize>,
-    /// A moment at which it may have taken effect.
+    /// Its linearization point: a time at which it may have taken effect. It has no meaning without a `place`.
     point: u64,
-    /// Its invocation, or -1 if the page does not have it.
+    /// Its invocation, or [`NO_INDEX`] if the page does not have it.
     event: i64,
 }
 
@@ -125,11 +134,11 @@ impl<'a> Strings<'a> {
         index
     }
 
-    /// Like [`Strings::intern`], but returns -1 for `None`.
+    /// Like [`Strings::intern`], but returns [`NO_INDEX`] for `None`.
     fn intern_optional(&mut self, text: Option<&'a str>) -> i64 {
         match text {
             Some(text) => self.intern(text),
-            None => -1,
+            None => NO_INDEX,
         }
     }
 }
@@ -207,7 +216,7 @@ impl<'a> Packer<'a> {
         self.packed.causes.extend(record.causes.iter().map(|cause| event as u64 - cause));
 
         let node = record.node.as_deref().and_then(|name| self.run.node(name));
-        self.packed.node.push(node.map_or(-1, |node| node as i32));
+        self.packed.node.push(node.map_or(NO_INDEX, |node| node as i64));
         let kind = Kind::ALL.iter().position(|kind| *kind == record.kind).unwrap_or(0);
         self.packed.kind.push(kind as u8);
 
@@ -222,7 +231,7 @@ impl<'a> Packer<'a> {
 
         let entry = match record.message() {
             Some(message) => self.intern_message(message),
-            None => 0,
+            None => NO_MESSAGE,
         };
         self.packed.message.push(entry);
     }
@@ -263,6 +272,7 @@ fn operations(run: &Recording) -> Vec<Op> {
         Some(cycle) => cycle.transactions.as_slice(),
         None => &[],
     };
+    // The history does not name the events of its operations, so each invocation is found by its time and its node.
     let mut events_by_time_and_node = BTreeMap::new();
     for (event, record) in run.records.iter().enumerate().filter(|(_, record)| record.kind == Kind::Op) {
         events_by_time_and_node.entry((record.at_ns, record.node.as_deref())).or_insert(event);
@@ -296,7 +306,7 @@ fn operations(run: &Recording) -> Vec<Op> {
             fate,
             place: placement.and_then(|placement| placement.place),
             point: placement.map_or(0, |placement| placement.point_ns),
-            event: invocation.map_or(-1, |&event| event as i64),
+            event: invocation.map_or(NO_INDEX, |&event| event as i64),
         });
     }
     ops

@@ -65,7 +65,7 @@ pub(crate) fn collect(run: &Recording) -> Vec<Span> {
     }
     let mut spans = builder.spans;
 
-    // A fault without a duration is never undone, but does not last to the end either.
+    // An instant fault, such as a reset, is never undone, so its span is still open. It ends where it has begun.
     for span in &mut spans {
         if span.to == run.report.virtual_ns && span.fault(run).is_some_and(|fault| fault.is_instant) {
             span.to = span.from;
@@ -94,6 +94,7 @@ impl SpanBuilder<'_> {
             Payload::Undo(fault) => self.end(now, |span| span.fault(run) == Some(fault)),
             Payload::Boot { .. } => self.end(now, |span| span.matches(SpanKind::Down, node)),
             Payload::Down(down) => {
+                // A node that is already down can go down again for another reason. It also loses its role.
                 self.end(now, |span| span.matches(SpanKind::Down, node));
                 self.end(now, |span| span.matches(SpanKind::Role, node));
                 let text = if *down == Down::PowerLoss { "crashed".to_owned() } else { record.text.clone() };

@@ -10,10 +10,11 @@ use crate::report::file_systems;
 use crate::report::markup::{Page, block, code};
 use crate::report::metrics::COLUMNS;
 use crate::report::trends::words;
+use crate::sweep::bugs::Secondary;
 use crate::sweep::drift::FurtherSeeds;
 use crate::sweep::failure::Failure;
 use crate::sweep::planted::Search;
-use crate::sweep::summary::{ScenarioRow, Secondary, Summary};
+use crate::sweep::summary::{ScenarioRow, Summary};
 use crate::sweep::totals::RunError;
 use crate::sweep::trends::Context;
 use crate::sweep::verdict::{SweepVerdict, counted};
@@ -21,11 +22,15 @@ use crate::sweep::verdict::{SweepVerdict, counted};
 /// How many lines of an explanation are shown; the bundle has all.
 const MAX_LINES: usize = 40;
 
+// The text between the title of a section and its items. A list needs an empty line, whereas each block brings its own.
+const BEFORE_LIST: &str = "\n";
+const BEFORE_BLOCKS: &str = "";
+
 /// The whole page, with the most important sections first.
 pub(super) fn page(summary: &Summary) -> String {
     let mut page = Page(heading(summary));
     if summary.verdict() == SweepVerdict::Pass {
-        page.section("What was checked", "\n", checked::lines(summary).iter().map(list_item));
+        page.section("What was checked", BEFORE_LIST, checked::lines(summary).iter().map(list_item));
     }
     page.add_harness_trouble(summary);
     page.add_failures(summary);
@@ -40,7 +45,7 @@ pub(super) fn page(summary: &Summary) -> String {
     for row in &summary.scenarios {
         page.add_scope(row);
     }
-    page.section("Crash states", "\n", summary.crash_states.iter().map(|states| list_item(states.to_string())));
+    page.section("Crash states", BEFORE_LIST, summary.crash_states.iter().map(|states| list_item(states.to_string())));
     page.add_caveats(summary);
     page.add_unmatched_replies(summary);
     page.add_metrics(summary);
@@ -83,17 +88,17 @@ impl Page {
             }
             let title = format!("Guarantees of {} in {}", code(&checked::releases(row)), code(&row.path));
             self.table(&title, ["guarantee", "runs that checked it"], cells.into_iter());
-            self.section("Faults that were off", "\n", row.scope.faults_off.iter().map(list_item));
+            self.section("Faults that were off", BEFORE_LIST, row.scope.faults_off.iter().map(list_item));
         }
         let bugs = checked::known_bugs(row).map(list_item);
-        self.section(&format!("Known bugs in {}", code(&row.path)), "\n", bugs);
+        self.section(&format!("Known bugs in {}", code(&row.path)), BEFORE_LIST, bugs);
     }
 
     /// What has kept the sweep from testing all that it was asked to.
     fn add_harness_trouble(&mut self, summary: &Summary) {
-        self.section("Not complete", "\n", summary.unfinished.iter().map(list_item));
-        self.section("Harness errors", "\n", summary.errors.iter().map(list_item));
-        self.section("An invalid scenario ended the sweep", "", summary.bad_scenario.iter().map(run_error));
+        self.section("Not complete", BEFORE_LIST, summary.unfinished.iter().map(list_item));
+        self.section("Harness errors", BEFORE_LIST, summary.errors.iter().map(list_item));
+        self.section("An invalid scenario ended the sweep", BEFORE_BLOCKS, summary.bad_scenario.iter().map(run_error));
 
         let mut counts = Vec::new();
         if summary.nondeterministic > 0 {
@@ -103,14 +108,14 @@ impl Page {
             counts.push(format!("{} could not be run", count(summary.harness_failures, "seed")));
         }
         let title = format!("The harness failed: {}", counts.join(", "));
-        self.section(&title, "", summary.harness_examples.iter().map(|harness| run_error(&harness.error)));
+        self.section(&title, BEFORE_BLOCKS, summary.harness_examples.iter().map(|harness| run_error(&harness.error)));
     }
 
     /// The bugs, and all else that fails a sweep.
     fn add_failures(&mut self, summary: &Summary) {
         self.section(
             &counted(&summary.failures, 0),
-            "",
+            BEFORE_BLOCKS,
             summary.failures.iter().map(|failure| describe_bug(failure, summary)),
         );
 
@@ -157,7 +162,7 @@ impl Page {
             let rows = words::absent(trends, is_fixed).map(|(bug, why)| [code(&bug.signature), code(&bug.system), why]);
             self.table(title, ["bug", "system", "evidence"], rows);
         }
-        self.section("Warnings about the records", "\n", trends.warnings.iter().map(list_item));
+        self.section("Warnings about the records", BEFORE_LIST, trends.warnings.iter().map(list_item));
     }
 
     /// The scenarios in which some runs have tested nothing, but too few to fail the sweep.
@@ -187,7 +192,8 @@ impl Page {
         let rows = searches.iter().map(|search| {
             let (found, by) = match (search.after_seeds, &search.first) {
                 (Some(seeds), Some(hit)) => (format!("after {}", count(seeds, "seed")), code(&hit.replay)),
-                (_, Some(hit)) => (format!("no, only {}", code(&hit.signature)), code(&hit.replay)),
+                // A run has failed, but not in a check that this bug should break.
+                (None, Some(hit)) => (format!("no, only {}", code(&hit.signature)), code(&hit.replay)),
                 (_, None) => ("no".to_owned(), String::new()),
             };
             [code(&search.name), found, by]

@@ -111,6 +111,7 @@ fn share(test: &TestResult, seeds: usize) -> String {
 /// Describes a failure: its explanation, notes on what it depends on, and the command that replays it.
 fn describe(test: &TestResult, failed: &TestBug) -> String {
     let TestBug { report, failure, replay, .. } = failed;
+    // The name of the node on which every test runs would tell the user nothing.
     let explanation = failure.explanation.trim_start_matches("test-0: ");
     let mut text = format!("seed {}: {explanation}\n\n", report.seed);
     text += &notes_on_failure(test, failed);
@@ -133,7 +134,7 @@ fn notes_on_failure(test: &TestResult, failed: &TestBug) -> String {
         let place = stalled.map_or(String::new(), |preemption| format!(" at {}", preemption.at));
         notes += &format!("note: it fails only if a thread stalls for {stall}{place}, as it may on a busy host\n");
     }
-    if failed.needs_link {
+    if failed.needs_delayed_loopback {
         notes += "note: it fails only if TCP on loopback is delayed and split, which --plain-loopback disables\n";
     }
     match &failed.culprits[..] {
@@ -149,7 +150,8 @@ fn notes_on_failure(test: &TestResult, failed: &TestBug) -> String {
     if failed.passes_on_host {
         notes += "note: no seed passed, but one run on the host passed, so the simulator may be the cause\n";
     }
-    if report.programs.preemptions.len() > 1 && failed.shortest_stall.is_none() && failed.count < test.runs {
+    let depends_on_seed = failed.count < test.runs;
+    if depends_on_seed && report.programs.preemptions.len() > 1 && failed.shortest_stall.is_none() {
         notes += "note: `shrink` in place of `replay` finds the preemptions that the failure needs\n";
     }
     if !report.programs.declined.is_empty() {
@@ -229,6 +231,7 @@ pub(crate) fn write_bundles(
         let loaded = scenarios::load_one(&bug.scenario, driver.registry).map_err(BadScenarios::from)?;
         let subject = RunSubject { loaded, planted: Vec::new() };
 
+        // After an interruption the bundle is still written, but not shrunk. Only a second signal stops this batch.
         let batch = driver.batch.renewed();
         let may_shrink = !driver.batch.stop.is_interrupted();
         let problem = bundles.write_one(&mut failure, &subject, &batch, may_shrink)?;

@@ -2,6 +2,14 @@
 //!
 //! An *attempt* is one process's work on a shard. If the sweep has a results directory, an attempt continues from the
 //! totals that the previous one has saved.
+//!
+//! An attempt has these stages:
+//!
+//! 1. Search for the *canaries*, the planted bugs that the sweep must be able to find.
+//! 2. Make the runs. A [`Collector`] adds them up, and saves the totals from time to time.
+//! 3. Confirm each bug by repeating its run, and run further seeds for the corpus entries whose digests have changed.
+//! 4. Rerun the bugs that need a power loss under other file systems.
+//! 5. Save the totals: as *final* if nothing is left to do, and otherwise as *partial*, for the next attempt.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -154,13 +162,15 @@ impl Local<'_> {
             checkpoints,
             progress: Progress::new(listener, &plan),
             taken: 0,
-            missed: None,
+            uncopied_file: None,
             reported: Ok(()),
         };
         self.make_runs(&runners, &plan, &mut collector);
-        let Collector { tally, checkpoints, reported, progress, missed, .. } = collector;
+        let Collector { tally, checkpoints, reported, progress, uncopied_file, .. } = collector;
+        // This removes the progress bar from the screen.
         drop(progress);
-        if let Some(missed) = missed
+
+        if let Some(missed) = uncopied_file
             && let Some(directory) = self.directory
         {
             checkpoints.save_partial(&tally.totals)?;
@@ -187,13 +197,15 @@ impl Local<'_> {
         } else {
             Ok(())
         };
+
+        // The bugs are confirmed even after Ctrl-C, which a renewed `Stop` has forgotten.
         confirm::confirm(&mut tally, runners, &stop.renewed(), &*batch.observer);
         let searched = self.search_drifted(&mut tally.totals);
 
-        // What follows only adds to the verdict, and is not part of the cost of the sweep.
+        // The verdict is known now, so the reruns are not counted in the cost of the sweep.
         meter.stop();
         let is_wanted = !stop.is_interrupted() && may_save;
-        let rerun = if is_wanted { self.after_verdict(&mut tally.totals, tasks, plan) } else { Ok(()) };
+        let rerun = if is_wanted { self.try_file_systems(&mut tally.totals, tasks, plan) } else { Ok(()) };
         if let Some(error) = tally.bad_scenario
             && let Some(run) = &tally.totals.bad_scenario
         {
@@ -202,10 +214,12 @@ impl Local<'_> {
 
         let is_interrupted = stop.is_interrupted() && self.has_work_left(&tally.totals, plan);
         let saved = if !may_save || is_interrupted {
+            // Nothing more is written, so the next attempt starts from totals in which no bug is confirmed yet.
             saved_before_confirming
         } else if reported.is_ok() {
             checkpoints.save_final(&tally.totals)
         } else {
+            // An error in printing a failure has ended the runs early.
             checkpoints.save_partial(&tally.totals)
         };
         let errors = [reported, saved, searched, rerun].into_iter().filter_map(Result::err).collect();
@@ -221,7 +235,8 @@ impl Local<'_> {
         is_unconfirmed || is_unsearched || totals.made() < plan.total()
     }
 
-    /// Makes the runs of the plan that the collector does not have yet, and repeats all of them or a sample.
+    /// Makes the runs of the plan that the collector does not have yet, and repeats them in a second process to detect
+    /// nondeterminism: all of them with `--verify`, and otherwise a sample.
     fn make_runs(&self, runners: &Runners<'_>, plan: &Plan, collector: &mut Collector<'_>) {
         let Batch { jobs, stop, .. } = self.batch;
         let schedule = collector.tally.schedule(plan);
@@ -261,7 +276,7 @@ impl Local<'_> {
 
     /// Reruns the bugs under other file systems. If that or the bundles will delay the summary, prints the verdict
     /// first.
-    fn after_verdict(&self, totals: &mut Totals, tasks: &[Task<'_>], plan: &Plan) -> Result<()> {
+    fn try_file_systems(&self, totals: &mut Totals, tasks: &[Task<'_>], plan: &Plan) -> Result<()> {
         let has_bundles = self.listener.wants_bundles() && !totals.bugs.by_identity.is_empty();
         let next = match (totals.bugs.suspected() > 0, has_bundles) {
             (false, false) => return Ok(()),
@@ -290,14 +305,22 @@ impl Local<'_> {
             _ => text::count(systems.len() as u64, "system"),
         };
         let plan = self.definition.plan(self.part());
-        let extent = [
-            request.seeds.as_ref().map(|_| text::count(plan.total(), "run")),
-            request.budget.map(|budget| format!("for {}", humantime::format_duration(budget))),
-            request.label.as_ref().map(|_| format!("seeds from {}", request.first_seed())),
-            self.shard.map(|shard| shard.to_string()),
-            request.verify.then(|| "each run twice".to_owned()),
-        ];
-        let extent: Vec<String> = extent.into_iter().flatten().collect();
+        let mut extent = Vec::new();
+        if request.seeds.is_some() {
+            extent.push(text::count(plan.total(), "run"));
+        }
+        if let Some(budget) = request.budget {
+            extent.push(format!("for {}", humantime::format_duration(budget)));
+        }
+        if request.label.is_some() {
+            extent.push(format!("seeds from {}", request.first_seed()));
+        }
+        if let Some(shard) = self.shard {
+            extent.push(shard.to_string());
+        }
+        if request.verify {
+            extent.push("each run twice".to_owned());
+        }
         format!("sweeping {} of {systems}: {}\n", text::count(scenarios.len() as u64, "scenario"), extent.join(", "))
     }
 }
@@ -310,8 +333,9 @@ struct Collector<'a> {
     progress: Progress<'a>,
     /// The number of jobs that were taken.
     taken: u64,
-    /// The run at which the shard has stopped for lack of a file.
-    missed: Option<Missed>,
+    /// A shard on a cluster runs from copies of the host's files. This is the run, if any, that has stopped the shard
+    /// by reading a file that was not copied.
+    uncopied_file: Option<Missed>,
     /// The result of reporting the last failing run. An error ends the sweep.
     reported: Result<()>,
 }
@@ -324,7 +348,7 @@ impl pool::Consumer<RunResult> for Collector<'_> {
             return ControlFlow::Break(());
         }
         if let RunResult::NotCopied { file, .. } = done.result {
-            self.missed = Some(Missed { scenario: done.job.run.scenario, seed: done.job.run.seed, file });
+            self.uncopied_file = Some(Missed { scenario: done.job.run.scenario, seed: done.job.run.seed, file });
             return ControlFlow::Break(());
         }
         self.taken += 1;
@@ -336,6 +360,7 @@ impl pool::Consumer<RunResult> for Collector<'_> {
             self.tally.totals.host_files.add_run(report);
         }
 
+        // The callback only keeps the report, because the checkpoint needs the tally, which is still borrowed there.
         let mut failed = None;
         let flow = self.tally.add(done.job.run, done.result, done.took, |report, is_new| {
             failed = Some((report, if is_new { Novelty::New } else { Novelty::Repeated }));

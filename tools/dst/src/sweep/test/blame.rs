@@ -3,6 +3,10 @@
 //!
 //! A run is reduced in two ways. If several tests ran together, only those that the failure needs are kept. If the
 //! failure needs a *stall*, a long suspension of one thread, that stall is made as short as possible.
+//!
+//! The module `verdict` calls one method for each class of runs: [`TestDriver::blame`] for failures,
+//! [`TestDriver::blame_stalls`] for failures that vanish without their stall, and [`TestDriver::blame_leak`] for leaked
+//! goroutines. All three end in [`TestDriver::confirm`].
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -57,7 +61,7 @@ pub(crate) struct TestBug {
     /// The variables that this command needs in its environment.
     pub variables: Vec<String>,
     /// Whether the failure has occurred only in runs whose TCP traffic over loopback was delayed and split.
-    pub needs_link: bool,
+    pub needs_delayed_loopback: bool,
     /// The shortest stall with which that seed fails, if it passes without one.
     pub shortest_stall: Option<Time>,
     /// Whether no seed has passed, although the test passes on the host.
@@ -70,7 +74,8 @@ impl TestBug {
     /// Saves the run with its inputs. The test has had this many seeds.
     pub(super) fn save(&mut self, runs: usize, observer: &dyn Observer) {
         let record = &mut self.saved.replay;
-        // With fewer tests or a shorter stall, the scenario may fail less often than the one that was searched.
+        // The rate is the number of failing seeds and of all seeds, from which `dst retest` derives how many must pass.
+        // It is unknown for a scenario with fewer tests or a shorter stall, which may fail less often.
         let is_reduced = self.shortest_stall.is_some() || !self.culprits.is_empty();
         record.rate = (!is_reduced).then_some([self.count as u64, runs.max(self.count) as u64]);
         if let Some(digest) = &record.digest {
@@ -119,7 +124,7 @@ struct Group {
 }
 
 /// Groups runs by their bugs, in the order in which these first appear.
-fn by_bug(reports: &[Report]) -> Vec<Group> {
+fn group_by_bug(reports: &[Report]) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     for report in reports {
         for Failure { identity, .. } in bugs_of(report) {
@@ -141,16 +146,16 @@ impl TestDriver<'_> {
     /// The bugs that these runs have shown. A hang that does not repeat is left out.
     pub(super) fn blame(&self, case: Case<'_>, failed: &[Report]) -> Result<Vec<TestBug>> {
         let mut bugs = Vec::new();
-        for group in by_bug(failed) {
+        for group in group_by_bug(failed) {
             let case = Case { extension: &extension(bugs.len(), "toml"), ..case };
-            let bug = self.blame_bug(case, group)?;
+            let bug = self.reduce_and_confirm(case, group)?;
             bugs.extend(bug);
         }
         Ok(bugs)
     }
 
     /// Reduces a case to the tests that a bug needs, and confirms a failure of these.
-    fn blame_bug(&self, case: Case<'_>, group: Group) -> Result<Option<TestBug>> {
+    fn reduce_and_confirm(&self, case: Case<'_>, group: Group) -> Result<Option<TestBug>> {
         let Group { identity, reports: mut failed } = group;
         let count = failed.len();
         // A failure without a stall is more convincing than one with a stall.
@@ -159,7 +164,8 @@ impl TestDriver<'_> {
         }
         let case = case.with_stall_of(&failed[0]);
 
-        // Whenever a subset of the tests still has the bug, its failing run replaces `failed`.
+        // Reduce the tests. `culprits::find` asks for ever smaller subsets whether they still have the bug. The run of
+        // each subset that does replaces `failed`, which thus always belongs to the smallest subset so far.
         let tests = culprits::find(case.tests, |tests| {
             let report = self.search_for_bug(Case { tests, ..case }, &identity)?;
             let Some(report) = report else { return Ok(false) };
@@ -169,11 +175,12 @@ impl TestDriver<'_> {
         let reduced = Case { tests: &tests, ..case };
         let task = self.task(reduced)?;
 
-        // The search for a subset stops at its first failing seed, so it cannot tell whether other seeds fail without
-        // the delays.
-        let needs_link = tests == case.tests
+        // Delays on the loopback interface are blamed if all of several failing seeds had them. That cannot be known
+        // for a subset of the tests, whose search has stopped at its first failing seed.
+        let needs_delayed_loopback = tests == case.tests
             && failed.len() >= MIN_FAILURES_TO_BLAME_DELAYS
             && failed.iter().all(|report| has_delayed_loopback(&task, report));
+
         let report = failed
             .into_iter()
             .min_by_key(|report| Drawbacks::new(report, &identity, &task))
@@ -187,7 +194,7 @@ impl TestDriver<'_> {
             self.confirm(reduced, report, &identity, count)?
         };
         let culprits = if case.tests.len() > 1 && !self.batch.stop.is_interrupted() { tests } else { Vec::new() };
-        Ok(confirmed.map(|confirmed| TestBug { needs_link, culprits, ..confirmed }))
+        Ok(confirmed.map(|confirmed| TestBug { needs_delayed_loopback, culprits, ..confirmed }))
     }
 
     /// Runs the seeds of a case within the usual budget, and returns the first run that shows a bug.
@@ -242,7 +249,7 @@ impl TestDriver<'_> {
     pub(super) fn blame_stalls(&self, case: Case<'_>, stalled: &[Report], known: &[TestBug]) -> Result<Vec<TestBug>> {
         let is_new = |group: &Group| known.iter().all(|bug| bug.failure.identity != group.identity);
         let mut bugs = Vec::new();
-        for Group { identity, reports } in by_bug(stalled).into_iter().filter(is_new) {
+        for Group { identity, reports } in group_by_bug(stalled).into_iter().filter(is_new) {
             let case = Case { extension: &extension(bugs.len(), "stall.toml"), ..case };
             let preempted = self.fail_with_preemption(case, &reports, |report| has_bug(report, &identity))?;
             let (report, stall) = match preempted {
@@ -300,8 +307,9 @@ impl TestDriver<'_> {
             return Ok(None);
         }
 
-        // Only the world digests can be compared. The whole digest covers the draws, and the first scenario has drawn
-        // the stall, whereas this one fixes it. So it is the repetition that gives the run its name.
+        // The original scenario has drawn the stall, whereas the written one fixes it. Their runs therefore have
+        // different digests, and the replay command must name the repetition. To compare the two, the world digest is
+        // used, which covers only what the test could observe.
         let replay = task.named_replay_line(&again);
         let repeats = again.world == report.world || death::is_cut_short(&again);
         let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
@@ -310,7 +318,8 @@ impl TestDriver<'_> {
         let failure = bugs_of(&report).find(|bug| bug.identity == identity).context("the run has the bug")?.clone();
         let record = Replay { failure: Some(failure.signature.clone()), ..saved::replay_table(&again, &[]) };
         let mut saved = SavedRun::new(&task.scenario, task.system, record, &again);
-        // The file also has a comment with its checksum.
+        // Writing the file has added a comment with a checksum. Record that text too, or a replay would report the file
+        // as changed.
         let written = files::read_text(task.scenario.path().as_ref())?;
         saved.sources.insert(saved::hash_of_text(&seedbed::scenario::Source::new("", &written)));
 
@@ -323,7 +332,7 @@ impl TestDriver<'_> {
             replay,
             scenario: task.scenario.path().into(),
             variables: case.passed_on(),
-            needs_link: false,
+            needs_delayed_loopback: false,
             shortest_stall: None,
             passes_on_host: false,
             culprits: Vec::new(),

@@ -2,6 +2,12 @@
 //!
 //! Unless the user gives `--seeds` or `--for`, the limit is counted in [*work*](crate::analysis::work), a measure of
 //! CPU time that is the same on every host. A test therefore gets the same seeds on a fast host and on a slow one.
+//!
+//! The tests of a suite take turns in *rounds*: each gets 3 seeds, then up to 10, 30 and 100, so that a failure that is
+//! easy to find appears early.
+//!
+//! The *start* of a run is the part before its first choice of a thread schedule, such as the loading of an
+//! interpreter. A long start is executed only once for [`SEEDS_PER_START`] seeds, which *share* it.
 
 use std::ops::{Range, RangeInclusive};
 use std::time::Instant;
@@ -23,12 +29,14 @@ const WORK_OF_SUITE: u64 = 5_000_000;
 /// The bounds on the share of one test, which correspond to 0.8 s and 10 s.
 const WORK_OF_TEST: RangeInclusive<u64> = 200_000..=2_500_000;
 
-/// The number of runs that must all fail before a request that the simulator declined is accepted as their cause. With
-/// the upper number, a real bug that fails four seeds in five is misjudged once in a hundred times. Once a test has
-/// used up its work, the lower number suffices.
-const RUNS_FOR_UNSUPPORTED: RangeInclusive<usize> = 5..=20;
+/// The number of runs that must all fail before a feature that is not simulated is accepted as their cause. A real bug
+/// that fails four seeds in five is then misjudged once in a hundred times.
+const RUNS_FOR_UNSUPPORTED: usize = 20;
 
-/// The number of seeds of a test in which they have had nothing to vary. It is more than one, because even such a test
+/// The number that suffices instead once a test has used up its work.
+const RUNS_FOR_UNSUPPORTED_OVER_BUDGET: usize = 5;
+
+/// The number of seeds for a test with one thread and no random values. It is more than one, because even such a test
 /// sees the number of processors and the time.
 const SEEDS_WITHOUT_CHOICE: usize = 3;
 
@@ -63,45 +71,60 @@ impl TestDriver<'_> {
         (WORK_OF_SUITE / self.cases.max(1) as u64).clamp(*WORK_OF_TEST.start(), *WORK_OF_TEST.end())
     }
 
-    /// Whether the next of the requested seeds is to be run, in this round or a later one.
-    pub(super) fn wants_more(&self, case: Case<'_>, tally: &TestTally) -> bool {
-        // Each run is charged for its start, although a shared start is made only once. That work is given back.
-        let starts = if case.shares_start { tally.work_of_starts } else { 0 };
-        let saved = starts - starts / SEEDS_PER_START as u64;
-        let is_affordable = tally.work < self.budget() + saved;
-
-        if tally.has_timed_out {
-            // The test has failed. What remains to be seen is whether any seed passes.
-            tally.passed == 0 && tally.runs < *RUNS_FOR_UNSUPPORTED.end() && is_affordable
-        } else if tally.passed == 0 && tally.failed.iter().any(is_presumed_deadlock) {
-            tally.runs < RUNS_FOR_PRESUMPTION
-        } else if tally.runs > 0 && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            false
-        } else if self.seeds.is_some() {
-            true
-        } else if !has_choices(case, tally) {
-            tally.runs < SEEDS_WITHOUT_CHOICE
-        } else if self.deadline.is_some() {
-            // More failures would add nothing but memory.
-            tally.kept() < SEEDS as usize
-        } else if has_only_a_long_start(case, tally) {
-            tally.runs < STARTS && is_affordable
-        } else {
-            is_affordable
-        }
+    /// Whether the runs so far have done less work than the budget allows.
+    fn is_within_budget(&self, case: Case<'_>, tally: &TestTally) -> bool {
+        // The tally charges each run for its start. If ten seeds share a start, nine of these charges are refunded.
+        let charged_for_starts = if case.shares_start { tally.work_of_starts } else { 0 };
+        let refund = charged_for_starts - charged_for_starts / SEEDS_PER_START as u64;
+        tally.work < self.budget() + refund
     }
 
-    /// Whether all runs so far have failed after declined requests, but are too few to blame these requests. Another
-    /// seed is then run, even if it was not requested.
+    /// Whether the test should get another of its remaining seeds, in this round or a later one.
+    pub(super) fn wants_more(&self, case: Case<'_>, tally: &TestTally) -> bool {
+        let is_affordable = self.is_within_budget(case, tally);
+
+        // Runs that time out or seem deadlocked are expensive, so they limit the seeds even with `--seeds` or `--for`.
+        if tally.has_timed_out {
+            // The test has failed. What remains to be seen is whether any seed passes.
+            return tally.passed == 0 && tally.runs < RUNS_FOR_UNSUPPORTED && is_affordable;
+        }
+        if tally.passed == 0 && tally.failed.iter().any(is_presumed_deadlock) {
+            return tally.runs < RUNS_FOR_PRESUMPTION;
+        }
+
+        // The user's limits come next. Each test gets one seed even after the deadline.
+        if tally.runs > 0 && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return false;
+        }
+        if self.seeds.is_some() {
+            return true;
+        }
+
+        // Without `--seeds`, the search ends when further seeds are unlikely to show anything new.
+        if !has_choices(case, tally) {
+            return tally.runs < SEEDS_WITHOUT_CHOICE;
+        }
+        if self.deadline.is_some() {
+            // The report of each failing seed is kept, so more failures would only use up memory.
+            return tally.kept_reports() < SEEDS as usize;
+        }
+        if has_only_a_long_start(case, tally) {
+            return tally.runs < STARTS && is_affordable;
+        }
+        is_affordable
+    }
+
+    /// Whether all runs so far have failed after asking for a feature that is not simulated, but are too few to blame
+    /// that feature. Another seed is then run, even beyond `--seeds`.
     pub(super) fn needs_more_evidence(&self, tally: &TestTally) -> bool {
-        let needed = if tally.work < self.budget() { RUNS_FOR_UNSUPPORTED.end() } else { RUNS_FOR_UNSUPPORTED.start() };
-        tally.may_be_unsupported() && tally.runs < *needed
+        let needed = if tally.work < self.budget() { RUNS_FOR_UNSUPPORTED } else { RUNS_FOR_UNSUPPORTED_OVER_BUDGET };
+        tally.may_be_unsupported() && tally.runs < needed
     }
 
     /// The seeds that may be run while [`TestDriver::needs_more_evidence`] holds.
     pub(super) fn seeds_for_evidence(&self, tally: &TestTally) -> Range<u64> {
         let next = self.remaining_seeds(tally).start;
-        next..next.saturating_add(*RUNS_FOR_UNSUPPORTED.end() as u64)
+        next..next.saturating_add(RUNS_FOR_UNSUPPORTED as u64)
     }
 
     /// The round with which a test begins. If there is no other test to take turns with, it skips the short rounds.
@@ -131,17 +154,18 @@ impl TestDriver<'_> {
     }
 }
 
-/// Whether further seeds could give a test another run. The runtime of any command may have drawn something, and a run
-/// that has not passed may have ended before the test's first choice.
+/// Whether different seeds could make a test behave differently. That is assumed for an arbitrary command, whose
+/// runtime may have drawn random values, and after a failure, which may have preceded the first choice of the test.
 pub(super) fn has_choices(case: Case<'_>, tally: &TestTally) -> bool {
     let has_ended_normally = tally.passed + tally.skipped == tally.runs;
     tally.has_schedules || tally.has_drawn || !has_ended_normally || case.suite.runner == Runner::Command
 }
 
-/// Whether a command ends before its first choice of a schedule, after so much work that seeds would share that start.
-/// The seeds of one start would then all have the same run.
+/// Whether the whole run of a command is a long start, as for a Python script with one thread. Such a command gets only
+/// one seed for each of the [`STARTS`], since seeds that shared a start would have the same run.
 fn has_only_a_long_start(case: Case<'_>, tally: &TestTally) -> bool {
-    // Each run is charged `WORK_OF_START` beside its own work.
+    // A start is long if its own work exceeds `WORK_OF_START`. The tally also charges each run that amount as a flat
+    // rate, hence the factor 2.
     let is_long = tally.work > 2 * WORK_OF_START * tally.runs as u64;
     case.suite.runner == Runner::Command && !tally.has_schedules && is_long
 }

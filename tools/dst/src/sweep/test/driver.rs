@@ -3,6 +3,9 @@
 //! The caller starts a [`Search`] with [`TestDriver::begin`], calls [`TestDriver::advance`] for each round, and gets
 //! the result from [`TestDriver::conclude`]. Between two rounds it can run other tests. Further methods of the driver
 //! are in the modules `budget`, `recheck`, `verdict` and `blame`.
+//!
+//! A [`Case`] is a test together with the settings of its runs. The module `recheck` explains stalls, spin loops and
+//! presumed deadlocks.
 
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
@@ -32,7 +35,8 @@ use crate::exec::worker::{self, Run};
 /// A test whose seeds are being run.
 pub(crate) struct Search<'a> {
     pub(super) case: Case<'a>,
-    /// The loops that had breakpoints in the runs of `tally`.
+    /// The spin loops that had breakpoints in the runs of `tally`. A `Case` only borrows its list of loops, so `case`
+    /// has an empty one, and must be combined with this field before it is run.
     pub(super) spin_loops: Vec<String>,
     pub(super) tally: TestTally,
     /// The number of finished rounds.
@@ -82,9 +86,11 @@ impl<'a> TestDriver<'a> {
         output::prepare_directory(&case.suite.scenarios)
     }
 
-    /// Begins the search in a case that has been built. The first run of a command shows whether seeds should share its
-    /// start. A Go test must not, since its runtime seeds all random choices at its start, and a Rust test starts at
-    /// once.
+    /// Begins the search in a case that has been [built](TestDriver::build).
+    ///
+    /// For `dst test -- COMMAND`, one run measures the *start*: the work before the first choice of a thread schedule,
+    /// such as loading an interpreter. If that is long, several seeds will continue from one start. Go tests never
+    /// share a start, since their runtime seeds its random choices there, and the start of a Rust test is short.
     ///
     /// # Errors
     ///
@@ -98,6 +104,7 @@ impl<'a> TestDriver<'a> {
             let report = self.batch.observe(&self.task(case)?, seeds.start, &Capture::default(), drop)?;
             let has_long_start = report.programs.choices.work_before_schedule.is_some_and(|work| work > WORK_OF_START);
             if has_long_start {
+                // This changes the scenario, so the run that was just made does not count.
                 search.case.shares_start = true;
             } else {
                 (self.on_run)(&report);
@@ -136,27 +143,21 @@ impl<'a> TestDriver<'a> {
         let Search { case, spin_loops, mut tally, took, .. } = search;
         let mut case = Case { spin_loops: &spin_loops, ..case };
         tally.excuse(Excuse::SpinLoop, spin_loops.len());
+
+        // The result tells the user if the test has had fewer seeds than planned, although more could have mattered.
         let has_choices = has_choices(case, &tally);
         let has_seed_limit = self.seeds.is_some() || self.deadline.is_none();
         let is_cut = has_choices && has_seed_limit && !self.remaining_seeds(&tally).is_empty();
 
-        // Further seeds may show that the simulator is not to blame. But `cargo test` runs exactly the given seeds.
+        // If all seeds have failed after calls that are not simulated, extra seeds may still pass, and so clear the
+        // simulator. A plain build was started by `cargo test`, which runs exactly the given seeds.
         if !case.suite.is_plain_build {
             let task = self.task(case.without_stall())?;
             let seeds = self.seeds_for_evidence(&tally);
             self.run_while(&task, seeds, &mut tally, |tally| self.needs_more_evidence(tally))?;
         }
 
-        // Some seeds were repeated with more patience, and their failures can be reproduced only without that limit. A
-        // presumed deadlock needs the limit, so it is reported only if nothing else has failed.
-        if tally.excuses.contains_key(&Excuse::LongWait) {
-            let is_only_presumed = !tally.failed.is_empty() && tally.failed.iter().all(is_presumed_deadlock);
-            if !is_only_presumed {
-                tally.failed.retain(|report| !is_presumed_deadlock(report));
-                case.patience = None;
-            }
-        }
-
+        choose_patience(&mut case, &mut tally);
         let (status, warnings) = self.decide(case, &mut tally)?;
         let TestTally { runs, virtual_ns, has_schedules, has_generated_code, has_fixed_task_order, excuses, .. } =
             tally;
@@ -188,8 +189,12 @@ impl<'a> TestDriver<'a> {
         let run = Run { scenario: 0, seed };
         let tasks = [self.task(case)?];
         let attempt = || self.batch.with_runner(&tasks, |runner| Ok(*worker::report(runner, run)?));
-        // The first signal ends the search, but what has been found is still to be reported.
-        attempt().or_else(|error| if self.batch.stop.is_interrupted() { attempt() } else { Err(error) })
+        match attempt() {
+            // Ctrl-C has cancelled the run, which is still needed to report a bug. The same signal does not affect a
+            // second attempt.
+            Err(_) if self.batch.stop.is_interrupted() => attempt(),
+            result => result,
+        }
     }
 
     /// Generates and validates the scenario of a case.
@@ -242,12 +247,28 @@ impl<'a> TestDriver<'a> {
     }
 }
 
+/// Chooses the *patience* with which the failures of a test are reproduced: the limit after which a blocked test is
+/// presumed to be deadlocked.
+///
+/// If a seed has turned out merely to wait for long, it was repeated beyond that limit, and a failure that it had then
+/// can be reproduced only without the limit. A presumed deadlock, in contrast, can be reproduced only with the limit. A
+/// case cannot have both, so presumed deadlocks are dropped unless they are the only failures.
+fn choose_patience(case: &mut Case<'_>, tally: &mut TestTally) {
+    let has_waited_beyond_limit = tally.excuses.contains_key(&Excuse::LongWait);
+    let has_only_presumed_deadlocks = !tally.failed.is_empty() && tally.failed.iter().all(is_presumed_deadlock);
+    if has_waited_beyond_limit && !has_only_presumed_deadlocks {
+        tally.failed.retain(|report| !is_presumed_deadlock(report));
+        case.patience = None;
+    }
+}
+
 /// Builds the executable of a test and its helpers, unless this process has done so, and returns the path of the
 /// test's executable.
 pub(super) fn build_executable(task: &Task<'_>) -> Result<PathBuf> {
     let built: Result<Vec<PathBuf>, _> =
         task.system.description().executables.iter().map(|executable| executable.prepare()).collect();
     let mut built = built.map_err(|error| BadInput::error(error.to_string(), "the tests must build on the host"))?;
+    // The helpers come first.
     built.pop().context("a test has an executable")
 }
 

@@ -3,7 +3,7 @@
 //! - A hang may be a *spin loop* that waits for another thread, which the simulator cannot preempt. The seeds are
 //!   repeated with a breakpoint in that loop.
 //! - A *presumed deadlock* is a test that has stayed blocked for long while other threads ran. It is repeated with a
-//!   higher limit, since the test may only be waiting for a long job.
+//!   higher limit, which is called its *patience*, since the test may only be waiting for a long job.
 //! - A *stall* suspends one thread for a long time. A failure after a stall is repeated without it. If the seed then
 //!   passes, the failure is normally only a warning.
 
@@ -28,11 +28,14 @@ const RAISED_PATIENCE: u64 = 8 * PATIENCE;
 
 impl TestDriver<'_> {
     /// If a seed has hung in a spin loop, repeats all seeds up to the end of the round with a breakpoint in that loop.
+    ///
+    /// The new runs replace the tally of the search. They may hang in another loop, which is then treated likewise.
     pub(super) fn break_spin_loops(&self, search: &mut Search<'_>, round: usize) -> Result<()> {
         while let Some(site) = search.tally.failed.iter().find_map(spin_loop)
             && search.spin_loops.len() < MAX_SPIN_LOOPS
         {
-            // A breakpoint changes the runs of all seeds, so it could hide a bug that another seed has found.
+            // A breakpoint changes the runs of all seeds, so it could hide a bug that another seed has found. In that
+            // case the runs so far are kept, and only their hangs are dropped.
             let has_other_bug = self.has_bug_besides_spin_loops(search)?;
             if has_other_bug {
                 search.tally.failed.retain(|report| spin_loop(report).is_none());
@@ -45,7 +48,8 @@ impl TestDriver<'_> {
             let mut tally = TestTally::default();
             self.run_round(Case { spin_loops: &spin_loops, ..search.case }, round, &mut tally)?;
 
-            // A loop that still does not end is best described by its hang.
+            // If the loop does not end even with the breakpoint, the run reaches a limit and has no verdict. The
+            // original hang tells the user more, so the old tally is kept.
             if tally.unknown.is_some() {
                 break;
             }
@@ -66,13 +70,17 @@ impl TestDriver<'_> {
         Ok(failed.is_some())
     }
 
-    /// Repeats the presumed deadlocks with more patience, up to the first that remains stuck. The others are replaced
-    /// by their repetitions. Returns whether there were any, and none has remained.
+    /// Repeats the presumed deadlocks with more patience. A repetition that is not stuck refutes the deadlock, and
+    /// replaces its run in the tally. The first repetition that is stuck again confirms all remaining deadlocks.
+    ///
+    /// Returns true if the tally had presumed deadlocks, and all of them were refuted.
     pub(super) fn refute_deadlocks(&self, case: Case<'_>, tally: &mut TestTally) -> Result<bool> {
-        // If another thread runs a fast ticker, a deadlocked run without a limit takes the whole of `--timeout`. So the
-        // limit is only raised, and not removed, if the test usually passes with a small part of the work.
+        // Normally the repetition has no limit. But a real deadlock then takes the whole of `--timeout` if another
+        // thread keeps running, such as a ticker. If most passing runs need little work, a raised limit is ample, and
+        // avoids that wait.
         let usually_passes_quickly = 2 * tally.passed_quickly > tally.passed;
-        let patient = Case { patience: usually_passes_quickly.then_some(RAISED_PATIENCE), ..case };
+        let patience = if usually_passes_quickly { Some(RAISED_PATIENCE) } else { None };
+        let patient = Case { patience, ..case };
         let is_stuck = |kind: &FailureKind| kind.is_deadlock() || kind.is_liveness() || kind.is_limit();
 
         let mut has_refuted = false;
@@ -89,7 +97,8 @@ impl TestDriver<'_> {
             has_refuted = true;
             tally.failed.remove(index);
             tally.excuse(Excuse::LongWait, 1);
-            tally.replace(again);
+            tally.record(again);
+            // The repetition may have failed in another way, after a stall.
             self.repeat_without_stalls(patient, tally)?;
         }
         Ok(has_refuted)
@@ -97,7 +106,7 @@ impl TestDriver<'_> {
 
     /// Repeats each seed that has failed after a stall, to learn whether the failure remains without that.
     pub(super) fn repeat_without_stalls(&self, case: Case<'_>, tally: &mut TestTally) -> Result<()> {
-        let stalled = std::mem::take(&mut tally.stalled);
+        let stalled = std::mem::take(&mut tally.awaiting_repetition);
         let runs = Vec::from_iter(stalled.iter().map(|report| Run { scenario: 0, seed: report.seed }));
         if runs.is_empty() {
             return Ok(());
@@ -107,7 +116,8 @@ impl TestDriver<'_> {
         self.batch.run(slice::from_ref(&task), &runs, |index, report| {
             let first = stalled[index].clone();
             let report = report.expect("the scenario is valid");
-            // After such a run, each further seed would probably take the whole of `--timeout` too.
+            // If this run has hung or reached a limit, each further seed would probably take the whole of `--timeout`
+            // too.
             let has_no_verdict = report.outcome == Outcome::Unknown && !report.is_only_vacuous();
             let is_futile = death::is_death(&report) || has_no_verdict;
             tally.add_repetition(first, *report);

@@ -2,6 +2,9 @@
 //!
 //! A [`Framework`] finds one [`Suite`] for each test executable. A [`Case`] selects the tests of a suite that run in
 //! one process, which is usually a single test. It can be turned into a scenario, or be run on the host for comparison.
+//!
+//! The scenario varies the thread schedule in two ways. A *breakpoint* is an instruction at which the simulator may
+//! preempt a thread. A *stall* suspends one thread for a long time, as a busy host would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Seek};
@@ -88,7 +91,8 @@ pub(crate) struct Suite {
     pub runner: Runner,
     /// The flags with which the executable is built.
     pub flags: Vec<String>,
-    /// Whether it is the build of `cargo test`, without counted atomics.
+    /// Whether this is a cluster test that `cargo test` has built and handed over. Unlike the builds of `dst test`, it
+    /// is not instrumented for preemption at atomic operations.
     pub is_plain_build: bool,
     /// The working directory of the tests.
     pub directory: PathBuf,
@@ -128,7 +132,8 @@ pub(crate) struct Case<'a> {
     pub spin_loops: &'a [String],
     /// The work after which a blocked test is presumed to be deadlocked, if there is such a limit.
     pub patience: Option<u64>,
-    /// The length of the stall, unless the seed draws it.
+    /// The length of the stall in all runs, which is zero for no stall. With `None`, each seed draws either zero or
+    /// [`STALL`].
     pub stall: Option<Time>,
     /// Whether seeds share the start of the test, up to its first choice of a schedule.
     pub shares_start: bool,
@@ -144,24 +149,29 @@ impl<'a> Case<'a> {
         suite: &'a Suite,
         tests: &'a [String],
     ) -> Case<'a> {
-        Case {
+        let mut case = Case {
             framework,
             settings,
             suite,
             tests,
             spin_loops: &[],
-            // The body of a cluster test often waits for its tasks throughout.
-            patience: (!suite.is_plain_build).then_some(PATIENCE),
-            // A failure that needs a stall is only a warning, which `cargo test` would not show.
-            stall: suite.is_plain_build.then_some(Time::ZERO),
+            patience: Some(PATIENCE),
+            stall: None,
             shares_start: false,
             extension: "toml",
+        };
+        if suite.is_plain_build {
+            // The body of a cluster test often waits for its tasks throughout, which must not count as a deadlock.
+            case.patience = None;
+            // A failure that needs a stall is only a warning, which `cargo test` would not show.
+            case = case.without_stall();
         }
+        case
     }
 
     /// The same case without a stall. With each seed, its run is the same up to the moment of that stall.
     pub(super) fn without_stall(self) -> Case<'a> {
-        Case { stall: Some(Time::from_nanos(0)), ..self }
+        Case { stall: Some(Time::ZERO), ..self }
     }
 
     /// Its name in reports.
@@ -280,6 +290,7 @@ impl<'a> Case<'a> {
     /// The table `[run]`. A test runs in the quiet phase, so the length of that phase is its time limit.
     fn run_table(&self) -> Table {
         let quiet = Time::new(self.settings.time_limit).to_string();
+        // Each seed picks one entry of a `one_of`, so a value that is listed twice is twice as likely.
         let mut run = toml! {
             main = "1us"
             quiet = quiet
@@ -290,9 +301,9 @@ impl<'a> Case<'a> {
             breakpoints = 1.0
         };
 
-        // Breakpoints at loads and stores divert preemptions from the locks, so some seeds have none. Go has more such
-        // seeds, because its race detector finds most of the bugs that these breakpoints would. Rust needs none, since
-        // its atomic loads and stores are counted.
+        // `memory_breakpoints` adds breakpoints at loads and stores. They leave fewer preemptions for the locks, so
+        // some seeds have none. Go has more such seeds, because its race detector finds most of the bugs that these
+        // breakpoints would. Rust needs none, since its atomic loads and stores are counted.
         run.extend(match self.suite.runner {
             // Breakpoints make a cluster test on tokio several times slower, so `cargo test` leaves them to `dst test`.
             Runner::Cargo if self.suite.is_plain_build => toml! { breakpoints = 0 },

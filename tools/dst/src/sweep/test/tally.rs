@@ -1,7 +1,12 @@
 //! Classifies and counts the runs of one test. The [`TestTally`] decides whether the test gets more seeds, and finally
 //! its status.
 //!
-//! The module `recheck` explains stalls and presumed deadlocks, whose runs are repeated before they count.
+//! Two kinds of failure are doubtful, so the module `recheck` repeats their runs:
+//!
+//! - A failure after a *stall*, a long suspension of one thread, may only show that a timeout of the test is tight. The
+//!   run waits in `awaiting_repetition` until its seed has been repeated without the stall.
+//! - A *presumed deadlock* is a test that has stayed blocked for long while other threads ran, and may only be waiting
+//!   for a long job. The run is in `failed` until a repetition with a higher limit refutes it.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +36,7 @@ pub(super) struct TestTally {
     pub skipped: usize,
     /// The total virtual time of the runs.
     pub virtual_ns: u64,
-    /// The total [`work`] of the runs.
+    /// The total [`work`] of the runs, a measure of CPU time that is the same on every host.
     pub work: u64,
     /// The part of it that preceded the first choice of a schedule.
     pub work_of_starts: u64,
@@ -52,7 +57,7 @@ pub(super) struct TestTally {
     /// The reports of the seeds that passed, but leaked goroutines.
     pub leaked: Vec<Report>,
     /// The reports of the seeds that failed after a stall, and have not been repeated without it yet.
-    pub stalled: Vec<Report>,
+    pub awaiting_repetition: Vec<Report>,
     /// The reports of the seeds that failed after a stall, and passed without it.
     pub need_stall: Vec<Report>,
     /// Whether a run has failed only at its limit of virtual time, which may take much work to reach.
@@ -68,11 +73,12 @@ impl TestTally {
     /// Adds the first run of a seed.
     pub(super) fn add(&mut self, report: Report) {
         self.runs += 1;
-        self.replace(report);
+        self.record(report);
     }
 
-    /// Adds a run that takes the place of an earlier one with the same seed.
-    pub(super) fn replace(&mut self, report: Report) {
+    /// Records the cost and the result of a run, without counting another seed. For a repeated seed, the caller must
+    /// have removed the earlier report from `failed`.
+    pub(super) fn record(&mut self, report: Report) {
         self.excuse(Excuse::RetriedRun, usize::from(report.measured.is_retry));
         self.virtual_ns += report.virtual_ns;
         self.work += work(&report);
@@ -87,19 +93,21 @@ impl TestTally {
             *self.faults.entry(fault.name.clone()).or_default() |= fault.effects > 0;
         }
 
-        // No timeout of a test excuses a deadlock or a data race, so these count even if they need the stall.
+        // A stall can make a timeout of a correct test expire, but it cannot cause a deadlock or a data race in correct
+        // code. These failures therefore count without a repetition.
         let kind = report.failure.as_ref().map(|failure| &failure.kind);
         let is_certain = kind.is_some_and(|kind| kind.is_deadlock() || kind.is_sanitizer_report());
         if has_stall(&report) && has_failed(&report) && !is_certain {
-            self.stalled.push(report);
+            self.awaiting_repetition.push(report);
         } else {
             self.classify(report);
         }
     }
 
-    /// Adds the run that has repeated a [stalled](TestTally::stalled) one without its stall.
+    /// Adds the run that has repeated a [stalled](TestTally::awaiting_repetition) one without its stall.
     pub(super) fn add_repetition(&mut self, stalled: Report, repeated: Report) {
-        // A presumed deadlock may yet be refuted.
+        // The failure has needed its stall unless the repetition fails too. A presumed deadlock does not settle that,
+        // because it may yet be refuted. In any case, the repetition is the run that counts for the seed.
         if !has_failed(&repeated) || is_presumed_deadlock(&repeated) {
             self.need_stall.push(stalled);
         }
@@ -132,7 +140,7 @@ impl TestTally {
     }
 
     /// The number of seeds whose reports are kept, because they have failed or have a warning.
-    pub(super) fn kept(&self) -> usize {
+    pub(super) fn kept_reports(&self) -> usize {
         self.failed.len() + self.leaked.len() + self.need_stall.len()
     }
 
@@ -141,7 +149,7 @@ impl TestTally {
         self.has_died || self.unknown.is_some()
     }
 
-    /// Says so if a swarm or a scenario file of a cluster test has injected nothing in any run.
+    /// Returns the reason why a passing test has shown nothing: it has asked for a fault that happened in no run.
     pub(super) fn why_untested(&self) -> Option<String> {
         if self.faults.values().all(|has_happened| *has_happened) {
             return None;
@@ -151,7 +159,8 @@ impl TestTally {
     }
 
     /// Whether the simulator may be to blame for the failures. That is so if every run with a verdict has failed, each
-    /// after a request that the simulator declined, even if that may have been only a probe.
+    /// after a request that the simulator declined, such as `io_setup`. That includes the calls with which runtimes
+    /// merely probe for a feature.
     pub(super) fn may_be_unsupported(&self) -> bool {
         let all_failed = self.passed + self.skipped == 0 && !self.failed.is_empty();
         let was_denied = |report: &Report| !report.programs.declined.is_empty() || !report.programs.probed.is_empty();

@@ -24,20 +24,28 @@ use crate::exec::worker::task::Task;
 /// The real time for which a test is run on the host if it deadlocks with every seed.
 const DEADLOCK_ON_HOST: Duration = Duration::from_secs(5);
 
+/// What the failing seeds of a test amount to.
+enum Judgement {
+    /// They show these bugs, of which there is at least one.
+    Bugs(Vec<TestBug>),
+    /// They do not prove a bug, for this reason.
+    Unknown(String),
+}
+
 impl TestDriver<'_> {
     /// Returns the status of a test, and its warnings.
     pub(super) fn decide(&self, case: Case<'_>, tally: &mut TestTally) -> Result<(TestStatus, Vec<TestBug>)> {
-        let mut seeds = tally.failed.len();
+        let mut failed_seeds = tally.failed.len();
         let mut bugs = Vec::new();
-        if seeds > 0 {
+        if failed_seeds > 0 {
             match self.judge_failures(case, tally)? {
-                TestStatus::Failed { bugs: found, .. } => bugs = found,
-                unknown => return Ok((unknown, Vec::new())),
+                Judgement::Bugs(confirmed) => bugs = confirmed,
+                Judgement::Unknown(why) => return Ok((TestStatus::Unknown(why), Vec::new())),
             }
         }
 
         let mut warnings = self.blame_stalls(case, &tally.need_stall, &bugs)?;
-        // A test that fails has no reason to clean up.
+        // Leaks are reported only for a test that passes, since a failing test may skip its cleanup.
         if bugs.is_empty() {
             warnings.extend(self.blame_leak(case, &tally.leaked)?);
         }
@@ -47,15 +55,17 @@ impl TestDriver<'_> {
 
         // A warning becomes a bug with --strict, or if its stall need be no longer than an ordinary preemption.
         for bug in warnings.extract_if(.., |warning| self.is_strict || warning.needs_only_a_preemption()) {
-            seeds = (seeds + bug.count).min(tally.runs);
+            failed_seeds = (failed_seeds + bug.count).min(tally.runs);
             bugs.push(bug);
         }
+
+        // The remaining warnings are counted as excuses, which show the user what was tolerated.
         for warning in &warnings {
             let excuse = if warning.shortest_stall.is_some() { Excuse::LongStall } else { Excuse::LeakedGoroutines };
             tally.excuse(excuse, warning.count);
         }
         if !bugs.is_empty() {
-            return Ok((TestStatus::Failed { seeds, bugs }, warnings));
+            return Ok((TestStatus::Failed { seeds: failed_seeds, bugs }, warnings));
         }
 
         let status = match tally.unknown.take() {
@@ -64,13 +74,14 @@ impl TestDriver<'_> {
                 TestStatus::Unknown(format!("interrupted after {}", text::count(tally.runs as u64, "seed")))
             }
             None if tally.passed > 0 => tally.why_untested().map_or(TestStatus::Passed, TestStatus::Unknown),
+            // The test has skipped itself with every seed.
             None => TestStatus::Ignored,
         };
         Ok((status, warnings))
     }
 
-    /// The status of a test of which some seeds have failed. It is either failed or unknown.
-    fn judge_failures(&self, case: Case<'_>, tally: &mut TestTally) -> Result<TestStatus> {
+    /// Takes the failing runs out of the tally, which must have some, and decides whether they prove a bug.
+    fn judge_failures(&self, case: Case<'_>, tally: &mut TestTally) -> Result<Judgement> {
         let may_be_unsupported = tally.may_be_unsupported();
         let failed = std::mem::take(&mut tally.failed);
         let first = &failed[0];
@@ -90,27 +101,30 @@ impl TestDriver<'_> {
         let needs_host = tally.passed == 0 && can_host_decide(case, &failed) && !self.batch.stop.is_interrupted();
         let on_host = if needs_host { self.try_on_host(case, task, &failed)? } else { HostOutcome::NotRun };
         let passes_on_host = on_host == HostOutcome::Passed;
+
+        // A deadlock is only presumed if the test was blocked for longer than its `patience` while other threads ran.
+        // If such a test passes on the host, it is probably just too long for the simulator.
         if passes_on_host && case.patience.is_some() && failed.iter().all(is_presumed_deadlock) {
             tally.excuse(Excuse::NotSimulated, failed.len());
             let why = "it did not end within --timeout, although it passes on the host; raise that limit";
-            return Ok(TestStatus::Unknown(format!("seed {}: {why}", first.seed)));
+            return Ok(Judgement::Unknown(format!("seed {}: {why}", first.seed)));
         }
         if may_be_unsupported && let Some(why) = why_unsupported(task, &failed, on_host) {
             tally.excuse(Excuse::NotSimulated, failed.len());
             write_scenario(task)?;
-            return Ok(TestStatus::Unknown(why));
+            return Ok(Judgement::Unknown(why));
         }
 
         // The list is empty only if all failures were hangs that did not repeat.
         if bugs.is_empty() {
             tally.excuse(Excuse::UnrepeatedHang, 1);
             let why = death::unconfirmed_hang().explanation;
-            return Ok(TestStatus::Unknown(format!("seed {}: {why}", first.seed)));
+            return Ok(Judgement::Unknown(format!("seed {}: {why}", first.seed)));
         }
         for bug in &mut bugs {
             bug.passes_on_host = passes_on_host;
         }
-        Ok(TestStatus::Failed { seeds: failed.len(), bugs })
+        Ok(Judgement::Bugs(bugs))
     }
 
     /// Runs a test once without the simulator.
@@ -142,10 +156,10 @@ fn can_host_decide(case: Case<'_>, failed: &[Report]) -> bool {
 /// these requests. Returns `None` unless the run on the host supports that conclusion.
 fn why_unsupported(task: &Task<'_>, failed: &[Report], on_host: HostOutcome) -> Option<String> {
     // A request that only probes for a feature is usually harmless, so it does not excuse a hang on the host.
-    let is_beyond_probes = failed.iter().all(|report| !report.programs.declined.is_empty());
+    let has_needed_feature = failed.iter().all(|report| !report.programs.declined.is_empty());
     let host = match on_host {
         HostOutcome::Passed => "passed".to_owned(),
-        HostOutcome::Unfinished { limit } if is_beyond_probes => {
+        HostOutcome::Unfinished { limit } if has_needed_feature => {
             format!("did not finish within {}", humantime::format_duration(limit))
         }
         HostOutcome::Unfinished { .. } | HostOutcome::Failed | HostOutcome::NotRun => return None,

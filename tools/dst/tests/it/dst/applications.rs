@@ -27,6 +27,7 @@ pub(crate) static BANK: LazyLock<String> = LazyLock::new(|| {
     )
 });
 
+/// The bank, with a reset of the connection on which the ledger confirms a credit.
 fn with_lost_reply() -> String {
     format!("{}[[fault]]\nwhen = {{ sent = 'booked', node = 'ledger' }}\ndo.message = 'reset'\n", *BANK)
 }
@@ -35,6 +36,8 @@ fn with_lost_reply() -> String {
 fn a_value_of_the_assertion_leads_to_the_request_that_did_the_damage() {
     let narrative = dst_on(&with_lost_reply(), "explain FILE 1 --text").expect(Exit::Passed).out;
     let account = narrative.split_whitespace().find(|word| word.starts_with("account-")).expect(&narrative);
+
+    // The narrative follows the account that the failed assertion names.
     let parts: [&str; 7] = [
         &format!("wrong balance of {account}"),
         &format!("client-0 asks teller-0 `CREDIT to {account}`"),
@@ -52,6 +55,7 @@ fn a_value_of_the_assertion_leads_to_the_request_that_did_the_damage() {
 
 #[test]
 fn a_retry_on_the_same_connection_is_not_taken_for_a_poll() {
+    // The pause makes the teller repeat its request. Both copies must be shown, not folded like periodic polling.
     let slow = "[[fault]]\nwhen = { sent = 'CREDIT', node = 'teller' }\ndo.pause = 'ledger'\n";
     let narrative = dst_on(&format!("{}{slow}", *BANK), "explain FILE 1 --text").expect(Exit::Passed).out;
     assert!(!narrative.contains("also led to"), "{narrative}");
@@ -60,6 +64,7 @@ fn a_retry_on_the_same_connection_is_not_taken_for_a_poll() {
 
 #[test]
 fn a_failed_connect_is_shown_with_the_former_owner_of_the_address() {
+    // The ledger moves to a new address, while the teller's lookups still return the old one.
     let faults = "
         [[fault]]
         at = '0s'
@@ -70,6 +75,8 @@ fn a_failed_connect_is_shown_with_the_former_owner_of_the_address() {
         at = '0s'
         do.dns = { nodes = 'teller', answer = 'stale' }
     ";
+
+    // A failure during the faults counts only if the test is declared to be tolerant of them.
     let bank = BANK.replace("tests.report", "tests.tolerant = 'audit', tests.report");
     let narrative = dst_on(&(bank + faults), "explain FILE 1 --text").expect(Exit::Passed).out;
     assert_has(&narrative, &["teller-0 cannot connect to 10.0.0.1:7000", "10.0.0.1 was ledger-0 until"]);

@@ -2,6 +2,9 @@
 //!
 //! The server and the client are `store` and `store_client` of `sim/testing/programs`. A *quirk* is a defect of that
 //! server, which its argument enables.
+//!
+//! A quirk acts from the start, unless the server's variable `FROM` is `restart` or a number of milliseconds. The
+//! client program has one custom operation, which is named `command`.
 
 use seedbed_tools::Exit;
 use serde_json::Value;
@@ -13,7 +16,8 @@ use super::verdicts::{STORE, STORE_CLIENT};
 /// The keys of a client that reads and writes registers.
 const REGISTER: &str = "args = ['register']\nhistory.model = 'register'\noperations = ['read', 'write']\n";
 
-/// The server with a quirk, and a client program with further keys.
+/// The server with a quirk, or with none if that is empty, and a client program with further keys. The counter
+/// `program.started` counts the starts of that program.
 fn scenario(quirk: &str, client: &str) -> String {
     format!("events.started.line = 'the client has started'\n{STORE}args = ['{quirk}']\n{STORE_CLIENT}{client}\n")
 }
@@ -173,6 +177,7 @@ fn a_swarm_restarts_the_servers_between_dumps() {
 
 #[test]
 fn a_read_without_a_value_is_an_error() {
+    // This client answers every request with `ok`, but never with a value.
     let client = r#"command = 'sh'
 args = ['-c', 'while read request; do echo "{\"type\":\"ok\"}"; done']
 operations = ['get', 'put']"#;

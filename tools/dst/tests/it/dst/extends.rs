@@ -5,7 +5,6 @@ use std::path::Path;
 use std::process::Command;
 
 use seedbed_tools::Exit;
-use serde_json::json;
 
 use super::{assert_has, dst};
 
@@ -25,9 +24,11 @@ const PLAIN: &str = "[system]\nname = 'plain'\nclients = 1\n[run]\nmain = '100ms
 fn errors_and_unmet_obligations_name_their_line_in_the_base() {
     let directory = tempfile::tempdir().unwrap();
     let (base, own) = write_scenarios(directory.path(), &PLAIN.replace("clients", "clinets"), "");
-    let found = &dst(&format!("check {own} --json")).expect(Exit::BadInput).json()[0];
+    let error = &dst(&format!("check {own} --json")).expect(Exit::BadInput).json()[0];
     let shown = base.replace("base.toml", "scenarios/../base.toml");
-    assert_eq!(json!([found["scenario"], found["path"], found["line"]]), json!([own, shown, 3]));
+    assert_eq!(error["scenario"], own);
+    assert_eq!(error["path"], shown);
+    assert_eq!(error["line"], 3);
 
     // Both files get a rule that never fires. Only the location in the base needs the name of its file.
     let never = "[[fault]]\nwhen = { op = 'write', nth = 1000000 }\nfor = '1ms'\ndo.pause = 'server'\n";
@@ -46,7 +47,9 @@ fn saved_results_are_not_used_after_the_base_has_changed() {
         dst(&format!("sweep {own} --seeds 1 --results {}/results", directory.path().display())).expect(Exit::Passed);
         fs::read_dir(directory.path().join("results/sweeps")).unwrap().count()
     };
-    assert_eq!([PLAIN, PLAIN, &PLAIN.replace("100ms", "200ms")].map(sweeps_after), [1, 1, 2]);
+    assert_eq!(sweeps_after(PLAIN), 1);
+    assert_eq!(sweeps_after(PLAIN), 1);
+    assert_eq!(sweeps_after(&PLAIN.replace("100ms", "200ms")), 2);
 }
 
 #[test]
@@ -69,6 +72,8 @@ fn a_bundle_has_the_base_and_the_included_files() {
         main = '1s'
     ";
     let (base, own) = write_scenarios(directory.path(), base, "run.main = '2s'");
+
+    // An included file has no placeholders. If `{name}` were replaced, the script would not exit with code 7.
     let script = "name=7\nsleep 1\necho \"{name} {{}}\"\nexit ${name}\n";
     fs::write(directory.path().join("script.sh"), script).unwrap();
 

@@ -2,6 +2,9 @@
 //!
 //! They use the two services of `faults.c`. `db` counts requests, while `api` sends them and writes the files for its
 //! log and its data. Both print each error that they get, as in `rename: ENOSPC`.
+//!
+//! `api` repeats its work every 50 ms, and prints `ready with ADDRESS` whenever it has connected. An error is labelled
+//! `send` or `reply` for the socket of `api`, `request` for that of `db`, and `log` or `data` for the files.
 
 use std::process::Command;
 use std::sync::LazyLock;
@@ -105,6 +108,8 @@ fn a_request_takes_effect_if_its_reply_is_reset_and_not_if_it_is_reset_itself() 
         let when = format!("when = {{ {trigger} = '.*', node = '{node}', nth = 3 }}");
         let out = trace_after_fault(&format!("{when}\ndo.message = 'reset'"));
         assert_has(&out, &["reply: ECONNRESET", "ready with"]);
+
+        // `api` prints this if the count has skipped a number, because `db` has counted the failed request.
         assert_eq!(out.contains("counted twice"), has_effect, "{out}");
     }
 }
@@ -130,6 +135,7 @@ fn a_lookup_fails_or_stalls() {
 
 #[test]
 fn a_node_with_a_new_address_is_reached_only_after_a_fresh_lookup() {
+    // `db` moves to 10.0.128.1, but lookups return its old address until the DNS fault is undone.
     let readdress = "at = '20ms'\nfor = '1ms'\ndo.readdress = 'db'";
     let out = trace_after_fault(&dns_fault_and("stale", readdress));
     let (stale, fresh) = out.split_once("undo dns").unwrap();
@@ -146,6 +152,7 @@ fn a_node_with_a_new_address_is_reached_only_after_a_fresh_lookup() {
 
 #[test]
 fn a_disk_fault_is_limited_to_the_files_that_now_have_matching_names() {
+    // `api` opens its log as `/new`, and renames it to `/api.log` before it writes.
     for (files, hit, spared) in [("*.log", "log: EIO", "data: EIO"), ("/data", "data: EIO", "log: EIO")] {
         let disk = format!("nodes = 'api', files = '{files}', set.write_error = 1.0");
         let out = trace_after_fault(&format!("at = '0s'\ndo.disk = {{ {disk} }}"));
@@ -158,6 +165,7 @@ fn a_disk_fault_is_limited_to_the_files_that_now_have_matching_names() {
 
 #[test]
 fn only_the_swarm_of_an_application_draws_these_faults_and_its_dependencies_get_no_errno() {
+    // The faults that the swarm plans for six seeds, as one text.
     let plans = |keys: &str| {
         let scenario = format!("{}[swarm]\ntimeout = '50ms'\n{keys}", *SERVICES);
         String::from_iter(

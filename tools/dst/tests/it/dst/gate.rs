@@ -1,5 +1,8 @@
 //! Tests of the features with which a scenario checks a user's own server in CI: releases, known bugs, the summary of
 //! guarantees, upgrades, and configuration files.
+//!
+//! The server is the test program `store`. With the defect `recovers-in-reverse` its data changes in a restart, which
+//! the workload of [`RESTARTS`] reports as `restart:differs`, together with the lines of the dump that differ.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -15,12 +18,16 @@ use super::{assert_has, has_row};
 const RELEASES: &str = "releases.store = 'this is store (\\S+)'\nsettings.release = '2.4beta1'\n";
 
 /// A role that only prints a release.
-const BANNER: &str =
-    "[system.roles.banner]\ncommand = 'sh'\nargs = ['-c', 'echo this is store {release}; sleep 999']\n";
+const BANNER: &str = "
+    [system.roles.banner]
+    command = 'sh'
+    args = ['-c', 'echo this is store {release}; sleep 999']
+";
 
 /// A scenario for release 2.4beta1 of the test server `store`, with the defect that `quirk` names.
 fn store(quirk: &str) -> String {
-    // A short `timeout` of a swarm also shortens the time for the last requests.
+    // The text of `with_dump` ends in the role of the client. The client gets a timeout of its own, because the short
+    // `timeout` of the swarms below would otherwise apply to its last requests.
     format!("{RELEASES}{}connect.timeout = '100ms'\n{BANNER}", with_dump(quirk))
 }
 
@@ -75,11 +82,21 @@ fn all_values_of_a_field_must_match() {
 }
 
 #[test]
+fn a_known_failure_can_need_a_boolean_setting() {
+    let scenario = with_known("with.'system.settings.reverse' = true");
+    dst_on(&format!("settings.reverse = true\n{scenario}"), "replay FILE 1").expect(Exit::Passed);
+    let other = failure(&format!("settings.reverse = false\n{scenario}"));
+    assert_has(&other, &["the known one needs `system.settings.reverse` = true"]);
+}
+
+#[test]
 fn a_known_difference_hides_no_later_one() {
+    // This entry matches no failure, so the run reports the difference at its first restart.
     let first = dst_on(&with_known("fields.keys = '.'"), "replay FILE 1 --json").expect(Exit::BugFound).last();
     let lines = first["mentions"]["lines"].as_array().unwrap();
     let patterns: Vec<String> = lines.iter().map(|line| regex_lite::escape(line.as_str().unwrap())).collect();
 
+    // If exactly those lines are known, the run must go on to the difference at a later restart.
     let knows_first = with_known(&format!("fields.lines = '^({})$'", patterns.join("|")));
     let later = dst_on(&knows_first, "replay FILE 1 --json").expect(Exit::BugFound).last();
     assert_eq!(later["signature"], "restart:differs");
@@ -116,8 +133,15 @@ fn a_wrong_key_of_an_entry_is_named() {
 
 #[test]
 fn the_summary_counts_only_the_runs_that_checked_a_guarantee() {
-    let swarm = "[swarm]\ntimeout = '50ms'\ncrashes = false\nwithout = ['restart']\n";
+    let swarm = "
+        [swarm]
+        timeout = '50ms'
+        crashes = false
+        without = ['restart']
+    ";
     let screen = dst_on(&(store("") + swarm), "sweep FILE --seeds 3").expect(Exit::Passed).out;
+
+    // The row of a guarantee begins with the number of runs that have checked it.
     for row in ["store 2.4beta1 in", "3 linearizable;", "0 restart", "faults off: clock_offset, corruption, crashes,"] {
         assert!(has_row(&screen, row), "expected `{row}` in:\n{screen}");
     }
@@ -126,9 +150,20 @@ fn the_summary_counts_only_the_runs_that_checked_a_guarantee() {
 
 /// The summary of a swarm in which the nodes are neither stopped nor cut off, unless these keys ask for it.
 fn calm_swarm(scenario: &str, keys: &str) -> Value {
-    let swarm = "[swarm]\ntimeout = '25ms'\ncrashes = false\nkills = false\npartitions = false\nbad_links = false\n";
+    let swarm = "
+        [swarm]
+        timeout = '25ms'
+        crashes = false
+        kills = false
+        partitions = false
+        bad_links = false
+    ";
     // The pauses between bursts would outlast such a short run.
-    let workload = "[[workload]]\nname = 'mixed'\nargs.burst = 0\n";
+    let workload = "
+        [[workload]]
+        name = 'mixed'
+        args.burst = 0
+    ";
     dst_on(&format!("{scenario}{workload}{swarm}{keys}"), "sweep FILE --seeds 12 --json").expect(Exit::Passed).last()
 }
 
@@ -150,7 +185,7 @@ fn an_upgrade_reaches_each_server_unless_it_is_left_out() {
 fn busy_maintenance_has_actions_and_stops_no_server() {
     let scenario = format!("actions.tidy.call = 'command'\n{}[swarm]\ntimeout = '50ms'\nactions = ['tidy']", store(""));
 
-    // Find a run with that episode, which one of its rules identifies.
+    // Busy maintenance is an episode of the swarm. Find a run with it, by its rule for short disk stalls.
     let mut runs =
         (0..40).map(|seed| dst_on(&scenario, &format!("replay FILE {seed} --json")).last()["counters"].take());
     let counters = runs.find(|counters| counters["rule.swarm-short-disk-stalls"].is_u64()).unwrap();
@@ -168,7 +203,11 @@ fn a_brief_final_workload_does_less_and_still_finds_a_lost_write() {
     };
     assert!(operations(true) < operations(false));
 
-    let wipe = "[[fault]]\nat = '299ms'\ndo.wipe = 'server'\n";
+    let wipe = "
+        [[fault]]
+        at = '299ms'
+        do.wipe = 'server'
+    ";
     assert_has(&failure(&(store("") + &workload(true) + wipe)), &["linearizable"]);
 }
 
@@ -194,6 +233,8 @@ fn a_writable_file_has_its_mode() {
 #[test]
 fn the_newest_installation_is_found_and_a_link_to_its_script_keeps_its_name() {
     let directory = tempfile::tempdir().unwrap();
+
+    // Release 10 is the newer one, although it sorts first as text. The script prints the name by which it was called.
     for release in [9, 10] {
         let bin = directory.path().join(format!("{release}/bin"));
         fs::create_dir_all(&bin).unwrap();

@@ -7,6 +7,8 @@ use super::{assert_has, column, dst, has_row};
 #[test]
 fn the_overview_has_a_line_for_each_system() {
     let screen = dst("list").expect(Exit::Passed).out;
+
+    // A row has the name of a system, its numbers of scenarios and of planted bugs, and its description.
     for row in ["forgetful 0 3 A register in memory.", "plain 0 0", "programs 0 0", "maelstrom 0 0", "test 0 0"] {
         assert!(has_row(&screen, row), "{row}:\n{screen}");
     }

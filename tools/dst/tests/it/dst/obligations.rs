@@ -30,7 +30,8 @@ fn sweep(entries: &str, flags: &str) -> Ended {
 #[track_caller]
 fn unmet(entries: &str, seeds: u64) -> String {
     let summary = sweep(entries, &format!("--seeds {seeds} --json")).expect(Exit::Inconclusive).last();
-    assert_eq!(json!([summary["verdict"], summary["unmet"][1]]), json!(["too-little-tested", null]));
+    assert_eq!(summary["verdict"], "too-little-tested");
+    assert!(summary["unmet"][1].is_null(), "{summary}");
     summary["unmet"][0]["explanation"].as_str().unwrap().to_owned()
 }
 
@@ -66,6 +67,7 @@ fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
 
 #[test]
 fn a_few_attempts_without_effect_are_only_a_warning() {
+    // The refused fault is enabled in about 4 of 40 runs, which is too few to judge it, and in about 15 of 150.
     let rare = format!("{REFUSED}enabled.chance = 0.1\n{PAUSE}");
     assert_has(&sweep(&rare, "--seeds 40").expect(Exit::Passed).out, &["never took effect", "too short"]);
 
@@ -80,25 +82,32 @@ fn an_error_rate_that_causes_no_error_is_unmet() {
     assert_has(&unmet("[network]\nloss = 1e-12", 20), &["`network.loss` (line 7) never happened"]);
 }
 
+/// Asserts that an object has the expected fields, among others.
+#[track_caller]
+fn assert_fields(object: &Value, expected: &Value) {
+    for (name, value) in expected.as_object().unwrap() {
+        assert_eq!(object[name], *value, "{name} in {object}");
+    }
+}
+
 #[test]
 fn the_summary_counts_the_attempts_and_effects_of_each_obligation() {
     let summary =
         sweep(&format!("{PAUSE}[[workload]]\nname = 'mixed'"), "--seeds 3 --json").expect(Exit::Passed).last();
     let obligations = summary["scenarios"][0]["obligations"].as_array().unwrap();
     let with_kind = |kind: &str| Vec::from_iter(obligations.iter().filter(|obligation| obligation["kind"] == kind));
-    let counts = |obligation: &Value| {
-        json!([
-            obligation["name"],
-            obligation["line"],
-            obligation["optional"],
-            obligation["attempts"],
-            obligation["effects"]
-        ])
-    };
 
+    // Each of the three runs attempts the pause once. A pause is idle if it has no measurable effect.
     let idle = summary["counters"]["fault.idle"].as_u64().unwrap_or(0);
-    assert_eq!(counts(with_kind("fault")[0]), json!(["fault-1", 6, false, 3, 3 - idle]));
-    assert_eq!(counts(with_kind("workload")[0]), json!(["mixed", 11, false, 3, 3]));
+    assert_fields(
+        with_kind("fault")[0],
+        &json!({ "name": "fault-1", "line": 6, "optional": false, "attempts": 3, "effects": 3 - idle }),
+    );
+    assert_fields(
+        with_kind("workload")[0],
+        &json!({ "name": "mixed", "line": 11, "optional": false, "attempts": 3, "effects": 3 }),
+    );
+
     let operations: u64 = with_kind("operation").iter().map(|obligation| obligation["effects"].as_u64().unwrap()).sum();
     assert_eq!(summary["counters"]["ops_ok"], operations);
 }
@@ -136,6 +145,7 @@ fn saved_results_are_discarded_when_a_file_of_the_host_changes() {
         dst(&format!("sweep {} --seeds 2 --shard slice:{index}/2 --results {results}", path("s.toml"))).err
     };
 
+    // A shard is not run again until one of those three inputs changes.
     shard(1);
     assert_has(&shard(1), &["already complete"]);
     for file in ["app/absent", "app/listed/new", "app/start"] {

@@ -98,6 +98,8 @@ fn a_scenario_that_had_no_run_is_skipped() {
 fn merged_shards_have_the_same_markdown_report() {
     let directory = tempfile::tempdir().unwrap();
     let file = |name: &str| directory.path().join(name).display().to_string();
+
+    // Merge the results of two shards, and then run the same sweep in one piece. `@` is the directory of results.
     Results::of("tests/scenarios --seeds 8", 2).dst(&format!("merge @ --markdown {}", file("sum.md")));
     Results::new().dst(&format!("sweep tests/scenarios --seeds 8 --results @ --markdown {}", file("whole.md")));
     assert_eq!(fs::read_to_string(file("sum.md")).unwrap(), fs::read_to_string(file("whole.md")).unwrap());

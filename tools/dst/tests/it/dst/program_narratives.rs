@@ -2,6 +2,9 @@
 //!
 //! Most clients here are shell scripts that print a fixed, faulty history, so each test knows which operations the
 //! narrative must name. `narratives` has the tests for native systems.
+//!
+//! A *missed write* is one that a later read fails to reflect. [`CACHE`] is the role of a server that speaks the Redis
+//! protocol and keeps its data in memory, and [`REDIS`] that of the built-in client for it.
 
 use std::fs;
 
@@ -72,6 +75,8 @@ pub(super) fn assert_in_order(narrative: &str, parts: &[&str]) {
 /// A cache forgets a write when it is killed, and a monitor reports that. The first fault ends before any operation,
 /// and many operations lie between the loss and the read that reveals it.
 fn failover() -> String {
+    // `ask` sends a request to the cache. The client sets `k` to `a` at 50 ms, and sleeps through the kill at 90 ms. It
+    // then reads another key 40 times, and at last finds `k` empty.
     let script = r#"
         ask() { exec 3<>/dev/tcp/server-0/6379; printf "$1" >&3; read -r reply <&3; exec 3>&-; }
         sleep 0.05; KEY=':key "k",'
@@ -84,9 +89,21 @@ fn failover() -> String {
     let monitor = "echo check 1 has failed; echo now watcher; sleep 0.1
         for word in a b c d e f g h i j k l; do echo routine $word; done
         echo check 2 has failed; echo 12:00:01.5 starting the failover of 10.0.0.2; echo now leader";
-    let rest = "[system.events]\nbecame_leader.line = 'now leader'\nbecame_watcher.line = 'now watcher'
-        [[fault]]\nat = '20ms'\nfor = '10ms'\ndo.isolate = 'monitor'
-        [[fault]]\nat = '90ms'\nfor = '5ms'\ndo.kill = 'server'\n";
+    let rest = "
+        [system.events]
+        became_leader.line = 'now leader'
+        became_watcher.line = 'now watcher'
+
+        [[fault]]
+        at = '20ms'
+        for = '10ms'
+        do.isolate = 'monitor'
+
+        [[fault]]
+        at = '90ms'
+        for = '5ms'
+        do.kill = 'server'
+    ";
     format!("{CACHE}{}{}{rest}", server("monitor", monitor), client("model = 'kv'", script))
 }
 
@@ -109,6 +126,8 @@ fn a_narrative_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
         "10.0.0.2 is server-0",
     ];
     assert_in_order(&narrative, &parts);
+
+    // The narrative omits TCP handshakes, the monitor's usual output, and the reads of the other key.
     for noise in ["SYN", "FIN", "has failed", "routine f", "other"] {
         assert!(!narrative.contains(noise), "{noise}: {narrative}");
     }
@@ -122,12 +141,16 @@ fn a_narrative_follows_the_missed_value_and_has_no_duplicate_segments() {
         args = ['-c', '''sleep 0.1; echo precious > /log; echo unrelated > /noise; exec 3<>/dev/tcp/server-0/6379
             printf '*3\r\n$3\r\nSET\r\n$70\r\n%070d\r\n$8\r\nprecious\r\n' 0 >&3; exec sleep 999''']
         "#;
+
+    // Meanwhile the client puts that value, and its next get finds nothing.
     let script = r#"KEY=':key "k",'
         event invoke put '"precious"'; sleep 0.2; event ok put '"precious"'; sleep 0.01; op get nil"#;
     let narrative =
         narrative(&format!("{CACHE}{writer}{}[network]\nduplicate = 0.9\n", client("model = 'kv'", script)));
     let parts = ["writer-0's disk: write log", "it contains `precious`", "server-0 receives data", "precious"];
     assert_in_order(&narrative, &parts);
+
+    // Neither the other file nor the segments that the network has duplicated are mentioned.
     for noise in ["noise", " again", "later message", " more at "] {
         assert!(!narrative.contains(noise), "{noise}: {narrative}");
     }
@@ -166,8 +189,16 @@ fn the_missed_write_is_marked_in_each_model() {
 
 #[test]
 fn a_narrative_has_the_notes_of_a_client_and_of_an_action_in_place_of_packets() {
-    let faults = "[[fault]]\nat = '280ms'\ndo.action.name = 'promote'
-        [[fault]]\nat = '290ms'\nfor = '5ms'\ndo.kill = 'server'\n";
+    let faults = "
+        [[fault]]
+        at = '280ms'
+        do.action.name = 'promote'
+
+        [[fault]]
+        at = '290ms'
+        for = '5ms'
+        do.kill = 'server'
+    ";
     let narrative = narrative(&format!(
         "actions.promote = {{ on = 'server-0', run = 'echo done' }}\n{CACHE}{REDIS}count = 2\n{faults}"
     ));
@@ -190,6 +221,7 @@ fn a_transaction_that_misses_a_concurrent_one_is_not_the_headline() {
 
 #[test]
 fn a_lost_append_is_the_missed_write_although_the_cycle_blames_a_later_one() {
+    // The first two transactions append 1 and 2 to one list. The third reads only 2, so the first append is lost.
     let script = "op txn '[[:r 1 nil] [:append 1 1]]' '[[:r 1 []] [:append 1 1]]'
         op txn '[[:append 1 2]]'; op txn '[[:r 1 nil]]' '[[:r 1 [2]]]'";
     let narrative = narrative(&client("model = 'list-append'", script));
@@ -216,6 +248,7 @@ fn a_narrative_has_the_operation_that_a_pause_has_interrupted() {
 
 #[test]
 fn a_narrative_has_an_early_operation_that_its_client_reported() {
+    // The final read has `a` twice. The append of `a` is long past by then, but the client has logged a retry in it.
     let script = r#"KEY=':key "k",'; event invoke append '"a"'; echo retrying >&2; sleep 0.01; event ok append '"a"'
         for value in b c d e; do op append "\"$value\""; done; op get nil '"aabcde"'"#;
     assert_in_order(&narrative(&client("model = 'kv'", script)), &["value: \"a\" }", "prints to stderr: retrying"]);
@@ -223,8 +256,14 @@ fn a_narrative_has_an_early_operation_that_its_client_reported() {
 
 #[test]
 fn without_a_known_loss_the_narrative_has_the_last_write_before_the_fault() {
+    // The counter should be 7. The checker only knows that 5 is too low, and blames no particular addition.
     let script = "op add 1; op add 2; sleep 0.2; op add 4; op read nil 5";
-    let fault = "[[fault]]\nat = '150ms'\nfor = '5ms'\ndo.kill = 'server'\n";
+    let fault = "
+        [[fault]]
+        at = '150ms'
+        for = '5ms'
+        do.kill = 'server'
+    ";
     let narrative =
         narrative(&(server("server", "") + &client("model = 'counter', level = 'eventual'", script) + fault));
     assert_in_order(&narrative, &["client-0 begins add { value: 2 }", "fault: kill server-0", "client-0 begins read"]);
@@ -246,6 +285,8 @@ fn with_too_many_faults_a_narrative_keeps_those_nearest_to_the_damage() {
 
 #[test]
 fn a_narrative_has_the_read_that_proves_a_write_with_an_unknown_outcome() {
+    // The write of 2 has an unknown outcome (`info`). The first read proves that it took effect, so the second is
+    // stale.
     let script = "op write 1; (P=1; event invoke write 2; event info write 2); op read nil 2; op read nil 1";
     let parts = ["begins write { value: 2 }", "read returns 2", "which cannot be linearized"];
     assert_in_order(&narrative(&client("model = 'register'", script)), &parts);
@@ -255,6 +296,8 @@ fn a_narrative_has_the_read_that_proves_a_write_with_an_unknown_outcome() {
 fn a_lack_of_progress_has_the_lines_that_the_servers_repeat() {
     let script =
         "for n in 1 2 3; do sleep 1; echo no quorum in term $n; for m in $(seq 9); do echo tick $m; done; done";
+
+    // The server never listens, so the client makes no progress. It prints 3 lines about the quorum, and 27 ticks.
     let scenario = server("server", script) + "[system.roles.client]\nconnect.port = 80\n";
     let narrative = narrative(&scenario);
     let parts = ["FAIL liveness:", "stdout: no quorum in term 3 (2 more from 1.0", "stdout: tick 9 (26 more from "];
@@ -268,6 +311,7 @@ fn a_lack_of_progress_has_the_lines_that_the_servers_repeat() {
 
 #[test]
 fn a_file_that_several_nodes_have_lost_has_one_sentence() {
+    // At its first boot, each server creates five files durably, and then fills them without a sync.
     let script = "[ -e /safe ] && exec sleep 999
         touch /safe /a /b /c /d /e; sync; for file in a b c d e; do seq 20000 >> /$file; done";
     let fault = "count = 2\n[[fault]]\nat = '100ms'\nfor = '5ms'\ndo.crash = 'server'\n";
@@ -281,9 +325,15 @@ fn a_file_that_several_nodes_have_lost_has_one_sentence() {
 
 /// A server that loses power. It has synced all of one file, the beginning of another, and nothing of a third.
 fn power_loss() -> String {
+    // The script writes only at the first boot. The three files are `/safe`, `/log` and `/index`, in that order.
     let script = "[ -e /log ] && exec sleep 999
         echo a > /log; : > /index; echo b > /safe; sync /log /safe /; sleep 0.01; seq 20000 >> /log; seq 9000 > /index";
-    let fault = "[[fault]]\nat = '100ms'\nfor = '5ms'\ndo.crash = 'server'\n";
+    let fault = "
+        [[fault]]
+        at = '100ms'
+        for = '5ms'
+        do.crash = 'server'
+    ";
     server("server", script) + &client("model = 'register'", "op write 1; sleep 0.2; op read nil") + fault
 }
 
@@ -315,6 +365,8 @@ fn a_loss_of_power_names_the_files_and_the_missing_sync() {
 fn the_suggested_copy_has_the_data_that_the_power_loss_takes() {
     let directory = tempfile::tempdir().unwrap();
     let copy = directory.path().join("files");
+
+    // The suggestion ends in `--copy-files files`. Send the copy to the temporary directory instead.
     let arguments = suggestion(&narrative(&power_loss())).replace(" files", &format!(" {}", copy.display()));
     dst_on(&power_loss(), &format!("replay FILE 1 {arguments}")).expect(Exit::BugFound);
     let [live, left] = ["live/index", "power-loss/index"].map(|file| fs::read(copy.join(file)).unwrap());
@@ -326,6 +378,8 @@ fn the_suggested_copy_follows_the_write_that_has_triggered_the_power_loss() {
     let scenario = power_loss().replace("at = '100ms'", "when = { syscall_exit = 'write', where.path = '/index' }");
     let narrative = narrative(&scenario);
     assert_has(&narrative, &["as the power loss has left them"]);
+
+    // Without that flag the command asks for stacks. Its error proves that the suggested moment is after the crash.
     let stacks = suggestion(&narrative).replace(" --copy-files files", "");
     assert_has(
         &dst_on(&scenario, &format!("replay FILE 1 {stacks}")).expect(Exit::BadInput).err,

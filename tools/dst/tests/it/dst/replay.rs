@@ -1,4 +1,7 @@
 //! Tests of `dst replay`: its report and trace, frozen runs, and breakpoints.
+//!
+//! The scenario `crash.toml` crashes a register that is kept in memory, with half of the seeds. `calm.toml` has no
+//! faults. A *frozen run* is a scenario file with the drawn values, the faults and the digest of one run.
 
 use std::fs;
 use std::path::Path;
@@ -124,6 +127,8 @@ fn a_trace_does_not_change_the_run() {
 fn flags_choose_what_a_trace_shows() {
     let scenario = format!("replay tests/scenarios/crash.toml {} --json", failing());
     let all = records(&format!("{scenario} --trace"));
+
+    // Filters the full trace. A filter that kept all records or none would test nothing.
     let matching = |wanted: &dyn Fn(&Value) -> bool| {
         let some: Vec<Value> = all.iter().filter(|record| wanted(record)).cloned().collect();
         assert!(!some.is_empty() && some.len() < all.len());
@@ -197,6 +202,8 @@ fn a_sweep_makes_a_frozen_run_once_however_it_was_edited() {
     let file = freeze_failure(directory.path(), "");
     let summary =
         dst(&format!("sweep {file} tests/scenarios/calm.toml --seeds 3 --json")).expect(Exit::BugFound).last();
+
+    // The frozen file has one run, and the other scenario three.
     assert_eq!(summary["runs"], 4);
     assert_eq!(summary["failed"], 1);
     assert_eq!(summary["complete"], true);
@@ -222,6 +229,8 @@ fn a_frozen_run_that_has_changed_says_so_and_never_passes() {
     let directory = tempfile::tempdir().unwrap();
     let file = freeze_failure(directory.path(), "");
     let text = fs::read_to_string(&file).unwrap();
+
+    // The key `frozen` has the expected digest.
     let line = text.lines().find(|line| line.starts_with("frozen = ")).unwrap();
     fs::write(&file, text.replace(line, "frozen = \"00ff\"")).unwrap();
     let ended = dst(&format!("replay {file}")).expect(Exit::BugFound);
@@ -273,9 +282,11 @@ fn a_breakpoint_names_the_task_and_its_awaits_and_does_not_change_the_run() {
     let run = |flags: &str| dst(&format!("replay tests/scenarios/calm.toml 7 {flags}")).expect(Exit::Passed);
     let stopped = run("--kind op --break-at 0s");
     assert_eq!(stopped.out, run("--kind op").out);
+
+    // The report has the event, its task, and the source lines that the task awaits, innermost first.
     let parts = ["op invoke", "of incarnation 1, spawned at", "cx.invoke(op.clone())", "operate(&cx, op).await"];
-    let places = parts.map(|part| stopped.err.find(part).unwrap_or_else(|| panic!("{part}: {}", stopped.err)));
-    assert!(places.is_sorted(), "{}", stopped.err);
+    let offsets = parts.map(|part| stopped.err.find(part).expect(&stopped.err));
+    assert!(offsets.is_sorted(), "{}", stopped.err);
 
     // An event and its time name the same breakpoint.
     let events = run("--kind event").out;
@@ -345,7 +356,8 @@ fn a_frozen_failure_passes_once_its_cause_is_gone() {
     let directory = tempfile::tempdir().unwrap();
     let [scenario, file] = ["a.toml", "b.toml"].map(|name| directory.path().join(name).display().to_string());
 
-    // The frozen file of a failing run omits minimum counts, which that run may have missed only by ending early.
+    // The scenario demands two crashes. A failing run may miss such a minimum just by ending early, so its frozen file
+    // omits it. Otherwise the run below, which has no crash, could not pass.
     let text = fs::read_to_string("tests/scenarios/crash.toml").unwrap();
     fs::write(&scenario, text + "[expect.run]\ncrash = 2\n").unwrap();
     dst(&format!("replay {scenario} {} --freeze --keep {file}", failing())).expect(Exit::BugFound);

@@ -8,6 +8,7 @@ use seedbed_tools::Exit;
 use super::assert_has;
 use super::programs::{dst_on, failure};
 
+/// The scripts never use the server. This fault only keeps a failure from being classed as `without-faults`.
 const FAULT: &str = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.kill = 'server'\n";
 const PASS: &str = "<testcase name='a'/>";
 const FAIL: &str = "<testcase name='a'><failure message='1 != 2'/></testcase>";
@@ -48,13 +49,20 @@ fn after_setup(selection: &str, script: &str) -> String {
 
 #[test]
 fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
+    // Each report has a peculiarity of its runner. Pytest lists a test again if its teardown fails.
     let pytest = "<testcase classname='m' name='t'><failure message='assert 1 &lt; 0'>def t():</failure></testcase>\
                   <testcase classname='m' name='t'><error message='teardown'/></testcase>";
     let skipped = "<testcase classname='' name='t'><skipped/><error message='teardown'/></testcase>";
+
+    // Jest repeats the name as the class, and two tests may have the same name.
     let jest = "<testcase classname=' a b' name=' a b'/>\
                 <testcase classname=' a b' name=' a b'><failure>Expected: 1\n\nReceived: 2</failure></testcase>";
+
+    // Node reports a failure for a test that is only planned, and may put tests into an element `undefined`.
     let node = "<testcase name='later'><skipped type='todo'/><failure message='no'/></testcase>\
                 <undefined><testcase classname='test' name='f.js'><failure message='hook'/></testcase></undefined>";
+
+    // Go reports a failed subtest and its parent, but only the former has the message.
     let go = "<testcase classname='p' name='T'><failure message='Failed'>--- FAIL: T</failure></testcase>\
               <testcase classname='p' name='T/x'><failure message='Failed'>=== RUN&#xA; t.go: no</failure></testcase>";
 
@@ -100,6 +108,7 @@ fn a_test_that_has_passed_in_the_setup_must_not_disappear() {
 
 #[test]
 fn a_test_that_a_fault_has_interrupted_is_named_as_a_suspect() {
+    // The test fails during the faults, and then with another message after the heal.
     let scenario = changing_suite(&report(PASS), &report(&FAIL.replace("1 != 2", "$0")));
     assert_has(&failure(&(scenario + FAULT)), &["failed after the heal", "the test is to blame"]);
 }
@@ -125,6 +134,7 @@ fn a_suite_that_hangs_during_the_faults_leaves_time_for_the_last_execution() {
 
 #[test]
 fn a_server_that_does_not_stay_up_is_named() {
+    // The server exits every half second, while the suite takes three seconds to fail.
     let failing = suite(&format!("sleep 3; {}", report(FAIL))).replace("['999']", "['0.5']\nrestart_on_exit = true");
     assert_has(&dst_on(&failing, "replay FILE 1").out, &["server-0 has restarted during the setup"]);
 }

@@ -1,6 +1,7 @@
 //! Faults that are aimed at the bytes, the system calls and the functions of an unmodified program.
 //!
-//! For each write, the server writes `/data.new`, renames it to `/data`, and then replies.
+//! The server is `store` of `sim/testing/programs`. For a put, it reads `/leader`, and calls `Session::execute`. That
+//! opens, writes and closes `/data.new`, and renames it to `/data`. Then the server replies.
 
 use std::fs;
 
@@ -44,13 +45,18 @@ fn a_fault_comes_before_or_after_a_system_call_on_a_path() {
     // The path is that of the descriptor, and `open` stands for `openat` too.
     assert_has(&last_call("syscall_entry = 'write', where.path = '/data.new'", KILL), &["openat(", "data.new"]);
     assert_has(&last_call("syscall_exit = 'open', where.path = '/data.*'", KILL), &["openat(", "data.new"]);
+}
 
-    // A process that is killed at the entry of a call does not perform it.
+#[test]
+fn a_process_that_is_killed_at_the_entry_of_a_call_does_not_perform_it() {
     let signal = "do.kill_process = { nodes = 'self' }";
     let trace = replay("syscall_entry = 'rename'", signal, "--kind syscall --kind fault").out;
     let (_, after) = trace.split_once("kill_process server-0\n").expect(&trace);
     assert!(!after.lines().next().unwrap().contains("rename("), "{after}");
+}
 
+#[test]
+fn a_trigger_with_another_path_or_an_unknown_call_is_reported() {
     let elsewhere = replay("syscall_entry = 'rename', where.path = '/other'", KILL, "").out;
     assert_has(&elsewhere, &["never fired"]);
     assert_has(&replay("syscall_entry = 'fsnyc'", KILL, "").expect(Exit::BadInput).err, &["did you mean `fsync`?"]);
@@ -73,12 +79,18 @@ fn match_count(report: &str, nth: usize) -> u32 {
 
 #[test]
 fn a_prefix_matches_the_first_call_of_each_function_in_the_run() {
+    // The trigger never reaches this `nth`, so the report says how often it has matched.
     let matches = |when: &str, faults: &str| {
         let out = replay(&format!("{when}, nth = 9999"), &format!("{KILL}\n{faults}"), "").expect(Exit::Passed).out;
         match_count(&out, 9999)
     };
     let prefix = "function = 'store::data::Session::exe*'";
-    let restart = "[[fault]]\nat = '50ms'\nfor = '1ms'\ndo.kill = 'server'";
+    let restart = "
+        [[fault]]
+        at = '50ms'
+        for = '1ms'
+        do.kill = 'server'
+    ";
 
     // A full name matches each call. The prefix matches none, even after a restart, because the client's smoke test has
     // already made the first call during the setup.
@@ -86,32 +98,44 @@ fn a_prefix_matches_the_first_call_of_each_function_in_the_run() {
     assert_eq!([matches(prefix, ""), matches(prefix, restart)], [0, 0]);
 
     // Without the smoke test, it matches exactly once.
-    let without_smoke_test =
-        |fault: &str| format!("smoke_test = false\n{STORE}[[fault]]\nwhen = {{ {prefix} }}\n{fault}\n");
-    let out =
-        dst_on(&without_smoke_test(&format!("times = 9\n{KILL}")), "replay FILE 1 --json").expect(Exit::Passed).last();
+    let scenario = format!("smoke_test = false\n{STORE}[[fault]]\nwhen = {{ {prefix} }}\ntimes = 9\n{KILL}\n");
+    let out = dst_on(&scenario, "replay FILE 1 --json").expect(Exit::Passed).last();
     assert_eq!(out["counters"]["kill"], 1);
 
     let error = replay("function = 'store::dtaa::*'", KILL, "").expect(Exit::BadInput).err;
     assert_has(&error, &["unknown function `store::dtaa::*`"]);
 }
 
+/// The trace of a run with four clients, in which a fault of this kind hits the server for 150 ms as it replies.
+fn trace_with_fault_at_reply(kind: &str) -> String {
+    let store = STORE.replace("count = 1", "count = 4");
+    let fault = format!(
+        "
+        [[fault]]
+        when = {{ syscall_entry = 'sendto', node = 'server' }}
+        for = '150ms'
+        do.{kind} = 'self'
+        "
+    );
+    dst_on(&(store + &fault), "replay FILE 1 --kind op --kind fault --kind preempt").expect(Exit::Passed).out
+}
+
+/// The number of invocations and completions between the lines for the start and the end of the first fault.
+fn client_events_during_fault(trace: &str) -> usize {
+    let during = trace.split(" fault ").nth(1).expect(trace);
+    during.matches(" op ").count()
+}
+
 #[test]
 fn a_preemption_holds_one_thread_while_the_others_go_on() {
-    // Returns the number of client events during a fault of 150 ms, and whether the trace shows a preemption.
-    let operations_during = |fault: &str| {
-        let scenario = STORE.replace("count = 1", "count = 4");
-        let scenario = format!("{scenario}[[fault]]\n{fault}\nfor = '150ms'\n");
-        let trace = dst_on(&scenario, "replay FILE 1 --kind op --kind fault --kind preempt").expect(Exit::Passed).out;
-        let during = trace.split(" fault ").nth(1).expect(&trace);
-        (during.matches(" op ").count(), trace.contains("was preempted for 150ms"))
-    };
+    // A pause stops the whole server, so each of the four clients gets stuck.
+    let paused = trace_with_fault_at_reply("pause");
+    assert!(client_events_during_fault(&paused) <= 4, "{paused}");
 
     // The server has a thread for each connection, which holds no lock when it replies.
-    let at_reply = "when = { syscall_entry = 'sendto', node = 'server' }";
-    let (paused, _) = operations_during(&format!("{at_reply}\ndo.pause = 'self'"));
-    let (preempted, is_traced) = operations_during(&format!("{at_reply}\ndo.preempt = 'self'"));
-    assert!(paused <= 4 && preempted > 20 && is_traced, "{paused} {preempted}");
+    let preempted = trace_with_fault_at_reply("preempt");
+    assert!(client_events_during_fault(&preempted) > 20, "{preempted}");
+    assert_has(&preempted, &["was preempted for 150ms"]);
 
     // Without a trigger, it takes the next thread that completes a system call.
     let out =
@@ -119,16 +143,26 @@ fn a_preemption_holds_one_thread_while_the_others_go_on() {
     assert_eq!(out.expect(Exit::Passed).last()["counters"]["cpu.preempted"], 1);
 }
 
+/// The duration of the slowest operation in a run with this rule.
+fn slowest_ms(when: &str, fault: &str) -> u64 {
+    let trace = replay(when, fault, "--kind op").expect(Exit::Passed).out;
+    let mut times: Vec<f64> = Vec::new();
+    for line in trace.lines().filter(|line| line.contains(" op ")) {
+        // A line of the trace begins with its time, such as `0.020000000s`.
+        if let Some((seconds, _)) = line.trim().split_once('s')
+            && let Ok(time) = seconds.parse()
+        {
+            times.push(time);
+        }
+    }
+
+    // There is only one client, so invocations and completions alternate.
+    let slowest = times.chunks_exact(2).map(|pair| pair[1] - pair[0]).fold(0.0, f64::max);
+    (slowest * 1e3) as u64
+}
+
 #[test]
 fn on_a_connection_a_write_can_be_delayed_but_not_dropped() {
-    // The duration of the slowest operation. The only client has one line for each invocation and one for each
-    // completion, which begin with their time in seconds.
-    let slowest_ms = |when: &str, fault: &str| {
-        let trace = replay(when, fault, "--kind op").expect(Exit::Passed).out;
-        let lines = trace.lines().filter(|line| line.contains(" op "));
-        let times: Vec<f64> = lines.filter_map(|line| line.trim().split_once('s')?.0.parse().ok()).collect();
-        (times.chunks_exact(2).map(|pair| pair[1] - pair[0]).fold(0.0, f64::max) * 1e3) as u64
-    };
     for when in ["sent = '^put '", "delivered = '^OK', node = 'client'"] {
         // The delay is longer than a retransmission timeout, so a retransmission must not pass it either.
         assert!((250..260).contains(&slowest_ms(when, "for = '250ms'\ndo.message = 'delay'")), "{when}");
@@ -157,6 +191,8 @@ fn a_frozen_run_is_the_same_with_or_without_its_breakpoints() {
         let original =
             replay(when, fault, &format!("--json --freeze --keep {}", frozen.display())).expect(Exit::Passed).last();
         let again = dst(&format!("replay {} --json", frozen.display())).expect(Exit::Passed).last();
+
+        // The frozen file has the time at which the trigger fired.
         assert!(fs::read_to_string(&frozen).unwrap().contains("\nat = "), "{when}");
         assert!(original["world_digest"].is_string() && original["world_digest"] == again["world_digest"], "{when}");
     }
@@ -173,7 +209,11 @@ fn go_functions_are_found_in_a_stripped_file_and_entered_once_for_each_call() {
     assert!(build.status().unwrap().success());
 
     // Three goroutines make 50 requests each. Their stacks begin small, so they grow at the entries of functions.
-    let fault = "[[fault]]\nwhen = { function = 'http.(*Client).do', nth = 1000 }\ndo.crash = 'self'";
+    let fault = "
+        [[fault]]
+        when = { function = 'http.(*Client).do', nth = 1000 }
+        do.crash = 'self'
+    ";
     let scenario =
         format!("[system.roles.client]\ncount = 1\ncommand = '{}'\nargs = ['web']\n{fault}", subject.display());
     assert_has(&dst_on(&scenario, "replay FILE 1").out, &["that was only match 150 of 1000"]);
@@ -228,16 +268,24 @@ fn a_trigger_matches_every_spelling_of_its_call_and_its_path() {
 
     // Each row has the call and the path of a trigger, and the number of its matches.
     let expected = [
+        // The file is opened as `plain`, as `synced`, and through `/proc`.
         ("openat", "/real/log", 3),
         ("open", "/deep/..//log", 3),
         ("open", "*/data/other", 1),
+        // `write`, `pwrite` and `pwritev2` before the rename, and `write` after it.
         ("write", "/data/log", 4),
+        // Only the last `write` comes after the link.
         ("write", "/hard", 1),
+        // `sendfile` writes `other` and reads `log`.
         ("write", "/data/o*r", 1),
         ("read", "/real/log", 1),
+        // The two writes with `DSYNC`, `msync` and `sync`.
         ("fsync", "/data/log", 4),
+        // `fdatasync` and `sync`.
         ("fsync", "/real/other", 2),
+        // `unlink` removes the link and not its target.
         ("unlink", "/real", 0),
+        // `/deep` is a link, so `/deep/..` is `/real` and not `/`.
         ("open", "/other", 0),
     ];
 

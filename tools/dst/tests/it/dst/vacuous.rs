@@ -52,7 +52,7 @@ fn a_client_whose_writing_transactions_all_fail_does_not_pass() {
         ["invoke", how].map(|it| format!("{{:process 0, :type :{it}, :f :txn, :value [{step}]}}"))
     };
     let lines = [txn("[:append :x 1]", "fail, :error :conflict"), txn("[:r :x nil]", "ok")].concat().join("\n");
-    let client = super::programs::printing("history.model = 'list-append'", &[&lines]);
+    let client = super::programs::printing_client("history.model = 'list-append'", &[&lines]);
     assert_has(&failure(&client), &["vacuous:no-write", ":conflict"]);
 }
 

@@ -28,6 +28,7 @@ pub(super) const STORE_CLIENT: &str = concat!(
     "/../../sim/testing/programs/store_client'\n"
 );
 
+/// The part that all scenarios share. The server prints `quirk NAME` when a quirk acts.
 const BASE: &str = r#"
 run = { main = "2s", max_down = "all" }
 [system]
@@ -38,8 +39,12 @@ roles.client.count = 3
 
 const RESTART: &str = r#"fault = [{ at = "1s", for = "100ms", do.kill = "server" }]"#;
 
-/// The name of each model in the lists, with its operations and the request of `templates.toml` for each.
-const MODELS: [(&str, &[(&str, &str)]); 11] = [
+/// The name of an operation, and that of the request in `templates.toml` that performs it.
+type Operation = (&'static str, &'static str);
+
+/// The names that a row can list under `models`, with their operations. A name is that of a checker's model, with
+/// either the prefix `eventual-` for that level, or a suffix for a choice of operations, as in `kv-put`.
+const MODELS: [(&str, &[Operation]); 11] = [
     ("kv", &[("get", "get"), ("put", "put"), ("append", "push")]),
     ("kv-put", &[("get", "get"), ("put", "put")]),
     ("register", &[("read", "get"), ("write", "put"), ("cas", "cas")]),
@@ -54,7 +59,7 @@ const MODELS: [(&str, &[(&str, &str)]); 11] = [
 ];
 
 /// The same for the registers with revisions, which only the client program has. `"all"` does not include them.
-const WITH_REVISIONS: [(&str, &[(&str, &str)]); 4] = [
+const WITH_REVISIONS: [(&str, &[Operation]); 4] = [
     ("register-revisions", &[("read", "look"), ("write", "assign"), ("delete", "erase")]),
     ("register-watch", &[("read", "look"), ("write", "assign"), ("delete", "erase"), ("watch", "watch")]),
     ("register-feed", &[("read", "look"), ("write", "assign"), ("delete", "erase"), ("watch", "watch")]),
@@ -85,7 +90,7 @@ struct Row {
     seeds: Option<u64>,
     /// Keys that replace those of the generated scenario.
     scenario: Table,
-    /// The beginning of the expected signature.
+    /// The beginning of the expected signature. A defect without one must be rejected as an error in the scenario.
     expect: Option<String>,
     /// A text that the output of the sweep must contain.
     says: Option<String>,
@@ -110,15 +115,24 @@ fn table(json: serde_json::Value) -> Table {
     Table::try_from(json).unwrap()
 }
 
+/// The table `history` of the client for a name in [`MODELS`] or [`WITH_REVISIONS`].
+fn history_settings(name: &str) -> serde_json::Value {
+    if let Some(model) = name.strip_prefix("eventual-") {
+        return json!({ "model": model, "level": "eventual" });
+    }
+    let model = match name {
+        "kv-put" | "kv-subscription" => "kv",
+        "register-revisions" | "register-watch" | "register-feed" => "register",
+        model => model,
+    };
+    json!({ "model": model })
+}
+
 /// The role of the client for a protocol and a model.
 fn client(protocol: &str, model: &str) -> serde_json::Value {
     static TEMPLATES: LazyLock<BTreeMap<String, Table>> = LazyLock::new(|| read("templates.toml"));
     let (_, operations) = MODELS.iter().chain(&WITH_REVISIONS).find(|(name, _)| *name == model).expect(model);
-    let history = match model.strip_prefix("eventual-") {
-        Some(model) => json!({ "model": model, "level": "eventual" }),
-        None if model == "list-append" => json!({ "model": model }),
-        None => json!({ "model": model.split('-').next() }),
-    };
+    let history = history_settings(model);
 
     // Templates cannot express transactions.
     if protocol == "program" || model == "list-append" {
@@ -130,7 +144,8 @@ fn client(protocol: &str, model: &str) -> serde_json::Value {
     json!({ "connect": templates["connect"], "operations": operations, "history": history })
 }
 
-fn client_program(model: &str, operations: &[(&str, &str)], history: serde_json::Value) -> serde_json::Value {
+/// The role of the client program. Its arguments are the model and options, which `store_client.rs` describes.
+fn client_program(model: &str, operations: &[Operation], history: serde_json::Value) -> serde_json::Value {
     let options: &[&str] = match model {
         "register-revisions" | "register-watch" => &["revisions", "numbered-replies", "numbered-changes"],
         "register-feed" => &["revisions", "numbered-changes"],
@@ -144,11 +159,19 @@ fn client_program(model: &str, operations: &[(&str, &str)], history: serde_json:
 }
 
 impl Row {
+    fn protocols(&self) -> Vec<&str> {
+        match &self.protocols {
+            None => vec!["redis", "lines", "http"],
+            Some(protocols) => protocols.iter().map(String::as_str).collect(),
+        }
+    }
+
     fn models(&self) -> Vec<&str> {
         match &self.models {
             None => vec!["kv"],
             Some(Value::Array(models)) => models.iter().map(|model| model.as_str().unwrap()).collect(),
-            Some(_) => MODELS.iter().map(|(name, _)| *name).collect(),
+            Some(Value::String(word)) if word == "all" => MODELS.iter().map(|(name, _)| *name).collect(),
+            Some(other) => panic!("expected a list of models or `all`, found {other}"),
         }
     }
 
@@ -163,9 +186,9 @@ impl Row {
         merge(&mut scenario, self.scenario.clone());
 
         // Every role but the client runs the server, and the keys that the row gives it take precedence.
-        let mut server = STORE.parse::<Table>().unwrap()["system"]["roles"]["server"].as_table().unwrap().clone();
+        let bin = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim/testing/programs/store");
         let env = json!({ "FROM": from, "EVERY": self.every.unwrap_or(1) });
-        merge(&mut server, table(json!({ "args": self.quirks, "env": env })));
+        let server = table(json!({ "bin": bin, "args": self.quirks, "env": env }));
         let roles = scenario["system"]["roles"].as_table_mut().unwrap();
         for (_, role) in roles.iter_mut().filter(|(name, _)| *name != "client") {
             let mut merged = server.clone();
@@ -196,7 +219,8 @@ impl Row {
             return self.check_sweep(&path, expected, seeds::sample(1, count));
         }
 
-        // One run proves that a bug is found. A sweep makes that run three times, so it is used only for its output.
+        // One run proves that a bug is found, whereas a sweep makes a failing run three times. So a sweep follows only
+        // if the row checks its text, or to show its output when no seed has found the bug.
         if self.says.is_none() && (0..count).any(|seed| self.finds_bug(&path, seed)) {
             return Ok(());
         }
@@ -229,6 +253,7 @@ impl Row {
         self.quirks.is_empty() || !counters["program.quirk"].is_null()
     }
 
+    /// Checks the exit code, the text and the signature of a sweep against this row.
     fn check_sweep(&self, path: &Path, expected: Exit, seeds: Range<u64>) -> Result<(), String> {
         let sweep = format!("sweep {} --seeds {seeds:?} --jobs 1", path.display());
         let ended = dst(&format!("{sweep} --json"));
@@ -290,7 +315,7 @@ fn an_exported_history_has_the_verdict_of_its_run() {
 struct Case<'a> {
     name: &'a str,
     row: &'a Row,
-    protocol: String,
+    protocol: &'a str,
     model: &'a str,
 }
 
@@ -300,15 +325,19 @@ fn check_list(file: &str, list: List) {
     let rows: BTreeMap<String, Row> = read(file);
     let mut cases = Vec::new();
     for (name, row) in rows.iter().filter(|(name, _)| name.contains(&wanted)) {
-        for protocol in row.protocols.clone().unwrap_or(["redis", "lines", "http"].map(str::to_owned).into()) {
-            cases.extend(row.models().into_iter().map(|model| Case { name, row, protocol: protocol.clone(), model }));
+        for protocol in row.protocols() {
+            for model in row.models() {
+                cases.push(Case { name, row, protocol, model });
+            }
         }
     }
 
     let mut wrong = Vec::new();
-    // The stride has no factor in common with the numbers of protocols and models, so the sample varies both.
+
+    // Unless `ROW` is set, only every 13th case is checked. That number has no factor in common with the numbers of
+    // protocols and models, so the sample varies both.
     for Case { name, row, protocol, model } in seeds::rows(cases, 13) {
-        if let Err(why) = row.check(&row.scenario(&protocol, model), list) {
+        if let Err(why) = row.check(&row.scenario(protocol, model), list) {
             println!("--- {name}, {protocol}, {model}: {why}");
             wrong.push(format!("{name} ({protocol}, {model})"));
         }

@@ -1,4 +1,6 @@
 //! Tests of `shrink`, `explain`, `export` and `replay` when the run aborts or hangs, or the command is interrupted.
+//!
+//! The system misbehaves with chosen seeds: with `seeds = { abort = [1] }`, for example, the run of seed 1 aborts.
 
 use nix::sys::signal::Signal;
 

@@ -1,6 +1,8 @@
 //! Tests of `dst new scenario` with a Compose file.
 //!
 //! A YAML file needs Docker Compose, so most tests import the normalised JSON that Compose would print for it.
+//!
+//! `Project::image` writes the container image `./layout`, which has only a shell, `cat` and `stat`.
 
 use std::fs;
 
@@ -28,6 +30,8 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
     let check = json!({ "Test": ["CMD-SHELL", "echo checked >&2"] });
     project.image(json!({ "Entrypoint": ["sh", "-c"], "Healthcheck": check }), &[]);
     project.write("sleep", fs::read("/bin/sleep").unwrap());
+
+    // The image has no `sleep`, so the service mounts that of the host.
     let sleep = json!({ "type": "bind", "source": project.path("sleep"), "target": "/sleep", "read_only": true });
 
     // Compose escapes `$` as `$$`. The braces in the client's command must not be taken for placeholders.
@@ -62,6 +66,8 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
 fn the_first_version_of_compose_is_refused() {
     let project = Project::new();
     project.write("compose.yaml", "services: {}");
+
+    // Both commands for Compose are replaced by a script that prints an old version.
     project.write("old", "#!/bin/sh\necho 1.29.2");
     project.shell("install -D old bin/docker && install old bin/docker-compose");
     assert_has(
@@ -176,6 +182,9 @@ fn variables_profiles_and_cycles_are_treated_as_by_compose() {
 #[test]
 fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
     let project = Project::new();
+
+    // The tests of `api` need `db`, on which it depends, `mail`, which its environment names, and `worker`, which has
+    // the same image. `admin` and `browser` must be left out.
     let on_db = json!({ "db": { "condition": "service_started" } });
     let services = json!({
         "api": { "image": "app", "depends_on": on_db, "environment": { "MAIL": "smtp://mail:25" }, "expose": ["80"] },
@@ -206,6 +215,8 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
 fn a_run_says_when_a_node_misses_a_file_of_a_shared_volume() {
     let project = Project::new();
     project.image(json!({ "Entrypoint": ["sh", "-c"] }), &[]);
+
+    // Nodes cannot share a volume: each gets a directory of its own, so the reader fails.
     let volume = |target| json!([{ "type": "volume", "source": "v", "target": target }]);
     let services = json!({
         "writer": { "image": "./layout", "command": ["echo 1 >/out/file"], "volumes": volume("/out") },

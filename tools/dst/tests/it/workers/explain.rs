@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::test::{command, failed_run, run};
-use super::{STORE, program};
+use super::{BUG_FOUND, PASSED, STORE, program};
 use crate::browser::assert_page_explains;
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -17,11 +17,11 @@ fn the_page_explains_a_failure_of_dst_test_in_a_browser() {
     let directory = tempfile::tempdir().unwrap();
     let mut dst_test = command("test --seeds 1 -- sh -c");
     dst_test.arg("echo as planned; exit 1").current_dir(&directory);
-    let report = run(&mut dst_test, 1);
+    let report = run(&mut dst_test, BUG_FOUND);
 
     let (scenario, seed) = failed_run(&report);
     assert_page_explains(&["the test prints: as planned"], |page| {
-        run(command(&format!("explain {scenario} {seed} -o {page}")).current_dir(&directory), 0);
+        run(command(&format!("explain {scenario} {seed} -o {page}")).current_dir(&directory), PASSED);
     });
 }
 
@@ -37,6 +37,6 @@ fn the_page_explains_a_cluster_test_in_a_browser() {
 
     let (scenario, seed) = failed_run(&report);
     assert_page_explains(&["as planned"], |page| {
-        run(command(&format!("explain {scenario} {seed} -o {page}")).current_dir(WORKSPACE), 0);
+        run(command(&format!("explain {scenario} {seed} -o {page}")).current_dir(WORKSPACE), PASSED);
     });
 }

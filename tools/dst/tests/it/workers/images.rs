@@ -22,10 +22,18 @@ use crate::dst::assert_has;
 
 /// A layer with a few of the host's commands and their libraries.
 static BASE: LazyLock<Vec<u8>> = LazyLock::new(|| {
-    let line = r#"for command in sh cat stat; do path=$(command -v $command) && install -D "$path" bin/$command &&
-        for library in $(ldd "$path" | grep -o '/[^ ]*'); do install -D "$library" ".$library"; done; done; tar c *"#;
+    let script = r#"
+        for command in sh cat stat; do
+            path=$(command -v $command)
+            install -D "$path" bin/$command
+            for library in $(ldd "$path" | grep -o '/[^ ]*'); do
+                install -D "$library" ".$library"
+            done
+        done
+        tar c *
+    "#;
     let root = tempfile::tempdir().unwrap();
-    Command::new("sh").args(["-c", line]).current_dir(&root).output().unwrap().stdout
+    Command::new("sh").args(["-c", script]).current_dir(&root).output().unwrap().stdout
 });
 
 /// An entry of a layer, with its contents or its target.
@@ -109,6 +117,8 @@ impl Project {
     fn blob(&self, bytes: impl AsRef<[u8]>) -> Value {
         let digest = digest(bytes.as_ref());
         self.write(&blob_path(&digest), &bytes);
+
+        // Only JSON begins with a brace. For a manifest, the caller corrects the type.
         let kind = if bytes.as_ref().starts_with(b"{") { "config.v1+json" } else { "layer.v1.tar+gzip" };
         let media_type = format!("application/vnd.oci.image.{kind}");
         json!({ "digest": digest, "size": bytes.as_ref().len(), "mediaType": media_type })
@@ -199,6 +209,9 @@ fn layers_add_replace_and_remove_files() {
 
     let project = Project::new();
     project.image(shell_config("echo d/*/* $(cat d/c d/b/kept) $(stat -c '%u:%g %a %Y' d/c)"), &[lower, upper]);
+
+    // Two files remain in the subdirectories. The hard link `d/c` still has the old text 1, whereas `d/b/kept` was
+    // replaced by 2 through the symbolic link. The owner, the mode and the time are those of `layer`.
     project.scenario("./layout", "").prints("d/a/new d/b/kept 12 70:71 750 1234");
 }
 
@@ -227,6 +240,7 @@ fn all_paths_of_a_layer_are_resolved_within_the_image() {
     project.scenario("./layout", "").prints("got 12");
     project.shell("test $(ls outside) = kept");
 
+    // A hard link cannot reach a file of the host either.
     project.image(shell_config(""), &[layer(&[("a", HardLink(&format!("{outside}/kept")))])]);
     assert_has(&project.error("replay s.toml 1"), &["which the image lacks"]);
 }
@@ -234,6 +248,8 @@ fn all_paths_of_a_layer_are_resolved_within_the_image() {
 #[test]
 fn the_keys_of_a_role_replace_the_configuration_of_its_image() {
     let project = Project::new();
+
+    // The script prints its path, its arguments, the variable `A`, its directory, its user id and its host name.
     let script = "#!/bin/sh\n: >/tmp/own; echo $0 $* $A $PWD $(stat -c %u /tmp/own) $HOSTNAME";
     let files = [
         ("opt/script", File(script)),
@@ -253,12 +269,16 @@ fn the_keys_of_a_role_replace_the_configuration_of_its_image() {
 #[test]
 fn the_files_of_the_host_hide_those_of_the_image_except_in_a_volume() {
     let project = Project::new();
+
+    // The script checks that it can write to the mount, to a volume and to itself, and then lists the files.
     let script = "#!/bin/sh -e\n: >/app/new; : >/var/data/new; : >>$0; echo /app/* /app/modules/* /var/*/*";
     project.write("src/start", script);
     project.image(
         json!({ "Cmd": ["/app/start"], "User": "70" }),
         &[layer(&[("app/old", File("")), ("app/modules/m", File(""))])],
     );
+
+    // The mount hides `/app/old`. An entry `{}` is a volume, which keeps the files of the image, here `m`.
     let keys = "files = { '/app' = { host = 'src', writable = true }, '/app/modules' = {}, '/var/data' = {} }";
     project.scenario("./layout", keys).prints("/app/modules /app/new /app/start /app/modules/m /var/data/new");
     assert!(!project.path("src/new").exists());
@@ -331,6 +351,7 @@ fn a_server_whose_image_lacks_its_command_is_an_error_and_not_a_bug() {
 
 #[test]
 fn a_failure_names_its_image_and_replays_without_it_or_with_another_cache() {
+    // This output would reveal any detail of the cache, such as a path or an inode number, that leaked into the run.
     let config = shell_config("stat / /a; cat /proc/self/maps; exit 3");
     let layers = [layer(&[("a", Directory)])];
     let project = Project::new();

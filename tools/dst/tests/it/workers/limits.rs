@@ -1,4 +1,8 @@
 //! Tests that a run which reaches a limit of the harness or of the host is never reported as a bug of the system.
+//!
+//! Most use the system of `examples/misbehaving.rs`, whose parameter `seeds` says what it does with which seeds. To
+//! `crawl` is to make progress for ever, `hang-later` hangs only in a process that has made a run before, and `stop`
+//! stops the worker process with a signal.
 
 use std::fs;
 use std::path::Path;
@@ -58,6 +62,8 @@ fn an_unknown_run_reports_its_progress_and_its_use_of_cpu_time() {
 fn an_unknown_run_names_the_nodes_of_an_endless_exchange() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim/testing/programs");
     let subject = Executable::cargo(workspace, "subject").prepare().unwrap();
+
+    // With the arguments `maelstrom storm`, the two nodes send messages back and forth for ever.
     let flags = "-w broadcast --node-count 2 --time-limit 3600 --rate 1 --seeds 1";
     let screen = with_enough_time(|limit| {
         let line = format!("maelstrom test {flags} --timeout {limit} --bin {} -- maelstrom storm", subject.display());
@@ -93,6 +99,8 @@ fn an_unknown_run_names_the_system_call_that_used_the_time() {
 #[test]
 fn no_command_takes_a_slow_run_for_a_bug() {
     let directory = scenarios(&[("s", SLOW)]);
+
+    // The table `[replay]` makes the scenario a saved run.
     let kept = fs::read_to_string(directory.path().join("s.toml")).unwrap() + "[replay]\nseed = 1\ndigest = ''\n";
     fs::write(directory.path().join("kept.toml"), kept).unwrap();
     for (line, code, text) in [
@@ -123,6 +131,8 @@ fn time_without_a_processor_does_not_count() {
     let directory = scenarios(&[("s", "seeds = { stop-midway = [0] }")]);
     let mut running = sweep(&directory, "--seeds 1 --timeout 3s");
     let worker = running.wait_for_stop();
+
+    // The worker stays stopped for longer than the timeout.
     std::thread::sleep(Duration::from_secs(4));
     kill(worker, Signal::SIGCONT).unwrap();
     running.end().expect(PASSED);
@@ -140,8 +150,8 @@ fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
 
 #[test]
 fn a_limit_of_the_host_is_named() {
-    for (how, limit, cause) in [("allocate", "-d 400000", "`ulimit -d`"), ("hang", "-S -t 1", "`ulimit -t`")] {
-        let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0] }}"))]);
+    for (misbehaviour, limit, cause) in [("allocate", "-d 400000", "`ulimit -d`"), ("hang", "-S -t 1", "`ulimit -t`")] {
+        let directory = scenarios(&[("s", &format!("seeds = {{ {misbehaviour} = [0] }}"))]);
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("ulimit {limit} && exec \"$0\" \"$@\"")]).arg(program());
         let summary =

@@ -143,6 +143,7 @@ pub(crate) fn program() -> PathBuf {
 }
 
 fn example(name: &str) -> PathBuf {
+    // This test is `target/PROFILE/deps/NAME`, and Cargo puts the examples beside `deps`.
     let test = std::env::current_exe().unwrap();
     let program = test.ancestors().nth(2).unwrap().join("examples").join(name);
     assert!(program.exists(), "first: cargo build --package seedbed-tools --example {name}");
@@ -169,6 +170,8 @@ fn reset_signals_of_children() {
 }
 
 /// Appends the words of `line` to the arguments of `command`, and starts it in a directory.
+///
+/// `worker_mode` is as for [`sweep_with`], or empty for ordinary workers.
 fn launch(mut command: Command, directory: &TempDir, line: &str, worker_mode: &str) -> Running {
     reset_signals_of_children();
     if command.get_envs().all(|(name, _)| name != "DST_STORE") {
@@ -281,9 +284,14 @@ impl Ended {
 
 /// The processes that a process has started, according to proc_tid_children(5).
 fn children(parent: i32) -> BTreeSet<i32> {
-    let threads = fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
-    let lists: String = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
-    lists.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
+    // The process or any of its threads may exit meanwhile, so errors are ignored.
+    let mut children = BTreeSet::new();
+    let Ok(threads) = fs::read_dir(format!("/proc/{parent}/task")) else { return children };
+    for thread in threads.flatten() {
+        let list = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+        children.extend(list.split_whitespace().map(|pid| pid.parse::<i32>().unwrap()));
+    }
+    children
 }
 
 /// Whether a process exists and is not a zombie.
@@ -291,7 +299,7 @@ fn is_alive(pid: i32) -> bool {
     state(pid).is_some_and(|state| state != 'Z')
 }
 
-/// The state of a process, according to proc_pid_stat(5).
+/// The state of a process according to proc_pid_stat(5), such as `T` for stopped, or `None` if it is gone.
 fn state(pid: i32) -> Option<char> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let (_, after_name) = stat.rsplit_once(") ")?;

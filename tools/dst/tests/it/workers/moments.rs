@@ -14,7 +14,8 @@ use super::test::{command, run};
 use super::{BAD_INPUT, INCONCLUSIVE};
 use crate::dst::assert_has;
 
-/// The server appends a line to `/log` every second, and never syncs those lines.
+/// The server creates the links `/d/log` and `/up`. It then appends a line to `/log` every second, and never syncs
+/// those lines. It is down from 3.5 to 4 seconds, and paused from 5 to 5.5. The client creates `/late` at 2 seconds.
 const SCENARIO: &str = r#"
 [system]
 name = "programs"
@@ -44,6 +45,12 @@ do.pause = "server"
 /// The exit code of the run, which is unknown because its client performs no operations.
 const VERDICT: i32 = INCONCLUSIVE;
 
+/// The standard output and the standard error of a command.
+struct Printed {
+    out: String,
+    err: String,
+}
+
 /// A directory with the scenario.
 struct Case(TempDir);
 
@@ -60,32 +67,36 @@ impl Case {
         command
     }
 
-    /// Returns the standard output and the standard error of a replay with a shell that gets this input.
-    fn shell(&self, node: &str, input: &str) -> [String; 2] {
+    /// Replays with a shell on a node at 1.5 seconds, and gives that shell this input.
+    fn shell(&self, node: &str, input: &str) -> Printed {
         let mut command = self.replay(&format!("--break-at 1500ms --node {node} -- sh"));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(VERDICT), "{output:?}");
-        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
+        Printed { out: String::from_utf8(output.stdout).unwrap(), err: String::from_utf8(output.stderr).unwrap() }
     }
 }
 
 #[test]
 fn a_command_sees_the_node_of_that_moment_and_does_not_change_the_run() {
     let case = Case::new();
-    let [out, err] =
+    let Printed { out, err } =
         case.shell("server-0", "echo $GREETING $PWD; cat /log; rm /log; printf '\\33'; echo oh >&2; exit 7");
     assert_eq!(out, "hello /usr\ntick\n\x1b");
     assert_has(&err, &["oh\n", "`sh` on server-0 at 1.500000000s exited with status 7", "digest"]);
+
+    // The report is that of a plain replay, although the command has removed the log.
     assert!(err.ends_with(&run(&mut case.replay(""), VERDICT)), "{err}");
 }
 
 #[test]
 fn on_a_branch_servers_run_on_without_faults_and_clients_are_held() {
     let case = Case::new();
-    assert_eq!(case.shell("server-0", "sleep 8; wc -l </log")[0], "9\n");
-    assert_eq!(case.shell("client-0", "sleep 8; test -e /late || echo held")[0], "held\n");
+
+    // By 9.5 seconds there are nine ticks, so neither the crash nor the pause has happened.
+    assert_eq!(case.shell("server-0", "sleep 8; wc -l </log").out, "9\n");
+    assert_eq!(case.shell("client-0", "sleep 8; test -e /late || echo held").out, "held\n");
 }
 
 #[test]
@@ -99,6 +110,8 @@ fn time_stands_still_at_the_prompt_of_a_terminal_which_is_restored_afterwards() 
     command.arg("stty -echo; printf '?'; read name; date +$name:%S.%1N");
     command.stdin(pty.slave.try_clone().unwrap()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().unwrap();
+
+    // Wait for the prompt.
     child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     assert!(!echoes());
 
@@ -125,6 +138,8 @@ fn copied_files_keep_links_and_show_what_a_power_loss_would_lose() {
     // Each copy has the files as the node sees them in `live`, and as a power loss would leave them in `power-loss`.
     let log = |copy: &str| fs::read(case.0.path().join(copy).join("log")).unwrap();
     assert_eq!(log("before/live"), b"tick\ntick\ntick\n");
+
+    // The absolute link `/d/log` leads to the copy of the log.
     assert_eq!(log("before/live/d"), log("before/live"));
     assert_eq!(fs::metadata(case.0.path().join("before/live/d")).unwrap().mode() & 0o777, 0o700);
     assert_ne!(log("before/power-loss"), log("before/live"));

@@ -2,6 +2,10 @@
 //! *attempt* is a run that tries one point and compares the result with that of the suite without faults.
 //!
 //! Most tests use the application of `clients/orders.py`, which describes its variants, such as `retry`.
+//!
+//! Its API stores orders in the Redis server `db`, and some variants also write to `index`. The *effect* of a request
+//! is the number of rows that each table gains and loses. The seeds go through the points in order, beginning with the
+//! writes, so a few seeds are enough for each test.
 
 use serde_json::Value;
 
@@ -68,7 +72,7 @@ fn sweep(project: &Project, seeds: &str, code: i32) -> Value {
     project.dst(&format!("sweep a.toml --seeds {seeds} --jobs 1 --json")).expect(code).summary()
 }
 
-/// The signature and the explanation of the only bug.
+/// Sweeps with this number of seeds, and returns the signature and the explanation of the only bug.
 #[track_caller]
 fn only_bug(project: &Project, seeds: &str) -> String {
     let summary = sweep(project, seeds, BUG_FOUND);
@@ -80,9 +84,12 @@ fn only_bug(project: &Project, seeds: &str) -> String {
 #[test]
 fn attempts_from_snapshots_equal_those_from_the_start_and_shards_add_up() {
     let project = Project::new();
+
+    // The teller of this bank repeats a credit whose reply is lost. With `points = 99`, all 40 seeds are attempts.
     let swarm = "[swarm]\napplication = ['teller']\npoints = 99\n[run]\nseeds_per_setup = 100";
     project.write("a.toml", format!("[system]\nname = 'programs'\n{}{swarm}", *BANK));
 
+    // `--verify` repeats each run and compares the two.
     let whole = sweep(&project, "40 --verify", BUG_FOUND);
     assert_has(&whole["failures"].to_string(), &["program:wrong-result:CREDIT to", "wrong balance"]);
     let points = &whole["scenarios"][0]["points"];
@@ -128,6 +135,7 @@ fn without_a_dump_a_test_must_pass_if_the_request_has_its_usual_status() {
     let project = orders("retry loopback", "", "tests.forward.api = [80]");
     assert_has(&only_bug(&project, "4"), &["program:wrong-result:POST /*", "orders.test_order[0] failed: "]);
 
+    // With one seed most points are not tried, and the summary names the tests that no fault has reached.
     let points = &sweep(&project, "1", PASSED)["scenarios"][0]["points"];
     assert_has(&points["undisturbed"].to_string(), &["test_order[3]"]);
     assert_eq!(points["without_points"][0], "orders.test_nothing");
@@ -136,6 +144,7 @@ fn without_a_dump_a_test_must_pass_if_the_request_has_its_usual_status() {
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn keys_that_expire_vary_or_are_exempt_are_not_compared() {
+    // The API ignores failed writes of both variants. Only that to `audit` counts, until it is exempted.
     assert_has(
         &only_bug(&orders("audit noise", DUMP, ""), "6"),
         &["`audit` gains 0 rows", "tests.exempt = ['^audit$']"],
@@ -161,6 +170,7 @@ fn a_service_that_stays_broken_is_one_bug() {
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn a_request_in_the_process_of_the_suite_needs_a_mark() {
+    // A call through Werkzeug's test client is recognized as a request, but a direct call only in a marked test.
     assert_has(&only_bug(&orders("retry in-process", DUMP, ""), "2"), &["wrong-effect:POST /*", "client-0's `RPUSH"]);
     assert_has(&only_bug(&orders("retry direct marked", DUMP, ""), "2"), &["wrong-effect:TEST test_order"]);
     assert_has(
@@ -176,6 +186,7 @@ fn a_malformed_dump_is_an_error_of_the_scenario() {
     assert_has(&error, &["the dump has failed", "expected a table and a row"]);
 }
 
+/// A further role. It can stand in place of the keys of the client, whose table it ends.
 const MARIADB: &str = r#"
 [system.roles.sql]
 command = "/usr/sbin/mariadbd"

@@ -41,6 +41,8 @@ impl Project {
         fs::create_dir_all(project.path("program/src")).unwrap();
         project.write("program/Cargo.toml", "[package]\nname = \"ticker\"\nedition = \"2024\"\n[workspace]\n");
         project.write("program/src/main.rs", SOURCE);
+
+        // With the argument `spin` the program loops for ever, and with `reserve` it maps 8 GiB that it never uses.
         for (name, args, rest) in
             [("calm", "", ""), ("stopped", "", STOPPED), ("spin", "'spin'", ""), ("reserve", "'reserve'", "")]
         {
@@ -82,6 +84,14 @@ impl Project {
         with_enough_time(|limit| self.dst(&format!("{line} --timeout {limit}")).if_conclusive())
     }
 
+    /// Runs the command line for gdb that a replay with `--break-at` has printed, with these commands for gdb.
+    fn run_suggested_gdb(&self, replay: &Ended, commands: &str) -> Ended {
+        let line = replay.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &line.replace("--args", &format!("-batch -nx {commands} --args"))]);
+        self.run(shell, "")
+    }
+
     /// Sweeps the failing scenario, and returns its bundle.
     fn bundle(&self, flags: &str) -> String {
         let summary =
@@ -118,7 +128,7 @@ impl Ended {
 }
 
 /// The location `main.rs:LINE` of the first line of the program that contains this code.
-fn place(code: &str) -> String {
+fn source_line(code: &str) -> String {
     format!("main.rs:{}", SOURCE.lines().position(|line| line.contains(code)).unwrap() + 1)
 }
 
@@ -167,7 +177,7 @@ fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
     let bundle = project.bundle("");
     let kept: Value = serde_json::from_str(&project.read(&format!("{bundle}/report.json"))).unwrap();
 
-    // The program has listed this file, and has read only its neighbour.
+    // The program lists a directory of two files, but reads only `greeting`. So the bundle needs no copy of the other.
     let listed = format!("{}/tests/program/ticker.rs", env!("CARGO_MANIFEST_DIR"));
     assert!(copy_in(&project.path(&bundle), "ticker.rs").is_none());
     assert!(kept["host_files"][&listed].is_null());
@@ -212,6 +222,8 @@ fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
     for name in ["libc.so.6", "ticker"] {
         let copy = |bundle: &str| copy_in(&project.path(bundle), name).unwrap().metadata().unwrap();
         assert_eq!(copy("out/other").ino(), copy(&bundle).ino(), "{name}");
+
+        // The two hard links are those of the bundles, so the original is not one of them.
         assert_eq!(copy(&bundle).nlink(), 2, "{name}");
     }
 }
@@ -220,6 +232,8 @@ fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
 fn a_kept_run_of_a_program_must_keep_its_verdict_but_not_its_digest() {
     let project = Project::new();
     project.dst("replay stopped.toml 1 --keep kept.toml").expect(BUG_FOUND);
+
+    // Spoil the digest, and declare the failure.
     let kept = project.read("kept.toml").replace("digest = \"", "digest = \"0");
     project.write("kept.toml", &format!("{kept}[expect]\nfails = ['program:ticker:exit-3']\n"));
     project.dst("sweep kept.toml").expect(PASSED).prints("PASS: 1 run");
@@ -291,7 +305,7 @@ fn a_loop_that_never_yields_is_named_by_its_place() {
     let summary = project.dst_until_hang("sweep spin.toml --seeds 1 --json").expect(BUG_FOUND).summary();
     let failure = &summary["failures"][0];
     assert_eq!(failure["signature"], "process:hang");
-    assert!(failure["explanation"].as_str().unwrap().contains(&place("loop { rounds")), "{failure}");
+    assert!(failure["explanation"].as_str().unwrap().contains(&source_line("loop { rounds")), "{failure}");
     let traced = project.dst_until_hang("replay spin.toml 1 --trace").expect(BUG_FOUND).prints("stdout: hello");
     assert_eq!(traced.times_said(BUILDING), 1);
 }
@@ -299,21 +313,23 @@ fn a_loop_that_never_yields_is_named_by_its_place() {
 #[test]
 fn a_breakpoint_shows_the_frames_of_the_program() {
     let stopped = Project::new().dst("replay calm.toml 1 --break-at 250ms").expect(PASSED);
-    stopped.says("stdout: tick 3").says(&place("tick {number}"));
+    stopped.says("stdout: tick 3").says(&source_line("tick {number}"));
 }
 
 #[test]
 #[ignore = "needs gdb: .ci/run gdb"]
 fn gdb_stops_at_a_breakpoint_in_the_program() {
     let project = Project::new();
-    let printing = place("tick {number}");
+    let printing = source_line("tick {number}");
     let stopped = project.dst("replay calm.toml 1 --break-at 250ms").expect(PASSED);
-    let command = stopped.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
 
-    let more = "-batch -nx -ex bt -ex 'break ticker::tick' -ex continue -ex delete -ex continue --args";
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &command.replace("--args", more)]);
-    let debugged = project.run(shell, "").expect(PASSED).prints("ticker::tick (number=3)").prints(&printing);
+    // Show the stack at the third tick, stop again at the fourth, and then let the run finish.
+    let commands = "-ex bt -ex 'break ticker::tick' -ex continue -ex delete -ex continue";
+    let debugged = project
+        .run_suggested_gdb(&stopped, commands)
+        .expect(PASSED)
+        .prints("ticker::tick (number=3)")
+        .prints(&printing);
     debugged.prints("ticker::tick (number=4)").prints("PASS").prints("exited normally");
 }
 
@@ -400,6 +416,8 @@ fn a_replay_that_diverges_names_the_first_input_that_differs() {
     for name in ["a", "b"] {
         write(name, "old\n");
     }
+
+    // A file that disappears or appears is a difference too.
     fs::remove_file(project.path("program/z")).unwrap();
     project.dst("replay kept.toml --current-build --keep again.toml").expect(BUG_FOUND).says("program/z` is missing");
     write("z", "back\n");
@@ -413,6 +431,8 @@ fn a_replay_that_diverges_names_the_first_input_that_differs() {
 #[test]
 fn a_run_may_end_with_nothing_but_a_cancelled_timer() {
     let project = Project::new();
+
+    // `timeout` kills the `sleep`, which cancels its timer, and exits with code 124.
     let client = "command = 'sh'\nargs = ['-c', 'timeout 0.1 sleep 5; echo $?']\nhistory.model = 'none'";
     let text = format!("[system]\nname = 'programs'\n[system.roles.client]\n{client}\n[run]\nmain = '20s'");
     project.write("idle.toml", &text);
@@ -454,7 +474,11 @@ fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped()
 #[test]
 fn the_limits_of_a_run_hold_for_child_processes() {
     let sweep = "sweep forks.toml --seeds 1 --json";
+
+    // Line 11 is the endless loop.
     Project::with_forks(1).dst_until_hang(sweep).expect(BUG_FOUND).prints("process:hang").prints("forks.c:11");
+
+    // Only the children of both servers together exceed the limit.
     Project::with_forks(200).dst(&format!("{sweep} --memory 300MiB")).prints("unknown:out-of-memory");
 }
 
@@ -463,8 +487,8 @@ fn the_limits_of_a_run_hold_for_child_processes() {
 fn gdb_stops_in_a_child_with_fixed_addresses() {
     let project = Project::with_forks(0);
     let stopped = project.dst("replay forks.toml 1 --break-at 150ms").expect(BUG_FOUND);
-    let command = stopped.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &command.replace("--args", "-batch -nx -ex bt -ex continue --args")]);
-    project.run(shell, "").prints("in work (mib=0) at forks.c:10").prints("program:link:exit-3");
+    project
+        .run_suggested_gdb(&stopped, "-ex bt -ex continue")
+        .prints("in work (mib=0) at forks.c:10")
+        .prints("program:link:exit-3");
 }

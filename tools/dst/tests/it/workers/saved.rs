@@ -13,7 +13,8 @@ use tempfile::TempDir;
 
 use super::{BAD_INPUT, BUG_FOUND, Ended, INCONCLUSIVE, PASSED, Running, copy_in, launch, program, scenarios};
 
-/// The bug is that the server does not start again after a kill, since its lock is left.
+/// The bug is that the server does not start again after a kill, since its lock is left. It also lists the project's
+/// directory, so that any new file there changes the inputs of the run.
 const SERVER: &str = "ls -l /app; mkdir /lock || exit 3; while sleep 0.1; do echo tick >>/log; done";
 
 const SCENARIO: &str = r#"
@@ -135,6 +136,7 @@ fn the_printed_line_replays_after_any_change_and_names_the_change() {
     elsewhere.replay_same(&run).says("is missing");
 }
 
+/// A limit of 0 disables the store.
 #[test]
 fn without_its_inputs_a_run_is_compared_by_its_digest() {
     let project = Project { limit: "0", ..Project::new() };
@@ -163,6 +165,7 @@ fn the_store_is_private_and_notices_damage() {
     project.fix();
     project.dst(&format!("replay {run}")).expect(INCONCLUSIVE).says("is damaged").says("serve` has other contents");
 
+    // Truncate the record of the run itself.
     let entry = fs::read_dir(project.store().join("runs")).unwrap().next().unwrap().unwrap().path();
     fs::write(&entry, &fs::read(&entry).unwrap()[..100]).unwrap();
     project.dst(&format!("replay {run}")).expect(INCONCLUSIVE).says(".json.gz` is damaged");
@@ -207,6 +210,8 @@ fn only_a_fix_counts_as_fixed() {
     retest("--for 1ms").expect(INCONCLUSIVE).prints("raise --for");
     let answer = retest("--json").expect(PASSED).says("measured with the saved inputs").json().remove(0);
     assert_eq!(answer["verdict"], "fixed");
+
+    // To learn how often the bug occurred, the retest runs the old code until it has five failures.
     assert_eq!(answer["before"]["failed"], 5);
     assert!(answer["passed"].as_u64() >= answer["needed"].as_u64());
     // Only half of the seeds have the fault.
@@ -216,6 +221,8 @@ fn only_a_fix_counts_as_fixed() {
 #[test]
 fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
     let ci = Project::new();
+
+    // The copy of a private file must be private too.
     fs::set_permissions(ci.files.path().join("serve"), fs::Permissions::from_mode(0o600)).unwrap();
     let summary = ci.dst(&format!("{SWEEP} --json --bundles bugs --no-shrink")).expect(BUG_FOUND).summary();
     let bundle = ci.files.path().join(summary["failures"][0]["bundle"].as_str().unwrap());
@@ -263,6 +270,7 @@ fn a_corpus_entry_of_a_test_tests_the_checkout_that_it_is_in() {
     let entry = first.read("kept.toml");
     assert!(!entry.contains(first.files.path().to_str().unwrap()), "{entry}");
 
+    // The test is fixed in the first checkout, but not in the second.
     first.write("flaky", "true");
     first.dst("sweep kept.toml").expect(PASSED);
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
 use super::{
@@ -53,7 +53,9 @@ pub(super) fn run_until_hang(directory: impl AsRef<Path>, line: &str, code: i32)
     with_enough_time(|limit| {
         let (found, printed) = outcome(command(&format!("{line} --timeout {limit}")).current_dir(&directory));
         println!("{line} --timeout {limit}\n{printed}");
-        // If the run with a breakpoint in the loop exceeds the limit too, the hang is reported.
+
+        // After a hang, `dst` tries again with a breakpoint in the loop. If the limit is too short for that second run,
+        // it reports the hang with these words, and a longer limit is needed.
         (found == Some(code) && !printed.contains("still making progress")).then_some(printed)
     })
 }
@@ -72,6 +74,8 @@ fn good_tests_pass_in_virtual_time_and_change_only_copies() {
 pub(super) fn run_block_of_guide(directory: &str, run: impl Fn(&str) -> String) -> String {
     let guide = include_str!("../../../../book/guides/existing-tests.md");
     let (_, block) = guide.split_once(&format!("$ cd tools/dst/tests/{directory} && dst ")).unwrap();
+
+    // The block has the rest of the command, and then its output, in which `...` and `…` mark omissions.
     let mut shown = block.split("```").next().unwrap().lines();
     let printed = run(shown.next().unwrap());
     for line in shown.filter(|line| *line != "...") {
@@ -101,6 +105,8 @@ fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
 #[test]
 fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let junit = tempfile::NamedTempFile::new().unwrap();
+
+    // The filter `proc` selects a test that reads a file that is not simulated, and whose result is therefore unknown.
     let line = format!("test bad proc --seeds 2 --timeout 5s --junit {}", junit.path().display());
     let printed = dst(&line, BUG_FOUND);
     for part in [
@@ -137,7 +143,8 @@ fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
 fn a_test_that_is_only_slow_has_not_failed() {
     let printed = with_enough_time(|limit| {
         let printed = dst(&format!("test works_for_long --timeout {limit} --jobs 1"), INCONCLUSIVE);
-        // Loading the executable is a single step.
+
+        // These words mean that the time ran out while the executable was still being loaded. Try a longer limit then.
         (!printed.contains("on one step")).then_some(printed)
     });
     assert_has(&printed, &["... UNKNOWN, seed 0: the run was still making progress", "0 failed; 1 unknown"]);
@@ -178,7 +185,8 @@ fn a_bundle_has_no_file_that_was_only_listed() {
 
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
     let kept = |name: &str| copy_in(&bundle, name).is_some();
-    assert_eq!((kept("greeting"), kept("Cargo.toml")), (true, false));
+    assert!(kept("greeting"), "the test has read this file");
+    assert!(!kept("Cargo.toml"), "the test has only listed this file");
 
     let report: serde_json::Value = serde_json::from_slice(&fs::read(bundle.join("report.json")).unwrap()).unwrap();
     let replayed = dst(&format!("replay {}/frozen.toml --verbose", bundle.display()), BUG_FOUND);
@@ -235,20 +243,32 @@ fn no_process_of_a_run_on_the_host_survives() {
     assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), INCONCLUSIVE), &["UNKNOWN", "did not finish within 5s"]);
     assert!(!is_alive(take_pid(&file)));
 
-    // `dst` gets a signal. A negative id stands for its process group, to which a terminal sends Ctrl-C.
-    for (signal, sign) in [(Signal::SIGINT, -1), (Signal::SIGTERM, 1), (Signal::SIGKILL, 1), (Signal::SIGKILL, -1)] {
+    // `dst` gets a signal, either alone or with its process group, as from Ctrl-C in a terminal.
+    for (signal, to_group) in
+        [(Signal::SIGINT, true), (Signal::SIGTERM, false), (Signal::SIGKILL, false), (Signal::SIGKILL, true)]
+    {
         let mut command = command(&line("--env LINGER=1000 --timeout 1h"));
         let mut child = command.process_group(0).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_until("the test has not started its daemon", || file.exists());
         let daemon = take_pid(&file);
         assert!(is_alive(daemon));
 
-        // `dst` ends the daemon before it exits. Only after SIGKILL may the daemon end later.
-        kill(Pid::from_raw(sign * child.id() as i32), signal).unwrap();
+        let pid = Pid::from_raw(child.id() as i32);
+        if to_group {
+            killpg(pid, signal).unwrap();
+        } else {
+            kill(pid, signal).unwrap();
+        }
         let status = child.wait().unwrap();
         assert!(!status.success());
-        assert_eq!(status.signal().is_some(), signal == Signal::SIGKILL);
-        assert!(signal == Signal::SIGKILL || !is_alive(daemon), "{signal}");
+
+        // `dst` handles the signal, and ends the daemon before it exits. Only after SIGKILL may the daemon end later.
+        if signal == Signal::SIGKILL {
+            assert!(status.signal().is_some());
+        } else {
+            assert_eq!(status.signal(), None);
+            assert!(!is_alive(daemon), "{signal}");
+        }
         wait_until("the daemon has survived", || !is_alive(daemon));
     }
 }
@@ -339,6 +359,7 @@ fn an_unsimulated_request_does_not_excuse_a_failure_of_only_some_seeds() {
         }
     };
 
+    // Both verdicts occur within eight seeds. A search also tries fresh seeds, for which `verdict` must not panic.
     seeds::reach(&["passes", "fails"], 8, |seed| [verdict(seed)]);
     for seed in seeds::sample(0, 8) {
         verdict(seed);

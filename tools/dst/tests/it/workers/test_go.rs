@@ -1,4 +1,6 @@
 //! Tests of `dst test` on the Go module `tests/go`. Some replace one of its files by a test of their own.
+//!
+//! Under `dst test`, the flag `-count` of Go gives the number of seeds.
 
 use std::fs;
 use std::process::Command;
@@ -60,10 +62,10 @@ fn the_example_of_the_help_works() {
     let module = Module::new();
     let help = module.dst("test --help", PASSED);
     let example = help.lines().find_map(|line| line.trim().strip_prefix("cargo dst test ./")).unwrap();
-    assert_has(
-        &module.dst(&format!("test ./{}", example.split("  ").next().unwrap()), PASSED),
-        &["--- PASS: TestSleeps"],
-    );
+
+    // Two spaces separate the example from its description.
+    let arguments = example.split("  ").next().unwrap();
+    assert_has(&module.dst(&format!("test ./{arguments}"), PASSED), &["--- PASS: TestSleeps"]);
 }
 
 #[test]
@@ -109,6 +111,9 @@ fn only_a_test_without_choices_gets_few_seeds() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn failing_subtests_and_a_deadlock_after_a_stall_are_bugs_of_their_own() {
     let module = Module::new();
+
+    // The test blocks for ever if its goroutine stalls for 300 ms. Otherwise two subtests fail, and the third passes
+    // with much output, which the report must omit.
     let test = r#"package busy
         import ("testing"; "time")
         func TestAll(t *testing.T) {
@@ -183,6 +188,7 @@ fn a_blocked_test_is_a_deadlock_unless_it_ends() {
 fn the_commands_that_a_test_starts_are_rebuilt() {
     let module = Module::new();
 
+    // Only the command that the test names may be built, since the other does not compile.
     module.write("main/peerd.go", "package main\nimport \"os\"\nfunc main() { os.Exit(0) }");
     module.write("main/unused.go", "package main\nfunc main() { it does not compile }");
     let test = "package busy
@@ -316,6 +322,8 @@ fn tests_that_disturb_each_other_are_found_together() {
         &module.dst("test ./shared -count 2 --together", BUG_FOUND),
         &["2 of 2", ": TestSetsMode, TestReadsMode\n"],
     );
+
+    // The failure needs one order of the two tests, so with shuffling some seeds pass.
     assert!(!module.dst("test ./shared -count 20 --together -shuffle on", BUG_FOUND).contains("20 of 20"));
 }
 
@@ -323,6 +331,8 @@ fn tests_that_disturb_each_other_are_found_together() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn code_from_before_modules_replays_without_its_variable() {
     let module = Module::new();
+
+    // Without `go.mod` and with a relative import, the code builds only with `GO111MODULE=off`.
     fs::remove_file(module.0.path().join("go.mod")).unwrap();
     module.edit("flaky/flaky_test.go", "\"time\"", "\"time\"\n_ \"../none\"");
     assert_has(&module.dst("test ./flaky", BAD_INPUT), &["needs GO111MODULE=off"]);

@@ -36,6 +36,7 @@ fn dst(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
 
 #[test]
 fn each_bug_of_a_test_has_its_replay_line_and_its_bundle() {
+    // The keys of the hasher depend on the seed, so each assertion fails with a third of the seeds.
     let package = package(
         r#"#[test] fn draws() {
             let drawn = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0);
@@ -105,6 +106,7 @@ fn a_rust_thread_is_preempted_between_an_atomic_and_a_plain_store() {
 
 #[test]
 fn a_script_sees_the_installation_of_its_interpreter() {
+    // The interpreter is outside both the project and the directories of the system.
     let installation = project(&[]);
     let interpreter = installation.path().join("shell");
     fs::copy("/bin/sh", &interpreter).unwrap();
@@ -114,6 +116,8 @@ fn a_script_sees_the_installation_of_its_interpreter() {
 
 #[test]
 fn a_seed_that_shares_a_long_start_replays_on_its_own() {
+    // The script first does much work that is the same for all seeds, so that they share it through `seeds_per_setup`.
+    // It then fails with half of the seeds.
     let start = "n=0; while [ $n -lt 1500 ]; do n=$((n + 1)); echo $n; done >numbers\n";
     let flaky = format!("{start}byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ]");
     let project = project(&[("flaky", &flaky)]);
@@ -138,6 +142,8 @@ fn nine_tenths_of_the_races_of_the_benchmark_are_found_and_no_correction_is_blam
 #[test]
 #[ignore = "needs Python: .ci/run races"]
 fn python_switches_threads_between_bytecodes() {
+    // Two threads buy one seat. No system call separates the check from the update. Each thread first computes for a
+    // while, so that the race is not among the first bytecodes at which it could be preempted.
     let script = "
 import contextlib, sys, threading
 lock = threading.Lock() if sys.argv[1] == 'locked' else contextlib.nullcontext()

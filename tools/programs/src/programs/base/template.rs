@@ -53,6 +53,7 @@ pub(crate) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
     for (name, value) in BTreeMap::<String, Value>::deserialize(deserializer)? {
         // Loading the scenario has turned `include = PATH` into `include = [PATH, TEXT]`.
         if let Some(text) = value.get("include").and_then(|include| include.get(1)?.as_str()) {
+            // An included file has no placeholders, so its braces are escaped.
             settings.insert(name, Template::new(&text.replace('{', "{{")));
             continue;
         }
@@ -94,7 +95,8 @@ enum Part {
     Placeholder(Placeholder),
 }
 
-/// A placeholder, whose full form is `{owner.word:each}`.
+/// A placeholder, whose full form is `{owner.word:each}`. For example, `{db.nodes:http://{ip}}` has the owner `db`
+/// and the word `nodes`, and lists `http://{ip}` for each node of that role.
 #[derive(Clone)]
 struct Placeholder {
     /// A node, a role, or a table of settings. By default, the placeholder is about the node of the scope.
@@ -353,6 +355,8 @@ pub(crate) fn named<'a>(nodes: &'a [Node], name: &str) -> Result<Vec<&'a Node>, 
 mod tests {
     use super::*;
 
+    /// Fills in a text on the node `a-1` of the cluster `a-0`, `a-1`, `b-0` and `client-0`, whose addresses begin at
+    /// 10.0.0.1. `{key}` is `k`.
     fn fill(text: &str) -> Result<String, String> {
         let roles = [("a", 0), ("a", 1), ("b", 0), (CLIENT, 0)];
         let node = |(id, (role, index)): (u16, (&str, usize))| Node {

@@ -1,8 +1,11 @@
 //! The checks of the clients. Each hands the [recording](record) to a pure function of the crate `check`, and counts
 //! what that has examined and excused.
 //!
-//! A check has one name, which is the beginning of its signatures. So each checker of a model is a check of its own,
-//! with the name that native systems use for it, and passes if the scenario has selected another one.
+//! A failure's signature begins with the name of its check. The history therefore has three checks (`linearizable`,
+//! `isolation` and `history`), of which the scenario's model selects one. The other two pass without doing anything.
+//!
+//! The counts appear in the summary of a sweep. An *obligation*, such as a check or a watch, must take effect in some
+//! run. An *excuse* is a reason for which a failure was tolerated.
 
 use check::Violations;
 use check::jepsen::{Options, Rejected};
@@ -77,10 +80,12 @@ fn check_model<C: Check>(run: &Finished, checker: Checker) -> Result<Verdict, St
         return Ok(verdict);
     }
 
+    // Maps the position of an operation in the history to the process that has invoked it.
     let process_of = |nth: usize| operations.get(nth).map_or(u32::MAX, |operation| operation.process);
     let recorder = record::with(|recording| recording.recorder())?;
     match recorder.check(&options, &process_of) {
         Ok(hidden) => {
+            // The history fits its model. A weak level permits stale reads, but the final ones must show all writes.
             note_excuses(Excuse::PossibleLoss, hidden.losses);
             note_excuses(Excuse::PossibleReordering, hidden.reorderings);
             judge(run, |recording| durability::check(recording, |read| read.purpose == Purpose::FinalRead))
@@ -142,6 +147,7 @@ fn check_replies(recording: &Recording) -> Conclusion {
         let is_after_heal = recording.recovery.as_ref().is_some_and(|recovery| request.invoked > recovery.began);
         match failure.cause {
             Cause::Unrecognized if conclusion.undecided.is_none() => note_excuse(Excuse::UnrecognizedReply),
+            // A condition that does not hold, as in a compare-and-set, is a normal result and needs no excuse.
             Cause::Mismatch => {}
             _ if is_after_heal => note_excuse(Excuse::RetriedAfterHeal),
             _ if is_undisturbed && failure.may_take_effect => note_excuse(Excuse::UnknownOutcome),

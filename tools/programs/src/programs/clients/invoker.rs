@@ -27,6 +27,7 @@ pub(super) struct Invoker<'a> {
     pub driver: Driver<'a>,
     pub params: &'a Rc<Params>,
     pub model: Model,
+    /// Recorded with each operation, so that the checks can tell the smoke test and the final reads from the rest.
     pub purpose: Purpose,
     /// The lengths of its values, which only the main workload draws.
     ///
@@ -130,7 +131,9 @@ impl<'a> Invoker<'a> {
         result
     }
 
-    /// Performs a write that needs the client's last one. Some servers limit the rate of the writes of a key, and would
+    /// Performs a write that directly follows another on the same key, such as the deletion of a new value.
+    ///
+    /// Some servers limit the rate of the writes of a key, and would
     /// refuse the second of each pair for ever. So each failure lengthens the pause between the two.
     pub(super) async fn after_own_write<T>(
         &mut self,
@@ -197,6 +200,7 @@ impl<'a> Invoker<'a> {
 
     /// Runs a transaction, and returns the answers to its reads.
     pub(super) async fn transaction(&mut self, steps: &[Step]) -> Result<Vec<Answer>, Unsuccessful> {
+        // A transaction has no key of its own. Its keys are in its steps.
         let pending = self.invoke(Function::Transaction, "", transaction_value(steps, &[]));
         let reads = self.driver.transact(steps).await;
         match &reads {

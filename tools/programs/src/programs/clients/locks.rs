@@ -1,7 +1,13 @@
 //! The operations `acquire` and `release` of the model `mutex`.
 //!
 //! A lock can remain taken after its client has crashed or lost a reply. This module keeps track of such locks, so that
-//! the history accounts for them, and so that the final workload can release them.
+//! the history accounts for them, and so that the final workload can release them. Dropping a [`Hold`] adds it
+//! to up to two lists in the [`SharedState`]:
+//!
+//! - It is *abandoned* if the history lacks its release. The next acquire records one with an unknown outcome.
+//! - It is a *leftover* if the servers may still consider it held. The final workload sends a real release for it.
+//!
+//! The *groups* of an acquire are the texts that its pattern has captured from the reply, such as a token.
 
 use std::rc::Rc;
 
@@ -138,10 +144,16 @@ impl Invoker<'_> {
     fn can_name_owner(&self, values: &Values) -> bool {
         // A client program has no template, and is always told the owner.
         let Some(release) = self.driver.operations.get(Kind::Release) else { return true };
-        values.keys().any(|word| word != "key" && release.uses(word)) && self.driver.session.can_send(release, values)
+        // Any placeholder from the acquire other than `{key}`, such as `{value}` or a token, identifies the owner.
+        let mentions_owner = values.keys().any(|word| word != "key" && release.uses(word));
+        mentions_owner && self.driver.session.can_send(release, values)
     }
 
-    /// Releases a lock, with a few attempts.
+    /// Releases a lock, with at most [`ATTEMPTS`] requests in two stages.
+    ///
+    /// As long as this client certainly keeps the lock, each refused request is recorded as a failed operation. All
+    /// later requests are recorded as one operation. For example, the replies "refused, timeout, ok" become one failed
+    /// release and one successful release.
     pub(super) async fn release(&mut self, mut hold: Hold) -> Result<(), Unsuccessful> {
         // A release that does not name its owner frees the lock whoever holds it. So it is sent only if this client
         // certainly holds the lock, and is repeated only if it has certainly had no effect.
@@ -155,7 +167,7 @@ impl Invoker<'_> {
         let mut pending = self.invoke_release(&mut hold);
         let mut result = self.send_release(&mut hold).await;
 
-        // Without a lease, nobody but this client can free the lock. So each refusal is recorded as a failed operation.
+        // Stage 1. Without a lease, nobody else can free the lock, so this client still holds it after a refusal.
         let is_exclusive = is_held && !self.params.roles[CLIENT].leases;
         while is_exclusive && is_refused(&result) {
             hold.is_release_recorded = false;
@@ -168,9 +180,11 @@ impl Invoker<'_> {
             pending = self.invoke_release(&mut hold);
             result = self.send_release(&mut hold).await;
         }
+
+        // If the servers deny that the only possible holder has the lock, the checker must see a definite failure.
         let is_denied = is_exclusive && matches!(result, Err(Unsuccessful { problem: Problem::Mismatch, .. }));
 
-        // The remaining attempts form one operation, since it is unknown which of them has freed the lock.
+        // Stage 2. The remaining attempts form one operation, since it is unknown which of them has freed the lock.
         while attempts < ATTEMPTS && should_repeat(&result, names_owner) {
             attempts += 1;
             time::sleep(PAUSE).await;
@@ -180,7 +194,8 @@ impl Invoker<'_> {
             hold.ownership = Ownership::NotHeld;
         }
 
-        // Once the holder has let go, the servers may free the lock at any time, for example when its lease expires.
+        // Any other error is recorded as an unknown outcome, because the servers may now free the lock at any time, for
+        // example when its lease expires.
         let recorded = match &result {
             Ok(_) if is_held => Ok(Reply::default()),
             Ok(_) => Err(unknown_outcome("the lock may not have been held")),
@@ -208,8 +223,8 @@ impl Invoker<'_> {
         acquired.and(released)
     }
 
-    /// Releases a lock for the owners that may have left it taken, unless the servers are to do that. No other client
-    /// may be running. The history already has a release with an unknown outcome for each of these owners.
+    /// Releases a lock for the owners that may have left it taken, unless their leases will expire anyway. No other
+    /// client may be running. The history already has a release with an unknown outcome for each of these owners.
     pub(super) async fn release_leftovers(&mut self, key: &str) -> Leftovers {
         let mut result = Leftovers::Released;
         if self.params.roles[CLIENT].leases {
@@ -226,6 +241,7 @@ impl Invoker<'_> {
             }
             let reply = self.send(Function::Release, key, &owner, &mut values).await;
             if is_answered(&reply) {
+                // Forget this leftover, unless its acquire could still arrive and take the lock again.
                 self.shared.leftovers.borrow_mut().retain(|leftover| leftover.owner != owner || leftover.may_be_late);
             }
         }

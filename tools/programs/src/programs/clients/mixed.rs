@@ -143,7 +143,8 @@ impl Mixed {
     }
 
     /// Waits until `max_rate` allows another operation. This is a token bucket, in the form of the generic cell rate
-    /// algorithm (ITU-T I.371).
+    /// algorithm (ITU-T I.371): each operation reserves the next slot in an evenly spaced schedule, and may begin
+    /// up to [`MAX_LEAD`] before that slot.
     async fn await_budget(&self, client: &Invoker<'_>) {
         if self.max_rate == 0 {
             return;
@@ -225,7 +226,8 @@ async fn run_session(cx: &Client<Params>, args: &Mixed) {
         // Without a pause, a burst would be used up on a server that is down.
         broken_connections = if client.driver.session.is_open() { 0 } else { broken_connections + 1 };
         if broken_connections >= ATTEMPTS_WITHOUT_BACKOFF && args.burst > 0 {
-            let limit = BACKOFF.saturating_mul(2_u32.saturating_pow(broken_connections - ATTEMPTS_WITHOUT_BACKOFF));
+            let doublings = broken_connections - ATTEMPTS_WITHOUT_BACKOFF;
+            let limit = BACKOFF.saturating_mul(2_u32.saturating_pow(doublings));
             time::sleep(rand::duration(Duration::ZERO, limit.min(MAX_BACKOFF))).await;
         }
         args.pause(&client).await;
@@ -266,6 +268,7 @@ async fn perform_random_operation(client: &mut Invoker<'_>, seen: &mut BTreeMap<
 fn draw_custom(client: &Invoker<'_>) -> String {
     let pick = |names: &[String]| names[rand::below(names.len() as u64) as usize].clone();
     let all = &client.params.roles[CLIENT].custom;
+    // The subset is drawn once, with replacement, so it usually lacks some operations and repeats others.
     let subset = client.shared.custom.get_or_init(|| (0..all.len()).map(|_| pick(all)).collect());
     pick(subset)
 }

@@ -80,41 +80,48 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
     });
 
     match await_exit(&cx, &mut child, &session).await {
-        // A program that has printed an operation has been counted already.
-        Some(0) => note_effects(ObligationKind::ClientProgram, CLIENT, (session.borrow().operations == 0).into()),
-        Some(code) => {
+        // A program counts once as having worked: at its first operation, or else here.
+        Ending::Exited(0) => {
+            note_effects(ObligationKind::ClientProgram, CLIENT, (session.borrow().operations == 0).into())
+        }
+        Ending::Exited(code) => {
             report_violation("client-exit", format!("its program exited with code {code}{}", child.last_output()))
         }
-        None => note_excuse(Excuse::ClientCutOff),
+        Ending::CutOff => note_excuse(Excuse::ClientCutOff),
     }
 }
 
-/// Returns the exit code of a client, or `None` if it is to be cut off.
-async fn await_exit(cx: &Client<Params>, child: &mut Child, session: &RefCell<Session>) -> Option<i32> {
+/// How the wait for a client program has ended.
+enum Ending {
+    /// The program has exited with this code.
+    Exited(i32),
+    /// The program has outlasted its phase, and is to be killed.
+    CutOff,
+}
+
+/// Waits until the program exits. Whether its phase has ended is checked each time that it prints a line.
+async fn await_exit(cx: &Client<Params>, child: &mut Child, session: &RefCell<Session>) -> Ending {
     let mut operations_in_phase = 0;
     while child.next_line().await.is_some() {
         if !cx.running() {
-            return within_quiet(await_exit_after_phase(child, session, operations_in_phase)).await.flatten();
+            let ending = within_quiet(await_exit_after_phase(child, session, operations_in_phase)).await;
+            return ending.unwrap_or(Ending::CutOff);
         }
         operations_in_phase = session.borrow().operations;
     }
-    Some(child.wait().await)
+    Ending::Exited(child.wait().await)
 }
 
 /// As [`await_exit`], for a client whose phase has ended.
-async fn await_exit_after_phase(
-    child: &mut Child,
-    session: &RefCell<Session>,
-    operations_in_phase: u64,
-) -> Option<i32> {
+async fn await_exit_after_phase(child: &mut Child, session: &RefCell<Session>, operations_in_phase: u64) -> Ending {
     loop {
-        // A history is checked as far as it goes, so its client only has to finish what it has begun. A test driver
-        // has no result but its exit code, and gets all the time there is.
+        // A partial history can be checked, so its client is cut off as soon as it begins another operation. Without a
+        // model, the exit code is the only result, so the program may run on.
         if has_model() && session.borrow().operations > operations_in_phase {
-            return None;
+            return Ending::CutOff;
         }
         if child.next_line().await.is_none() {
-            return Some(child.wait().await);
+            return Ending::Exited(child.wait().await);
         }
     }
 }

@@ -95,7 +95,8 @@ pub(crate) async fn run(cx: Client<Params>, args: Restarts) {
     let shared = client.shared.clone();
     let is_done = || args.ops > 0 && shared.restarts.borrow().position >= args.ops;
     loop {
-        // The previous round ends here, because its restart may have restarted this workload too.
+        // The dumps after a restart are taken at the top of the loop. If the client embeds the store, the restart kills
+        // this task too, and the new incarnation must take them.
         let pending = shared.restarts.borrow_mut().pending.take();
         if let Some(PendingRestart { began, booted_ns, commands, before }) = pending {
             // The restart has broken the connection, which would leave the outcome of the next command unknown.
@@ -128,14 +129,21 @@ pub(crate) async fn run(cx: Client<Params>, args: Restarts) {
             }
         }
 
-        let booted_ns = cx.params.replicas().map(|node| server::booted_ns(node.id)).min().unwrap_or_default();
-        let began = record::now();
-        if let Some(before) = settled_dumps(&cx.params).await {
-            let commands = std::mem::take(&mut shared.restarts.borrow_mut().commands);
-            shared.restarts.borrow_mut().pending = Some(PendingRestart { began, booted_ns, commands, before });
-            await_restart(&cx.params).await;
-        }
+        dump_and_await_restart(&client).await;
     }
+}
+
+/// Takes the dumps before a restart, and leaves them in [`Progress::pending`] for the next iteration of [`run`].
+async fn dump_and_await_restart(client: &Invoker<'_>) {
+    let params = client.params;
+    let booted_ns = params.replicas().map(|node| server::booted_ns(node.id)).min().unwrap_or_default();
+    let began = record::now();
+    let Some(before) = settled_dumps(params).await else { return };
+
+    let progress = &client.shared.restarts;
+    let commands = std::mem::take(&mut progress.borrow_mut().commands);
+    progress.borrow_mut().pending = Some(PendingRestart { began, booted_ns, commands, before });
+    await_restart(params).await;
 }
 
 /// Performs the next command, unless it is omitted.
@@ -149,7 +157,8 @@ async fn perform_next(client: &mut Invoker<'_>, args: &Restarts) -> Result<(), P
     Ok(())
 }
 
-/// Repeats the dumps until all have succeeded and agree, so that no replica is still catching up.
+/// Repeats the dumps until all have succeeded and agree, so that no replica is still catching up. Returns `None`
+/// after a timeout.
 async fn settled_dumps(params: &Rc<Params>) -> Option<Round> {
     let backoff = Backoff::begin();
     let attempts = async {

@@ -16,7 +16,7 @@ use super::keys::Keys;
 use super::locks::Leftover;
 use super::mixed::Burst;
 use super::values::ValueFormat;
-use super::watch::OpenWatch;
+use super::watch::ConfirmedWatch;
 use super::{restart, suite};
 use crate::programs::base::record;
 use crate::programs::base::template::{CLIENT, Node};
@@ -46,7 +46,7 @@ pub(crate) struct SharedState {
     /// The results of a test suite so far.
     pub(super) suite: RefCell<suite::Progress>,
     /// The subscriptions that servers have confirmed.
-    pub(super) watches: RefCell<Vec<OpenWatch>>,
+    pub(super) watches: RefCell<Vec<ConfirmedWatch>>,
     /// Tells the clients to close their subscriptions for good.
     pub(super) ends_watches: Notify,
     /// The number of clients that are in the middle of their final reads.

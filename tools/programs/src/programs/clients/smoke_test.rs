@@ -1,10 +1,10 @@
-//! The smoke test at the end of the setup, which checks that the scenario's requests and patterns, or its client program,
-//! are right.
+//! The smoke test at the end of the setup, which checks that the scenario's requests and patterns, or its client
+//! program, are right.
 //!
 //! Under faults, a reply that no pattern matches is only an unknown outcome, and a reply without a value is a lost
 //! write. A wrong template would thus test nothing, or report a bug. So each operation must first work without faults.
-//! The smoke test blames an operation only if that never works. Its operations are recorded like all others, so whatever
-//! else goes wrong is left to the checks.
+//! The smoke test blames an operation only if that never works. Its operations are recorded like all others, so
+//! whatever else goes wrong is left to the checks.
 
 use std::rc::Rc;
 
@@ -33,34 +33,35 @@ const READS: usize = 10;
 const KEYS: u64 = 2;
 
 /// Why an attempt has not shown that an operation works.
-enum Stop {
+enum Setback {
     /// The operation is tried again, and is blamed if this goes on.
     Retry(Unsuccessful),
-    /// Operations that have worked before have gone wrong. Nothing more can be learnt from such servers.
-    Broken,
+    /// Operations that have worked before have gone wrong. The scenario is not to blame, so the smoke test
+    /// ends without an error, and leaves the verdict to the checks.
+    ServersBroken,
 }
 
-impl From<Unsuccessful> for Stop {
-    fn from(unsuccessful: Unsuccessful) -> Stop {
-        Stop::Retry(unsuccessful)
+impl From<Unsuccessful> for Setback {
+    fn from(unsuccessful: Unsuccessful) -> Setback {
+        Setback::Retry(unsuccessful)
     }
 }
 
-fn wrong(kind: Kind, why: String) -> Stop {
-    Stop::Retry(Unsuccessful::unknown(kind, Problem::Wrong(why)))
+fn wrong(kind: Kind, why: String) -> Setback {
+    Setback::Retry(Unsuccessful::unknown(kind, Problem::Wrong(why)))
 }
 
 /// Tries each operation until it works. If one does not by the end of the phase, the run fails like one whose servers
 /// do not start, which is an error in the scenario if it happens with other seeds too.
 pub(crate) async fn run(params: &Rc<Params>) {
-    params.has_tried.set(true);
+    params.has_smoke_test_begun.set(true);
     let mut client = Invoker::for_smoke_test(params);
     match try_each(&mut client).await {
         Ok(()) => try_custom(&mut client).await,
-        Err(Stop::Retry(Unsuccessful { kind, problem, .. })) => {
+        Err(Setback::Retry(Unsuccessful { kind, problem, .. })) => {
             blame(&client, &kind.to_string(), client.driver.operations.key(kind), &problem);
         }
-        Err(Stop::Broken) => {}
+        Err(Setback::ServersBroken) => {}
     }
 }
 
@@ -79,7 +80,7 @@ fn blame(client: &Invoker<'_>, name: &str, key: String, problem: &Problem) {
 }
 
 /// Tries each operation of the model until it works.
-async fn try_each(client: &mut Invoker<'_>) -> Result<(), Stop> {
+async fn try_each(client: &mut Invoker<'_>) -> Result<(), Setback> {
     let key = &key(0);
     let deadline = setup::deadline();
     if client.model == Model::Lock {
@@ -130,24 +131,28 @@ async fn try_custom(client: &mut Invoker<'_>) {
 async fn retry_until(
     deadline: Instant,
     kind: Kind,
-    mut attempt: impl AsyncFnMut() -> Result<(), Stop>,
-) -> Result<(), Stop> {
+    mut attempt: impl AsyncFnMut() -> Result<(), Setback>,
+) -> Result<(), Setback> {
     let mut last =
         Unsuccessful::unknown(kind, Problem::NoReply("the setup phase ended during the first attempt".into()));
     let attempts = async {
         loop {
             match attempt().await {
-                Err(Stop::Retry(new)) if new.problem.is_an_answer() || !last.problem.is_an_answer() => last = new,
-                Err(Stop::Retry(_)) => {}
+                Err(Setback::Retry(new)) => {
+                    let would_hide_reply = last.problem.is_an_answer() && !new.problem.is_an_answer();
+                    if !would_hide_reply {
+                        last = new;
+                    }
+                }
                 result => return result,
             }
             time::sleep(PAUSE).await;
         }
     };
-    time::timeout_at(deadline, attempts).await.unwrap_or(Err(Stop::Retry(last)))
+    time::timeout_at(deadline, attempts).await.unwrap_or(Err(Setback::Retry(last)))
 }
 
-async fn try_read(client: &mut Invoker<'_>, key: &str) -> Result<(), Stop> {
+async fn try_read(client: &mut Invoker<'_>, key: &str) -> Result<(), Setback> {
     client.read(key).await?;
     Ok(())
 }
@@ -157,10 +162,11 @@ async fn try_read(client: &mut Invoker<'_>, key: &str) -> Result<(), Stop> {
 ///
 /// A server may be slow, or fail on one key. So each attempt takes the next key, and any of the values that the
 /// attempts have `written` will do.
-async fn try_write(client: &mut Invoker<'_>, function: Function, written: &mut Vec<Value>) -> Result<(), Stop> {
+async fn try_write(client: &mut Invoker<'_>, function: Function, written: &mut Vec<Value>) -> Result<(), Setback> {
     let kind = client.kind_of(function);
     let read = client.kind_of(Function::Read);
-    let key = &key(written.len() as u64 % client.params.keys().min(KEYS));
+    let key_count = client.params.keys().min(KEYS);
+    let key = &key(written.len() as u64 % key_count);
 
     let first = write_and_predict(client, function, key).await?;
     written.push(first.clone());
@@ -179,6 +185,7 @@ async fn try_write(client: &mut Invoker<'_>, function: Function, written: &mut V
     let reading = read_until(client, key, is_expected).await?;
     let Reading::Unexpected(reply) = reading else { return Ok(()) };
 
+    // A value is missing. Two mistakes in the scenario can explain that, and otherwise the servers have lost it.
     if shows(&reply.value, &second) {
         // The write replaces the values instead of adding to them.
         return Err(wrong(read, describe_missing(&first, kind, &reply.text)));
@@ -187,7 +194,7 @@ async fn try_write(client: &mut Invoker<'_>, function: Function, written: &mut V
         // The server has sent the value, so the template has missed it.
         return Err(wrong(read, describe_missing(&second, kind, &reply.text)));
     }
-    Err(Stop::Broken)
+    Err(Setback::ServersBroken)
 }
 
 /// Performs a write, and returns what a read should show afterwards: the new value, or the new total of a counter.
@@ -246,29 +253,30 @@ async fn read_until(
 }
 
 /// Writes a value in a way that has worked before, and reads it back.
-async fn prepare(client: &mut Invoker<'_>, key: &str) -> Result<Value, Stop> {
+async fn write_and_confirm(client: &mut Invoker<'_>, key: &str) -> Result<Value, Setback> {
     let value = client.write(client.writes()[0], key).await?;
     match read_until(client, key, |found| shows(found, &value)).await? {
         Reading::Expected => Ok(value),
-        Reading::Unexpected(_) => Err(Stop::Broken),
+        Reading::Unexpected(_) => Err(Setback::ServersBroken),
     }
 }
 
 /// A compare-and-set must succeed with the current value, and then certainly fail with the same one.
-async fn try_cas(client: &mut Invoker<'_>, key: &str) -> Result<(), Stop> {
-    let old = prepare(client, key).await?;
+async fn try_cas(client: &mut Invoker<'_>, key: &str) -> Result<(), Setback> {
+    let old = write_and_confirm(client, key).await?;
     let new = client.after_own_write(async |client| client.cas(key, &old).await).await?.value;
     let reading = read_until(client, key, |found| shows(found, &new)).await?;
     if let Reading::Unexpected(reply) = reading {
         return Err(wrong(Kind::Cas, describe_missing(&new, Kind::Cas, &reply.text)));
     }
 
+    // The key no longer has the value `old`, so the same request must now fail.
     match client.cas(key, &old).await {
         Err(Unsuccessful { problem, outcome: OpError::Failed, .. }) if problem.is_an_answer() => Ok(()),
         Err(Unsuccessful { problem, .. }) if problem.is_an_answer() => {
             Err(wrong(Kind::Cas, format!("`fail` must match the reply to a wrong old value: {problem}")))
         }
-        Err(unsuccessful) => Err(Stop::Retry(unsuccessful)),
+        Err(unsuccessful) => Err(Setback::Retry(unsuccessful)),
         Ok(Answer { text, .. }) => {
             Err(wrong(Kind::Cas, format!("with a wrong old value, `ok` still matches the reply {}", quoted(&text))))
         }
@@ -276,8 +284,8 @@ async fn try_cas(client: &mut Invoker<'_>, key: &str) -> Result<(), Stop> {
 }
 
 /// A deletion must remove the value, and must also succeed if there is none.
-async fn try_delete(client: &mut Invoker<'_>, key: &str) -> Result<(), Stop> {
-    prepare(client, key).await?;
+async fn try_delete(client: &mut Invoker<'_>, key: &str) -> Result<(), Setback> {
+    write_and_confirm(client, key).await?;
     for _ in 0..2 {
         client.after_own_write(async |client| client.delete(key).await).await?;
     }
@@ -289,12 +297,12 @@ async fn try_delete(client: &mut Invoker<'_>, key: &str) -> Result<(), Stop> {
 }
 
 /// While one client holds the lock, another must not get it.
-async fn try_lock(holder: &mut Invoker<'_>, rival: &mut Invoker<'_>, key: &str) -> Result<(), Stop> {
+async fn try_lock(holder: &mut Invoker<'_>, rival: &mut Invoker<'_>, key: &str) -> Result<(), Setback> {
     let (hold, acquired) = holder.acquire(key).await;
     let Some(hold) = hold else {
         // The release of an earlier attempt may have been refused.
         holder.release_leftovers(key).await;
-        return acquired.map_err(Stop::Retry);
+        return acquired.map_err(Setback::Retry);
     };
 
     let mut is_held_twice = false;
@@ -312,5 +320,5 @@ async fn try_lock(holder: &mut Invoker<'_>, rival: &mut Invoker<'_>, key: &str) 
     if is_held_twice {
         return Err(wrong(Kind::Acquire, "`ok` matches although another client holds the lock".to_owned()));
     }
-    released.map_err(Stop::Retry)
+    released.map_err(Setback::Retry)
 }

@@ -3,6 +3,9 @@
 //! A value is a *name*, such as `v0000123`, followed by padding. The history has only the name. The client has no
 //! parser for the server's protocol, so it verifies a reply from both sides: each value must be complete, and what
 //! stands between the values must look like the protocol, as far as the templates and the smoke test have shown it.
+//!
+//! For example, if the smoke test has read `["v0000001","v0000002"]`, the *gaps* around the values consist of brackets,
+//! quotes and commas. A later result `["v0000001x"]` is then reported as corrupt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
@@ -37,7 +40,7 @@ const GREATEST_CHANCE: f64 = 0.25;
 pub(super) enum Length {
     Drawn,
     Least,
-    /// The first value of a run is an exception, and gets the least length.
+    /// The greatest length, except that the first value of a run gets the least. The smoke test thus sees both.
     Greatest,
 }
 
@@ -52,14 +55,15 @@ pub(super) struct ValueFormat {
     lengths: BTreeMap<String, usize>,
     /// The words that occur in the templates. Only these may adjoin a value without a delimiter.
     words: BTreeSet<String>,
-    /// Whether the smoke test has had a result with values and only printable characters. Otherwise the protocol is binary,
-    /// and any byte may stand beside a value.
+    /// Whether the smoke test has had a result with values and only printable characters. Otherwise the protocol is
+    /// binary, and any byte may stand beside a value.
     is_text: bool,
     /// The delimiters of those results of the smoke test that had nothing but values and delimiters, if there were any.
     separators: Option<BTreeSet<char>>,
     /// Whether the smoke test has had a result with one value twice.
     has_repeats: bool,
-    /// The shape of the first group `value` that had no value.
+    /// How the server says that a key is absent: the [`shape`] of the first text without a value that a pattern has
+    /// captured in its group `value`.
     absent: Option<String>,
 }
 
@@ -67,10 +71,12 @@ impl ValueFormat {
     /// The format for the role `client`. The lengths of the values vary, unless a request may depend on one length.
     pub(super) fn for_client(client: &Role) -> ValueFormat {
         let requests = || client.operations.all().flat_map(Requests::iter);
-        let given = client.value_bytes.map(|bytes| bytes / LENGTH_UNIT * LENGTH_UNIT);
-        let stated = given.unwrap_or(NAME_BYTES);
-        let is_stated = requests().any(|request| request.may_state_length(stated));
-        let bytes = if is_stated { stated..=stated } else { NAME_BYTES..=given.unwrap_or(DEFAULT_BYTES) };
+        let configured = client.value_bytes.map(|bytes| bytes / LENGTH_UNIT * LENGTH_UNIT);
+
+        // A template such as `$8\r\n{value}` works only if all values have the length that it states.
+        let fixed = configured.unwrap_or(NAME_BYTES);
+        let needs_fixed_length = requests().any(|request| request.may_state_length(fixed));
+        let bytes = if needs_fixed_length { fixed..=fixed } else { NAME_BYTES..=configured.unwrap_or(DEFAULT_BYTES) };
         ValueFormat::new(bytes, requests().flat_map(Request::sources))
     }
 
@@ -159,6 +165,7 @@ impl ValueFormat {
             return Err("expected text, but found a NUL byte".to_owned());
         }
 
+        // There is one more gap than there are values, so each value lies between two consecutive gaps.
         let gaps: Vec<&str> = gaps(result, &spans).collect();
         for (span, around) in spans.iter().zip(gaps.windows(2)) {
             let name = &result[span.start..span.start + NAME_BYTES];
@@ -269,7 +276,9 @@ fn gaps<'r>(result: &'r str, spans: &[Range<usize>]) -> impl Iterator<Item = &'r
 mod tests {
     use super::*;
 
-    /// Verifies a reply after a smoke test that had another. `A` and `B` stand for values of 8 and of 12 bytes.
+    /// Learns the format from the reply `in_smoke_test`, and verifies the reply `later`. `is_delimited` says that the
+    /// replies have no framing. The only template has the words `val` and `end`. `A` and `B` stand for values of 8 and
+    /// of 12 bytes.
     fn verify(in_smoke_test: &str, is_delimited: bool, later: &str) -> Result<(), String> {
         let mut format = ValueFormat::new(8..=12, [r"^val=\w*end\n"].into_iter());
         let [a, b] = [1, 2].map(|number| format.issue(number, Length::Greatest));
@@ -285,9 +294,12 @@ mod tests {
             ("$8\r\nA\r\n", false, "$20\r\nBA\r\n"),
             (r#"{"value":"A"}"#, true, r#"{"took":"3µs","value":"A\nB"}"#),
             (r#"["A","B"]"#, true, r#"[ "B", "A", "A" ]"#),
+            // Escapes count as delimiters.
             ("v=A", true, r"v=%5b%22A%22,\u0022B\x22A"),
             ("A", true, "null"),
+            // A word of the template may adjoin a value.
             ("val=Aend\n", false, "val=Bend\n"),
+            // In a binary protocol, any byte may adjoin a value.
             ("\u{8}A\0", false, "\u{c}Bx\0"),
         ] {
             assert_eq!(verify(in_smoke_test, is_delimited, later), Ok(()), "{later}");

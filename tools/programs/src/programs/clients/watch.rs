@@ -26,7 +26,7 @@ use crate::programs::wire::Problem;
 use crate::programs::wire::process::Channel;
 
 /// The bound on how many versions or revisions a subscription goes back if it begins in the past.
-const HISTORY: u64 = 30;
+const MAX_LOOKBACK: u64 = 30;
 
 /// The probability that a new subscription begins in the past.
 const PAST_CHANCE: f64 = 0.5;
@@ -36,7 +36,7 @@ const PAST_CHANCE: f64 = 0.5;
 const RESUBSCRIBE_CHANCE: f64 = 0.3;
 
 /// The least time that a new subscription gets to deliver a change.
-const DELIVERY: Duration = Duration::from_secs(4);
+const MIN_DELIVERY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The arguments of a subscription.
 struct Target {
@@ -45,8 +45,9 @@ struct Target {
     from: Option<(Scale, u64)>,
 }
 
-/// A subscription that is or was open.
-pub(super) struct OpenWatch {
+/// A subscription that a server has confirmed. This entry outlives the [`Watch`], so that [`record_due`] can decide
+/// at the end of the run which subscriptions must have caught up.
+pub(super) struct ConfirmedWatch {
     /// Its index in the recording.
     index: usize,
     server: NodeId,
@@ -127,7 +128,8 @@ fn highest_number(recording: &Recording, scale: Scale, key: &str) -> u64 {
     highest.unwrap_or(0)
 }
 
-/// The number that lies `back` before the next change of a key, as far as the clients have seen.
+/// The number at which a subscription must begin to replay the last `back` changes that the clients have seen. If the
+/// highest number is 10, that is 11 for no change and 8 for three. Returns `None` if no scale is known yet.
 fn start_point(key: &str, back: u64) -> Option<(Scale, u64)> {
     record::with(|recording| {
         let scale = usable_scale(recording)?;
@@ -144,7 +146,8 @@ impl Invoker<'_> {
         let channel = self.driver.subscribe(key, from, &mut subscription).await;
 
         let entry = self.driver.session.entry().expect("a request chooses a server");
-        // The client program may have subscribed at another server than the one that it was given.
+        // The client program may have subscribed at another server than the one that it was given. The recording
+        // names the given server, but the subscription lives and dies with the actual one.
         let server = self.params.nodes().iter().find(|node| node.name == subscription.server).unwrap_or(entry).id;
         subscription.server = entry.name.clone();
         match &channel {
@@ -158,7 +161,12 @@ impl Invoker<'_> {
 
         let channel = channel?;
         let alive = Rc::new(());
-        self.shared.watches.borrow_mut().push(OpenWatch { index, server, requested_ns, alive: Rc::downgrade(&alive) });
+        self.shared.watches.borrow_mut().push(ConfirmedWatch {
+            index,
+            server,
+            requested_ns,
+            alive: Rc::downgrade(&alive),
+        });
         Ok(Watch { channel, index, _alive: alive })
     }
 
@@ -195,7 +203,7 @@ impl Invoker<'_> {
     async fn await_value(&self, watch: &mut Watch, value: &Value) -> Result<(), Problem> {
         // The smoke test must leave time for another attempt.
         let limit = setup_time_left().map_or(Duration::MAX, |left| left / 2);
-        let timeout = Time::new(self.params.connect().timeout.duration().max(DELIVERY).min(limit));
+        let timeout = Time::new(self.params.connect().timeout.duration().max(MIN_DELIVERY_TIMEOUT).min(limit));
         let delivery = async {
             while !watch.delivered_values().contains(value) {
                 self.receive(watch).await?;
@@ -250,12 +258,13 @@ async fn keep_watching<'a>(params: &'a Rc<Params>, server: &'a Node, keys: u64) 
 
 fn draw_target(shared: &SharedState, keys: u64) -> Target {
     let key = shared.keys.borrow_mut().draw(keys);
-    let back = if rand::chance(PAST_CHANCE) { rand::below(HISTORY) } else { 0 };
+    let back = if rand::chance(PAST_CHANCE) { rand::below(MAX_LOOKBACK) } else { 0 };
     let from = start_point(&key, back);
     Target { key, from }
 }
 
 /// Opens one subscription, and follows it to its end. If it was interrupted, returns the number at which to resume.
+/// `None` means that the next subscription starts afresh.
 async fn watch_once(client: &mut Invoker<'_>, target: &Target, resubscribes: bool) -> Option<(Scale, u64)> {
     let mut watch = match client.subscribe(&target.key, target.from).await {
         Ok(watch) => watch,
@@ -304,14 +313,15 @@ pub(super) async fn await_delivery(shared: &SharedState, due: Moment) {
 fn is_lagging(shared: &SharedState, due: Moment) -> bool {
     record_due(shared, Some(due));
     let conclusion = record::with(|recording| watches::check(recording));
-    // Another failure may end the run during the wait, and nothing is overdue then.
+    // The requirement was only tentative. If it stayed, a run that ends during the wait would report a false stall.
     record_due(shared, None);
     conclusion.violations.iter().any(|violation| violation.about == "stalled")
 }
 
-/// Records that the open subscriptions must have delivered all changes before a moment.
+/// Records that the open subscriptions must have delivered all changes before the moment `due`. `None` withdraws
+/// that requirement.
 pub(super) fn record_due(shared: &SharedState, due: Option<Moment>) {
-    for OpenWatch { index, server, requested_ns, alive } in &*shared.watches.borrow() {
+    for ConfirmedWatch { index, server, requested_ns, alive } in &*shared.watches.borrow() {
         // A server that has lost power has not closed its connections, and a client program may never find out.
         let is_served = server::booted_ns(*server) <= *requested_ns && !server::is_lost(*server);
         let due = if alive.strong_count() > 0 && is_served { due } else { None };

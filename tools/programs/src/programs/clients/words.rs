@@ -13,6 +13,7 @@ pub(super) fn is_delimiter(c: char) -> bool {
 pub(super) fn word_at_end(text: &str) -> &str {
     let word = text.rsplit(is_delimiter).next().unwrap_or_default();
     let has_backslash = text[..text.len() - word.len()].ends_with('\\');
+    // The backslash is itself a delimiter, so the escape `\x22` has left `x22` in `word`. A percent sign is not one.
     let is_escape = match word.as_bytes() {
         [b'n' | b'r' | b't'] => has_backslash,
         [b'u', digits @ ..] => has_backslash && is_hex(digits, 4),

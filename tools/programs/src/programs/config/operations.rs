@@ -131,7 +131,8 @@ impl ModelOperations {
         MODELS.iter().find(|known| Some(known.model) == model)
     }
 
-    /// The operation that is recorded as `function`. If the model has no such operation, the result is its read.
+    /// The operation that is recorded as `function`. If there is none, the result is the field `read`: for example, a
+    /// queue is read with `dequeue`, and `list-append` does everything with `txn`.
     pub(crate) fn kind_of(&self, function: Function) -> Kind {
         self.kinds().find(|kind| kind.function() == Some(function)).unwrap_or(self.read)
     }

@@ -54,8 +54,8 @@ pub(crate) struct Params {
     /// Steps that run once, in order, after all servers are ready.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub(crate) setup: Requests,
-    /// Whether the setup ends with a smoke test of the client's `operations`. Without it, the faults meet servers that have
-    /// served no operation yet, and the smoke test takes place only if the run does not pass.
+    /// Whether the setup ends with a smoke test of the client's `operations`. Without it, the faults meet servers that
+    /// have served no operation yet, and the smoke test takes place only if the run does not pass.
     #[serde(default = "yes")]
     #[schemars(extend("chance" = 0.25))]
     pub(crate) smoke_test: bool,
@@ -82,9 +82,9 @@ pub(crate) struct Params {
     /// Whether the workload `ready` has begun.
     #[serde(skip)]
     pub(crate) has_set_up: Cell<bool>,
-    /// Whether the smoke test has begun. The smoke test tests the operations without faults, to find mistakes in the scenario.
+    /// Whether the smoke test has begun. It tries the operations without faults, to find mistakes in the scenario.
     #[serde(skip)]
-    pub(crate) has_tried: Cell<bool>,
+    pub(crate) has_smoke_test_begun: Cell<bool>,
     /// Whether the smoke test has found that the servers close a connection after one operation.
     #[serde(skip)]
     pub(crate) has_single_use_connections: Cell<bool>,

@@ -150,8 +150,8 @@ impl Request {
 
     /// Guesses whether the request relies on all values being `bytes` long, as `$8\r\n{value}` and `ok = '\w{8}'` do.
     ///
-    /// If the guess is wrongly `true`, the values merely do not vary in length. If it is wrongly `false`, the smoke test
-    /// reports an error.
+    /// If the guess is wrongly `true`, the values merely do not vary in length. If it is wrongly `false`, the smoke
+    /// test reports an error.
     pub(crate) fn may_state_length(&self, bytes: usize) -> bool {
         let mut sent_verbatim = self.run.iter().flat_map(Command::words).chain(&self.send);
         let in_text = sent_verbatim.any(|text| may_frame_value(text, bytes));

@@ -187,8 +187,8 @@ impl Role {
         !self.operations.are_calls() && (self.connect.is_some() || !self.operations.is_empty())
     }
 
-    /// Whether an entry of `files` is written to the disk before the first start. In an image, directories and the
-    /// host's files lie below the disk instead, as the image does.
+    /// Whether an entry of `files` is written to the disk before the first start. With an image, the disk is an overlay
+    /// on that image. Directories and the host's files then join the lower layer, and need no copy.
     pub(crate) fn writes(&self, entry: &Entry) -> bool {
         let lies_below_disk = self.image.is_some() && matches!(entry, Entry::Host { .. } | Entry::Directory {});
         entry.is_writable() && !lies_below_disk

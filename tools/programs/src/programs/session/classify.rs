@@ -38,20 +38,22 @@ impl Classified {
 impl<'a> Session<'a> {
     /// Classifies a complete reply. The patterns search `text`, and messages quote `shown`.
     ///
-    /// `default` is the outcome that the exit code or the HTTP status implies. If it is an error, `ok` cannot override
-    /// it, but the other patterns can, unless the command has timed out.
+    /// `transport_outcome` is the outcome that the exit code or the HTTP status implies. If it is an error, `ok` cannot
+    /// override it, but the other patterns can, unless the command has timed out.
     pub(super) fn judge(
         &mut self,
         request: &Request,
         scope: Scope<'_>,
         text: &str,
         shown: &str,
-        default: Result<(), Problem>,
+        transport_outcome: Result<(), Problem>,
     ) -> Result<Answer<'a>, Problem> {
         for classified in self.matches(request, text, scope) {
-            let applies = match &default {
+            let applies = match &transport_outcome {
                 Ok(()) => true,
+                // The exit code or the status is an error, which a pattern such as `fail` may explain.
                 Err(Problem::Unmatched(_)) => classified.meaning != Meaning::Ok,
+                // The command has timed out, so its output may be incomplete.
                 Err(_) => false,
             };
             if applies {
@@ -59,7 +61,7 @@ impl<'a> Session<'a> {
             }
         }
 
-        default?;
+        transport_outcome?;
         match &request.ok {
             Some(ok) => Err(mismatch(ok, scope, text, shown)),
             None => self.answer(Classified::accept_all(text), text, shown),
@@ -81,6 +83,7 @@ impl<'a> Session<'a> {
         let mut all = Vec::new();
         for (meaning, pattern) in patterns {
             let is_from_connect = matches!(meaning, Meaning::Redirect | Meaning::Reject | Meaning::Unknown);
+            // A local step, such as a command or a health check, ignores the table `connect`.
             if self.is_local && is_from_connect {
                 continue;
             }
@@ -117,6 +120,7 @@ impl<'a> Session<'a> {
 /// The problem of a reply that no pattern matches. The patterns have searched `text`, and messages quote `shown`.
 pub(super) fn mismatch(ok: &ReplyPattern, scope: Scope<'_>, text: &str, shown: &str) -> Problem {
     let why = format!("expected a reply that matches {}, found {}", quoted(ok.as_str()), quoted(shown));
+    // If only unprintable bytes keep `ok` from matching, the reply is damaged data and not an error message.
     let is_corrupt = repaired(text).is_some_and(|repaired| ok.find(&repaired, scope).is_some());
     Problem::Unmatched(Unmatched { is_corrupt, ..Unmatched::new(why, shown) })
 }

@@ -49,8 +49,10 @@ impl<'a> Session<'a> {
                 continue;
             }
 
-            // The death of a server ends a body without a length just as its completion does (RFC 9112, section 8).
-            let may_be_cut = response.lacks_length && fault_free_since().is_none_or(|since| since >= began);
+            // A body without a length ends when the connection closes, so a crash of the server can truncate it
+            // unnoticed (RFC 9112, section 8).
+            let has_met_fault = fault_free_since().is_none_or(|since| since >= began);
+            let may_be_cut = response.lacks_length && has_met_fault;
             let answer = self.judge_response(request, scope, &response);
             if may_be_cut {
                 return allow_for_truncation(answer, &response);

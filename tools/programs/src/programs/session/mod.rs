@@ -79,8 +79,10 @@ pub(crate) struct Session<'a> {
     /// The server for the next link, in place of a random one.
     chosen: Option<&'a Node>,
     /// Whether the current step ignores the table `connect`, including its handshake and its patterns.
+    /// [`Session::step`] sets this for commands and health checks, and if `connect` has no port.
     is_local: bool,
-    /// Whether the session belongs to the smoke test. A reply on a stream is then read to its end, for [`Reply::extremes`].
+    /// Whether the session belongs to the smoke test. A reply on a stream is then read to its end, for
+    /// [`Reply::extremes`].
     pub is_smoke_test: bool,
     /// Whether the session makes a health check. It then takes only the port from `connect`, which describes the
     /// servers of one role, and its replies cause no events, since they are errors until the server is ready.
@@ -170,6 +172,7 @@ impl<'a> Session<'a> {
                     values.extend(reply.groups.clone());
                     return Ok(reply);
                 }
+                // A later request may depend on the state of its connection, and cannot move. HTTP has no such state.
                 Answer::Redirected(to) if is_first || request.http.is_some() => self.open(to).await?,
                 Answer::Redirected(to) => {
                     return Err(Problem::NotSent(format!("a later request was redirected to {}", to.node.name)));
@@ -200,6 +203,8 @@ impl<'a> Session<'a> {
     pub(crate) fn can_send(&self, requests: &Requests, values: &Values) -> bool {
         let connect = self.params.connect();
         let scope = self.params.scope(self.this, values);
+        // Validation rejects unknown placeholders, so it answers the question. Its errors are discarded, and need no
+        // key.
         let mut all = connect.validate("", scope).expect("it has been validated");
         all.extend(values.clone());
         requests.validate("", Place::Write, connect, Scope { values: &all, ..scope }).is_ok()
@@ -229,9 +234,9 @@ impl<'a> Session<'a> {
     /// succeeds, and cannot be repeated safely. If this happens before the first fault, the run does not reuse
     /// connections.
     fn lost_connection(&self, why: String) -> Problem {
-        // A run that has had a smoke test knows already how its servers behave.
+        // The smoke test decides this. Only a run without one relies on its operations before the first fault.
         let is_before_first_fault = fault_free_since() == Some(0);
-        let is_evidence = self.is_smoke_test || (!self.params.has_tried.get() && is_before_first_fault);
+        let is_evidence = self.is_smoke_test || (!self.params.has_smoke_test_begun.get() && is_before_first_fault);
         if is_evidence && !self.params.has_single_use_connections.get() {
             self.params.has_single_use_connections.set(true);
             note_excuse(Excuse::SingleUseConnections);

@@ -47,12 +47,16 @@ impl<'a> Session<'a> {
         }
 
         // Without a match, the stream is dropped, so that the rest of the reply cannot reach the next request.
-        let winner = match (result, &request.ok) {
-            (Ok(Ok(winner)), _) => winner,
-            (_, Some(ok)) if !received.is_empty() => return Err(mismatch(ok, scope, &received, &received)),
-            (Ok(Err(why_closed)), _) if is_reused => return Err(self.lost_connection(why_closed)),
-            (Ok(Err(why_closed)), _) => return Err(Problem::NoReply(why_closed)),
-            (Err(_timed_out), _) => return Err(Problem::NoReply(silence(timeout))),
+        let winner = match result {
+            Ok(Ok(winner)) => winner,
+            Ok(Err(why_closed)) if received.is_empty() && is_reused => return Err(self.lost_connection(why_closed)),
+            Ok(Err(why_closed)) if received.is_empty() => return Err(Problem::NoReply(why_closed)),
+            Err(_timed_out) if received.is_empty() => return Err(Problem::NoReply(silence(timeout))),
+            // Something has arrived before the close or the timeout, but no pattern matches it.
+            Ok(Err(_)) | Err(_) => {
+                let ok = request.ok.as_ref().expect("only a request with `ok` reads a reply");
+                return Err(mismatch(ok, scope, &received, &received));
+            }
         };
 
         // The smoke test checks that `ok` does not match too early, and needs the whole reply for that.

@@ -2,6 +2,9 @@
 //!
 //! Each disk is made in a simulation of its own, with a fixed seed. So it is the same in every process, and a run does
 //! not depend on whether it has made the disk or found it.
+//!
+//! Before a run begins, [`hold_initial_disks`] makes its disks and keeps them from being evicted. During the run, each
+//! server fetches its own with [`Recipe::cached_disk`].
 
 use std::any::Any;
 use std::collections::BTreeMap;

@@ -70,7 +70,8 @@ async fn try_prepare(params: &Rc<Params>, is_first_boot: bool) -> Result<(), Dia
     disk::clear().await.map_err(|error| disk_error(error.to_string()))?;
 
     let recipe = Recipe::new(params, this);
-    // Only for the first boot is it certain that the cache has the disk, whatever else this process has run.
+    // The cache is sure to have the disk only at the first boot. Later, a hit could depend on the earlier runs of this
+    // process, so the steps are run again to keep the run deterministic.
     let cached_steps = match recipe.cached_disk() {
         Some(disk) if is_first_boot => {
             disk.restore().await.map_err(|error| disk_error(error.to_string()))?;

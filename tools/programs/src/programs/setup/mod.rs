@@ -138,7 +138,7 @@ async fn run_after_start_once(params: &Rc<Params>) {
     let steps = Steps { params, table, deadline, recorded: Some(index) };
 
     note_attempts(ObligationKind::Step, &steps.table, 1);
-    let result = steps.run_here(&params.roles[&this.role].after_start).await;
+    let result = steps.run_for_this_server(&params.roles[&this.role].after_start).await;
     if result.is_ok() {
         note_effects(ObligationKind::Step, &steps.table, 1);
     }
@@ -167,9 +167,13 @@ fn record_result(index: usize, result: &Result<(), StepError>) {
     };
     let mut completion = record::completion(outcome);
 
-    // The checks excuse steps that fail near a fault, and the start of an action counts as a fault. But an action must
-    // not excuse its own failure, and overlapping actions must not excuse each other's missing replies. In these two
-    // cases, only the other kinds of fault count.
+    // The checks excuse a failed step if `fault_free_since` shows a recent fault. The start of an action counts as a
+    // fault too, which would excuse too much in two cases:
+    //
+    // - No fault has occurred since the steps began, so an action would be excused by its own start.
+    // - The step got no reply, so two overlapping actions that both hang would excuse each other.
+    //
+    // In these cases the time comes from `only_actions_since`, which disregards actions.
     if let Err(failed) = result
         && let Some(completion) = &mut completion
     {

@@ -1,4 +1,7 @@
 //! Runs the steps of `init`, `after_start`, `setup` and actions in order, with their keys `on`, `retry` and `repeat`.
+//!
+//! A step involves up to two nodes: it *runs on* one, and its requests go to a *target*. With `on = "server-1"`, a
+//! command runs on that server, whereas an HTTP request runs on the client and has the server as its target.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -62,7 +65,7 @@ impl Steps<'_> {
                 // A command runs on its target, whereas `send` and `http` are sent to it.
                 let node = target.unwrap_or(default_node);
                 let runs_on = if step.run.is_some() { node } else { default_node };
-                let result = self.run_step(step, runs_on, target, &values).await;
+                let result = self.attempt_with_retries(step, runs_on, target, &values).await;
                 values = result.map_err(|problem| self.error(step, steps.key(&self.table, index), node, problem))?;
             }
         }
@@ -70,20 +73,21 @@ impl Steps<'_> {
     }
 
     /// Runs the steps on the running server, which also receives their requests. Each is repeated until it succeeds.
-    pub(super) async fn run_here(&self, steps: &Requests) -> Result<(), StepError> {
+    pub(super) async fn run_for_this_server(&self, steps: &Requests) -> Result<(), StepError> {
         let this = self.params.this();
         let mut values = Values::new();
         for (index, step) in steps.iter().enumerate() {
             let step = Request { retry: Retry::Switch(true), ..step.clone() };
+            // A `call` needs the client program, which only a client has.
             let runs_on = if step.call.is_some() { self.params.named(CLIENT)[0] } else { this };
-            let result = self.run_step(&step, runs_on, Some(this), &values).await;
+            let result = self.attempt_with_retries(&step, runs_on, Some(this), &values).await;
             values = result.map_err(|problem| self.error(&step, steps.key(&self.table, index), this, problem))?;
         }
         Ok(())
     }
 
     /// Attempts a step once, or with `retry` until it succeeds. Returns `values` with the groups of its reply.
-    async fn run_step(
+    async fn attempt_with_retries(
         &self,
         step: &Request,
         runs_on: &Node,
@@ -206,19 +210,16 @@ impl Sender {
         }
 
         let senders: Vec<_> = (0..CONNECTIONS).map(|_| task::spawn(self.clone().send())).collect();
-        let mut results = Vec::new();
+        let mut results: Vec<Result<Values, Problem>> = Vec::new();
         for sender in senders {
             results.extend(sender.await);
         }
 
         // If a connection has failed, the others have taken over its requests, unless they had finished by then. So the
         // step has succeeded if nothing remains unsent.
-        let wanted = if self.unsent.get() == 0 {
-            results.iter().position(Result::is_ok)
-        } else {
-            results.iter().position(Result::is_err)
-        };
-        results.swap_remove(wanted.expect("a request remains unsent only after a problem"))
+        let has_succeeded = self.unsent.get() == 0;
+        let representative = results.into_iter().find(|result| result.is_ok() == has_succeeded);
+        representative.expect("a request remains unsent only after a problem")
     }
 
     /// Sends requests on one connection, until none remains or one does not succeed.

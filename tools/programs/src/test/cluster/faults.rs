@@ -25,7 +25,7 @@ impl System for FaultTargets {
     fn describe(m: &mut Manifest<Self>) {
         m.name(NAME, "A cluster test").client_role(NAME).role(SERVER, async |_| {});
         m.workload("idle", async |_, _: NoArgs| {});
-        // With an executable, a swarm has the faults for programs.
+        // This executable is never run. Declaring one makes a swarm include the faults that are specific to programs.
         m.executable(Executable::installed(NAME));
         m.named_event(EVENT, &["name".to_owned(), "with".to_owned()], false);
         m.some_ops::<Printed>(|kind| ["read", "write", "cas", "txn"].contains(&kind));
@@ -44,7 +44,7 @@ impl System for FaultTargets {
 
 /// Returns the text of the fault scenario. Fails if the faults come from a file that is invalid.
 pub(super) fn scenario(faults: Faults) -> Result<String, String> {
-    // The test decides when the faults end.
+    // The test heals the faults itself, so the main phase only has to outlast the test.
     let mut run = toml! { main = "24h" };
     let mut scenario = Table::new();
     match faults {

@@ -34,6 +34,7 @@ pub(super) const EVENT: &str = "test.event";
 /// The nodes, faults and events of a cluster test.
 pub(super) struct TestCluster {
     params: Rc<Params>,
+    /// Whether a test has sent [`Call::Hello`].
     has_begun: Cell<bool>,
     servers: RefCell<Vec<Rc<Server>>>,
     /// The faults of each injection. The test refers to them by their index.
@@ -42,7 +43,8 @@ pub(super) struct TestCluster {
     seeded_injections: Cell<u64>,
     events: RefCell<Vec<Emitted>>,
     has_new_event: Notify,
-    /// The number of boots so far. Each boot is a new session in the history.
+    /// The number of boots so far. Each process numbers its operations from 0, so the history tells them apart by the
+    /// number of their boot, which it calls a session.
     sessions: Cell<i64>,
 }
 
@@ -68,7 +70,7 @@ impl TestCluster {
             Ok(Request::Notice(notice)) => self.handle_notice(notice, &history),
             Ok(Request::Call(call)) => {
                 // A call may have to wait, so it gets a task of its own.
-                _ = task::spawn(self.clone().reply(call, replies.clone()));
+                _ = task::spawn(self.clone().perform_and_reply(call, replies.clone()));
             }
             Err(error) => {
                 let reply = json!({ "Err": format!("`dst` does not understand the request: {error}") });
@@ -96,13 +98,13 @@ impl TestCluster {
         }
     }
 
-    async fn reply(self: Rc<Self>, call: Call, replies: Replies) {
-        let result = self.answer(call).await;
+    async fn perform_and_reply(self: Rc<Self>, call: Call, replies: Replies) {
+        let result = self.perform(call).await;
         replies.send(&json!(result).to_string());
     }
 
     /// Performs a call. An error describes a mistake of the test, which then panics with this text.
-    async fn answer(self: &Rc<Self>, call: Call) -> Result<Value, String> {
+    async fn perform(self: &Rc<Self>, call: Call) -> Result<Value, String> {
         match call {
             // These calls have no result.
             Call::Hello { version } => self.begin(version)?,

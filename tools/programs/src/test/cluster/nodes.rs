@@ -138,16 +138,18 @@ impl TestCluster {
     fn start_node(self: Rc<Self>, control: &Control<'_>, server: Rc<Server>, code: Code) {
         let id = server.id;
         let program = self.program(code);
-        // The closure is called at each boot.
+        // The closure is called at each boot, and returns the main task of that incarnation.
         control.start(id, Rc::new(move || Box::pin(self.clone().run_node(server.clone(), program.clone()))));
     }
 
     /// The main task of one incarnation of a node.
     async fn run_node(self: Rc<Self>, server: Rc<Server>, program: Program) {
+        // A node can emit events and record operations, so its requests must be answered too.
         self.serve();
         program.serve_watched(move |line, _| server.keep_line(line)).await
     }
 
+    /// The program that a node runs. A command is started through `env`, which searches the `PATH` of the test.
     fn program(&self, Code { command, args, env, directory }: Code) -> Program {
         let bare = match command {
             Some(command) => Program::new(ENV).arg(command),
@@ -179,6 +181,7 @@ impl TestCluster {
         let incarnations: BTreeMap<_, _> = nodes.iter().map(|&node| (node, control::incarnation(node))).collect();
         let result = between_steps(work).await;
 
+        // A node whose incarnation has changed has either booted or gone down.
         let changed: Vec<NodeId> =
             nodes.into_iter().filter(|node| control::incarnation(*node) != incarnations[node]).collect();
         await_condition(START_TIMEOUT, || changed.iter().copied().all(is_down_or_listening)).await;

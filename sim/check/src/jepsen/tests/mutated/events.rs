@@ -14,9 +14,12 @@ pub(super) fn normalized(history: &[Op]) -> Vec<Op> {
 
     let mut last_of_client: [Option<Op>; 2] = [None, None];
     for (nth, op) in all.iter_mut().enumerate() {
+        // Each operation has its own slot in both halves, which breaks all ties.
         op.invoked = SLOTS * op.invoked + nth;
         op.ended = SLOTS * op.ended + SLOTS / 2 + nth;
 
+        // The generator has stored the client, 0 or 1, as the process. A new process is named after its first
+        // operation.
         let client = op.process;
         op.process = match &last_of_client[client] {
             Some(last) if matches!(last.end, End::Ok | End::Fail) && last.ended < op.invoked => last.process,
@@ -66,7 +69,7 @@ fn micro_op(step: &Step, value: &str) -> String {
     }
 }
 
-/// The `:value` of an invocation.
+/// The `:value` of an invocation. In the format strings, `{{{key} {value}}}` gives an EDN map such as `{0 3}`.
 fn argument(model: Model, step: &Step) -> String {
     let Step { f, key, value, other, .. } = *step;
     match f {
@@ -96,6 +99,7 @@ fn result(model: Model, step: &Step) -> String {
             let messages = vector(pairs.iter().map(|(offset, msg)| format!("[{offset} {msg}]")));
             format!("{{{key} {messages}}}")
         }
+        // In the remaining models, pairs are the result of a scan.
         Found::Pairs(pairs) => vector(grouped(pairs).into_iter().map(|(key, items)| {
             let key = if model == Model::Store { format!("\"{key}\"") } else { key.to_string() };
             format!("[{key} {}]", collection(model, &items))

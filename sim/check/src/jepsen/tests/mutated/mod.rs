@@ -72,32 +72,34 @@ impl Op {
 /// A model at a level.
 struct Case {
     model: Model,
-    /// The name of the level, which is empty for the default.
-    level: String,
+    /// The name of the level, or `None` for the default of the model.
+    level: Option<String>,
 }
 
 impl Case {
     fn all(model: Model) -> Vec<Case> {
         if model.is_transactional() {
-            return Level::all().map(|level| Case { model, level: level.name() }).collect();
+            return Level::all().map(|level| Case { model, level: Some(level.name()) }).collect();
         }
-        let levels: &[&str] = match model {
-            Model::Counter => &["", "bounds", "eventual"],
-            Model::Set | Model::Queue => &["", "eventual"],
-            _ => &[""],
+        let levels: &[Option<&str>] = match model {
+            Model::Counter => &[None, Some("bounds"), Some("eventual")],
+            Model::Set | Model::Queue => &[None, Some("eventual")],
+            _ => &[None],
         };
-        levels.iter().map(|level| Case { model, level: level.to_string() }).collect()
+        levels.iter().map(|level| Case { model, level: level.map(str::to_owned) }).collect()
+    }
+
+    /// The isolation level, if the model has transactions.
+    fn isolation_level(&self) -> Option<Level> {
+        self.level.as_deref().and_then(Level::named)
     }
 
     fn is_linearizable(&self) -> bool {
-        self.level.is_empty() && !matches!(self.model, Model::Bank | Model::Kafka)
+        self.level.is_none() && !matches!(self.model, Model::Bank | Model::Kafka)
     }
 
     fn options(&self) -> Options {
-        let mut options: Options = self.model.into();
-        if !self.level.is_empty() {
-            options.level = Some(self.level.clone());
-        }
+        let mut options = Options { level: self.level.clone(), ..self.model.into() };
         if self.model == Model::Bank {
             options.initial = Some(format!("[{0} {0}]", server::BALANCE).parse().unwrap());
         }
@@ -129,7 +131,10 @@ impl Checker for Case {
     const MUTATIONS: &'static [Mutation<Op>] = mutations::ALL;
 
     fn name(&self) -> String {
-        format!("`{}` {}", self.model, self.level).trim_end().to_owned()
+        match &self.level {
+            Some(level) => format!("`{}` {level}", self.model),
+            None => format!("`{}`", self.model),
+        }
     }
 
     fn generate(&self, draws: &mut Draws) -> Vec<Op> {
@@ -155,11 +160,14 @@ impl Checker for Case {
         !needs_unique_values || distinct.len() == writes.len()
     }
 
+    /// The checker leaves two things undecided: the order within a drain that overlaps other operations, and dirty
+    /// reads that fit no single order of appends. Only its explanation says that it has met one of them.
     fn is_beyond_checker(&self, history: &[Op]) -> bool {
         let explanation = self.check_as_file(&events::render(self.model, history)).to_string();
         let has_concurrent_drain = explanation.contains("overlaps other operations");
-        let has_conflicting_dirty_reads =
-            self.level.ends_with("read-uncommitted") && explanation.contains("incompatible-order");
+        let allows_dirty_reads =
+            self.isolation_level().is_some_and(|level| level.isolation == Isolation::ReadUncommitted);
+        let has_conflicting_dirty_reads = allows_dirty_reads && explanation.contains("incompatible-order");
         has_concurrent_drain || has_conflicting_dirty_reads
     }
 }
@@ -189,9 +197,10 @@ fn transactions_are_judged_as_their_references_say() {
 
 #[test]
 fn the_book_lists_the_legal_mutations() {
+    // The table omits the levels with session or real-time order, except for strict serializability.
     let strict = Isolation::Serializable.with(Order::RealTime);
     let is_listed =
-        |case: &Case| Level::named(&case.level).is_none_or(|level| level.order == Order::Any || level == strict);
+        |case: &Case| case.isolation_level().is_none_or(|level| level.order == Order::Any || level == strict);
     let cases = Vec::from_iter(Model::ALL.into_iter().flat_map(Case::all).filter(is_listed));
     mutation::assert_in_book("models", || mutation::table(&cases));
 }

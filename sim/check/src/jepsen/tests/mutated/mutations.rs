@@ -1,10 +1,11 @@
 //! The mutations: each drops, repeats, swaps or alters one part of a history.
 //!
-//! A mutation returns `None` if the history has no part to which it applies.
+//! A mutation fails with [`NotApplicable`] if the history has no part to which it applies.
 
 use std::mem;
 
 use super::*;
+use crate::mutation::NotApplicable;
 
 type Ops = Vec<Op>;
 
@@ -31,51 +32,51 @@ pub(super) const ALL: &[Mutation<Op>] = &[
     ("swap elements", |history, draws| edit_read(history, draws, Edit::SwapWithFirst)),
 ];
 
-fn drop_op(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn drop_op(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     let index = draws.pick(0..history.len())?;
     history.remove(index);
-    Some(())
+    Ok(())
 }
 
-fn repeat_op(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn repeat_op(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     let op = draws.pick(history.iter())?.clone();
     let delay = draws.below(MAX_DELAY);
     history.push(Op { invoked: op.invoked + delay, ended: op.ended + delay, ..op });
-    Some(())
+    Ok(())
 }
 
-fn swap_ops(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn swap_ops(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     let [one, other] = pick_two(history, draws)?;
     mem::swap(&mut one.invoked, &mut other.invoked);
     mem::swap(&mut one.ended, &mut other.ended);
-    Some(())
+    Ok(())
 }
 
-fn invoke_earlier(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn invoke_earlier(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     let op = draws.pick(history)?;
     op.invoked = draws.below(op.invoked + 1);
-    Some(())
+    Ok(())
 }
 
-fn change_end(history: &mut [Op], draws: &mut Draws, from: End, to: End) -> Option<()> {
+fn change_end(history: &mut [Op], draws: &mut Draws, from: End, to: End) -> Result<(), NotApplicable> {
     let op = draws.pick(history.iter_mut().filter(|op| op.end == from))?;
     op.end = to;
-    Some(())
+    Ok(())
 }
 
-fn alter_key(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn alter_key(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     let step = draws.pick(steps(history))?;
     step.key = 1 - step.key;
-    Some(())
+    Ok(())
 }
 
-fn alter_value(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn alter_value(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     let step = draws.pick(steps(history))?;
     alter_number(&mut step.value, draws);
-    Some(())
+    Ok(())
 }
 
-fn alter_result(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn alter_result(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     match draws.pick(results(history))? {
         Found::Flag(flag) => *flag = !*flag,
         Found::Number(number) => alter_number(number, draws),
@@ -88,18 +89,18 @@ fn alter_result(history: &mut Ops, draws: &mut Draws) -> Option<()> {
             let (_, value) = draws.pick(pairs)?;
             alter_number(value, draws);
         }
-        Found::Done => return None,
+        Found::Done => return Err(NotApplicable),
     }
-    Some(())
+    Ok(())
 }
 
 /// Swaps the results of two steps that have the same function.
-fn swap_results(history: &mut Ops, draws: &mut Draws) -> Option<()> {
+fn swap_results(history: &mut Ops, draws: &mut Draws) -> Result<(), NotApplicable> {
     let f = draws.pick(steps(history))?.f;
     let mut alike = Vec::from_iter(steps(history).filter(|step| step.f == f && step.found != Found::Done));
     let [one, other] = pick_two(&mut alike, draws)?;
     mem::swap(&mut one.found, &mut other.found);
-    Some(())
+    Ok(())
 }
 
 /// A change to one element in the result of a read.
@@ -109,15 +110,15 @@ enum Edit {
     SwapWithFirst,
 }
 
-fn edit_read(history: &mut [Op], draws: &mut Draws, edit: Edit) -> Option<()> {
+fn edit_read(history: &mut [Op], draws: &mut Draws, edit: Edit) -> Result<(), NotApplicable> {
     match draws.pick(results(history))? {
         Found::Many(items) => edit_element(items, draws, edit),
         Found::Pairs(pairs) => edit_element(pairs, draws, edit),
-        _ => None,
+        _ => Err(NotApplicable),
     }
 }
 
-fn edit_element<T: Copy>(items: &mut Vec<T>, draws: &mut Draws, edit: Edit) -> Option<()> {
+fn edit_element<T: Copy>(items: &mut Vec<T>, draws: &mut Draws, edit: Edit) -> Result<(), NotApplicable> {
     let index = draws.pick(0..items.len())?;
     match edit {
         Edit::Drop => {
@@ -126,7 +127,7 @@ fn edit_element<T: Copy>(items: &mut Vec<T>, draws: &mut Draws, edit: Edit) -> O
         Edit::Repeat => items.insert(index, items[index]),
         Edit::SwapWithFirst => items.swap(0, index),
     }
-    Some(())
+    Ok(())
 }
 
 /// The steps of the operations that have not failed.
@@ -139,11 +140,11 @@ fn results(history: &mut [Op]) -> impl Iterator<Item = &mut Found> {
     history.iter_mut().filter(|op| op.end == End::Ok).flat_map(|op| &mut op.steps).map(|step| &mut step.found)
 }
 
-/// Draws two items. Returns `None` if both draws give the same one.
-fn pick_two<'a, T>(items: &'a mut [T], draws: &mut Draws) -> Option<[&'a mut T; 2]> {
+/// Draws two items. Fails if both draws give the same one.
+fn pick_two<'a, T>(items: &'a mut [T], draws: &mut Draws) -> Result<[&'a mut T; 2], NotApplicable> {
     let first = draws.pick(0..items.len())?;
     let second = draws.below(items.len());
-    items.get_disjoint_mut([first, second]).ok()
+    items.get_disjoint_mut([first, second]).map_err(|_| NotApplicable)
 }
 
 /// Changes a number by up to 3 in either direction, and drops its sign.

@@ -1,31 +1,38 @@
 //! Decides the guarantee of each model and level by brute force.
 //!
 //! Each function follows the definition of its guarantee, and shares no code with the checker. Most take the operations
-//! of one key, in order of invocation.
+//! of one key, in order of invocation. Unless it is a transaction, an operation has exactly one step.
 
 use super::server::{BALANCE, State, apply};
 use super::*;
 use crate::transactions::reference::levels;
 use crate::transactions::{Access, Status, Transaction};
 
-pub(super) fn is_legal(Case { model, level }: &Case, history: &[Op]) -> bool {
-    let each_key = |holds: &dyn Fn(&[&Op]) -> bool| {
-        (0..2).all(|key| holds(&Vec::from_iter(history.iter().filter(|op| op.steps[0].key == key))))
-    };
-    match (*model, level.as_str()) {
+pub(super) fn is_legal(case: &Case, history: &[Op]) -> bool {
+    match (case.model, case.level.as_deref()) {
         (Model::ListAppend | Model::RwRegister, _) => {
-            levels::holds(&Vec::from_iter(history.iter().map(transaction)), Level::named(level).unwrap())
+            let transactions = Vec::from_iter(history.iter().map(transaction));
+            levels::holds(&transactions, case.isolation_level().unwrap())
         }
-        (Model::Set, "eventual") => each_key(&eventual_set),
-        (Model::Counter, "eventual") => each_key(&eventual_counter),
-        (Model::Counter, "bounds") => each_key(&bounded_counter),
-        (Model::Queue, "eventual") => each_key(&eventual_queue),
-        (Model::Queue, _) => each_key(&fifo_queue),
-        (Model::Log, _) => each_key(&log),
-        (Model::Kafka, _) => each_key(&kafka),
+        (Model::Set, Some("eventual")) => holds_for_each_key(history, eventual_set),
+        (Model::Counter, Some("eventual")) => holds_for_each_key(history, eventual_counter),
+        (Model::Counter, Some("bounds")) => holds_for_each_key(history, bounded_counter),
+        (Model::Queue, Some("eventual")) => holds_for_each_key(history, eventual_queue),
+        (Model::Queue, _) => holds_for_each_key(history, fifo_queue),
+        (Model::Log, _) => holds_for_each_key(history, log),
+        (Model::Kafka, _) => holds_for_each_key(history, kafka),
         (Model::Bank, _) => bank(&Vec::from_iter(history)),
-        _ => is_linearizable(&Vec::from_iter(history), &State::default(), &|state, op| perform(*model, state, op)),
+        (model, _) => {
+            is_linearizable(&Vec::from_iter(history), &State::default(), &|state, op| perform(model, state, op))
+        }
     }
+}
+
+fn holds_for_each_key(history: &[Op], holds: fn(&[&Op]) -> bool) -> bool {
+    (0..2).all(|key| {
+        let ops = Vec::from_iter(history.iter().filter(|op| op.steps[0].key == key));
+        holds(&ops)
+    })
 }
 
 /// Some order of the successful operations, and of some unknown ones, respects real time and the specification.
@@ -76,6 +83,7 @@ fn fifo_queue(history: &[&Op]) -> bool {
             continue;
         }
 
+        // Split the drain into dequeues with its outcome. Unless it has succeeded, their results are ignored.
         let results: Vec<Option<i64>> = match op.end {
             End::Ok => elements(op).into_iter().map(Some).chain([None]).collect(),
             _ => vec![None; calls(history, "enqueue").count()],
@@ -120,6 +128,7 @@ fn eventual_set(history: &[&Op]) -> bool {
 fn eventual_counter(history: &[&Op]) -> bool {
     successful(history, "read").all(|read| {
         let additions = Vec::from_iter(calls(history, "add").filter(|add| add.may_affect(read)));
+        // The amounts that a reader may or may not have seen: any sum of the additions that it need not reflect.
         let sums_lacked_by = |reader: &Op| {
             subset_sums(additions.iter().copied().filter(|add| !must_reflect(history, reader, add)).map(value))
         };
@@ -197,6 +206,7 @@ fn bank(history: &[&Op]) -> bool {
 
 /// The replies show one log of distinct messages that were sent. A poll returns a prefix of the log from its offset on.
 fn kafka(history: &[&Op]) -> bool {
+    // Each offset has one message, and each message has one offset.
     let mut log = BTreeSet::from_iter(successful(history, "send").map(|send| (number(send), value(send))));
     log.extend(successful(history, "poll").flat_map(pairs));
     let offsets = BTreeSet::from_iter(log.iter().map(|(offset, _)| offset));
@@ -205,6 +215,7 @@ fn kafka(history: &[&Op]) -> bool {
         return false;
     }
 
+    // The offsets of each sender ascend, and no message is lost.
     for send in successful(history, "send") {
         let mut later =
             successful(history, "send").filter(|other| other.process == send.process && send.precedes(other));
@@ -213,6 +224,7 @@ fn kafka(history: &[&Op]) -> bool {
         }
     }
 
+    // The field `other` of a poll is the first offset that it asks for.
     for poll in successful(history, "poll") {
         let available = Vec::from_iter(log.iter().copied().filter(|(offset, _)| *offset >= poll.steps[0].other));
         let were_sent = pairs(poll).iter().all(|(_, msg)| was_attempted(history, "send", *msg, poll));
@@ -221,6 +233,7 @@ fn kafka(history: &[&Op]) -> bool {
         }
     }
 
+    // A listed offset has been committed. The server lists 0 for a key without a commit.
     let mut listings = successful(history, "list-committed-offsets");
     listings.all(|op| number(op) == 0 || was_attempted(history, "commit-offsets", number(op), op))
 }
@@ -247,9 +260,10 @@ fn transaction(op: &Op) -> Transaction {
         let key = step.key as u64;
         let value = step.value as u64;
         let is_ok = op.end == End::Ok;
+        // The type of the result tells the three kinds of read apart. Only a successful read keeps its result.
         match &step.found {
             Found::Many(items) => Access::List { key, found: is_ok.then(|| numbers(items)) },
-            Found::Maybe(found) => Access::Read { key, found: is_ok.then(|| found.map(|it| it as u64)) },
+            Found::Maybe(found) => Access::Read { key, found: is_ok.then(|| found.map(|value| value as u64)) },
             Found::Pairs(pairs) => {
                 let lists = events::grouped(pairs).into_iter().map(|(key, items)| (key as u64, numbers(&items)));
                 Access::Scan { from: 0, to: 2, found: is_ok.then(|| lists.collect()) }

@@ -48,7 +48,8 @@ fn scan(state: &State) -> Vec<(i64, i64)> {
     pairs
 }
 
-/// The result of a step, given the state before it.
+/// The result of a step, given the state before it. `other` is the second argument of the step: the expected value of
+/// a compare-and-set, or the first offset of a poll. Offsets and the indexes of a log start at 1.
 fn result(model: Model, state: &State, step: &Step) -> Found {
     let Step { f, key, value, other, .. } = *step;
     let items = &state[key];
@@ -63,6 +64,7 @@ fn result(model: Model, state: &State, step: &Step) -> Found {
         ("dequeue", _) => Found::Maybe(items.first().copied()),
         ("scan", _) => Found::Pairs(scan(state)),
         ("poll", _) => Found::Pairs((1..).zip(items.clone()).filter(|(offset, _)| *offset >= other).collect()),
+        // The server ignores commits, which is legal because a listing may be stale.
         ("list-committed-offsets", _) => Found::Number(0),
         ("cas", _) => Found::Flag(*items == [other]),
         ("contains", _) => Found::Flag(items.contains(&value)),
@@ -100,7 +102,7 @@ fn functions(Case { model, level }: &Case) -> &'static [&'static str] {
         Model::Register => &["read", "write", "cas"],
         Model::Kv => &["get", "put", "append"],
         Model::Store => &["get", "put", "append", "cas", "delete", "scan"],
-        Model::Counter | Model::Set if !level.is_empty() => &["read", "add", "add"],
+        Model::Counter | Model::Set if level.is_some() => &["read", "add", "add"],
         Model::Counter => &["read", "add", "fetch-add"],
         Model::Set => &["read", "add", "add", "add", "remove", "contains"],
         Model::List => &["read", "append", "insert", "pop"],
@@ -150,13 +152,16 @@ struct Generator<'a> {
 
 impl Generator<'_> {
     fn operation(&mut self, nth: usize, is_final: bool) -> Op {
-        let step_count = match (self.has_transactions, is_final) {
-            (false, _) => 1,
-            (true, true) => 2,
-            (true, false) => 2 + nth % 2,
+        // A final transaction reads both keys. The other transactions have two and three steps in turn.
+        let length = if !self.has_transactions {
+            1
+        } else if is_final {
+            2
+        } else {
+            2 + nth % 2
         };
         let mut steps = Vec::new();
-        for index in 0..step_count {
+        for index in 0..length {
             steps.push(self.step(nth + index, is_final));
         }
 
@@ -175,6 +180,7 @@ impl Generator<'_> {
     /// Draws a step, without its result. Final reads take the keys in turn, by their `position`.
     fn step(&mut self, position: usize, is_final: bool) -> Step {
         self.step_count += 1;
+        // Some checkers need unique values. The other models get few values, so that their operations conflict.
         let value = match self.case.model {
             Model::ListAppend | Model::RwRegister | Model::Kafka => self.step_count,
             Model::Counter => AMOUNTS[self.draws.below(AMOUNTS.len())],

@@ -1,4 +1,8 @@
 //! The directory tree after a crash. It is the durable tree, plus the unsynced changes that the crash has `kept`.
+//!
+//! Each directory has *cached* entries, which programs see, and *durable* entries, which are on the device. A *change*,
+//! such as a rename, affects only the cached entries until it is *committed*. Throughout this file, `kept` holds the
+//! sequence numbers of the changes that survive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -19,6 +23,7 @@ impl Namespace {
             inode.links.set(0);
         }
 
+        // The kept changes become durable, the others are forgotten, and the cache is read again from the device.
         for &id in kept {
             self.commit(id);
         }
@@ -71,7 +76,8 @@ impl Namespace {
         entries
     }
 
-    /// The namespace after a crash that keeps these changes. Each file is replaced by the inode of its number.
+    /// A copy of the namespace as a crash that keeps these changes would leave it. The copy must share no file with the
+    /// original, so the caller provides copies of all `inodes`, by their numbers.
     pub(crate) fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Namespace {
         let mut fork = Namespace::new(self.model);
         for (number, mut durable) in self.entries_after(kept) {
@@ -103,25 +109,25 @@ impl Namespace {
 
     /// The durable file of that path.
     pub(crate) fn durable_file(&self, path: &str) -> Option<Rc<Inode>> {
-        let mut at = &Entry::Dir(ROOT);
+        let mut current = &Entry::Dir(ROOT);
         for part in path::parts(path) {
-            at = self.dirs.get(&directory(at)?)?.durable.get(part)?;
+            current = self.dirs.get(&directory(current)?)?.durable.get(part)?;
         }
-        file(at).cloned()
+        file(current).cloned()
     }
 
     /// The file that has this path now and after every crash outcome.
     pub(crate) fn surviving_file(&self, path: &str) -> Option<Rc<Inode>> {
-        let mut at = &Entry::Dir(ROOT);
+        let mut current = &Entry::Dir(ROOT);
         for part in path::parts(path) {
-            let number = directory(at)?;
+            let number = directory(current)?;
             let entry = self.dirs.get(&number)?.cached.get(part)?;
             if !self.survives_every_crash(number, part, entry) {
                 return None;
             }
-            at = entry;
+            current = entry;
         }
-        file(at).cloned()
+        file(current).cloned()
     }
 
     /// Whether a name has this entry durably, and no unsynced change gives it another value in between.

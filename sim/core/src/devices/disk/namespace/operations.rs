@@ -1,8 +1,8 @@
 //! Creates and removes names.
 //!
-//! Each operation gets the result of a lookup, `at`. It checks for errors in the same order as Linux, and then adds a
-//! [change](crate::devices::disk::changes), which a crash keeps or loses. The `provide_` functions set up a disk
-//! instead: their names are durable at once.
+//! Each operation gets the result of a lookup, `at`: a name in a directory, which need not exist yet. It checks for
+//! errors in the same order as Linux, and then adds a [change](crate::devices::disk::changes), which a crash keeps or
+//! loses. The `provide_` functions set up a disk instead: their names are durable at once.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -75,6 +75,7 @@ impl Disk {
         let inode = self.new_inode(self.namespace.new_file(&within.caller, S_IFREG | mode, dir), None);
         inode.is_linkable.set(is_linkable);
 
+        // No directory leads to the file, so the disk keeps a list of such files that may still get a name.
         self.unnamed.retain(|inode| inode.strong_count() > 0);
         if is_linkable {
             self.unnamed.push(Rc::downgrade(&inode));
@@ -138,8 +139,8 @@ impl Disk {
     }
 
     /// Makes a directory as if it had always been there: durable, also on a full disk, and without saving other
-    /// changes. Returns false if an unsynced change has removed that name. A copy keeps the inode number of its
-    /// `original`.
+    /// changes. Returns false if an unsynced change has removed that name. If the directory is a copy, `original` is
+    /// the inode number that stat(2) goes on reporting for it.
     pub fn provide_directory(&mut self, at: &Dentry, attributes: Attributes, original: Option<u64>) -> bool {
         if self.namespace.dirs[&at.dir].pending.contains_key(&at.name) {
             return false;
@@ -161,6 +162,8 @@ impl Disk {
         if written < bytes.len() {
             return Err(os_error(libc::ENOSPC));
         }
+
+        // The sync bypasses the device, so it takes no time and cannot fail.
         content.begin_sync(self.stamp().seq, None);
         content.finish_sync();
         self.namespace.provide(at, &Entry::File(inode.clone()));
@@ -202,6 +205,7 @@ impl Disk {
     }
 
     pub(crate) fn remove_dir(&mut self, at: &Dentry) -> io::Result<()> {
+        // These are the errors of rmdir(2). The empty name is that of the root.
         match &*at.name {
             "" => return Err(os_error(libc::EBUSY)),
             "." => return Err(os_error(libc::EINVAL)),
@@ -273,8 +277,10 @@ impl Namespace {
         let mut remaining = self.cached_directories();
         remaining.remove(&dir);
 
-        // A change that concerns only removed directories is saved with the removal, since nobody can sync those
-        // directories any more. Any other change is only an anchor.
+        // A crash may keep the removal only together with the changes that have emptied the directory. They differ in
+        // whether a sync of the removal saves them too:
+        // - `unlink("d/f")` is saved with `rmdir("d")`, since nobody can sync `d` any more.
+        // - `rename("d/f", "e/f")` can still be saved by a sync of `e`. So it is an *anchor*, which this sync may skip.
         let mut dependencies = Dependencies::default();
         for &id in self.dirs[&dir].pending.values() {
             if self.affects_any(id, &remaining) {

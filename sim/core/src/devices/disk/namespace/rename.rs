@@ -1,4 +1,8 @@
 //! rename(2) and renameat2(2): their errors in the order of Linux, and the changes that a crash keeps or loses.
+//!
+//! A *change* is an atomic update of directory entries that is not durable yet. Its *anchors* are earlier changes
+//! without which it would damage the tree, so a crash keeps it only together with them. After `mkdir d; mv f d/f`, for
+//! example, the `mkdir` is an anchor of the move: with the move alone, `f` would be in a directory that has no name.
 
 use std::io;
 
@@ -40,23 +44,23 @@ enum Target<'a> {
 
 impl Disk {
     /// Renames a file or a directory. Each outcome of a crash has the new name with its old or its new file.
-    pub(crate) fn rename(&mut self, from: &Dentry, to: &Dentry, how: Rename) -> io::Result<()> {
+    pub(crate) fn rename(&mut self, from: &Dentry, to: &Dentry, mode: Rename) -> io::Result<()> {
         // Neither path may be the root, or end in `.` or `..`.
         if !from.is_name() {
             return Err(os_error(EBUSY));
         }
         if !to.is_name() {
-            let errno = if how == Rename::NoReplace { EEXIST } else { EBUSY };
+            let errno = if mode == Rename::NoReplace { EEXIST } else { EBUSY };
             return Err(os_error(errno));
         }
 
-        // A move may be two changes, so it takes two sequence numbers.
+        // A move may be two changes, so `stamp` reserves the sequence number `seq + 1` too.
         let seq = self.begin_change()?.seq;
         self.stamp();
 
         let source = from.entry()?.ok_or_else(|| os_error(ENOENT))?;
         let existing = to.entry()?;
-        let target = match (how, existing) {
+        let target = match (mode, existing) {
             (Rename::NoReplace, Some(_)) => return Err(os_error(EEXIST)),
             (Rename::Exchange, None) => return Err(os_error(ENOENT)),
             (Rename::Exchange, Some(entry)) => Target::Exchanged(entry),
@@ -87,6 +91,7 @@ impl Namespace {
             _ => {}
         }
 
+        // In an exchange, each path must fit its present file. Otherwise both paths must fit the source.
         let named_by_to = if let Target::Exchanged(entry) = target { entry } else { source };
         if (from.has_slash() && !is_directory(source)) || (to.has_slash() && !is_directory(named_by_to)) {
             return Err(os_error(ENOTDIR));
@@ -139,8 +144,9 @@ impl Namespace {
         let new_name = to.update_to(Some(source));
         let is_moved_file = exchanged.is_none() && !is_directory(source) && from.dir != to.dir;
         if is_moved_file && self.model.allows(Behaviour::BothNames) {
-            // With two changes, a crash can leave both names. A sync may save the new name without its anchors, so the
-            // removal of the old name needs them too.
+            // This file system adds the new name and removes the old one in two changes. A crash may leave both names,
+            // but must leave at least one. So the removal depends on the new name, and also on its anchors, which may
+            // still be unsynced when the new name is already durable.
             let after_new_name = Dependencies { after: [seq].into(), anchors: dependencies.anchors.clone() };
             self.change(seq, vec![new_name], dependencies);
             self.change(seq + 1, vec![old_name], after_new_name);
@@ -156,16 +162,19 @@ impl Namespace {
     /// The changes without which an entry that moves into a directory could be orphaned, or be part of a cycle.
     fn anchors_of_move(&self, entry: &Entry, to_dir: DirNo) -> Vec<u64> {
         let mut anchors = Vec::new();
+        // The way to the destination must survive. `linked` is the unsynced creation or move of a directory on it.
         for dir in self.ancestors(to_dir) {
             let Some(linked) = self.dirs[&dir].linked else { continue };
-            // A durable directory holds a file wherever a crash leaves that directory.
+            // A durable directory is reachable after any crash, if perhaps under its old name. That is enough for a
+            // file.
             if !is_directory(entry) && self.durable_directories().contains(&dir) {
                 break;
             }
             anchors.push(linked);
         }
 
-        // Only directories can form a cycle.
+        // After `mv a/b b; mv a b/a`, the second move alone would put `a` and `b` inside each other. So the move of a
+        // directory depends on all earlier ones.
         if is_directory(entry) {
             let moves = self.changes.iter().filter(|(_, change)| change.moves_directory());
             anchors.extend(moves.map(|(id, _)| id));

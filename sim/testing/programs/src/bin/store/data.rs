@@ -3,8 +3,12 @@
 //! Each key has a list of values, which serves as a register, a set, a counter, a queue or a lock. A command is a list
 //! of words, such as `push k000 v1`. The lists survive a kill, but not a power loss.
 //!
-//! Each branch that [`quirks::now`] guards is a planted defect or oddity, and the remaining code is a correct server.
-//! That function counts its calls, so it comes last in a condition.
+//! The tests of Seedbed's checks need a server that misbehaves on request. A *quirk* is such a planted defect or
+//! oddity, which is enabled by its name on the command line. Without the branches that [`quirks::now`] guards, this is
+//! a correct server. A quirk can be limited to every n-th call of that function, so the call comes last in a condition.
+//!
+//! Some quirks concern particular keys. The clients use `k000`, `k001` and so on for the operations of their model, and
+//! `c0` to `c2` for custom commands.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,6 +20,9 @@ use crate::quirks;
 
 /// How long a lock lasts under the quirk `leases`.
 const LEASE: Duration = Duration::from_secs(2);
+
+/// The length of the clients' short values. Some quirks affect only these, and some only longer ones.
+const SHORT_VALUE_LEN: usize = 8;
 
 type Lists = BTreeMap<String, Vec<String>>;
 
@@ -33,7 +40,7 @@ static DATA: Mutex<Data> =
     Mutex::new(Data { lists: Lists::new(), previous: Lists::new(), locked: BTreeMap::new(), has_written: false });
 
 pub enum Reply {
-    /// Each character stands for one byte.
+    /// The values that were read. Each character stands for one byte, so that a quirk can send invalid UTF-8.
     Values(Vec<String>),
     Sum(i64),
     /// The queue is empty.
@@ -86,7 +93,11 @@ pub struct Session {
 impl Session {
     /// Performs one command. Outside of a transaction, it is committed at once.
     pub fn execute(&mut self, words: &[&str]) -> Reply {
-        if let Some(reply) = refusal(words).or_else(|| crate::changes::execute(words)) {
+        if let Some(reply) = refusal(words) {
+            return reply;
+        }
+        // Registers with revisions have their own commands and data.
+        if let Some(reply) = crate::changes::execute(words) {
             return reply;
         }
 
@@ -113,6 +124,7 @@ impl Session {
             }
         };
 
+        // The command has had its effect, but a quirk may still falsify the reply.
         match reply {
             Reply::Values(values) if !values.is_empty() => Reply::Values(damage(values)),
             Reply::Ok if quirks::now("refuses-after-writing") => Reply::Refused,
@@ -133,6 +145,8 @@ impl Session {
         if self.steps > 1 && quirks::now("aborts-longer-transactions") {
             return Reply::Refused;
         }
+
+        // Under the quirk `unisolated` there is no transaction, and each command has been committed by itself.
         let Some(Transaction { mut data, mut lists }) = transaction else { return Reply::Ok };
 
         if self.steps == 1 && lists != data.lists && quirks::now("drops-commits") {
@@ -206,13 +220,17 @@ fn refusal(words: &[&str]) -> Option<Reply> {
     let refuses = (is_write && quirks::now("read-only"))
         || (is_write && *key == "k001" && quirks::now("one-key-read-only"))
         || (*command == "push" && quirks::now("refuses-appends"))
-        || (is_write && words.last().is_some_and(|value| value.len() == 8) && quirks::now("refuses-short-values"))
+        || (is_write
+            && words.last().is_some_and(|value| value.len() == SHORT_VALUE_LEN)
+            && quirks::now("refuses-short-values"))
         || (is_write && quirks::now("limits-writes") && is_too_soon())
         || (*command == "cas" && quirks::now("refuses-cas"))
         || (*command == "erase" && quirks::now("refuses-deletions"))
         || quirks::now("refuses");
 
-    let is_recovering = || quirks::uptime() < Duration::from_millis(if *key == "k000" { 300 } else { 1500 });
+    // Under the quirk `recovers-key-by-key`, the first key is available long before the others.
+    let recovery_time = Duration::from_millis(if *key == "k000" { 300 } else { 1500 });
+    let is_recovering = || quirks::uptime() < recovery_time;
     let fails = (is_write && quirks::now("write-errors"))
         || (!is_write && quirks::now("read-errors"))
         || (is_recovering() && quirks::now("recovers-key-by-key"));
@@ -266,6 +284,7 @@ impl Data {
         match (*command, values) {
             ("get", []) if list.len() > 1 && quirks::now("scans") => {
                 list.reverse();
+                // Like a scan of a hash table, this returns the values in another order, and one of them twice.
                 list.push(list[0].clone());
                 return Reply::Values(list);
             }
@@ -326,8 +345,8 @@ impl Data {
 
 /// The value that a `put` stores. Under the quirk `stale-tail`, the end of a longer old value remains.
 fn overwrite(old: Option<&String>, new: &str) -> String {
-    let tail = old.and_then(|old| old.get(new.len()..)).filter(|tail| !tail.is_empty() && quirks::now("stale-tail"));
-    format!("{new}{}", tail.unwrap_or_default())
+    let tail = old.and_then(|old| old.get(new.len()..)).unwrap_or_default();
+    if !tail.is_empty() && quirks::now("stale-tail") { format!("{new}{tail}") } else { new.to_owned() }
 }
 
 /// The values of a read, after the quirks that corrupt the last of them.
@@ -352,9 +371,9 @@ fn damage(mut values: Vec<String>) -> Vec<String> {
         last.make_ascii_uppercase();
     } else if quirks::now("doubled") {
         *last = last.repeat(2);
-    } else if len > 8 && quirks::now("truncated") {
+    } else if len > SHORT_VALUE_LEN && quirks::now("truncated") {
         last.pop();
-    } else if len > 8 && quirks::now("flipped-bit") {
+    } else if len > SHORT_VALUE_LEN && quirks::now("flipped-bit") {
         let flipped = char::from(last.pop().unwrap() as u8 ^ 1);
         last.push(flipped);
     }

@@ -1,8 +1,11 @@
 //! The passes that remove faults, and nodes from the targets of faults.
 //!
 //! Faults are removed by delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input",
-//! TSE 2002), with chunks that halve in size. Since draws are keyed, a run without a fault differs only in what follows
-//! from the fault.
+//! TSE 2002), with chunks that halve in size. Removing a fault does not shift the other random choices of a run, so the
+//! new run differs only in the consequences of that fault.
+//!
+//! A *case* is a scenario with a seed. A pass returns simpler *candidates* for a failing case, in the order in which
+//! they are tried, and the first that still fails replaces the case.
 
 use toml::Value;
 

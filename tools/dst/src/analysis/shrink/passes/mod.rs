@@ -1,4 +1,5 @@
 //! The ways to make a case simpler. Each pass proposes candidates, which `Judge` then evaluates.
+//! A *case* is a scenario with a seed, and a *candidate* is a simpler case that is accepted if it still fails.
 //!
 //! | module | removes |
 //! |---|---|

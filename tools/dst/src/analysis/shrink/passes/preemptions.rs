@@ -6,6 +6,9 @@
 //! They are first written as a list, which gives the same run. Removing any of them shifts all that follows, so plain
 //! delta debugging often loses the race. But the race stays at its site, and recurs there under other schedules. So the
 //! passes look for the site before they look for the hit.
+//!
+//! A *case* is a scenario with a seed. A pass returns simpler *candidates* for a failing case, in the order in which
+//! they are tried, and the first that still fails replaces the case.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,12 +22,12 @@ use super::{Context, Pass, halvings};
 use crate::analysis::shrink::case::Case;
 
 /// The number of seeds with which a failure is sought again once it has breakpoints.
-const SEEDS: u64 = 32;
+const SEEDS_WITH_BREAKPOINTS: u64 = 32;
 
 /// A race needs at most this many preemptions, as a rule.
-const FEW: usize = 3;
+const MAX_PER_RACE: usize = 3;
 
-/// The number of sites among which the race is sought afresh, and the number of such trials for each of them.
+/// The number of latest sites that are suspected of the race, and the trials of [`search_afresh`] for each of them.
 const SUSPECTS: usize = 16;
 const TRIALS_PER_SUSPECT: usize = 10;
 
@@ -56,14 +59,17 @@ const SHORT_LIST: usize = 32;
 /// The passes that look for the race itself. They take few runs, and either succeed or leave a long list.
 pub(crate) fn quick() -> Vec<Pass> {
     let mut all: Vec<Pass> = vec![
+        // Turn the drawn preemptions into a list, which all later passes edit.
         Box::new(set_breakpoints),
         Box::new(write_as_list),
+        // Cut the list after the race, and try its last entries alone.
         Box::new(keep_prefix),
         Box::new(keep_single),
+        // Look for the site of the race.
         Box::new(preempt_every_hit),
         Box::new(keep_one_site),
         Box::new(search_afresh),
-        // Two of the passes above list many hits, of which some never occur or come after the race.
+        // `preempt_every_hit` and `search_afresh` list many hits. Drop those that never occur or follow the race.
         Box::new(write_as_list),
         Box::new(keep_prefix),
     ];
@@ -125,7 +131,7 @@ fn set_breakpoints(case: &Case, context: &Context<'_>) -> Vec<Case> {
     }
     let mut case = case.clone();
     case.file.run.insert("breakpoints".to_owned(), Value::Float(1.0));
-    (0..SEEDS).map(|n| case.with_seed(case.seed.wrapping_add(n))).collect()
+    (0..SEEDS_WITH_BREAKPOINTS).map(|n| case.with_seed(case.seed.wrapping_add(n))).collect()
 }
 
 /// Replaces drawn preemptions by a list: first by an empty one, and then by all that the seed has drawn. From an
@@ -144,8 +150,13 @@ fn write_as_list(case: &Case, context: &Context<'_>) -> Vec<Case> {
 /// ends up with the race at its end.
 fn keep_prefix(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let listed = listed_preemptions(case);
-    let removed = (1..usize::BITS).map(|halvings| listed.len() >> halvings).take_while(|count| *count > 0);
-    removed.map(|count| with_preemptions(case, listed[..listed.len() - count].to_vec())).collect()
+    let mut candidates = Vec::new();
+    let mut removed = listed.len() / 2;
+    while removed > 0 {
+        candidates.push(with_preemptions(case, listed[..listed.len() - removed].to_vec()));
+        removed /= 2;
+    }
+    candidates
 }
 
 /// Keeps only one of the last preemptions, which is all that most races need.
@@ -154,14 +165,14 @@ fn keep_single(case: &Case, _: &Context<'_>) -> Vec<Case> {
     if listed.len() <= 1 {
         return Vec::new();
     }
-    listed.iter().rev().take(2 * FEW).map(|preemption| with_preemptions(case, [preemption.clone()])).collect()
+    listed.iter().rev().take(2 * MAX_PER_RACE).map(|preemption| with_preemptions(case, [preemption.clone()])).collect()
 }
 
 /// Keeps one of a few preemptions, and moves it to one of the first hits of its site. Another preemption may have
 /// served only to let the threads reach that site in another order.
 fn move_to_early_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let listed = listed_preemptions(case);
-    if !(2..=FEW).contains(&listed.len()) {
+    if !(2..=MAX_PER_RACE).contains(&listed.len()) {
         return Vec::new();
     }
     let mut candidates = Vec::new();
@@ -173,12 +184,13 @@ fn move_to_early_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
     candidates
 }
 
-/// Preempts one site for a long time at every hit near its last one, and drops the other sites. The site of the race
-/// itself then almost always fails. It is thus preferred to a site that causes the race only indirectly, where many
-/// preemptions are needed and none of them can be removed.
+/// Keeps one site, and preempts it for a long time at every hit near its last listed one.
+///
+/// If the race is at that site, such a run almost always fails. Without this pass, the search may settle on a site that
+/// only shifts the timing, and that needs many preemptions to do so.
 fn preempt_every_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let listed = listed_preemptions(case);
-    if listed.len() <= FEW {
+    if listed.len() <= MAX_PER_RACE {
         return Vec::new();
     }
     let lasts = Time::from_nanos(LONG_PREEMPTION_NS);
@@ -193,15 +205,19 @@ fn preempt_every_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
 /// Keeps only one of the last sites.
 fn keep_one_site(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let listed = listed_preemptions(case);
-    let alone =
-        |last: &ListedPreemption| with_preemptions(case, listed.iter().filter(|entry| entry.at == last.at).cloned());
-    last_of_sites(listed, SUSPECTS).into_iter().map(alone).collect()
+    let mut candidates = Vec::new();
+    for last in last_of_sites(listed, SUSPECTS) {
+        let at_site = listed.iter().filter(|entry| entry.at == last.at);
+        candidates.push(with_preemptions(case, at_site.cloned()));
+    }
+    candidates
 }
 
 /// Gives up the run, and looks for the race afresh at some of the last sites: with other hits, lengths and seeds.
+/// Each candidate, or *trial*, takes a random subset of these sites, and draws new preemptions for them.
 fn search_afresh(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let listed = listed_preemptions(case);
-    if listed.len() <= FEW {
+    if listed.len() <= MAX_PER_RACE {
         return Vec::new();
     }
     let suspects = last_of_sites(listed, SUSPECTS);
@@ -224,9 +240,9 @@ fn search_afresh(case: &Case, _: &Context<'_>) -> Vec<Case> {
     candidates
 }
 
-/// The even trials keep half of the suspected sites, and the odd ones keep from 1 to [`FEW`] sites in turn.
+/// The even trials keep half of the suspected sites, and the odd ones keep from 1 to [`MAX_PER_RACE`] sites in turn.
 fn site_count_of_trial(trial: usize, suspects: usize) -> usize {
-    let count = if trial.is_multiple_of(2) { suspects.div_ceil(2) } else { 1 + (trial / 2) % FEW };
+    let count = if trial.is_multiple_of(2) { suspects.div_ceil(2) } else { 1 + (trial / 2) % MAX_PER_RACE };
     // Each trial has fewer sites than the case, so that the search ends.
     count.min(suspects - 1)
 }
@@ -263,11 +279,18 @@ fn hits_around(original: &ListedPreemption) -> Range<u64> {
 fn remove_sites(size: usize) -> Pass {
     Box::new(move |case, _| {
         let listed = listed_preemptions(case);
-        let without = |sites: &[&str]| {
-            with_preemptions(case, listed.iter().filter(|entry| !sites.contains(&&*entry.at)).cloned())
-        };
         let sites = latest_sites(listed);
-        if size < sites.len() { sites.rchunks(size).map(without).collect() } else { Vec::new() }
+        if size >= sites.len() {
+            return Vec::new();
+        }
+
+        // The earliest sites, which are the least suspicious, are at the end of `sites` and are removed first.
+        let mut candidates = Vec::new();
+        for removed in sites.rchunks(size) {
+            let remaining = listed.iter().filter(|entry| !removed.contains(&&*entry.at));
+            candidates.push(with_preemptions(case, remaining.cloned()));
+        }
+        candidates
     })
 }
 
@@ -280,8 +303,12 @@ pub(super) fn remove_chunks(size: usize) -> Pass {
         if size > listed.len() {
             return Vec::new();
         }
-        let without =
-            |from: usize| with_preemptions(case, listed[..from].iter().chain(listed.iter().skip(from + size)).cloned());
-        (0..listed.len()).step_by(size).rev().take(MAX_CANDIDATES).map(without).collect()
+
+        let mut candidates = Vec::new();
+        for start in (0..listed.len()).step_by(size).rev().take(MAX_CANDIDATES) {
+            let end = listed.len().min(start + size);
+            candidates.push(with_preemptions(case, [&listed[..start], &listed[end..]].concat()));
+        }
+        candidates
     })
 }

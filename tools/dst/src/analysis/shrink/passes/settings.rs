@@ -1,4 +1,8 @@
 //! The passes that reset settings to their defaults, make the latency constant, and choose the `fifo` schedule.
+//!
+//! A *case* is a scenario with a seed. A pass returns simpler *candidates* for a failing case, in the order in which
+//! they are tried, and the first that still fails replaces the case. A setting is reset by removing its key, unless it
+//! is *pinned* (see [`is_pinned`]).
 
 use toml::{Table, Value};
 
@@ -28,7 +32,7 @@ fn reset_sections(case: &Case, context: &Context<'_>) -> Vec<Case> {
         }
     }
 
-    // A default must not bring back more nodes.
+    // A default must not bring back more nodes. A case whose nodes cannot be determined counts as the largest.
     let node_count = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
     let nodes_before = node_count(case);
     all.retain(|simpler| node_count(simpler) <= nodes_before);
@@ -69,8 +73,9 @@ fn simpler_tables(section: Section, table: &Table) -> Vec<Table> {
     let mut all = Vec::new();
     let mut pinned = table.clone();
     pinned.retain(|key, value| is_pinned(section, key, value));
-    // With one other setting, this would equal the candidate that lacks that one.
-    if pinned.len() + 1 < table.len() {
+    // If only one setting can be reset, the loop below proposes the same table.
+    let resettable = table.len() - pinned.len();
+    if resettable > 1 {
         all.push(pinned.clone());
     }
     for (key, value) in table.iter().filter(|(key, _)| !pinned.contains_key(*key)) {
@@ -116,7 +121,9 @@ pub(super) fn no_jitter(case: &Case, _: &Context<'_>) -> Vec<Case> {
     for (section, key, value) in settings {
         let mut table = case.section(section).clone();
         let previous = table.insert(key.to_owned(), value);
-        if previous.is_none_or(|previous| !is_pinned(section, key, &previous)) {
+        // A constant latency and the `fifo` schedule are exactly the values that are pinned.
+        let was_without_jitter = previous.is_some_and(|previous| is_pinned(section, key, &previous));
+        if !was_without_jitter {
             all.push(case.with_section(section, table));
         }
     }

@@ -1,4 +1,7 @@
 //! The passes that make the remaining values easier to read: they round times and numbers, and shorten faults.
+//!
+//! A *case* is a scenario with a seed. A pass returns simpler *candidates* for a failing case, in the order in which
+//! they are tried, and the first that still fails replaces the case.
 
 use seedbed::Time;
 use seedbed::scenario::{Every, FaultEntry, When};
@@ -144,6 +147,7 @@ pub(super) fn numbers(case: &Case, _: &Context<'_>) -> Vec<Case> {
 fn rounded_floats(value: &Value) -> Vec<Value> {
     let Value::Float(number) = value else { return Vec::new() };
     let length = |number: f64| number.to_string().len();
+    // Scientific notation rounds to significant digits: 0.0347 becomes `3e-2` and `3.5e-2`.
     let rounded = [format!("{number:.0e}"), format!("{number:.1e}")];
     let rounded = rounded.iter().filter_map(|text| text.parse::<f64>().ok());
     rounded.filter(|rounded| length(*rounded) < length(*number)).map(Value::Float).collect()

@@ -1,4 +1,7 @@
 //! The passes that reduce the work of a run: they remove workloads, limit operations, and shorten the main phase.
+//!
+//! A *case* is a scenario with a seed. A pass returns simpler *candidates* for a failing case, in the order in which
+//! they are tried, and the first that still fails replaces the case.
 
 use check::sort;
 use seedbed::scenario::RunTable;
@@ -9,7 +12,10 @@ use super::{Context, halvings};
 use crate::analysis::shrink::case::Case;
 use crate::analysis::shrink::values::without_each;
 
-/// Leaves out single workloads, unless the system would suggest others in their place, which is no simpler.
+/// Leaves out single workloads.
+///
+/// A system suggests default workloads, which a file need not list. Removing one of those takes an entry that disables
+/// it, and makes the file longer. So a candidate must have fewer entries to write than before, or none.
 pub(super) fn workloads(case: &Case, context: &Context<'_>) -> Vec<Case> {
     // The last workload stays: a run without operations is vacuous.
     if case.file.workloads.len() < 2 {
@@ -34,16 +40,14 @@ const OPERATIONS: [i64; 10] = [1, 2, 3, 5, 8, 12, 20, 35, 60, 100];
 /// Ends a client's workload after fewer operations, where the workload has `ops` among its arguments.
 pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Case> {
     let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
-    let made = operations(context.report);
+
     let mut all = Vec::new();
     for (index, workload) in case.file.workloads.iter().enumerate() {
-        let current = match workload.args.get("ops").and_then(Value::as_integer) {
-            None | Some(0) => made as i64,
-            Some(ops) => ops,
-        };
+        let current = operation_count(&workload.args, context.report);
         for ops in OPERATIONS.into_iter().filter(|ops| *ops < current) {
             let mut args = workload.args.clone();
             args.insert("ops".to_owned(), Value::Integer(ops));
+            // A workload rejects an argument that it does not have.
             if instance.workload_args(&workload.name, args.clone()).is_err() {
                 break;
             }
@@ -60,10 +64,7 @@ pub(super) fn omitted_operations(case: &Case, context: &Context<'_>) -> Vec<Case
     let mut all = Vec::new();
     for (index, workload) in case.file.workloads.iter().enumerate() {
         let omitted = workload.args.get("omit").and_then(Value::as_array).cloned().unwrap_or_default();
-        let count = match workload.args.get("ops").and_then(Value::as_integer) {
-            Some(ops) if ops > 0 => ops,
-            _ => operations(context.report) as i64,
-        };
+        let count = operation_count(&workload.args, context.report);
         let positions = (0..count).map(Value::Integer);
         let kept = Vec::from_iter(positions.filter(|position| !omitted.contains(position)));
 
@@ -80,6 +81,15 @@ pub(super) fn omitted_operations(case: &Case, context: &Context<'_>) -> Vec<Case
         }
     }
     all
+}
+
+/// An upper bound on the operations of a workload: its argument `ops`, or all operations of the run if `ops` is missing
+/// or 0, which both mean that there is no limit.
+fn operation_count(args: &toml::Table, report: &Report) -> i64 {
+    match args.get("ops").and_then(Value::as_integer) {
+        Some(ops) if ops > 0 => ops,
+        _ => operations(report) as i64,
+    }
 }
 
 /// The number of operations in a run, with any outcome.
@@ -120,8 +130,9 @@ fn with_scaled_faults(mut case: Case, old_length_ns: u64, new_length_ns: u64) ->
 
 /// Ends the main phase earlier, and removes the faults that would begin after its end.
 ///
-/// A run goes on after a violation that is found only in its history. Removing just the later faults lets more
-/// operations complete, so the run grows, and the search may give up on it. Cutting both at once makes it smaller.
+/// A violation in the history may be detected only at the end of a run, however early it has occurred. If only the
+/// later faults were removed, more operations would complete, and the search might reject the run as too large. So the
+/// faults and the time in which they occur are removed together.
 pub(super) fn truncation(case: &Case, _: &Context<'_>) -> Vec<Case> {
     truncations(case)
 }
@@ -170,6 +181,7 @@ mod tests {
         let file = ScenarioFile::read("in.toml", &format!("run.main = '4s'\nfault = [{faults}]")).unwrap();
         let all = truncations(&Case { seed: 0, planted: Vec::new(), file });
         let sizes = Vec::from_iter(all.iter().map(|case| (main_ns(case) / 1_000_000, case.file.faults.len())));
+        // Each pair is a length in milliseconds and a number of faults. 500 ms would keep no fault, and 3 s all three.
         assert_eq!(sizes, [(1_000, 1), (2_000, 2)]);
     }
 }

@@ -22,7 +22,7 @@ const RUNNERS: [(&str, &[&str]); 7] = [
     ("--test", &["--test-concurrency=1", "--test-reporter=junit", "--test-reporter-destination=/tmp/report.xml"]),
     ("vitest", &["--no-file-parallelism", "--reporter=junit", "--outputFile.junit=/tmp/report.xml"]),
     ("mocha", &["--reporter=xunit", "--reporter-option=output=/tmp/report.xml"]),
-    // The list of reporters would take the next word too, if that were no option.
+    // `--reporters` takes all words up to the next option, so it must not come last.
     ("jest", &["--reporters=jest-junit", "--runInBand"]),
     ("phpunit", &["--log-junit=/tmp/report.xml"]),
 ];
@@ -39,6 +39,7 @@ pub(super) fn report_path(service: &Service) -> Option<String> {
 
     let pattern = Regex::new(REPORT_OPTION).expect("the pattern is valid");
     let mut paths = pattern.captures_iter(&line).map(|found| found[1].to_owned());
+    // Node.js also accepts the names of streams as destinations.
     paths.find(|path| path != "stdout" && path != "stderr")
 }
 
@@ -72,6 +73,7 @@ fn add_options(words: &mut Vec<String>) -> Option<&'static str> {
     for (runner, options) in RUNNERS {
         // The last mention counts, because an earlier one may only install the runner.
         let Some(position) = last_position(words, runner) else { continue };
+        // `--test` names a runner only as an option of Node.js.
         if runner == "--test" && last_position(words, "node").is_none() {
             continue;
         }
@@ -80,7 +82,7 @@ fn add_options(words: &mut Vec<String>) -> Option<&'static str> {
         }
 
         let mut rest = words.split_off(position + 1);
-        // Node.js needs a destination for each reporter once it has two.
+        // Drop the user's own reporter: with two reporters, Node.js would need a destination for each.
         rest.retain(|word| !word.starts_with("--test-reporter="));
         words.extend(options.iter().map(|option| (*option).to_owned()));
         words.extend(rest);

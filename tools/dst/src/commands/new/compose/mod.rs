@@ -8,6 +8,9 @@
 //! | `junit` | makes the tests write a report |
 //! | `names` | the spelling of names, paths and texts in a scenario |
 //! | `role`, `volumes`, `dumps` | the role of a service, its files, and its dump |
+//!
+//! Each service becomes a *role* of the scenario, and the service that runs the test *suite* becomes the client. A key
+//! that a scenario cannot express is either left out with a *note*, or *refused*, which stops the import.
 
 mod dumps;
 mod junit;
@@ -70,7 +73,8 @@ pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Res
     let suite = Suite::find(&project, args, command)?;
     let suite = suite.as_ref();
 
-    // This precedes the selection, which may remove the service that builds a shared image.
+    // Find the services that run the user's own code. Several may share an image that only one of them builds, and the
+    // selection may remove that one, so this must come first.
     let built = BTreeSet::from_iter(project.services.keys().filter(|name| project.is_application(name)).cloned());
     let refused = refused_services(&project, directory);
     let extent = if args.service().is_some() { Extent::RelatedToTests } else { Extent::AllServers };

@@ -49,8 +49,9 @@ pub(super) fn host_names<'a>(project: &'a Project, name: &'a str) -> BTreeSet<&'
 }
 
 /// Doubles each brace that a scenario would take for the start of a placeholder, such as `{name}`, or of the escape
-/// `{{`.
+/// `{{`. For example, `${port}` becomes `${{port}`, whereas `${PORT}` and `{"a": 1}` stay as they are.
 pub(super) fn escape_braces(text: &str) -> String {
+    // This matches `{{`, or `{` with an optional dotted prefix and a lower-case name that ends in `}` or `:`.
     let special = pattern(r"^\{(\{|([\w.-]*\.)?[a-z][a-z0-9_]*[}:])");
     let mut escaped = String::new();
     for (offset, c) in text.char_indices() {

@@ -203,6 +203,7 @@ impl Converter<'_> {
         for attachment in self.service.networks.values().flatten() {
             self.add_unsupported("networks.", &attachment.other);
         }
+
         let mut names = host_names(self.project, self.name);
         // The name of the role resolves by itself, unless an alias of another service hides it.
         let mut others = self.project.services.keys().filter(|other| *other != self.name);
@@ -251,6 +252,7 @@ impl Converter<'_> {
 
         let mut check = Table::new();
         set(&mut check, "retry", health.first_interval().to_string());
+        // The test is `["CMD-SHELL", LINE]`, `["CMD", WORD, ...]`, or empty for the check of the image.
         match health.test.split_first() {
             Some((form, words)) if form == "CMD-SHELL" => set(&mut check, "run", escape_braces(&words.join(" "))),
             Some((_, words)) => set(&mut check, "run", Vec::from_iter(words.iter().map(|word| escape_braces(word)))),

@@ -2,6 +2,9 @@
 //!
 //! The tests and their dependencies are always imported. Other servers are imported only if they can be simulated, so
 //! that an unsupported tool, such as a monitoring agent, does not stop the import.
+//!
+//! The *application* consists of the services whose images the project builds. Any other service, such as a database,
+//! is called a *store*.
 
 use std::collections::BTreeSet;
 
@@ -29,6 +32,7 @@ pub(super) fn select(
     refused: &Names,
     keys: &mut UnsupportedKeys,
 ) {
+    // Sort the servers by whether they can be simulated together with their dependencies.
     let mut supported = Names::new();
     let mut unsupported = Names::new();
     for (name, service) in &project.services {
@@ -42,7 +46,8 @@ pub(super) fn select(
         }
     }
 
-    // Each server that is added may make further ones related.
+    // Keep the tests with their dependencies, and then add servers one at a time. Each server that is added may make
+    // further ones related.
     let mut kept = suite.map(|suite| with_dependencies(project, &suite.name)).unwrap_or_default();
     while let Some(next) = next_server(project, extent, &supported, &kept) {
         kept.extend(with_dependencies(project, next));
@@ -65,6 +70,8 @@ pub(super) fn select(
         };
         keys.note(format!("services.{name}"), why);
     }
+
+    // A service that only runs tests is replaced by the suite's version, whose command writes a JUnit report.
     if let Some(suite) = suite
         && suite.origin == Origin::OwnService
     {

@@ -78,9 +78,11 @@ impl Suite {
         Ok(Some(suite))
     }
 
-    /// The value of `points` in `[swarm]`: the number of runs with a single fault for each run with a mix of faults. It
-    /// leaves about a quarter of the time to the mixes. A mix starts the test runner several times, which is cheap only
-    /// for compiled tests.
+    /// The value of `points` in `[swarm]`. A sweep alternates between this many runs with a single fault each, and one
+    /// run with a random mix of faults.
+    ///
+    /// The values leave about a quarter of the time to the mixes. A mix starts the test runner several times, which is
+    /// slow for interpreted tests, so these get fewer mixes.
     pub(super) fn points_per_swarm(&self) -> u8 {
         let mut words = self.service.entrypoint.iter().chain(&self.service.command).flatten();
         if words.any(|word| word.contains("gotestsum")) {

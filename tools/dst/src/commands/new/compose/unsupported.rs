@@ -91,6 +91,7 @@ pub(super) fn significant_keys(table: &Other) -> impl Iterator<Item = &String> {
     table.keys().filter(move |&key| !key.starts_with("x-") && key != "name" && !has_only_defaults(&table[key]))
 }
 
+/// Whether a value is a table that is empty, or has only `create_host_path`, which Compose adds to bind mounts.
 fn has_only_defaults(value: &Value) -> bool {
     value.as_object().is_some_and(|table| table.keys().all(|key| key == "create_host_path"))
 }

@@ -102,8 +102,9 @@ impl CallTracker {
         let sent_until = *self.sent_until.entry(direction).or_insert(segment.seq);
         let segment_end = segment.seq.wrapping_add(segment.len);
 
+        // A retransmission may overlap new data. If the bytes up to 100 were sent and a segment covers 90 to 120, its
+        // first 10 bytes are skipped. A segment that ends at 100 or before adds nothing.
         match records[event].kind {
-            // The segment is more than a retransmission of data.
             Kind::Send if segment.is_syn() || segment_end > sent_until => {
                 self.begin_transfer(event, message, segment);
                 let Some(transfer) = self.current_transfer(message) else { return };
@@ -131,6 +132,7 @@ impl CallTracker {
             return;
         }
 
+        // Data from the caller continues its request until the callee has answered. After that it begins a new call.
         let connection = (message.from, message.to);
         let previous = if opens_connection(segment) { None } else { self.latest_call.get(&connection).copied() };
         let continues_request = previous.is_some_and(|index| self.calls[index].reply.is_none());
@@ -198,7 +200,8 @@ fn printable(bytes: &[u8]) -> String {
     let mut follows_length_of_one = false;
     for piece in content.split_inclusive(is_unprintable) {
         let characters = piece.trim_end_matches(is_unprintable);
-        // A lone character in binary data is usually a tag, and is left out. But a digit after the length 1 is a value.
+        // A lone character in binary data is usually the tag of a message, and is left out. But a digit that follows
+        // the byte 1 is probably a value with its length in front, as PostgreSQL sends the number 7.
         let is_digit_value = follows_length_of_one && characters.contains(char::is_numeric);
         if !is_binary || characters.len() > 1 || is_digit_value {
             words.extend(characters.split_whitespace());
@@ -223,10 +226,14 @@ mod tests {
 
     #[test]
     fn content_stays_and_framing_goes() {
+        // Redis: the lengths are removed, unless the message has nothing else.
         assert_eq!(printable(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"), "GET k");
         assert_eq!(printable(b"*0\r\n"), "*0");
+        // HTTP: the header is removed, but a similar line of the body stays.
         assert_eq!(printable(b"HTTP/1.1 500 Oops\r\nServer: x\r\n\r\nerror: no\n"), "HTTP/1.1 500 Oops error: no");
+        // PostgreSQL: the tags `2`, `D`, `C`, `Z` and the status `I` are removed, and the value 7 stays.
         assert_eq!(printable(b"2\0\0\0\x04D\0\x017\0C\0\0\0\x0dSELECT 1\0Z\0\0\0\x05I"), "7 SELECT 1");
+        // TLS: half of the bytes are not UTF-8.
         assert_eq!(printable(b"\x17\x03ab\xff\x91\xfe\x80"), "<8 bytes>");
     }
 }

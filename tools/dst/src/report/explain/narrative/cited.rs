@@ -2,6 +2,9 @@
 //!
 //! For a stale read, these are the read and the write that it has missed. History checkers name such operations in the
 //! details of their failures. For other failures they are guessed. Operations are given as indices into the history.
+//!
+//! `facts.damage` is set if the checker has identified a missed write. [`operations`] runs while the facts are still
+//! being gathered, so it must not read their fields `cited`, `topics` and `trail`.
 
 use seedbed::check::Invocation;
 use seedbed::check::linearizable::{Explanation, Step};
@@ -52,7 +55,9 @@ fn from_linearization(facts: &Facts<'_>, explanation: &Explanation) -> Vec<usize
         |step: &Step| find_operation(facts.history, Invocation { process: step.process, invoked_ns: step.invoked_ns });
     let (legal, illegal): (Vec<&Step>, Vec<&Step>) =
         explanation.operations.iter().partition(|step| step.place.is_some());
-    // Each chunk begins with an operation that changed the state, and continues with those that left it unchanged.
+
+    // Split the legal order wherever the state changes. `put(a) get get put(b) get` gives `[put(a) get get]` and
+    // `[put(b) get]`, so each chunk is a change followed by the operations that have seen it.
     let chunks = Vec::from_iter(legal.chunk_by(|one, next| one.state == next.state));
 
     // If no missed write is known, show the illegal operations and the changes that preceded them.
@@ -120,9 +125,11 @@ fn last_write_before_last_fault(facts: &Facts<'_>) -> Option<usize> {
     })
 }
 
-/// The operation, if any, whose client was paused in the middle of it, and resumed between the missed write and the
-/// operation that misses it. The client may have acted on what it had read before the pause, or under a lock that had
-/// expired.
+/// Finds a third operation that may have undone the missed write.
+///
+/// For example, a client reads a value and is paused. Another client writes. The first client resumes and overwrites
+/// that write, based on its old read or under a lock that has expired. So this looks for an operation that spans a
+/// pause of its client, where the pause ends between the missed write and the operation that misses it.
 pub(super) fn paused_operation(facts: &Facts<'_>) -> Option<usize> {
     let damage = facts.damage.as_ref()?;
     let write_invoked_ns = facts.history[damage.main_write].invoked_ns;

@@ -36,10 +36,12 @@ impl Clues {
             let matching: Vec<&Call> = calls.iter().filter(|call| occurs_in_any(&call.texts(), word)).collect();
             let (Some(first), Some(last)) = (matching.first(), matching.last()) else { continue };
 
-            // A word without digits is taken for prose, unless it is new in the calls of the failing execution.
+            // A word without digits, such as `balance`, is usually just a part of the message. It is a clue only if no
+            // usual call has it and the failing execution does, as with the text of an error.
             let is_new = first.end() >= usual_until && last.end() >= execution_start;
             if is_new || word.contains(char::is_numeric) {
-                // This is the inverse document frequency. The factor makes it 1 for a word that occurs in every call.
+                // The rarity is the inverse document frequency: 1 for a word that occurs in every call, 2 for a word in
+                // half of them, 3 for a quarter, and so on.
                 let rarity = (2 * calls.len() / matching.len()).ilog2() as usize;
                 clues.push(Clue { word: word.to_owned(), weight: word.len().min(MAX_WEIGHTED_LENGTH) * rarity });
             }

@@ -1,4 +1,7 @@
 //! The rule that chooses among the *disturbed* messages, which were lost, arrived twice, or arrived late.
+//!
+//! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
+//! and each group becomes one sentence. The *cited* operations are the client operations that the failure is about.
 
 use std::cmp::Reverse;
 

@@ -1,5 +1,9 @@
 //! Finds the *disturbed* messages of a run: those that were lost, arrived twice, or arrived late. A message also counts
 //! as late if its sender or receiver went down while it was under way.
+//!
+//! Each message has a record for its sending, and one for each arrival or loss; an *event* is the index of such a
+//! record. There are two stages. [`unobservable`] first finds the TCP events that no program can notice. [`find`] then
+//! reads that result from the facts, and ignores those events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +105,7 @@ fn find_late_and_duplicate(facts: &Facts<'_>, arrivals: &[Arrival<'_>]) -> BTree
 
         let is_late = is_slow || change_in_transit.is_some();
         if is_late || is_duplicate {
-            // TCP restores the order of its segments.
+            // Count the messages that were sent later but delivered earlier. TCP restores the order of its segments.
             let overtaken_by = if message.segment.is_some() { 0 } else { delivered.range(sent + 1..).count() };
             disturbances.insert(arrived, Disturbance { sent, is_late, is_duplicate, change_in_transit, overtaken_by });
         }
@@ -126,6 +130,7 @@ pub(super) fn is_targeted(facts: &Facts<'_>, sent: usize, ended: usize) -> bool 
     let mut faults = in_transit.filter_map(|span| span.fault(facts.run));
     faults.any(|fault| match fault.message {
         Some(number) => records[sent].message().is_some_and(|message| message.number == number),
+        // A fault on a single link has the sender and the receiver as its only targets.
         None => fault.targets.len() == 2 && fault.nodes().eq(facts.nodes_of(sent)),
     })
 }
@@ -148,15 +153,10 @@ pub(super) fn unobservable(records: &[Record]) -> BTreeSet<usize> {
             continue;
         }
 
-        // Skip the bytes that have arrived already. A retransmission may span several of the earlier segments.
         let end = segment.seq.saturating_add(segment.len);
-        let mut first_new = segment.seq;
-        while let Some((_, &known_end)) = arrived.range(..=first_new).next_back()
-            && first_new < known_end.min(end)
-        {
-            first_new = known_end;
-        }
+        let first_new = first_missing_byte(arrived, segment.seq, end);
 
+        // A segment for a closed port arrives, and is lost in the next record.
         let next_loss = records.get(event + 1).filter(|next| next.kind == Kind::Drop).and_then(Record::message);
         let is_refused = next_loss.is_some_and(|lost| lost.number == message.number);
         if first_new >= end || is_refused {
@@ -166,4 +166,18 @@ pub(super) fn unobservable(records: &[Record]) -> BTreeSet<usize> {
         }
     }
     events
+}
+
+/// The first sequence number from `start` on that has not arrived. It is at least `end` if all of `start..end` has.
+///
+/// `arrived` maps the beginning of each range of bytes to its end. A retransmission may span several ranges: after
+/// 0..10 and 10..20, the first missing byte of 5..30 is 20.
+fn first_missing_byte(arrived: &BTreeMap<u32, u32>, start: u32, end: u32) -> u32 {
+    let mut position = start;
+    while let Some((_, &range_end)) = arrived.range(..=position).next_back()
+        && position < range_end.min(end)
+    {
+        position = range_end;
+    }
+    position
 }

@@ -68,7 +68,8 @@ impl<'a> Facts<'a> {
             trail: BTreeMap::new(),
         };
 
-        // Each of these steps may use the fields that are filled in before it.
+        // These four fields are computed from the others. The order matters: the topics and the trail are derived from
+        // the cited operations.
         facts.disturbances = disturbances::find(&facts);
         facts.cited = cited::operations(&facts);
         facts.topics = Topics::find(&facts);

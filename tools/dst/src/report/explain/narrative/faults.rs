@@ -1,5 +1,9 @@
 //! The rules for faults and their effects. A narrative includes all faults, because a shrunk run has only those that
 //! its failure needs.
+//!
+//! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
+//! and each group becomes one sentence. The *damage* is the moment at which the trouble began, such as the write that a
+//! later read has missed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +30,8 @@ pub(super) fn injected(facts: &Facts<'_>) -> Vec<Group> {
     singletons(faults.iter().take(MAX_FAULTS).map(|span| span.event))
 }
 
-/// The requests that actions have made. An action draws its arguments while it runs, so only its requests show them.
+/// The requests that *actions* have made. An action is an administrative operation, such as adding a server, that is
+/// scheduled like a fault. It draws its arguments while it runs, so only its requests show them.
 pub(super) fn action_requests(facts: &Facts<'_>) -> Vec<Group> {
     // An action on a program records its command and the output as notes that belong to no client.
     let notes = facts.latest_events(|record| {
@@ -114,6 +119,7 @@ fn is_failpoint(record: &Record) -> bool {
 /// nodes of a cluster often lose the same files, which then share a sentence.
 fn lost_files(facts: &Facts<'_>, mut crashes: Vec<losses::Crash<'_>>) -> Vec<Group> {
     let damaged_ns = facts.damaged_ns();
+    // `false` sorts first, so the crashes after the damage precede the others, each with the nearest first.
     sort::by_key(&mut crashes, |crash| (crash.at_ns < damaged_ns, crash.at_ns.abs_diff(damaged_ns)));
 
     let mut losses_by_node: Vec<Vec<usize>> = Vec::new();

@@ -39,7 +39,8 @@ pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String
 
     let have_servers_stalled = facts.run.has_programs() && !facts.is_single_node_test() && failure.kind.is_liveness();
     if have_servers_stalled {
-        // The indented lines of the clients are followed by the stacks of all programs, which may be hundreds.
+        // Such an explanation has a title, an indented line for each waiting client, and then the stacks of all
+        // programs, which may take hundreds of lines. Only the first two parts are kept.
         let client_lines = lines.iter().skip(1).take_while(|line| line.starts_with(' ')).count();
         let kept = 1 + client_lines;
         for line in &mut lines[..kept] {

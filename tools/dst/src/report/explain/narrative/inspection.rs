@@ -33,6 +33,8 @@ pub(super) fn suggestion(
     Some(format!("To {purpose}:\n  {command}"))
 }
 
+/// Chooses the first of these that applies: the stacks of programs that are stuck, the service of an application that
+/// has the wrong data, the files at a power loss, the server of the failing operation, or the failing node.
 fn choose<'a>(facts: &Facts<'a>, application: Option<&Application<'a>>, timeline: &[Group]) -> Option<Inspection<'a>> {
     let run = facts.run;
     let look = Look::before(&facts.failure.kind);
@@ -46,7 +48,7 @@ fn choose<'a>(facts: &Facts<'a>, application: Option<&Application<'a>>, timeline
         return Some(inspect_application(application));
     }
 
-    // A crash state is made up after the workload, so no moment of the run has its power loss.
+    // Crash states are computed after the workload has ended, so a replay cannot stop at their power loss.
     if run.report.counters.get(STATES_ENUMERATED).is_some_and(|states| *states > 0) {
         return None;
     }
@@ -106,8 +108,9 @@ fn inspect_application<'a>(application: &Application<'a>) -> Inspection<'a> {
 
 fn inspect_power_loss<'a>(facts: &Facts<'a>, loss: &'a Record) -> Option<Inspection<'a>> {
     let node = loss.node.as_deref()?;
-    // A replay stops before all events of a nanosecond. If a write in that nanosecond has triggered the crash, the
-    // replay must stop one nanosecond later to include the write.
+    // A replay stops before all events of a nanosecond. If the fault is the first of them, the replay can stop just
+    // before the power loss. Otherwise an earlier event of that nanosecond, such as a write, may have triggered the
+    // fault. To include that write, the replay must stop one nanosecond later, and so after the power loss.
     let records = &facts.run.records;
     let first_of_nanosecond = records.partition_point(|record| record.at_ns < loss.at_ns);
     let (purpose, at_ns) = match records[first_of_nanosecond].kind {
@@ -134,7 +137,7 @@ fn inspect_failure<'a>(facts: &Facts<'a>, look: Look) -> Option<Inspection<'a>> 
     };
     let purpose = match look {
         Look::Files => "copy the files just before the failure",
-        _ => "open a shell just before the failure",
+        Look::Shell | Look::Stacks => "open a shell just before the failure",
     };
     Some(Inspection { purpose, at_ns: facts.failure.at_ns, node, look })
 }

@@ -54,6 +54,7 @@ fn is_informative(call: &Call) -> bool {
     let has_text = call.texts().iter().any(|text| !text.is_empty());
     match call.reply {
         Some(_) => !call.is_handshake() && (has_text || call.has_failed()),
+        // A request without text that arrives and gets no reply is taken for a closing message.
         None => has_text || !call.request.has_arrived,
     }
 }
@@ -71,8 +72,9 @@ fn end_of_interaction(facts: &Facts<'_>, root: &Call, test_calls: &[&Call]) -> u
 
 /// Finds the polls, and returns the texts of their requests and replies.
 ///
-/// A poll repeats the previous call on its connection more than once while the tests are idle. Any other repetition may
-/// be the very retry that has done the damage.
+/// A *poll* is a call that a service keeps making on its own, such as asking an empty queue for a job. It is recognized
+/// because it repeats the previous call on its connection more than once while the tests are idle. Any other repetition
+/// is kept, since it may be the retry that has caused the failure.
 fn find_polls<'c>(calls: &'c [Call], test_calls: &[&Call]) -> BTreeSet<[&'c str; 2]> {
     let mut repetitions = BTreeMap::<_, usize>::new();
     for call in calls {
@@ -87,10 +89,12 @@ fn find_polls<'c>(calls: &'c [Call], test_calls: &[&Call]) -> BTreeSet<[&'c str;
 
 /// Whether no test waits for a reply when `call` begins, and no test sends a request between the ends of both calls.
 fn are_tests_idle(test_calls: &[&Call], previous: &Call, call: &Call) -> bool {
-    let count_before = |event: usize| test_calls.partition_point(|test_call| test_call.request.event < event);
-    let earlier = &test_calls[..count_before(call.request.event)];
-    let is_waiting = earlier.last().is_some_and(|test_call| test_call.end() >= call.request.event);
-    !is_waiting && count_before(previous.end()) == count_before(call.end())
+    let requests_before = |event: usize| test_calls.partition_point(|test_call| test_call.request.event < event);
+
+    let latest_test_call = test_calls[..requests_before(call.request.event)].last();
+    let is_test_waiting = latest_test_call.is_some_and(|test_call| test_call.end() >= call.request.event);
+    let has_new_request = requests_before(previous.end()) != requests_before(call.end());
+    !is_test_waiting && !has_new_request
 }
 
 /// Whether a call is one of the polls. A call that is still waiting for its reply is judged by its request alone.
@@ -101,8 +105,10 @@ fn is_poll<'c>(call: &'c Call, polls: &BTreeSet<[&'c str; 2]>) -> bool {
     }
 }
 
-/// Finds the indices of the logins. A login is followed by other requests on its connection, but a request of its shape
-/// never follows another one.
+/// Finds the indices of the logins, which are the requests that only ever occur at the beginning of a connection.
+///
+/// Requests are compared by their [`shape`], which omits their values. On a connection with `AUTH`, `GET 1`, `GET 2`,
+/// both `AUTH` and `GET` lead another request, but only `GET` also follows one. So `AUTH` is a login.
 fn find_logins(calls: &[Call]) -> BTreeSet<usize> {
     let mut leading_shapes = BTreeSet::new();
     let mut following_shapes = BTreeSet::new();

@@ -3,6 +3,10 @@
 //! A server prints hundreds of lines at each start and at each election. The useful lines are those that it does not
 //! print while all is well. So a line counts as *unusual* only if it is the first of its [`shape`], and does not
 //! precede the first fault.
+//!
+//! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
+//! and each group becomes one sentence. The *damage* is the moment at which the trouble began, such as the write that a
+//! later read has missed.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
 //! The rules that select the events of the [cited](super::cited) operations, which are the client operations that a
 //! failure is about. A parameter `op` is an index into the history.
+//!
+//! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
+//! and each group becomes one sentence.
 
 use seedbed::history::Line;
 use seedbed::trace::{Kind, Payload};

@@ -3,6 +3,9 @@
 //! Each rule proposes groups of events, the most informative first. The number of groups that are taken from each rule
 //! is limited, which leaves room for the later rules. For example, `add_up_to(6, deliveries::disturbed(facts))` spends
 //! at most six sentences on lost and late messages.
+//!
+//! The numbers in this file are such budgets of sentences. They add up to more than a narrative holds, so the order of
+//! the calls decides which rules are left out when it is full.
 
 use std::collections::{BTreeMap, BTreeSet};
 

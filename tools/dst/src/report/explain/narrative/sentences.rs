@@ -1,4 +1,7 @@
 //! The sentence for an event, whichever rule has selected it.
+//!
+//! An event is an index into the records of the run. The *cited* operations are the client operations that the failure
+//! is about. Their events are described in terms of the operation, as in `client-0 begins get(k)`.
 
 use std::collections::BTreeSet;
 

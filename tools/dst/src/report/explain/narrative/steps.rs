@@ -2,6 +2,10 @@
 //!
 //! They propose the events that the failed check has observed, the direct causes of the failure, the reactions to the
 //! faults, the last steps of the suspected nodes, and the changes of roles such as leader.
+//!
+//! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
+//! and each group becomes one sentence. The *damage* is the moment at which the trouble began, such as the write that a
+//! later read has missed.
 
 use std::cmp::Reverse;
 
@@ -30,16 +34,19 @@ pub(super) fn is_step(facts: &Facts<'_>, record: &Record) -> bool {
     let Some(event) = record.event() else {
         return record.kind != Kind::Drop && record.message().is_some_and(|message| !exchange::is_control(message));
     };
+    // The layer includes its dot, as in `raft.`. If the check observes no events, all layers count.
     let layer = event.name.split_inclusive('.').next().unwrap_or_default();
     let observed = &facts.failure.subscriptions;
     // The simulator's own events repeat the faults.
     layer != "sim." && (observed.is_empty() || observed.iter().any(|name| name.starts_with(layer)))
 }
 
-/// The last events of each kind that the violated invariant has observed, those with a topic first.
+/// The last events of each kind that the violated invariant has observed, those with a *topic* first. A
+/// topic is a key or a number that the failure is about.
 pub(super) fn observed_events(facts: &Facts<'_>) -> Vec<Group> {
     let mut events = Vec::from_iter(facts.latest_events(|record| is_observed(facts, record) && is_step(facts, record)));
-    // The latest event stays first, because it is the one that violated the invariant.
+    // The latest event stays first, because it is the one that violated the invariant. Among the others, those
+    // with a topic get the key `false`, which sorts first.
     if let [_, earlier @ ..] = &mut events[..] {
         earlier.sort_by_cached_key(|event| !facts.topics.occur_in_record(&facts.run.records[*event]));
     }

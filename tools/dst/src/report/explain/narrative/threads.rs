@@ -1,5 +1,8 @@
 //! The parts of a narrative that concern threads: the preemptions that may have revealed a race, and the stacks of the
 //! goroutines at the failure.
+//!
+//! A *site* is an instruction or a system call at which the simulator can preempt a thread. The `place` of a preemption
+//! is its location in the source code, if that is known.
 
 use check::sort;
 use seedbed::trace::{Goroutines, Payload, Preemption, Record};

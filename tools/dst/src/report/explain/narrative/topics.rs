@@ -1,5 +1,8 @@
 //! The *topics* of a failure are the keys, files and numbers that it is about, such as the key of a stale read or the
 //! term that has two leaders. This module finds them, and has the rules for the events that mention them.
+//!
+//! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
+//! and each group becomes one sentence. The *cited* operations are the client operations that the failure is about.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +25,7 @@ const LAST_DISK_OPERATIONS: usize = 3;
 pub(super) struct Topics<'a> {
     /// Keys, paths and other strings. They match in any field.
     strings: BTreeSet<&'a str>,
-    /// Identifiers with several parts. They match in any field.
+    /// Identifiers with several parts, such as `TxnId { client: 1, seq: 7 }`. They match in any field.
     identifiers: Vec<&'a Data>,
     /// Numbers with the names of their fields, since a number alone could be anything.
     numbers: BTreeSet<(&'a str, u64)>,
@@ -74,7 +77,14 @@ impl<'a> Topics<'a> {
 
     /// Adds the parts of a value that the explanation quotes, and returns whether there are any. If so, all strings in
     /// the value become topics, even those that are not quoted.
+    ///
+    /// For example, the explanation `two leaders in term 3` quotes the number of `BecameLeader { term: 3 }`, so
+    /// `("term", 3)` becomes a topic. The number 0 never does.
+    ///
+    /// No numbers or identifiers may have been added before, because the result is read from these sets.
     fn add_quoted(&mut self, data: &'a Data, explanation: &str, words: &BTreeSet<&str>) -> bool {
+        assert!(self.numbers.is_empty() && self.identifiers.is_empty(), "only one record is quoted");
+
         let mut strings = Vec::new();
         for (field, value) in walk(data) {
             match (field, value) {

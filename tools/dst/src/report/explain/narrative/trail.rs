@@ -2,6 +2,9 @@
 //!
 //! A *failing value* is one that was lost, was wrongly returned, or appears in a failed assertion.
 //! Workloads write unique values, so a search of the bytes finds them without knowing a protocol or a file format.
+//!
+//! [`find`] computes the trail once, as a part of the facts. [`steps`] is the rule that chooses the events of the trail
+//! that the narrative shows. The *cited* operations are the client operations that the failure is about.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +20,9 @@ use super::groups::{Group, group_by};
 const MIN_LENGTH: usize = 3;
 /// From this length on, a value also counts within a longer word, as it is in padding or in a binary format.
 const UNMISTAKABLE_LENGTH: usize = 8;
+
+/// The `since_ns` of a value that matters throughout the run.
+const START_OF_RUN_NS: u64 = 0;
 
 /// A value, and the time from which it matters.
 struct FailingValue {
@@ -96,8 +102,9 @@ fn values_of_operations(facts: &Facts<'_>) -> Vec<FailingValue> {
     if let Some(&op) = facts.cited.first()
         && let [text] = &scalars(&facts.history[op].result)[..]
     {
-        // A stale value was right at first, so it only matters who has supplied it to this operation.
-        let since_ns = if facts.damage.is_some() { facts.history[op].invoked_ns } else { 0 };
+        // If a write was missed, the result is a stale value. Its earlier travels were legitimate, so only those since
+        // the invocation of this operation matter. Any other wrong result is followed through the whole run.
+        let since_ns = if facts.damage.is_some() { facts.history[op].invoked_ns } else { START_OF_RUN_NS };
         values.push(FailingValue { text: text.clone(), since_ns });
     }
     values
@@ -111,7 +118,7 @@ fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
     let lines = facts.failure.explanation.lines().map(str::trim_start);
     let sides = lines.filter(|line| line.starts_with("left: ") || line.starts_with("right: "));
     let strings = sides.filter_map(|side| side.split('"').nth(1));
-    strings.map(|text| FailingValue { text: text.to_owned(), since_ns: 0 }).collect()
+    strings.map(|text| FailingValue { text: text.to_owned(), since_ns: START_OF_RUN_NS }).collect()
 }
 
 /// The strings and numbers within a value, as text.
@@ -135,6 +142,7 @@ fn events_containing(facts: &Facts<'_>, value: &FailingValue) -> Vec<usize> {
         match &record.payload {
             Payload::Written { text } if contains(text.as_bytes(), &value.text) => events.push(event),
             Payload::Message(message) if record.kind == Kind::Send => {
+                // If the value is split, at most all but one of its bytes are in earlier segments.
                 let bytes = tails.join(message, value.text.len() - 1);
                 if contains(&bytes, &value.text) {
                     carriers.insert(message.number);

@@ -39,7 +39,7 @@ pub(super) fn content(facts: &Facts<'_>, record: &Record) -> String {
 }
 
 /// Formats the value that a message is named after, followed by the numeric fields of the values that enclose it:
-/// `AppendEntries { .. } (term 3)`.
+/// `Envelope { from: 1, term: 3, body: AppendEntries { .. } }` becomes `AppendEntries { .. } (term 3)`.
 fn format_message(facts: &Facts<'_>, message: &Message) -> String {
     let values = message.data.as_deref().map(walk).unwrap_or_default();
     let Some(body_index) = values.iter().position(|(_, value)| value.name() == Some(&message.name)) else {

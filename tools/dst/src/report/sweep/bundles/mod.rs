@@ -3,6 +3,12 @@
 //! A worker repeats that run with a recorder. Each directory is written under a temporary name, and then replaces the
 //! older directory of the same failure. Its name depends only on the system and the identity. The bundles of other
 //! failures stay: a sweep that does not find a bug again has not shown that the bug is gone.
+//!
+//! A bundle is written up to three times, so that a sweep that is killed still leaves something to replay:
+//!
+//! 1. When a failure is first seen, [`Bundles::write_early`] writes only its scenario and a README.
+//! 2. The same method may then repeat the run, and add its trace and the other files.
+//! 3. After the sweep, [`Bundles::write`] replaces this *early* bundle by that of the best run, and may shrink it.
 
 mod directory;
 mod readme;
@@ -39,6 +45,7 @@ use directory::{Version, beside, bundles_in, replace, version_of};
 /// The most letters of a signature that go into a directory's name.
 const LONGEST_SLUG: usize = 60;
 
+/// The note in the README of a run that has not reached its end.
 const PARTIAL: &str = "The run terminates its process or exceeds a limit: its trace and its history are partial.";
 
 /// Where the bundles go.
@@ -46,7 +53,8 @@ pub(crate) struct Bundles {
     directory: PathBuf,
     /// Whether a bundle also gets the smallest scenario with its failure.
     shrinks: bool,
-    /// The *early* bundles, which were written while the sweep was still running.
+    /// The *early* bundles, which were written while the sweep was still running. The version of each reveals
+    /// whether its directory has been replaced since.
     early: RefCell<BTreeMap<PathBuf, Version>>,
 }
 
@@ -219,7 +227,8 @@ fn directory_name(failure: &Failure) -> String {
 }
 
 /// Repeats the run of a failure, and writes its bundle to `destination` in the directory `parent`. Returns a message if
-/// the run could not be repeated, was different, or its programs could not be stored.
+/// the run could not be repeated, was different, or its inputs could not be stored. After a signal, `destination`
+/// stays as it was and there is no message, so a caller that needs to know must ask `batch.stop`.
 fn write_bundle(
     parent: &Path,
     destination: &Path,
@@ -235,9 +244,9 @@ fn write_bundle(
     }
 
     // The files of the run go to a temporary directory first, so that a bundle never has only some of them.
-    let run = beside(directory)?;
+    let run_files = beside(directory)?;
     let task = subject.task();
-    let repeated = bundle::write(&task, &replay_table(failure), run.path(), batch);
+    let repeated = bundle::write(&task, &replay_table(failure), run_files.path(), batch);
     if batch.stop.is_interrupted() {
         return Ok(None);
     }
@@ -245,7 +254,7 @@ fn write_bundle(
     let note = match repeated {
         Err(error) => Some(format!("The run could not be repeated: {error:#}")),
         Ok(report) => {
-            move_files(run.path(), directory)?;
+            move_files(run_files.path(), directory)?;
             match store_inputs(Inputs::of_run(task.system, &report), minimal, directory, parent) {
                 Err(error) => Some(format!("The inputs could not be stored: {error:#}.")),
                 Ok(()) if failure.kind.ends_process() => Some(PARTIAL.to_owned()),
@@ -253,7 +262,8 @@ fn write_bundle(
             }
         }
     };
-    drop(run);
+    // This deletes the temporary directory, which would otherwise become a part of the bundle.
+    drop(run_files);
 
     fs::write(directory.join("README.md"), readme::render(failure, destination, directory, note.as_deref()))?;
     replace(draft, destination, parent)?;
@@ -322,13 +332,16 @@ mod tests {
         let one =
             name("kv", "panic:src/server.rs:index out of bounds: the len is # but the index is #, which is too much");
         assert!(one.starts_with("panic-src-server-rs-index-out-of-bounds-"), "{one}");
-        assert!(one.len() <= LONGEST_SLUG + 9, "{one}");
+        assert!(one.len() <= LONGEST_SLUG + "-01234567".len(), "{one}");
+
+        // The hash tells systems apart, and a signature cannot lead out of the directory.
         assert_ne!(name("kv", "linearizable"), name("kw", "linearizable"));
         assert_eq!(name("kv", "linearizable"), name("kv", "linearizable"));
         assert!(name("kv", "../..").starts_with("failure-"));
         assert_eq!(name("kv", "expect:crash"), name_in("kv", "expect:crash", "b.toml", 2));
     }
 
+    /// The failure of a run that has hung, and so has ended its process.
     fn failure(signature: &str, seed: u64) -> Failure {
         let replay = "cargo dst replay x.toml 3".to_owned();
         let signature = signature.to_owned();
@@ -378,6 +391,8 @@ mod tests {
         fs::write(&path, "[system]\nname = \"idle\"\n[run]\nmain = \"1s\"\n").unwrap();
         let loaded = scenarios::load_one(&path, &registry).unwrap();
         let subject = RunSubject { loaded, planted: Vec::new() };
+
+        // The repeated run does not hang, but the note depends only on the kind of the original failure.
         let destination = parent.path().join("hang");
         let batch = Batch::new(Workers::Threads, Limits::default(), Arc::new(Silent));
         let note =

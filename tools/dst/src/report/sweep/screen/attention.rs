@@ -4,8 +4,9 @@ use owo_colors::OwoColorize;
 use seedbed::tally::Consequence;
 
 use crate::base::text::{clipped, count};
+use crate::sweep::bugs::Secondary;
 use crate::sweep::drift::FurtherSeeds;
-use crate::sweep::summary::{Secondary, Summary};
+use crate::sweep::summary::Summary;
 use crate::sweep::totals::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.

@@ -1,4 +1,7 @@
 //! What went wrong in a sweep: bugs, unmet expectations, planted bugs, and failures of the harness.
+//!
+//! A *line* is a line of a failure's explanation, and a *row* is a row of the screen; a long line wraps over several
+//! rows. An *attempt* is a run of an application's test suite with a single fault.
 
 use owo_colors::OwoColorize;
 use seedbed::{FailureKind, Stamp};
@@ -43,7 +46,7 @@ const INDENT: usize = 4;
 
 /// The sections, of which some may be empty.
 pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
-    let limit = |limit| if is_verbose { usize::MAX } else { limit };
+    let limit = |usual| if is_verbose { usize::MAX } else { usual };
     vec![
         bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS)),
         absent_bugs(summary, limit(MAX_ABSENT)),
@@ -217,7 +220,8 @@ fn describe_searches(title: &str, searches: &[Search]) -> String {
                 let by = format!("by {} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
                 format!("  {name}  {} after {after}, {by}\n", "FOUND".green().bold())
             }
-            (_, Some(hit)) => {
+            // A run has failed, but not in a check that this bug should break.
+            (None, Some(hit)) => {
                 let why = format!("only {} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
                 format!("  {name}  {} by its own checks, {why}\n", "NOT FOUND".red().bold())
             }

@@ -76,7 +76,7 @@ fn systems_table(summary: &Summary, width: usize) -> String {
     numbers(&titles, rows.into_iter(), width) + &format!("{}\n", metrics::HEADLINES.dimmed())
 }
 
-/// How far the sweep has come with the points of a test suite.
+/// How far the sweep has come with the points of a test suite. A *point* is one fault at one call between services.
 fn progress_of_points(row: &ScenarioRow, is_verbose: bool) -> Option<String> {
     let points = row.points.as_ref()?;
     let mut text = format!("tried {} of {} in {}\n", points.tried, count(points.total as u64, "point"), row.path);
@@ -125,6 +125,7 @@ fn colored(n: u64, color: Color) -> Cell {
 /// A table with a name and some numbers in each row.
 fn numbers(titles: &[&str], rows: impl Iterator<Item = Vec<Cell>>, width: usize) -> String {
     let mut table = Table::new();
+    // A name that is too long is usually a path, so it wraps at its slashes.
     table.set_delimiter('/');
     table.set_header(titles.iter().map(|title| Cell::new(title).add_attribute(Attribute::Bold))).add_rows(rows);
     table::lines(table, 1, width)

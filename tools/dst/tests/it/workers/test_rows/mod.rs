@@ -78,17 +78,18 @@ fn check(directory: &Path, rows: &[Row], selection: &str) {
 /// Like [`check`], with one command for each group of rows. The rows of a group must all pass, or all fail.
 fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Row]>, selection: &str) {
     let mut wrong = Vec::new();
-    for rows in groups {
-        let names = Vec::from_iter(rows.iter().map(|row| row.name)).join(" ");
-        // A defect may show with only one seed in three.
-        let seeds = if rows[0].status == Status::Passes { seeds::sample(2, 12) } else { 0..12 };
+    for group in groups {
+        let names = Vec::from_iter(group.iter().map(|row| row.name)).join(" ");
+
+        // Correct tests get a small sample of seeds. A defect gets 12, since it may show with only one seed in three.
+        let seeds = if group[0].status == Status::Passes { seeds::sample(2, 12) } else { 0..12 };
         let line =
             format!("test --seeds {seeds:?} --jobs 1 --virtual-timeout 10m {}", selection.replace("ROW", &names));
         let output = command(&line).current_dir(directory).output().unwrap();
         let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
 
-        let all_passed = format!("{} passed", rows.len());
-        for Row { name, status, .. } in rows {
+        let all_passed = format!("{} passed", group.len());
+        for Row { name, status, .. } in group {
             let (code, text) = match *status {
                 Status::Passes => (PASSED, &*all_passed),
                 Status::Fails(text) => (BUG_FOUND, text),
@@ -97,7 +98,8 @@ fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Row]>, s
             };
 
             // If several tests fail together, the text must be in the report of this one.
-            let report = if code == BUG_FOUND && rows.len() > 1 { failure_of(name, &printed) } else { printed.clone() };
+            let report =
+                if code == BUG_FOUND && group.len() > 1 { failure_of(name, &printed) } else { printed.clone() };
             if output.status.code() != Some(code) || !report.contains(text) {
                 wrong.push(format!("==== {name}: expected {status:?}, found {}\n{report}", output.status));
             }

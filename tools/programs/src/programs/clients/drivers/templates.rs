@@ -2,6 +2,10 @@
 //!
 //! An operation may consist of several requests, such as `BEGIN`, `SELECT` and `COMMIT`. They are sent in order on one
 //! link, and the result of a read is taken from the most relevant of their replies.
+//!
+//! A queue without the operation `ack` can have an *implied acknowledgement*. If `dequeue` consists of `reserve` and
+//! `delete {job}`, and the first reply has both the message and the group `job`, the dequeue ends after `reserve`. The
+//! driver keeps the remaining requests in `implied_ack`, and sends them when its caller performs the `ack`.
 
 use std::collections::BTreeSet;
 
@@ -69,6 +73,7 @@ impl Driver<'_> {
         if let Some(old) = operation.old {
             values.insert("old".to_owned(), self.shared.padded(old));
         }
+        // `{id}` is a unique number of fixed width. A release or an ack keeps the id of its acquire or dequeue.
         values.entry("id".to_owned()).or_insert_with(|| format!("1{:0DIGITS$}", self.shared.next_number()));
     }
 
@@ -84,7 +89,7 @@ impl Driver<'_> {
         let may_imply_ack =
             kind == Kind::Dequeue && self.shared.settings.is_eventual() && !self.operations.has(Kind::Ack);
         let implied_ack = std::mem::take(&mut self.implied_ack);
-        // An error names the operation that has the request in the scenario.
+        // The scenario lists an implied acknowledgement under `dequeue`, so its errors must name that operation.
         let (kind, requests) = match self.operations.get(kind) {
             Some(requests) => (kind, requests.iter().as_slice()),
             None if is_ack => (Kind::Dequeue, implied_ack),
@@ -99,9 +104,11 @@ impl Driver<'_> {
             let reply = match self.session.request(request, values, position).await {
                 Ok(reply) => reply,
                 Err(problem) => {
-                    // These two operations often fail on a healthy server, so their link is kept.
+                    // A compare-and-set or an acquire often fails on a healthy server. Its link is kept, unless
+                    // the failure has left the sequence of requests unfinished.
                     let is_usual = matches!(kind, Kind::Cas | Kind::Acquire) && matches!(problem, Problem::Failed(_));
-                    if !is_usual || !rest.is_empty() {
+                    let keeps_link = is_usual && rest.is_empty();
+                    if !keeps_link {
                         self.session.close();
                     }
                     return Err(Unsuccessful { kind, outcome: outcome_after(&problem, index), problem });
@@ -147,6 +154,7 @@ impl Driver<'_> {
         match self.model_operations.model {
             Model::Set if values.allows_repeats() => Ok(Value::Seq(distinct.into_iter().map(text).collect())),
             Model::Kv | Model::Set => Ok(Value::Seq(names_in(result).map(text).collect())),
+            // The read of a register or a queue has at most one value.
             _ if distinct.len() > 1 || (has_repeats(result) && !values.allows_repeats()) => {
                 Err("expected one value (select it with a group `(?<value>..)`), but found several".to_owned())
             }
@@ -171,12 +179,14 @@ impl Driver<'_> {
         }
         let value = value.map_err(|why| Problem::Wrong(with_reply(&why)))?;
 
+        // If the group `value` has captured something that is not a value, it must be the server's way of saying that
+        // the key is absent, such as `(nil)`. Anything else may be a damaged value.
         let has_no_value = self.model_operations.model != Model::Counter && names_in(&reply.result).next().is_none();
         if reply.has_group && has_no_value && !self.shared.values.borrow_mut().means_absent(&reply.result) {
             let why = with_reply(
                 "expected a value or the usual reply for none (match any other with `empty`), found neither",
             );
-            if self.params.has_tried.get() {
+            if self.params.has_smoke_test_begun.get() {
                 return Err(Problem::Wrong(why));
             }
             // Without a smoke test, it is not known which reply is the usual one.
@@ -185,8 +195,8 @@ impl Driver<'_> {
         Ok(value)
     }
 
-    /// Learns the format of replies from a read of the smoke test. An error describes a flaw in the template that could make
-    /// a later read show too few or too many values, even if the server is right.
+    /// Learns the format of replies from a read of the smoke test. An error describes a flaw in the template that could
+    /// make a later read show too few or too many values, even if the server is right.
     fn learn_from_smoke_test(&self, reply: &Reply) -> Result<(), &'static str> {
         // Only the first reply with values can blame a repetition on the template. After that, the server is to blame.
         let is_first = !self.shared.values.borrow().has_learnt();
@@ -199,6 +209,7 @@ impl Driver<'_> {
         }
         self.shared.values.borrow_mut().learn(reply);
 
+        // The result must not depend on how the reply is split into packets.
         if let Some(Extremes { piecemeal, at_once }) = &reply.extremes
             && self.parse(piecemeal).ok() != self.parse(at_once).ok()
         {

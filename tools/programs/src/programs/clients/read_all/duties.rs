@@ -97,6 +97,7 @@ impl<'a> Examination<'a> {
         match duty {
             Duty::Operation(key, function) => self.exercise(*function, key).await,
             Duty::Watch(Some(key)) => self.client.try_watch(key).await,
+            // This duty is met by a change of any key.
             Duty::Watch(None) => self.client.try_watch(&key(0)).await,
             Duty::AnyOperation => self.read_or_write(server).await,
         }
@@ -114,14 +115,14 @@ impl<'a> Examination<'a> {
         self.exercise(self.client.writes()[0], &key(0)).await
     }
 
-    /// Waits for the steps that are still being repeated, or that a start of a server has not run yet.
-    pub(super) async fn await_steps(&mut self) {
-        // An action counts as unfinished only once it has failed after the heal, so its current attempt must end first.
+    /// If a step is being retried, sleeps long enough for its current attempt to end. An action counts as unfinished
+    /// only once it has failed after the heal, so [`Self::await_unfinished_steps`] would overlook it until then.
+    pub(super) async fn sleep_through_current_retries(&self) {
+        // The `setback` of a step is its latest failed attempt.
         let is_being_repeated = |step: &Step| step.completion.is_none() && step.setback.is_some();
         if record::with(|recording| recording.steps.iter().any(is_being_repeated)) {
             time::sleep(self.client.params.connect().timeout.duration() + 2 * PAUSE).await;
         }
-        self.await_unfinished_steps().await;
     }
 
     /// Waits until no step is left that the check `servers` would report.

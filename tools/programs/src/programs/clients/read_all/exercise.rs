@@ -1,4 +1,10 @@
 //! Performs one kind of operation after the heal, with whatever must precede it, and reads its effect back.
+//!
+//! The functions here only produce evidence. All operations are recorded, and the checkers judge them after the run,
+//! which is why some results are ignored. An error means that the caller should try again.
+//!
+//! The first write of each kind through each server is examined more closely than the rest: it is read back from all
+//! servers or, for a lock or a queue, a *rival* client competes for it at another server.
 
 use check::jepsen::{Model, Value};
 use check::recording::{Function, Request};
@@ -39,10 +45,12 @@ impl<'a> Examination<'a> {
         match function {
             Function::Cas => self.cas(key).await?,
             Function::Delete => {
+                // A deletion has a visible effect only if the key has a value.
                 client.write(client.writes()[0], key).await?;
                 client.after_own_write(async |client| client.delete(key).await).await?;
             }
             Function::Append if client.model == Model::ListAppend => {
+                // Prefer a transaction that the servers are known to accept.
                 let worked = self.shortest_transaction(|steps| steps.contains(&(function, key)));
                 let steps = worked.unwrap_or_else(|| vec![Access::new(function, key)]);
                 self.transact(&steps).await?;
@@ -101,6 +109,7 @@ impl<'a> Examination<'a> {
         let is_first = self.mark_examined(function);
         let mut is_read = false;
         for _ in 0..self.readers.len() {
+            // The rotation persists, so the next call begins with the next server.
             self.readers.rotate_left(1);
             let (server, reader) = &mut self.readers[0];
             reader.driver.session.return_to(server);
@@ -113,6 +122,7 @@ impl<'a> Examination<'a> {
             return;
         }
 
+        // No reader has answered, or there is none, so any server will do.
         let backoff = Backoff::begin();
         while self.client.read(key).await.is_err() {
             backoff.wait().await;
@@ -149,6 +159,7 @@ impl<'a> Examination<'a> {
             Model::Lock => match self.client.take_and_release(key).await {
                 Err(unsuccessful) if is_refusal(&unsuccessful) => Ok(()),
                 Err(unsuccessful) if may_have_waited(&unsuccessful) => {
+                    // A former owner may still hold the lock. Free it, so that the next attempt gets an answer.
                     self.client.release_leftovers(key).await;
                     Err(unsuccessful)
                 }
@@ -175,7 +186,8 @@ impl<'a> Examination<'a> {
             return Err(unsuccessful);
         }
 
-        // A lock that nobody can release may stay held. Only the acquire's own `fail` says that it is held.
+        // If a former owner has lost the token that its release needs, the lock rightly stays held, and retrying is
+        // futile. That excuse needs a reply that matches the acquire's `fail`, since silence could also be an outage.
         let leftovers = self.client.release_leftovers(key).await;
         if matches!(leftovers, Leftovers::Unreleasable) && matches!(unsuccessful.problem, Problem::Failed(_)) {
             self.recovery.stuck_locks.insert(key.to_owned());

@@ -11,9 +11,13 @@
 //! | `duties` | the operations and steps that each single server still owes |
 //! | `exercise` | one operation, with the read of its effect |
 //!
-//! What the cluster as a whole must do is repeated until it succeeds, so the run fails with `liveness:final` if it does
-//! not. The other stages end in time, and leave the verdict to the checks. The limit `quiet` applies only to waiting:
-//! whatever has succeeded extends it by the time that it took, so that any number of keys fits.
+//! The scenario's key `quiet` sets a deadline for the workload. There are two ways to wait for the servers:
+//!
+//! - Work that any server may do is retried until it succeeds. At the deadline, the run fails with `liveness:final`.
+//! - All other waits use [`within_quiet`], which gives up just before the deadline. The checks then find in the
+//!   recording what is missing, and can name the server that is to blame.
+//!
+//! A successful operation postpones the deadline by its own duration, so that any number of keys can be examined.
 
 mod duties;
 mod exercise;
@@ -44,7 +48,7 @@ use crate::programs::setup::dump_all;
 /// The event that at least two replicas have had the same data.
 pub(crate) const AGREED: &str = "replicas.agreed";
 
-/// How long a write may take to become visible at a level that does not say.
+/// How long a write may take to become visible if the consistency level sets no bound.
 const SETTLE: Duration = Duration::from_secs(5);
 
 /// The arguments of the workload `read-all`.
@@ -96,13 +100,16 @@ struct Examination<'a> {
     settle: Duration,
     /// The requirements on the servers. They are added to the recording at the end, for the check `servers`.
     recovery: Recovery,
-    /// A client for each server that answers reads, if there are several servers.
+    /// A client for each server that answers reads, if there are several servers. The first reads fill this list, and
+    /// later writes are read back through it.
     readers: Vec<(&'a Node, Invoker<'a>)>,
     /// The kinds of write that have gone through each server. Only the first of each kind is checked on all servers.
     examined: BTreeSet<(Option<NodeId>, Function)>,
 }
 
 impl Examination<'_> {
+    /// Reads all keys, and then goes on to the writes. If several clients run the workload, all of them read. The first
+    /// to begin also compares the replicas, and only the last to finish its reads performs the writes.
     async fn run(mut self, is_brief: bool) {
         let shared = self.client.shared.clone();
         let params = self.client.params;
@@ -117,29 +124,30 @@ impl Examination<'_> {
         self.read_before_writes(is_healed).await;
         shared.final_readers.update(|readers| readers - 1);
 
-        // If several clients run this workload, the last one to finish its reads goes on alone. Before the heal,
-        // nothing more than the reads is promised.
-        if shared.final_readers.get() > 0 || !is_healed {
+        // A scenario may also run the workload before the heal, when the servers need not accept writes.
+        let are_others_reading = shared.final_readers.get() > 0;
+        if are_others_reading || !is_healed {
             return;
         }
-        // A server that has not recovered needs the whole examination, which alone leads to a verdict on it.
-        if is_brief && self.have_all_recovered() {
-            self.write_once().await;
+        // A brief examination repeats one write. A deletion is of no use for that, since it may change nothing.
+        let repeatable = self.tried_writes().into_iter().find(|write| write.function != Function::Delete);
+        // Only the full examination records the evidence against a server that has not recovered.
+        if is_brief
+            && self.have_all_recovered()
+            && let Some(write) = repeatable
+        {
+            self.write_once(write).await;
         } else {
             self.repeat_everything().await;
         }
     }
 
     /// Requires that the cluster accepts a write, and delivers it.
-    async fn write_once(mut self) {
-        // A deletion is of no use here, since it may leave the data as it was.
-        let tried = self.tried_writes();
-        if let Some(Access { key, function }) = tried.iter().find(|write| write.function != Function::Delete) {
-            self.exercise_until_success(*function, key).await;
-            // At a weak level, only the final reads would show a write that is lost.
-            self.read_after_writes(std::slice::from_ref(key)).await;
-            compare_replicas(self.client.params).await;
-        }
+    async fn write_once(mut self, Access { key, function }: Access) {
+        self.exercise_until_success(function, &key).await;
+        // At a weak level, only the final reads would show a write that is lost.
+        self.read_after_writes(&[key]).await;
+        compare_replicas(self.client.params).await;
         self.end_watches().await;
     }
 
@@ -152,51 +160,76 @@ impl Examination<'_> {
         shared.ends_watches.notify_waiters();
     }
 
-    /// Requires that everything works again that has worked before.
+    /// Requires that everything works again that has worked before the heal.
     async fn repeat_everything(mut self) {
-        let params = self.client.params;
+        // First, the cluster repeats each kind of operation.
         self.repeat_custom().await;
+        let writes = self.tried_writes();
+        self.repeat_writes(&writes).await;
 
-        // The writes that build on the recovered data must come before the writes that replace it.
-        let tried = self.tried_writes();
-        let distinct: BTreeSet<Function> = tried.iter().map(|write| write.function).collect();
-        let mut functions = Vec::from_iter(distinct);
-        sort::by_key(&mut functions, |function| matches!(function, Function::Delete | Function::Write));
-        for function in functions {
-            let keys = tried.iter().filter(|write| write.function == function).map(|write| write.key.as_str());
-            self.repeat_write(function, keys).await;
-            compare_replicas(params).await;
-        }
-        if let Some(write) = tried.first() {
-            self.repeat_variants(&write.key).await;
-        }
-
+        // Second, each server catches up with its own operations, and with steps such as its `after_start`.
         self.await_duties(|duty| !matches!(duty, Duty::Watch(_))).await;
-        let have_steps_finished = within_quiet(self.await_steps()).await.is_some();
+        let have_steps_finished = self.give_steps_time().await;
+
+        // Third, the client looks for damage that these operations may have left or revealed.
         within_quiet(self.repeat_unrecognized()).await;
-
-        // A server may allow only so many subscriptions, so the old ones end before new ones are required.
-        self.end_watches().await;
-        self.await_duties(|duty| matches!(duty, Duty::Watch(_))).await;
-
-        if !tried.is_empty() {
-            let keys = self.client.shared.keys.borrow().all();
-            self.read_after_writes(&keys).await;
-            self.await_duties(Duty::is_read).await;
-            compare_replicas(params).await;
+        self.examine_watches().await;
+        if !writes.is_empty() {
+            self.examine_final_state().await;
         }
 
-        // An action may have had its first failure since the wait above, and must get the time to be retried. No wait
-        // may follow this one. If the first wait has timed out, the steps have had their time already.
+        // A step may have begun to fail during the third stage, and must get time for its retries too. This has to be
+        // the last wait, because yet another step could begin to fail during a later one.
         if have_steps_finished {
             within_quiet(self.await_unfinished_steps()).await;
         }
         self.update_servers();
         record::with(|recording| recording.recovery = Some(self.recovery));
     }
+
+    /// Repeats the writes one kind at a time, and compares the replicas after each kind.
+    async fn repeat_writes(&mut self, writes: &BTreeSet<Access>) {
+        let distinct: BTreeSet<Function> = writes.iter().map(|write| write.function).collect();
+        let mut functions = Vec::from_iter(distinct);
+        // Deletions and overwrites come last, since they destroy the recovered data on which the other writes build.
+        sort::by_key(&mut functions, |function| matches!(function, Function::Delete | Function::Write));
+
+        for function in functions {
+            let keys = writes.iter().filter(|write| write.function == function).map(|write| write.key.as_str());
+            self.repeat_on_keys(function, keys).await;
+            compare_replicas(self.client.params).await;
+        }
+        if let Some(write) = writes.first() {
+            self.repeat_variants(&write.key).await;
+        }
+    }
+
+    /// Lets the scenario's steps be retried until all have finished. Returns `false` if the deadline came first.
+    async fn give_steps_time(&mut self) -> bool {
+        let wait = async {
+            self.sleep_through_current_retries().await;
+            self.await_unfinished_steps().await;
+        };
+        within_quiet(wait).await.is_some()
+    }
+
+    /// Requires that the old subscriptions catch up, and that the servers accept new ones.
+    async fn examine_watches(&mut self) {
+        // A server may limit the number of subscriptions, so the old ones end first.
+        self.end_watches().await;
+        self.await_duties(|duty| matches!(duty, Duty::Watch(_))).await;
+    }
+
+    /// Reads all keys and compares the replicas once more, after the last write.
+    async fn examine_final_state(&mut self) {
+        let keys = self.client.shared.keys.borrow().all();
+        let purpose = self.read_after_writes(&keys).await;
+        self.await_read_duties(purpose).await;
+        compare_replicas(self.client.params).await;
+    }
 }
 
-/// Runs an attempt whose time does not count towards `quiet` if it succeeds.
+/// Runs an attempt. If it succeeds, the deadline is postponed by the time that it has taken.
 async fn extend_quiet_on_success<T, E>(attempt: impl Future<Output = Result<T, E>>) -> Result<T, E> {
     let began = time::now();
     let result = attempt.await;
@@ -206,25 +239,31 @@ async fn extend_quiet_on_success<T, E>(attempt: impl Future<Output = Result<T, E
     result
 }
 
-/// Runs a stage until it ends, or returns `None` shortly before the limit `quiet`. The limit is then extended by the
-/// time that the stage has used, so that a problem in one stage does not hide a problem in a later one.
-pub(super) async fn within_quiet<T>(stage: impl Future<Output = T>) -> Option<T> {
-    let given = quiet_time_left().unwrap_or_default();
-    let limit = async {
-        // The stage may extend the limit during the sleep.
-        while let Some(left) = quiet_time_left()
-            && left > PAUSE
-        {
-            time::sleep(left - PAUSE).await;
-        }
-    };
+/// Runs `work` to its end, or gives up and returns `None` shortly before the deadline.
+///
+/// In both cases the time is refunded: if 30 seconds were left before the call, at least 30 are left after it. A server
+/// that uses up one wait therefore cannot hide a problem that a later wait would find.
+pub(super) async fn within_quiet<T>(work: impl Future<Output = T>) -> Option<T> {
+    let left_before = quiet_time_left().unwrap_or_default();
     let result = select! {
-        result = stage => Some(result),
-        () = limit => None,
+        result = work => Some(result),
+        () = sleep_until_near_deadline() => None,
     };
-    let left = quiet_time_left().unwrap_or_default();
-    extend_quiet(given.saturating_sub(left));
+
+    let left_after = quiet_time_left().unwrap_or_default();
+    let used = left_before.saturating_sub(left_after);
+    extend_quiet(used);
     result
+}
+
+/// Sleeps until only [`PAUSE`] is left before the deadline. Before the heal, it returns at once.
+async fn sleep_until_near_deadline() {
+    // The deadline may be postponed during a sleep, so it is read again afterwards.
+    while let Some(left) = quiet_time_left()
+        && left > PAUSE
+    {
+        time::sleep(left - PAUSE).await;
+    }
 }
 
 /// Repeats the dumps until they agree or the time is up, and records them.

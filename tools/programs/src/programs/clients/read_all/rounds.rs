@@ -15,8 +15,9 @@ use crate::programs::clients::values::Length;
 use crate::programs::config::operations::Kind;
 use crate::programs::server;
 
-/// How often an operation with unrecognized replies is repeated. If a third of its replies are unrecognized, most runs
-/// then see the three relapses that [`replies::check_understood`] requires.
+/// How often an operation is repeated if some of its replies have matched no pattern. [`replies::check_understood`]
+/// objects only to such replies that keep coming back, and needs three recurrences. If a third of the replies are
+/// unrecognized, this many repetitions show them in most runs.
 const REPETITIONS: usize = 20;
 
 impl Examination<'_> {
@@ -42,12 +43,14 @@ impl Examination<'_> {
     }
 
     /// Performs one kind of write on each server that owes it, and on each of these keys until it has succeeded.
-    pub(super) async fn repeat_write(&mut self, function: Function, keys: impl Iterator<Item = &str>) {
+    pub(super) async fn repeat_on_keys(&mut self, function: Function, keys: impl Iterator<Item = &str>) {
         let is_wanted = |duty: &Duty| matches!(duty, Duty::Operation(_, owed) if *owed == function);
         let began = record::now();
-        // Most of the writes are duties, so one attempt at each of those comes first.
+        // A duty is a write that a particular server must repeat. The duties cover most keys, so trying them first
+        // avoids writing those keys twice.
         within_quiet(self.attempt_duties(&is_wanted)).await;
 
+        // Any server may write the remaining keys. A transaction can cover several of them.
         let mut done = successes_since(began);
         for key in keys {
             let began = record::now();
@@ -56,6 +59,8 @@ impl Examination<'_> {
             }
             done.extend(successes_since(began));
         }
+
+        // Retry the duties whose first attempt has failed.
         self.await_duties(is_wanted).await;
     }
 
@@ -108,7 +113,8 @@ impl Examination<'_> {
         }
     }
 
-    /// Repeats each kind of operation that has had an unrecognized reply, until the run has had too many relapses.
+    /// Repeats each kind of operation that has had an unrecognized reply, to see whether that reply also occurs
+    /// without faults. It stops as soon as the check of the replies has enough evidence.
     pub(super) async fn repeat_unrecognized(&mut self) {
         let unrecognized =
             record::with(|recording| accesses(recording.requests.iter().filter(|request| is_unrecognized(request))));

@@ -3,12 +3,10 @@
 //! The attempt takes the baseline, and then runs the suite up to the request of its point. There it dumps the data with
 //! and without that request, and hands over to the [`Judge`], which injects the fault. The baseline and the dumps come
 //! from *lookaheads*: forks of the process that compute a result, and leave the run as it was.
-//!
-//! A function that returns an `Option` returns `None` if the run has ended, for example with a failure.
 
 use std::rc::Rc;
 
-use seedbed::attempt::Attempt;
+use seedbed::attempt::{Attempt, NextMove, RunOver};
 
 use super::baseline::Baseline;
 use super::experiment::{Experiment, client, on_client};
@@ -17,16 +15,16 @@ use super::{START_UP, traffic, workloads};
 use crate::programs::config::params::Params;
 
 /// Directs a run from the end of its setup.
-pub(super) fn direct(run: &mut Attempt<'_, '_>, params: &Rc<Params>) -> Option<()> {
+pub(super) fn direct(run: &mut Attempt<'_, '_>, params: &Rc<Params>) -> Result<(), RunOver> {
     run.pause_setup(START_UP)?;
-    let baseline = run.look_ahead(|run| Baseline::take(run, params))?;
+    let baseline = run.look_ahead(|run| Baseline::take(run, params).ok())?;
     if !baseline.reaches_application {
         let names = Vec::from_iter(run.nodes().application.iter().map(|node| node.name()));
         let application = if names.is_empty() { "a server".to_owned() } else { names.join(" or ") };
         run.give_up(&format!(
             "nothing has talked to {application}, and no plugin has marked a request in the suite's process"
         ));
-        return None;
+        return Err(RunOver);
     }
     if baseline.points.is_empty() {
         // There is nothing to try, so the run goes on with ordinary faults.
@@ -38,7 +36,13 @@ pub(super) fn direct(run: &mut Attempt<'_, '_>, params: &Rc<Params>) -> Option<(
 }
 
 /// Runs the suite up to the request of this run's point, and judges the fault there.
-fn try_point(run: &mut Attempt<'_, '_>, params: &Rc<Params>, baseline: &Baseline) -> Option<()> {
+///
+/// The runs of a sweep share the execution of the suite up to their faults, through snapshots of the process. So this
+/// function may enter `part_from_others` as one run, and return from it as another run with another point. For example,
+/// a run with a point in request 5 may continue from a snapshot at request 2. It then goes round the loop again to
+/// reach request 5. This is why `run.index`, which selects the point, is read anew each time.
+fn try_point(run: &mut Attempt<'_, '_>, params: &Rc<Params>, baseline: &Baseline) -> Result<(), RunOver> {
+    // For each point, the index of the request in which it lies.
     let point_requests = Vec::from_iter(baseline.points.iter().map(|point| point.request));
     run.begin(&point_requests)?;
     let has_dumps = params.replicas().next().is_some();
@@ -54,20 +58,20 @@ fn try_point(run: &mut Attempt<'_, '_>, params: &Rc<Params>, baseline: &Baseline
             traffic::with(|traffic| traffic.requests.len() > request && traffic.name(request) == *name);
         if !is_as_in_baseline {
             run.give_up("the suite has not repeated the requests of its baseline");
-            return None;
+            return Err(RunOver);
         }
 
+        // The difference between these two dumps is the usual effect of the request, unless other requests overlap it.
         let mut dumps = None;
         if has_dumps && !usual.is_concurrent {
-            let before = run.look_ahead(|run| experiment.without_request(run))?;
-            let after = run.look_ahead(|run| experiment.without_fault(run))?;
+            let before = run.look_ahead(|run| experiment.without_request(run).ok())?;
+            let after = run.look_ahead(|run| experiment.without_fault(run).ok())?;
             dumps = Some([before, after]);
         }
 
-        // Nothing so far depends on the fault, so attempts share a snapshot of this moment. The process may continue as
-        // another run here. If the point of that run belongs to a later request, the suite must advance further.
-        let is_at_own_request = run.part_from_others(&point_requests)?;
-        if !is_at_own_request {
+        // Nothing so far depends on the fault, so other runs can continue from a snapshot of this moment.
+        let next_move = run.part_from_others(&point_requests)?;
+        if next_move == NextMove::AdvanceSuite {
             continue;
         }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::attempt::{Attempt, Nodes, Points, SuiteRequest};
+use seedbed::attempt::{Attempt, Nodes, Points, RunOver, SuiteRequest};
 use seedbed::scenario::Diagnostic;
 use seedbed::system::refuse;
 use serde::{Deserialize, Serialize};
@@ -47,12 +47,14 @@ pub(super) struct UsualRequest {
 }
 
 impl Baseline {
-    /// Executes the suite. Returns `None` if the run has failed.
-    pub(super) fn take(run: &Attempt<'_, '_>, params: &Rc<Params>) -> Option<Baseline> {
+    /// Executes the suite, and derives the points from its traffic.
+    pub(super) fn take(run: &Attempt<'_, '_>, params: &Rc<Params>) -> Result<Baseline, RunOver> {
         let shared = params.clone();
         let execution = async move { verdict::require_pass(&shared, &suite(&shared).during_faults).await };
-        let usual = on_client(run, params, execution).flatten()?;
+        let passed = on_client(run, params, execution)?;
+        let Some(usual) = passed else { return Err(RunOver) };
 
+        // Keep recording after the suite has ended, to tell its background jobs from periodic polls.
         let idle_from = Duration::from_nanos(run.now_ns()) + LAST_JOBS;
         run.run_until(LAST_JOBS + IDLE, &|| false)?;
 
@@ -65,7 +67,7 @@ impl Baseline {
             let error = Diagnostic::error("the dump has failed, even without faults").key(format!("roles.{role}.dump"));
             on_client(run, params, async move { refuse(error.help(why)) })?;
         }
-        Some(baseline)
+        Ok(baseline)
     }
 
     fn from_traffic(traffic: &Traffic, usual: Usual, nodes: &Nodes, idle_from: Duration) -> Baseline {

@@ -78,14 +78,20 @@ pub(super) async fn dump(params: Rc<Params>) -> Result<Dump, DumpError> {
     Ok(dump)
 }
 
-/// The tables whose change depends on more than the request. `first` and `second` are two baselines, `later` is the
-/// second one after more time, and `found` is the dump after the fault.
+/// Returns the tables that cannot be compared, because they change by chance or with time. The dumps are taken:
+///
+/// - `before` the request;
+/// - after its `first` and its `second` execution without a fault, which differ only in their random draws;
+/// - `later` in the second execution, without any further request;
+/// - after its execution with the fault (`found`).
 pub(super) fn varying_tables(before: &Dump, [first, second, later]: [&Dump; 3], found: &Dump) -> BTreeSet<Table> {
     let between_baselines = second.since(before).differences(&first.since(before));
     let mut varying = BTreeSet::from_iter(between_baselines.into_iter().map(|difference| difference.table));
     varying.extend(later.since(second).0.into_keys());
 
-    // A key with a random name is a table of its own, which has yet another name after the fault.
+    // In a key-value store, each key is a table. A key such as `session:8f3a` has another name in each execution, so
+    // the comparisons above cannot find the name that it has after the fault. If the second execution has created an
+    // unseen name on a server, all unseen names on that server are therefore ignored.
     let is_new = |table: &Table| !first.has(table) && !before.has(table);
     for table in found.0.keys().filter(|table| is_new(table)) {
         let has_random_names = second.0.keys().any(|other| other.server == table.server && is_new(other));

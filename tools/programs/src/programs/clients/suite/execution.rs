@@ -94,7 +94,8 @@ pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<
     result
 }
 
-/// Returns the exit code of the suite, or else kills it and describes the limit that it has exceeded.
+/// Returns the exit code of the suite. Its time limit is `limit` in an attempt, and otherwise that of the setup or of
+/// the quiet phase. After a timeout, this kills the suite, and the error names the limit for a message.
 async fn await_exit(mut child: Child, limit: Option<Duration>) -> Result<i32, &'static str> {
     if let Some(limit) = limit {
         return time::timeout(limit, child.wait()).await.map_err(|_| "twice its usual time and four times `recovery`");

@@ -1,14 +1,15 @@
 //! The ways in which a run can go on from the beginning of a request: without that request, with it, or with it and a
 //! fault. In each, the suite is then held until background work has settled, and the servers are dumped.
 //!
-//! A function that returns an `Option` returns `None` if the run has failed.
+//! To *hold* the suite is to stop it for good, so that its later requests cannot change the data. Callers therefore run
+//! these experiments in forks of the process, unless the run is to end with them.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::NodeId;
-use seedbed::attempt::Attempt;
+use seedbed::attempt::{Attempt, RunOver};
 use serde::{Deserialize, Serialize};
 
 use super::effects::{self, Dump, DumpError};
@@ -51,15 +52,15 @@ pub(super) fn on_client<T: 'static>(
     run: &Attempt<'_, '_>,
     params: &Params,
     task: impl Future<Output = T> + 'static,
-) -> Option<T> {
+) -> Result<T, RunOver> {
     let result = run.spawn(client(params), task);
     run_until(run, Duration::MAX, &|| result.borrow().is_some())?;
-    result.take()
+    result.take().ok_or(RunOver)
 }
 
 /// As [`Attempt::run_until`]. Attempts share their random draws up to the fault, so this also switches to the draws of
 /// the run's own seed when the fault fires.
-pub(super) fn run_until(run: &Attempt<'_, '_>, limit: Duration, done: &dyn Fn() -> bool) -> Option<()> {
+pub(super) fn run_until(run: &Attempt<'_, '_>, limit: Duration, done: &dyn Fn() -> bool) -> Result<(), RunOver> {
     let has_fired = || traffic::with(|traffic| traffic.firing().is_some());
     let is_reseeded = Cell::new(has_fired());
     run.run_until(limit, &|| {
@@ -71,13 +72,23 @@ pub(super) fn run_until(run: &Attempt<'_, '_>, limit: Duration, done: &dyn Fn() 
     })
 }
 
+/// Lets the simulation run for a fixed time.
+fn run_for(run: &Attempt<'_, '_>, duration: Duration) -> Result<(), RunOver> {
+    run_until(run, duration, &|| false)
+}
+
 impl Experiment<'_> {
+    /// The time that the scenario gives the application to recover, and to finish its background work.
     fn recovery(&self) -> Duration {
         suite(self.params).recovery.duration()
     }
 
     /// Runs the suite until a condition holds or it has ended, which its own limit ensures.
-    pub(super) fn run_suite_until(&self, run: &Attempt<'_, '_>, done: &dyn Fn(&Traffic) -> bool) -> Option<()> {
+    pub(super) fn run_suite_until(
+        &self,
+        run: &Attempt<'_, '_>,
+        done: &dyn Fn(&Traffic) -> bool,
+    ) -> Result<(), RunOver> {
         run_until(run, Duration::MAX, &|| self.executed.borrow().is_some() || traffic::with(|traffic| done(traffic)))
     }
 
@@ -90,61 +101,64 @@ impl Experiment<'_> {
     }
 
     /// Waits for the scenario's `recovery` time, and then until the fault has been over for that long.
-    pub(super) fn recover(&self, run: &Attempt<'_, '_>, point: &Point) -> Option<()> {
-        run_until(run, self.recovery(), &|| false)?;
-        let Some(firing) = traffic::with(|traffic| traffic.firing()) else { return Some(()) };
+    pub(super) fn recover(&self, run: &Attempt<'_, '_>, point: &Point) -> Result<(), RunOver> {
+        run_for(run, self.recovery())?;
+        // If the fault has still not fired, there is nothing to recover from.
+        let Some(firing) = traffic::with(|traffic| traffic.firing()) else { return Ok(()) };
         let end = firing.at + point.lasts(self.recovery()) + self.recovery();
-        run_until(run, end.saturating_sub(Duration::from_nanos(run.now_ns())), &|| false)
+        let now = Duration::from_nanos(run.now_ns());
+        run_for(run, end.saturating_sub(now))
     }
 
     /// The data if the request is never made.
-    pub(super) fn without_request(&self, run: &Attempt<'_, '_>) -> Option<Dumped> {
+    pub(super) fn without_request(&self, run: &Attempt<'_, '_>) -> Result<Dumped, RunOver> {
         self.hold_suite(run, self.request);
         self.dump_after(run, self.recovery())
     }
 
     /// The data after the undisturbed request.
-    pub(super) fn without_fault(&self, run: &Attempt<'_, '_>) -> Option<Dumped> {
+    pub(super) fn without_fault(&self, run: &Attempt<'_, '_>) -> Result<Dumped, RunOver> {
         self.complete_request(run)?;
         self.dump_after(run, self.recovery())
     }
 
     /// As [`Experiment::without_fault`] with other draws, followed by a later dump. Together they show which tables
     /// depend on chance or on time.
-    pub(super) fn second_baseline(&self, run: &Attempt<'_, '_>) -> Option<[Dumped; 2]> {
+    pub(super) fn second_baseline(&self, run: &Attempt<'_, '_>) -> Result<[Dumped; 2], RunOver> {
         run.reseed(SECOND_BASELINE);
         let settled = self.without_fault(run)?;
         let later = self.dump_after(run, self.recovery())?;
-        Some([settled, later])
+        Ok([settled, later])
     }
 
     /// Lets the request meet the fault, and its consequences settle.
-    pub(super) fn disturb(&self, run: &Attempt<'_, '_>, point: &Point) -> Option<()> {
+    pub(super) fn disturb(&self, run: &Attempt<'_, '_>, point: &Point) -> Result<(), RunOver> {
         self.arm(run, point);
         self.complete_request(run)?;
         self.recover(run, point)
     }
 
-    pub(super) fn with_fault(&self, run: &Attempt<'_, '_>, point: &Point) -> Option<Observation> {
+    pub(super) fn with_fault(&self, run: &Attempt<'_, '_>, point: &Point) -> Result<Observation, RunOver> {
         self.disturb(run, point)?;
         let dump = self.dump_after(run, Duration::ZERO)?;
-        Some(Observation { status: traffic::with(|traffic| traffic.status(self.request)), dump })
+        Ok(Observation { status: traffic::with(|traffic| traffic.status(self.request)), dump })
     }
 
     /// Runs the suite until it no longer waits for the request, and then stops it.
-    fn complete_request(&self, run: &Attempt<'_, '_>) -> Option<()> {
+    fn complete_request(&self, run: &Attempt<'_, '_>) -> Result<(), RunOver> {
         self.run_suite_until(run, &|traffic| {
-            !traffic.is_open(self.request) || traffic.requests.len() > self.request + 1
+            let has_next_begun = traffic.requests.len() > self.request + 1;
+            !traffic.is_open(self.request) || has_next_begun
         })?;
         self.hold_suite(run, self.request + 1);
-        Some(())
+        Ok(())
     }
 
     /// Stops the suite forever, and takes back its requests from an index on, which are still on their way.
     fn hold_suite(&self, run: &Attempt<'_, '_>, from: usize) {
         traffic::with(|traffic| {
-            // The plugin stops the suite at its next mark. Unless the application shares its process, the whole node is
-            // stopped too.
+            // The plugin for pytest blocks the suite when that next reports a test or a request. If the request has
+            // gone over the network, the application is on another node, so the whole client can be stopped too.
             traffic.is_held = true;
             if traffic.call_of(self.request).is_some() {
                 run.hold(client(self.params));
@@ -155,8 +169,8 @@ impl Experiment<'_> {
         });
     }
 
-    fn dump_after(&self, run: &Attempt<'_, '_>, pause: Duration) -> Option<Dumped> {
-        run_until(run, pause, &|| false)?;
+    fn dump_after(&self, run: &Attempt<'_, '_>, pause: Duration) -> Result<Dumped, RunOver> {
+        run_for(run, pause)?;
         on_client(run, self.params, effects::dump(self.params.clone()))
     }
 }

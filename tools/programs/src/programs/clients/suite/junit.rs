@@ -62,7 +62,8 @@ fn add_or_merge(tests: &mut Vec<Test>, test: Test) {
 fn remove_failed_parents(tests: &mut Vec<Test>) {
     let failed = Vec::from_iter(tests.iter().filter(|test| test.failure.is_some()).map(|test| test.name.clone()));
     let has_failed_subtest = |test: &Test| failed.iter().any(|name| name.starts_with(&format!("{}/", test.name)));
-    tests.retain(|test| test.failure.as_deref() != Some("") || !has_failed_subtest(test));
+    let lacks_message = |test: &Test| test.failure.as_deref() == Some("");
+    tests.retain(|test| !(lacks_message(test) && has_failed_subtest(test)));
 }
 
 /// Reads the rest of a `testcase`. Returns `None` if the test was skipped.
@@ -94,6 +95,7 @@ fn read_test(reader: &mut Reader<&[u8]>, testcase: &BytesStart<'_>) -> Result<Op
         }
     }
 
+    // A failure counts even in a skipped test, unless it was expected.
     let is_ignored = if failure.is_some() { may_fail } else { is_skipped };
     if is_ignored { Ok(None) } else { Ok(Some(Test { name, failure })) }
 }

@@ -1,5 +1,6 @@
 //! The points of a suite. A *point* is one fault at one [message](super::traffic) of the baseline, such as "the reply
-//! to the `COMMIT` in the third request is lost".
+//! to the `COMMIT` in the third request is lost". A *request* comes from the suite, and causes *calls* between the
+//! services. Each call has a message in each direction.
 //!
 //! The seeds of a sweep go through the points in order, so the points that are likeliest to expose a bug come first.
 
@@ -53,12 +54,19 @@ pub(super) struct Point {
 /// The groups of points, in the order in which they are tried.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
+    /// A distinct write whose request or reply is lost. See [`DISTINCT`].
     LostWrite,
+    /// Any other fault at a distinct write.
     OtherFaultAtWrite,
+    /// A reset in place of the reply to a distinct call that is not a write.
     LostReplyToOther,
+    /// A repeated write whose request or reply is lost.
     LostRepeatedWrite,
+    /// The remaining faults at distinct calls.
     Distinct,
+    /// The remaining faults at repeated calls.
     Repeated,
+    /// Any fault at a handshake or a periodic poll.
     Routine,
 }
 
@@ -78,7 +86,7 @@ pub(super) fn polls(traffic: &Traffic, idle_from: Duration) -> BTreeSet<&Key> {
 /// Lists the points of a baseline. A handshake or a poll has them only at its first occurrence.
 pub(super) fn list(traffic: &Traffic, nodes: &Nodes, polls: &BTreeSet<&Key>) -> Vec<Point> {
     let mut seen_routine = BTreeSet::new();
-    // The requests in which each kind of call has occurred, by the name of these requests.
+    // For example, `POST /orders` and its call `COMMIT` map to the indices of all such requests with such a call.
     let mut occurrences = BTreeMap::<(String, CallKind), BTreeSet<usize>>::new();
     let mut ranked = Vec::new();
     for (index, message) in traffic.messages.iter().enumerate() {
@@ -99,6 +107,7 @@ pub(super) fn list(traffic: &Traffic, nodes: &Nodes, polls: &BTreeSet<&Key>) -> 
         similar_requests.insert(request);
         let is_distinct = similar_requests.len() <= DISTINCT;
 
+        // An attempt finds the message again by counting the messages with its key from the start of the request.
         let earlier = &traffic.messages[traffic.requests[request].first_message..index];
         let skipped = earlier.iter().filter(|other| other.key == *key).count();
         let is_http = protocols::http_name(&call.request).is_some();
@@ -117,7 +126,8 @@ pub(super) fn list(traffic: &Traffic, nodes: &Nodes, polls: &BTreeSet<&Key>) -> 
 /// The request that has caused a message. A background job is attributed to the latest write, since the reads after
 /// that write often only poll for the job's result.
 fn cause(traffic: &Traffic, message: &Message) -> usize {
-    if !message.is_background || message.key.caller == traffic.server(message.request) {
+    let is_from_requested_server = message.key.caller == traffic.server(message.request);
+    if !message.is_background || is_from_requested_server {
         return message.request;
     }
 
@@ -140,7 +150,7 @@ fn faults(key: &Key, is_http: bool, nodes: &Nodes) -> impl Iterator<Item = Fault
 }
 
 fn rank(class: Class, is_distinct: bool, fault: Fault, is_http: bool) -> Rank {
-    // Clients of HTTP take a close for that of an idle connection, and often repeat the request only then.
+    // An HTTP client mistakes an orderly close for the end of an idle connection, and often repeats its request.
     let is_loss = matches!(fault, Fault::LostRequest | Fault::ResetReply) || (is_http && fault == Fault::ClosedReply);
     match class {
         Class::Routine => Rank::Routine,

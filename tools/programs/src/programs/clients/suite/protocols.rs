@@ -165,9 +165,10 @@ pub(super) fn begins_with(request: &[u8], commands: &[&str]) -> bool {
 pub(super) fn classify(request: &[u8], reply: &[u8]) -> Class {
     // PostgreSQL answers the request for TLS with one byte, and a login with a message of type `R`.
     let is_postgres_login = reply.len() == 1 || reply.starts_with(b"R\0\0");
-    // A reply to a command of MySQL has the sequence number 1, and those in the handshake have others.
+    // A packet of MySQL begins with three bytes of length and a sequence number. That number is 1 in the reply to a
+    // command, and higher during the login.
     let is_mysql_login = matches!(reply, [1..=255, 0, 0, 2..=6, ..]);
-    // The first word of a binary message may be any value.
+    // Only a text protocol has these commands. In a binary message, which has NUL bytes, the word could be data.
     let is_greeting = !request.contains(&0) && begins_with(request, &HANDSHAKES);
     // A binary protocol ends a connection with a message that has no words, and gets no reply.
     let is_farewell = reply.is_empty() && words(request).next().is_none();
@@ -193,6 +194,7 @@ fn is_write(request: &[u8], reply: &[u8]) -> bool {
         // number of changed rows and the last id follow, in one byte each if they are at most 250. The lowest bit of
         // the status is set within a transaction.
         [_length, 0, 0, 1, 0, 1..=250, 0..=250, status, ..] => status & 1 == 0,
+        // In any other reply of MySQL, the status is not examined. A commit counts, and so does any changed row.
         [_length, 0, 0, 1, kind, rows, ..] => begins_with(request, &["COMMIT"]) || (*kind == 0 && *rows > 0),
         _ => !begins_with(request, &READS),
     }
@@ -204,11 +206,16 @@ mod tests {
 
     #[test]
     fn a_statement_is_a_write_only_where_it_becomes_durable() {
+        // PostgreSQL: the last byte of the reply is `I` after an autocommit, and `T` within a transaction.
         let insert = b"Q\0\0\0RINSERT INTO \"orders\" VALUES (1)\0";
         assert_eq!(name(insert), "INSERT INTO orders");
         assert_eq!(classify(insert, b"C\0\0\0\x0fINSERT 0 1\0Z\0\0\0\x05I"), Class::Write);
         assert_eq!(classify(insert, b"C\0\0\0\x0fINSERT 0 1\0Z\0\0\0\x05T"), Class::Other);
+
+        // MySQL: a commit, and its OK packet.
         assert_eq!(classify(b"\x07\0\0\0\x03COMMIT", b"\x07\0\0\x01\0\0\0\x02\0\0\0"), Class::Write);
+
+        // Redis: a read, and a check of the connection.
         assert_eq!(classify(b"*2\r\n$3\r\nget\r\n$1\r\nk\r\n", b"$-1\r\n"), Class::Other);
         assert_eq!(classify(b"*1\r\n$4\r\nPING\r\n", b"+PONG\r\n"), Class::Routine);
     }

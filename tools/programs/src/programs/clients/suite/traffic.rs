@@ -66,13 +66,15 @@ pub(super) enum Kind {
 pub(super) struct Call {
     pub caller: Addr,
     pub callee: Addr,
+    /// The bytes that the caller has sent.
     pub request: Vec<u8>,
     pub reply: Vec<u8>,
     /// The latest statement on its connection that changes rows, since the previous commit.
     pub statement: Option<String>,
-    is_request: bool,
-    /// The number of requests at its latest write.
-    requests_before: usize,
+    /// Whether the call is a [`Request`] of the suite, as opposed to a call between services.
+    is_from_suite: bool,
+    /// How many requests the suite had begun when either side last wrote.
+    request_count_at_last_write: usize,
 }
 
 /// The first write of a request or a reply between services.
@@ -136,6 +138,7 @@ pub(super) fn with<T>(work: impl FnOnce(&mut Traffic) -> T) -> T {
 
 /// Records a write, and injects the fault if that is due. [`attempt::halt`] lets the attempt look at the new state.
 fn tap(write: &SeenWrite<'_>) {
+    // `100 Continue` precedes the real response of HTTP.
     let is_interim = protocols::http_status(write.bytes) == Some(100);
     if write.from.node == write.to.node || is_interim {
         return;
@@ -154,7 +157,7 @@ fn tap(write: &SeenWrite<'_>) {
 }
 
 impl Traffic {
-    /// Returns whether the write has added a message.
+    /// Adds the bytes of a write to its call. Returns whether the write is a new [`Message`].
     fn add_write(&mut self, write: &SeenWrite<'_>) -> bool {
         let (caller, callee) = if write.is_reply { (write.to, write.from) } else { (write.from, write.to) };
         // A call lasts until the caller writes again after a reply.
@@ -165,19 +168,20 @@ impl Traffic {
 
         let call = &mut self.calls[index];
         // A suite that has given up does not see the status.
-        if call.is_request && write.is_reply && !attempt::is_connected(caller, callee) {
+        if call.is_from_suite && write.is_reply && !attempt::is_connected(caller, callee) {
             return false;
         }
         let bytes = if write.is_reply { &mut call.reply } else { &mut call.request };
-        // A subscription gets a new reply for each later request that publishes something.
-        let is_first = bytes.is_empty() || call.requests_before < self.requests.len();
-        call.requests_before = self.requests.len();
+        // Normally only the first write in each direction is a message. But a subscription is one long call, whose
+        // reply grows whenever a request publishes something. So the first write after each new request counts too.
+        let is_first = bytes.is_empty() || call.request_count_at_last_write < self.requests.len();
+        call.request_count_at_last_write = self.requests.len();
         bytes.extend(write.bytes);
         if bytes.len() > KEPT_BYTES {
             bytes.drain(KEPT_BYTES - TAIL_BYTES..bytes.len() - TAIL_BYTES);
         }
 
-        if call.is_request {
+        if call.is_from_suite {
             attempt::halt();
             return false;
         }
@@ -211,8 +215,9 @@ impl Traffic {
 
     fn begin_call(&mut self, caller: Addr, callee: Addr, write: &SeenWrite<'_>) -> usize {
         let index = self.calls.len();
-        let is_request = Some(caller.node) == self.client && !self.is_serving(caller.node);
-        if is_request && !write.is_reply {
+        // While the suite's own node is serving a marked request, its calls come from the application in that process.
+        let is_from_suite = Some(caller.node) == self.client && !self.is_serving(caller.node);
+        if is_from_suite && !write.is_reply {
             self.begin_request(Kind::Sent(index));
         }
 
@@ -231,14 +236,15 @@ impl Traffic {
             request: Vec::new(),
             reply: Vec::new(),
             statement,
-            is_request,
-            requests_before: 0,
+            is_from_suite,
+            request_count_at_last_write: 0,
         });
         index
     }
 
     pub(super) fn begin_request(&mut self, kind: Kind) {
-        // Only HTTP and marked requests can have this status. In other protocols, a request may need no reply.
+        // An unanswered request overlaps the new one only if it certainly expects a reply. That is known for HTTP and
+        // for marked requests, which alone can have the status `no_reply`.
         let overlaps = self.indices().any(|index| self.is_open(index) && self.status(index) == Status::no_reply());
         self.requests.push(Request { kind, test: self.test.clone(), overlaps, first_message: self.messages.len() });
     }

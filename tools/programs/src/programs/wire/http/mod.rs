@@ -168,6 +168,7 @@ mod tests {
 
     #[test]
     fn the_status_of_a_redirect_decides_on_the_method_and_the_body() {
+        // Returns the summary of the next request and its number of headers, or `None` if the client does not follow.
         let follow = |method: &str, status: u16| {
             let message = Message::new(&format!("{method} /x\nContent-Type: a/b"), Some("body".to_owned())).unwrap();
             let text = format!("HTTP/1.1 {status} Moved\r\nLocation: /y\r\nContent-Length: 0\r\n\r\n");

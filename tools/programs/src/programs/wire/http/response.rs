@@ -228,9 +228,12 @@ mod tests {
         let many = format!("{}Content-Length: 5\r\n\r\nhello", "A: b\r\n".repeat(200));
         for (rest, keeps_alive) in [
             ("Content-Length: 5\r\n\r\nhello", true),
+            // A repeated length, with bare line feeds and a folded line.
             ("Content-Length : 005, 5\nContent-Length:\r\n 5\n\nhello", true),
             ("Connection: TE, Close\r\nContent-Length: 5\r\n\r\nhello", false),
+            // Chunks with an extension, leading zeros and a trailer.
             ("Transfer-Encoding: chunked\r\n\r\n2;a=\"b\"\r\nhe\r\n03\r\nllo\r\n000\r\nA: b\r\n\r\n", true),
+            // The chunked coding overrides a length.
             ("Content-Length: 1\r\nTransfer-Encoding: , Chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n", true),
             (&many, true),
         ] {
@@ -239,6 +242,8 @@ mod tests {
                 assert!((0..text.len()).all(|len| parse(&text.as_bytes()[..len]).unwrap().is_none()), "{text}");
                 let response = parse(text.as_bytes()).unwrap().unwrap();
                 assert_eq!((response.summary().as_str(), response.keeps_alive), ("200 OK hello", keeps_alive));
+
+                // Only white space may follow a response.
                 assert!(parse(format!("{text}\r\n").as_bytes()).is_ok());
                 assert!(parse(format!("{text}x").as_bytes()).is_err());
             }

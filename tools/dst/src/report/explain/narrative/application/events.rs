@@ -1,5 +1,10 @@
 //! Chooses the events that a narrative shows for one interaction of an application: its calls, its faults and its
 //! unusual output. It also finds the calls that the interaction would have made without faults.
+//!
+//! An *interaction* is one request of a test with the calls between services that follow it. A *clue* is a word of the
+//! failed assertion, such as `account-47`, that also occurs in calls; the rarer and longer it is, the greater its
+//! *weight*. A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of
+//! the run, and each group becomes one sentence.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -97,11 +102,13 @@ impl Application<'_> {
     }
 
     /// The calls that the same kind of request has led to before the first fault, and that this interaction lacks.
+    /// For example, `POST /orders` has always led to an `INSERT` and a `PUBLISH`, but now only the `INSERT` succeeds.
     pub(crate) fn missing_calls(&self, interaction: &Interaction) -> Vec<&Call> {
         let request_kind = self.kind(self.root_call(interaction));
         let successful = self.all_calls(interaction).filter(|call| !call.has_failed());
         let successful_kinds = Vec::from_iter(successful.map(|call| self.kind(call)));
 
+        // Compare with each fault-free interaction for the same kind of request.
         let mut differences: Vec<Vec<&Call>> = Vec::new();
         for other in &self.interactions {
             let is_fault_free = other.events.end <= self.first_fault;
@@ -120,7 +127,8 @@ impl Application<'_> {
         let values = self.clues.with_digits();
         let missing_kinds = Vec::from_iter(self.missing_calls(interaction).into_iter().map(|call| self.kind(call)));
 
-        // If the interaction has tried such a call, the repetition must match the assertion at least as well.
+        // A later call must contain a value of the assertion, and so have a weight of at least 1. If the interaction
+        // has tried such a call in vain, a true repetition has the same values, so it must weigh as much as that try.
         let tries = self.all_calls(interaction).filter(|call| missing_kinds.contains(&self.kind(call)));
         let lightest_try = tries.map(|call| values.weight(&call.texts())).min();
         let min_weight = lightest_try.unwrap_or(0).max(1);

@@ -54,7 +54,9 @@ impl<'f> Application<'f> {
         let last_execution = facts.latest_events(exchange::is_invocation).next()?;
         let first_fault = facts.faults().next().map_or(facts.failure_event, |fault| fault.event);
         let assertion = facts.failure.mentions.assertion.as_ref().unwrap_or(&facts.failure.explanation);
-        let clues = Clues::find(assertion, &calls, last_execution, first_fault.min(last_execution));
+        // The application behaves as usual until the first fault or the failing execution, whichever comes first.
+        let usual_until = first_fault.min(last_execution);
+        let clues = Clues::find(assertion, &calls, last_execution, usual_until);
         Some(Application { facts, calls, clues, last_execution, first_fault, interactions })
     }
 

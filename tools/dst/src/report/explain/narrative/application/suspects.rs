@@ -3,6 +3,10 @@
 //!
 //! Both are guesses. They rest on the words that the calls share with the failed assertion (the [`Clues`]), and on
 //! where the faults have struck.
+//!
+//! An *interaction* is one request of a test with the calls between services that follow it. A *clue* is a word of the
+//! failed assertion, such as `account-47`, that also occurs in calls; the rarer and longer it is, the greater its
+//! *weight*. The *strong* clues are the heaviest ones.
 
 use std::cmp::Reverse;
 
@@ -82,6 +86,7 @@ impl Application<'_> {
 
     /// The earlier interactions that may have done the damage, the most likely first.
     pub(crate) fn suspects(&self) -> Vec<&Interaction> {
+        // In a run that tries a single fault, the interaction that it has hit is known.
         if let Some(disturbed) = self.disturbed_interaction() {
             return vec![disturbed];
         }
@@ -115,6 +120,7 @@ impl Application<'_> {
 
     /// The earliest of the interactions before the witness that match the clues best, unless it precedes all faults.
     fn origin_of_clues(&self, witness: &Interaction, clues: &Clues) -> Option<&Interaction> {
+        // `max_by_key` returns the last of equal elements, which here is the earliest interaction.
         let best = self.latest_before(witness).max_by_key(|interaction| clues.weight(&self.texts(interaction)))?;
         let has_clue = clues.weight(&self.texts(best)) > 0;
         if has_clue && best.events.end > self.first_fault { Some(best) } else { None }

@@ -3,8 +3,10 @@
 //!
 //! The fault is first tried in a lookahead, which leaves the run as it was. Only if the rule is broken does the run
 //! itself repeat the experiment, so that its trace shows the damage.
+//!
+//! *Usual* means as in the baseline, which has no fault.
 
-use seedbed::attempt::Attempt;
+use seedbed::attempt::{Attempt, RunOver};
 use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse};
 use toolchains::test::suite::{EFFECT, WRONG_EFFECT};
 
@@ -19,20 +21,20 @@ use crate::violations::report_violation_at;
 impl Judge<'_> {
     /// Checks the rule, given the dumps before the request and after its undisturbed execution. The check is skipped if
     /// any dump fails.
-    pub(in super::super) fn check_effect(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; 2]) -> Option<()> {
-        let Some([before, after]) = self.require_dumps(run, dumps) else { return Some(()) };
+    pub(in super::super) fn check_effect(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; 2]) -> Result<(), RunOver> {
+        let Some([before, after]) = self.dumps_or_warn(run, dumps) else { return Ok(()) };
         let usual = after.since(&before);
-        let Observation { status, dump } = run.look_ahead(|run| self.experiment.with_fault(run, self.point))?;
-        let Some([found]) = self.require_dumps(run, [dump]) else { return Some(()) };
+        let Observation { status, dump } = run.look_ahead(|run| self.experiment.with_fault(run, self.point).ok())?;
+        let Some([found]) = self.dumps_or_warn(run, [dump]) else { return Ok(()) };
         note_attempts(ObligationKind::Check, EFFECT, 1);
         note_effects(ObligationKind::Check, EFFECT, 1);
         if self.is_allowed(&status, found.since(&before).compare(&usual)) {
-            return Some(());
+            return Ok(());
         }
 
         // The difference may have nothing to do with the fault. A second baseline shows which tables vary anyway.
-        let dumps = run.look_ahead(|run| self.experiment.second_baseline(run))?;
-        let Some([second, later]) = self.require_dumps(run, dumps) else { return Some(()) };
+        let dumps = run.look_ahead(|run| self.experiment.second_baseline(run).ok())?;
+        let Some([second, later]) = self.dumps_or_warn(run, dumps) else { return Ok(()) };
         let ignored = effects::varying_tables(&before, [&after, &second, &later], &found);
         for table in ignored.iter().filter(|table| before.has(table)) {
             run.warn(format!(
@@ -52,10 +54,10 @@ impl Judge<'_> {
         status: &Status,
         found: &Effect,
         expected: &Effect,
-    ) -> Option<()> {
+    ) -> Result<(), RunOver> {
         let comparison = found.compare(expected);
         if self.is_allowed(status, comparison) {
-            return Some(());
+            return Ok(());
         }
 
         let differences = found.differences(expected);
@@ -68,15 +70,16 @@ impl Judge<'_> {
                 self.request_name(),
                 differences[0].describe()
             ));
-            return Some(());
+            return Ok(());
         }
 
+        // So far the fault has occurred only in a fork. Repeat it in the run itself, so that the trace shows it.
         self.experiment.disturb(run, self.point)?;
         self.report_effect(run, status, &differences)
     }
 
     /// Returns the dumps, or else warns that one has failed, as it may if the held suite has locked a table.
-    fn require_dumps<const N: usize>(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; N]) -> Option<[Dump; N]> {
+    fn dumps_or_warn<const N: usize>(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; N]) -> Option<[Dump; N]> {
         if let Some(Err(DumpError { role, .. })) = dumps.iter().find(|dump| dump.is_err()) {
             run.warn(format!(
                 "the effect of `{}` was not compared, since a dump of {role} failed",
@@ -87,7 +90,7 @@ impl Judge<'_> {
         Some(dumps.map(Result::unwrap_or_default))
     }
 
-    fn report_effect(&self, run: &Attempt<'_, '_>, status: &Status, differences: &[Difference]) -> Option<()> {
+    fn report_effect(&self, run: &Attempt<'_, '_>, status: &Status, differences: &[Difference]) -> Result<(), RunOver> {
         let mut descriptions = Vec::new();
         let mut patterns = Vec::new();
         let mut kinds = Vec::new();

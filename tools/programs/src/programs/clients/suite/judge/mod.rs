@@ -4,15 +4,14 @@
 //! 2. If it gets its usual status, no test fails.
 //! 3. The application works again afterwards.
 //!
-//! The file `effect` checks the first rule, and `results` the other two. A check returns `None` if the run has ended,
-//! which it does at the first violation.
+//! The file `effect` checks the first rule, and `results` the other two. The first violation ends the run.
 
 mod effect;
 mod results;
 
 use std::rc::Rc;
 
-use seedbed::attempt::Attempt;
+use seedbed::attempt::{Attempt, RunOver};
 
 use super::baseline::{Baseline, UsualRequest};
 use super::experiment::{Experiment, on_client};
@@ -47,9 +46,9 @@ impl Judge<'_> {
     }
 
     /// Calls `report` on the client, and ends the attempt.
-    fn report(&self, run: &Attempt<'_, '_>, report: impl FnOnce() + 'static) -> Option<()> {
-        on_client(run, self.params, async move { report() });
+    fn report(&self, run: &Attempt<'_, '_>, report: impl FnOnce() + 'static) -> Result<(), RunOver> {
+        on_client(run, self.params, async move { report() })?;
         // The failure may be a known one, but nothing can be judged after it either.
-        None
+        Err(RunOver)
     }
 }

@@ -3,10 +3,12 @@
 //!
 //! Here the run itself injects the fault, and lets the suite go on. Requests are identified by their index in the
 //! [`Traffic`].
+//!
+//! *Usual* means as in the baseline, which has no fault.
 
 use std::collections::BTreeSet;
 
-use seedbed::attempt::Attempt;
+use seedbed::attempt::{Attempt, RunOver};
 use seedbed::system::{Excuse, note_excuse};
 
 use super::Judge;
@@ -23,22 +25,24 @@ const TESTS_OF_OUTAGE: usize = 3;
 
 impl Judge<'_> {
     /// Runs the suite with the fault until the application has recovered or the suite has ended, and checks both rules.
-    pub(in super::super) fn check_tests(&self, run: &mut Attempt<'_, '_>) -> Option<()> {
+    pub(in super::super) fn check_tests(&self, run: &mut Attempt<'_, '_>) -> Result<(), RunOver> {
         self.experiment.arm(run, self.point);
-        // Without the plugin, only the report at the end tells which tests have failed.
+        // The plugin for pytest reports each test as it ends, so the suite can stop early between two tests. Without
+        // the plugin, this condition never holds, and the suite runs to its end.
         let is_between_tests = |traffic: &Traffic| traffic.test.is_none() && !traffic.ended_tests.is_empty();
         self.experiment.run_suite_until(run, &|traffic| is_between_tests(traffic) && self.has_recovered(traffic))?;
         let failures = self.failures_so_far();
 
         if traffic::with(|traffic| traffic.firing().is_none()) {
-            // The call belongs to a job that outlasts the suite.
+            // The fault has not fired yet. Its call may belong to a job that outlasts the suite, so wait for that job.
             self.experiment.recover(run, self.point)?;
         }
         let Some(firing) = traffic::with(|traffic| traffic.firing()) else {
             run.give_up("the application has not repeated the calls of its baseline");
-            return None;
+            return Err(RunOver);
         };
 
+        // The second rule. Even if the fault excuses failures, the tests that the scenario calls `tolerant` must pass.
         let status = traffic::with(|traffic| traffic.status(self.point.request));
         let mut counted = failures.clone();
         if self.excuses_tests(&status, firing.request) {
@@ -78,7 +82,7 @@ impl Judge<'_> {
         }
         let usual = &self.baseline.usual;
         if self.usual.is_concurrent {
-            // The call may have belonged to another request.
+            // The fault may have hit an overlapping request, so an unusual status of any request is an excuse.
             return traffic::with(|traffic| traffic.indices().any(|index| !usual.has_status_of(traffic, index)));
         }
         // A fault in the background may surface in the next request that uses its connection.
@@ -103,15 +107,21 @@ impl Judge<'_> {
     }
 
     /// Checks the third rule. Usually the rest of the suite has already shown that the application works again.
-    fn check_recovery(&self, run: &mut Attempt<'_, '_>, disturbed: usize, failures: Vec<Failed>) -> Option<()> {
+    fn check_recovery(
+        &self,
+        run: &mut Attempt<'_, '_>,
+        disturbed: usize,
+        failures: Vec<Failed>,
+    ) -> Result<(), RunOver> {
         if traffic::with(|traffic| self.has_recovered(traffic)) {
-            return Some(());
+            return Ok(());
         }
         if self.point.key.caller != client(self.params) {
             return self.check_recovery_by_repeating(run);
         }
 
         // The application runs in the process of the suite, so a new execution would also have a new application.
+        // The only evidence of an outage is then that several later tests of this execution have got errors.
         let affected_tests = traffic::with(|traffic| {
             let tests = traffic.errors(disturbed + 1).map(|request| &traffic.requests[request].test);
             BTreeSet::from_iter(tests).len()
@@ -122,18 +132,18 @@ impl Judge<'_> {
         {
             return self.report_outage(run, outage, failures);
         }
-        Some(())
+        Ok(())
     }
 
     /// Executes the suite again after the fault. Its interrupted tests may have left data behind, so a failure counts
     /// only if a service gives an error or cannot be reached.
-    fn check_recovery_by_repeating(&self, run: &mut Attempt<'_, '_>) -> Option<()> {
+    fn check_recovery_by_repeating(&self, run: &mut Attempt<'_, '_>) -> Result<(), RunOver> {
         self.experiment.recover(run, self.point)?;
         let server = traffic::with(|traffic| traffic.server(self.point.request));
         let result = on_client(run, self.params, self.baseline.execute_again(self.params))?;
         let failures = self.baseline.usual.failures(result);
         if failures.is_empty() {
-            return Some(());
+            return Ok(());
         }
 
         if let Some(outage) = self.baseline.usual.outage(self.params, 0) {
@@ -149,10 +159,10 @@ impl Judge<'_> {
             failures[0].name(),
             self.request_name()
         ));
-        Some(())
+        Ok(())
     }
 
-    fn report_outage(&self, run: &Attempt<'_, '_>, outage: Outage, failures: Vec<Failed>) -> Option<()> {
+    fn report_outage(&self, run: &Attempt<'_, '_>, outage: Outage, failures: Vec<Failed>) -> Result<(), RunOver> {
         let moment = format!("after {} in `{}`", self.point.describe(), self.request_name());
         self.report(run, move || outage.report(&moment, &failures))
     }
