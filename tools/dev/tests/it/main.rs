@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`binary`], [`compare`], [`detection`], [`new`], [`seeds`] | the commands |
 //! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
+//! | [`compatibility`] | the files and the outputs of release 0.1 |
 //! | [`delegation`] | `dst` passes the commands that need programs to `dst-programs` |
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
@@ -22,6 +23,7 @@ mod binary;
 mod book;
 mod clusters;
 mod compare;
+mod compatibility;
 mod delegation;
 mod detection;
 mod examples;

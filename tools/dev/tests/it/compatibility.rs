@@ -1,0 +1,192 @@
+//! Files and scripts that were written for release 0.1 still work.
+//!
+//! `tests/releases/0.1` holds scenarios, saved runs and JSON outputs of that release, and lists of its stable keys and
+//! flags. These files are never updated: if a test here fails, the change is incompatible. Digests and other values
+//! may change, so only the names and the types of JSON fields are compared.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use seedbed::scenario::RENAMED_KEYS;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::{STORE, files, root};
+
+/// The JSON objects whose keys are data, such as the names of the counters that a run has used.
+const MAPS: [&str; 6] = ["counters", "draws", "excuses", "recovery", "shares", "sometimes"];
+
+fn release() -> PathBuf {
+    root().join("tools/dev/tests/releases/0.1")
+}
+
+fn read(file: PathBuf) -> String {
+    fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
+}
+
+/// Copies the files of the release, since some commands write beside them.
+fn project() -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    let copied = Command::new("cp").arg("-R").arg(release().join(".")).arg(directory.path()).status().unwrap();
+    assert!(copied.success());
+    directory
+}
+
+fn dst(directory: &Path, arguments: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dst-programs"));
+    command.current_dir(directory).env("DST_STORE", STORE).args(arguments.split_whitespace());
+    command.output().unwrap()
+}
+
+fn objects(lines: &str) -> Vec<Value> {
+    lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// Lists the paths of the fields of `old` that `new` lacks, or that have another type in it.
+fn broken_fields(old: &Value, new: &Value, path: &str) -> Vec<String> {
+    match (old, new) {
+        // An optional field can be null in one run and not in another.
+        (Value::Null, _) | (_, Value::Null) => Vec::new(),
+        (Value::Object(old), Value::Object(new)) => {
+            let is_map = MAPS.iter().any(|name| path.ends_with(&format!(".{name}")));
+            let mut broken = Vec::new();
+            for (name, old_field) in old {
+                let path = format!("{path}.{name}");
+                match new.get(name) {
+                    Some(new_field) => broken.extend(broken_fields(old_field, new_field, &path)),
+                    None if is_map => {}
+                    None => broken.push(path),
+                }
+            }
+            broken
+        }
+        (Value::Array(old), Value::Array(new)) => {
+            // The elements depend on the run, so each old one is compared with the most similar new one.
+            let mut broken = Vec::new();
+            for old_element in old {
+                let comparisons = new.iter().map(|new_element| broken_fields(old_element, new_element, path));
+                broken.extend(comparisons.min_by_key(Vec::len).unwrap_or_default());
+            }
+            broken
+        }
+        _ if std::mem::discriminant(old) == std::mem::discriminant(new) => Vec::new(),
+        _ => vec![path.to_owned()],
+    }
+}
+
+/// Lists the stable entries on a generated page of the reference, each as `HEADING: NAME`. The first group of
+/// `pattern` is the name in a line.
+fn stable_entries(page: &str, pattern: &str) -> BTreeSet<String> {
+    let pattern = regex_lite::Regex::new(pattern).unwrap();
+    let mut entries = BTreeSet::new();
+    let mut heading = String::new();
+    for line in read(root().join("tools/book/reference").join(page)).lines() {
+        if line.starts_with("##") {
+            heading = line.trim_start_matches(['#', ' ']).replace('`', "");
+        }
+        if let Some(found) = pattern.captures(line)
+            && !line.to_lowercase().contains("(unstable)")
+        {
+            entries.insert(format!("{heading}: {}", &found[1]));
+        }
+    }
+    entries
+}
+
+#[test]
+fn the_scenarios_are_still_valid() {
+    let output = dst(&release(), "check scenarios");
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn the_saved_runs_still_load_and_run() {
+    let project = project();
+    let saved_runs = files(&project.path().join("saved"), "toml");
+    assert_eq!(saved_runs.len(), 4);
+    for saved in saved_runs {
+        let output = dst(project.path(), &format!("replay {} --json", saved.display()));
+        let printed = objects(&String::from_utf8_lossy(&output.stdout));
+        assert!(printed.iter().any(|object| object["type"] == "run"), "{}: {output:?}", saved.display());
+    }
+}
+
+#[test]
+fn the_json_outputs_keep_their_fields() {
+    let project = project();
+    for line in read(release().join("commands.txt")).lines() {
+        let (name, arguments) = line.split_once(": dst ").unwrap();
+        let old = objects(&read(release().join(format!("outputs/{name}.jsonl"))));
+        assert!(!old.is_empty(), "{name}");
+
+        let output = dst(project.path(), arguments);
+        let new = objects(&String::from_utf8_lossy(&output.stdout));
+        for old_object in old {
+            let kind = old_object["type"].as_str().unwrap();
+            let of_kind: Vec<&Value> = new.iter().filter(|object| object["type"] == kind).collect();
+            assert!(!of_kind.is_empty(), "`dst {arguments}` prints no `{kind}`: {output:?}");
+            let broken = broken_fields(&json!([old_object]), &json!(of_kind), kind);
+            assert!(broken.is_empty(), "`dst {arguments}` has lost or changed {broken:?}");
+        }
+    }
+}
+
+#[test]
+fn every_stable_key_still_exists_or_is_listed_as_renamed() {
+    let current = stable_entries("keys.md", r"^\| `([^`]+)` \|");
+    for entry in read(release().join("keys.txt")).lines() {
+        let mut accepted = vec![entry.to_owned()];
+        accepted.extend(RENAMED_KEYS.iter().map(|key| entry.replace(key.old, key.new)));
+        assert!(accepted.iter().any(|name| current.contains(name)), "`{entry}` is gone: add it to `RENAMED_KEYS`");
+    }
+}
+
+#[test]
+fn an_old_name_of_a_key_takes_effect_with_a_warning() {
+    let project = project();
+    let files = [
+        ("alone.toml", "system.name = 'kv'\nrun.protect = false"),
+        ("base.toml", "system.name = 'kv'\nrun.protect_data = true"),
+        ("derived.toml", "extends = 'base.toml'\nrun.protect = false"),
+        ("programs.toml", "extends = 'scenarios/programs.toml'\nsystem.trial = true"),
+    ];
+    for (name, text) in files {
+        fs::write(project.path().join(name), text).unwrap();
+    }
+    let messages = |file: &str| {
+        let output = dst(project.path(), &format!("check {file}"));
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+
+    assert!(!messages("base.toml").contains("renamed"));
+    assert!(messages("programs.toml").contains("`trial` has been renamed to `smoke_test`"));
+    for file in ["alone.toml", "derived.toml"] {
+        assert!(messages(file).contains("`protect` has been renamed to `protect_data`"), "{file}");
+        let output = dst(project.path(), &format!("check {file} --plan --json"));
+        let plan = objects(&String::from_utf8_lossy(&output.stdout)).pop().unwrap();
+        assert_eq!(plan["run"]["protect_data"], false, "{file}");
+    }
+}
+
+#[test]
+fn every_stable_flag_still_exists() {
+    let current = stable_entries("commands.md", r"^  (?:-\w,|   ) (--[\w-]+)");
+    for entry in read(release().join("flags.txt")).lines() {
+        assert!(current.contains(entry), "`{entry}` is gone");
+    }
+}
+
+#[test]
+fn a_removed_or_retyped_field_is_incompatible_but_an_added_one_is_not() {
+    let old = json!({ "seed": 1, "counters": { "crash": 1 }, "faults": [{ "at_ns": 5, "rule": "cut" }] });
+    let extended = json!({ "seed": 2, "counters": {}, "faults": [{ "at_ns": 7, "rule": null }], "jobs": 1 });
+    assert!(broken_fields(&old, &extended, "run").is_empty());
+
+    let changed = json!({ "seed": "1", "counters": {}, "faults": [{ "rule": "cut" }] });
+    let mut broken = broken_fields(&old, &changed, "run");
+    broken.sort();
+    assert_eq!(broken, ["run.faults.at_ns", "run.seed"]);
+}
