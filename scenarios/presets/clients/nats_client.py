@@ -371,7 +371,7 @@ class JetStream(seedbed.Client):
         calls += [
             Call(self.js.update_stream, [], config),
             Call(self.js.purge_stream, [stream], purge_options),
-            Call(self.js.delete_msg, [stream, number], {}),
+            Call(self.delete_message, [stream, number], {}),
             Call(self.js.add_consumer, [stream], {"durable_name": consumer, "filter_subject": subject}),
             Call(self.js.delete_consumer, [stream, consumer], {}),
         ]
@@ -382,6 +382,11 @@ class JetStream(seedbed.Client):
         except (js_errors.APIError, js_errors.NoStreamResponseError) as error:
             reply = error
         return f"{call.method.__name__} {stream} {subject} {number} {call.options}: {type(reply).__name__}"
+
+    async def delete_message(self, stream, choice):
+        """Deletes one of the messages that the stream has received. The number `choice` selects it."""
+        last = (await self.js.stream_info(stream)).state.last_seq
+        return last > 0 and await self.js.delete_msg(stream, 1 + choice % last)
 
     # The dump and the actions.
 

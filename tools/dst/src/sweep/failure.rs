@@ -49,7 +49,7 @@ pub(crate) struct Failure {
     #[serde(skip)]
     pub record: Replay,
     /// Whether the run was the same when it was repeated in a fresh process. If not, it depends on more than its
-    /// seed, and `harness` has the difference.
+    /// seed, and `harness_examples` has the difference.
     pub repeats: bool,
     /// The file systems on which the bug still occurs, if it needs a power loss.
     #[serde(skip_serializing_if = "Option::is_none")]
