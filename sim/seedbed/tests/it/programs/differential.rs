@@ -10,6 +10,7 @@
 //! | The order of epoll's events after a TCP `shutdown` | The real loopback wakes the peer before the caller. |
 //! | `listen` after a failed `connect`; `connect` after listening | Linux 7.3 gives `EINVAL`, which no manual says. |
 //! | `bind` after a connection or listening has ended | Linux frees a port that it chose; the model keeps it. |
+//! | `connect` that gives `ECONNABORTED` in TIME_WAIT | Linux keeps the port in TIME_WAIT; the model ends that state. |
 //! | A socket that is connected over IPv6 and sends over IPv4 | Linux sends from an address that the socket does not have. |
 //! | `connect` of a UDP socket that has bound `::`, or to a plain IPv4 address | Linux keeps an IPv4 address of its own for it. |
 //! | Which of two connected sockets with one address gets a datagram | It depends on the order of Linux's hash chains. |

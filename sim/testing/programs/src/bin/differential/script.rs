@@ -74,6 +74,8 @@ pub struct Fd {
     pub file: usize,
     pub has_connected: bool,
     pub is_shut: bool,
+    /// Whether a `shutdown` has failed with `ENOTCONN`. It still applies to the next connection of a TCP socket.
+    pub was_shut_early: bool,
 }
 
 impl Display for Fd {
@@ -188,7 +190,8 @@ impl Script<'_> {
     /// Keeps a new descriptor, or closes it if there are too many.
     pub fn keep(&mut self, number: usize, kind: Kind) -> Option<Fd> {
         let file = self.transcript.len() + number;
-        self.keep_as(Fd { number: number as i32, kind, file, has_connected: false, is_shut: false })
+        let number = number as i32;
+        self.keep_as(Fd { number, kind, file, has_connected: false, is_shut: false, was_shut_early: false })
     }
 
     fn keep_as(&mut self, fd: Fd) -> Option<Fd> {

@@ -111,6 +111,11 @@ fn listen_on(s: &mut Script, fd: Fd) -> Option<()> {
 
 fn connect_to(s: &mut Script, fd: Fd, (address, name): (sockaddr_in, String)) -> Option<()> {
     (fd.kind != Listener || !events(fd).contains("HUP")).then_some(())?;
+    // Only such a socket can reach TIME_WAIT before `connect` has reported its connection; see the known differences.
+    let may_be_in_time_wait = fd.was_shut_early && fd.has_connected && events(fd) == "IN|OUT|HUP|RDHUP";
+    if may_be_in_time_wait {
+        return None;
+    }
     s.update(fd, |fd| fd.has_connected |= fd.kind == Tcp);
     s.note(format!("connect({fd}, {name})"), sys!(connect(fd.number, &raw const address, LEN))).map(drop)
 }
@@ -223,7 +228,11 @@ pub fn shutdown(s: &mut Script) -> Option<()> {
     let fd = s.fd(CONNECTED)?;
     let (how, name) = s.pick(&named![SHUT_RD, SHUT_WR, SHUT_WR, SHUT_RDWR]);
     s.is_ordered &= fd.kind != Tcp || how == libc::SHUT_RD;
-    s.note(format!("shutdown({fd}, {name})"), sys!(shutdown(fd.number, how))).map(drop)
+    let result = sys!(shutdown(fd.number, how));
+    if fd.kind == Tcp && result == Err(libc::ENOTCONN) {
+        s.update(fd, |fd| fd.was_shut_early = true);
+    }
+    s.note(format!("shutdown({fd}, {name})"), result).map(drop)
 }
 
 /// Closes a TCP socket, at times with a reset.
