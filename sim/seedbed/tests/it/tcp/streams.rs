@@ -37,7 +37,14 @@ async fn write_in_pieces(mut to: impl AsyncWrite + Unpin, mut bytes: &[u8]) -> i
     to.shutdown().await
 }
 
-async fn read_in_pieces(mut from: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
+#[derive(Clone, Copy, PartialEq)]
+enum Reader {
+    Prompt,
+    /// It pauses at times, which closes the window.
+    Slow,
+}
+
+async fn read_in_pieces(mut from: impl AsyncRead + Unpin, reader: Reader) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut piece = vec![0; 1 << 17];
     loop {
@@ -45,8 +52,7 @@ async fn read_in_pieces(mut from: impl AsyncRead + Unpin) -> io::Result<Vec<u8>>
             0 => return Ok(bytes),
             len => bytes.extend_from_slice(&piece[..len]),
         }
-        // A slow reader closes the window.
-        if rand::below(20) == 0 {
+        if reader == Reader::Slow && rand::below(20) == 0 {
             seedbed::time::sleep(ms(300)).await;
         }
     }
@@ -55,13 +61,13 @@ async fn read_in_pieces(mut from: impl AsyncRead + Unpin) -> io::Result<Vec<u8>>
 type Strike = fn(NodeId, NodeId) -> Fault<Vec<NodeId>>;
 
 /// Has bytes echoed while a fault comes and goes. Returns the count of `effect`, and that of retransmissions.
-fn echo(seed: u64, network: LinkConfig, strike: Option<Strike>, effect: &str) -> (u64, u64) {
+fn echo(seed: u64, network: LinkConfig, strike: Option<Strike>, reader: Reader, effect: &str) -> (u64, u64) {
     let run = Simulation::builder().seed(seed).network(network).build().unwrap().run(|sim| {
         let server = echo_server(sim);
         let job = sim.client("client", async move {
             let bytes = (0..LENGTH as u32 / 4).map(u32::to_le_bytes).collect::<Vec<_>>().into_flattened();
             let (from, to) = tokio::io::split(TcpStream::connect(server.port(80)).await?);
-            let (_, echoed) = tokio::try_join!(write_in_pieces(to, &bytes), read_in_pieces(from))?;
+            let (_, echoed) = tokio::try_join!(write_in_pieces(to, &bytes), read_in_pieces(from, reader))?;
             io::Result::Ok(echoed == bytes)
         });
         for strike in [strike; 5].into_iter().flatten() {
@@ -104,14 +110,20 @@ fn a_stream_is_intact_under_each_fault_of_the_network() {
         (all, Some(cut), "net.lost", true),
     ];
     for (case, (network, strike, effect, retransmits)) in cases.into_iter().enumerate() {
-        let echo = |seed| echo(seed, network, strike, effect);
+        let echo = |seed, reader| echo(seed, network, strike, reader, effect);
         let shows = |(bites, repeats)| bites > 0 && (repeats > 0) == retransmits;
-        seeds::find(effect, 20, |seed| shows(echo(seed)).then_some(()));
+        seeds::find(effect, 20, |seed| shows(echo(seed, Reader::Slow)).then_some(()));
         for seed in seeds::sample(2, 40) {
-            let (_, repeats) = echo(seed);
+            echo(seed, Reader::Slow);
             // A sender cannot tell three duplicated acknowledgements from a loss.
             let may_retransmit = retransmits || network.duplicate > 0.0;
-            assert!(may_retransmit || repeats == 0, "case {case}, {effect}, seed {seed}: {repeats}");
+            if may_retransmit {
+                continue;
+            }
+            // A slow reader can cause a retransmission too. A delayed acknowledgement may leave with a zero window
+            // probe, which the peer discards because of its old sequence number (RFC 9293, section 3.10.7.4).
+            let (_, repeats) = echo(seed, Reader::Prompt);
+            assert_eq!(repeats, 0, "case {case}, {effect}, seed {seed}");
         }
     }
 }
