@@ -95,7 +95,7 @@ impl Invariant {
         let Event { node, name, value, .. } = event;
         let message =
             format!("the invariant at {} fails for {name} {value} of {node}: {}", self.place, panic_message(&*panic));
-        channel::notify(json!({ "violation": { "place": self.place.to_string(), "message": message } }));
+        channel::notify(json!({ "violation": { "event": name, "place": self.place.to_string(), "message": message } }));
     }
 }
 
@@ -147,17 +147,10 @@ fn take<E: DeserializeOwned>(is_wanted: &mut impl FnMut(Node, &E) -> bool) -> Op
     None
 }
 
-/// Checks the last events, and fails the test if an invariant has never had one.
-#[track_caller]
+/// Passes the last events to the invariants.
 pub(crate) fn finish() {
-    if lock_log().invariants.is_empty() {
-        return;
-    }
-    fetch(false);
-    let log = lock_log();
-    for Invariant { name, place, .. } in &log.invariants {
-        let is_evaluated = log.events.iter().any(|event| event.name == *name);
-        assert!(is_evaluated, "the invariant at {place} was never evaluated: no node has emitted a `{name}`");
+    if !lock_log().invariants.is_empty() {
+        fetch(false);
     }
 }
 
@@ -203,7 +196,7 @@ impl Cluster {
     }
 
     /// Calls `check` with each [emitted](emit) event of a type, from all nodes and in the order of their occurrence. A
-    /// panic in it ends the run. The test also fails if there is no such event.
+    /// panic in it ends the run. With 20 seeds or more, the test has no verdict unless some run has such an event.
     ///
     /// `check` runs while the log of events is locked, usually on a background thread. It must not
     /// [wait for an event](Cluster::wait_for) or add an invariant, and must not take a lock that the test holds during
@@ -220,6 +213,7 @@ impl Cluster {
     pub fn invariant<E: DeserializeOwned>(&self, mut check: impl FnMut(Node, E) + Send + 'static) {
         let check = Box::new(move |event: &Event| check(event.node, event.decode()));
         let mut invariant = Invariant { name: name::<E>(), place: Location::caller(), check };
+        channel::notify(json!({ "invariant": invariant.name }));
 
         // The invariant also sees the events that preceded its declaration.
         let mut log = lock_log();

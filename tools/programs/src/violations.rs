@@ -26,5 +26,5 @@ struct Reported(Violation);
 
 /// The invariant behind [`report_violation`], for [`seedbed::Manifest::named_invariant`].
 pub(crate) fn oracle(on: &mut On<()>) {
-    on.note(|(), _, Reported(violation)| Err(violation.clone()));
+    on.expect_silence().note(|(), _, Reported(violation)| Err(violation.clone()));
 }

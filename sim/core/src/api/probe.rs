@@ -43,6 +43,13 @@ macro_rules! probe {
 /// `always!(cond, "name", "details {}", x)` to add details to the failure.
 #[macro_export]
 macro_rules! always {
+    // This form marks code that must not be reached, so no run is expected to evaluate it.
+    (false, $name:literal $(, $($details:tt)+)?) => {
+        $crate::api::probe::violated(
+            $crate::probe!(Always, $name),
+            Box::new(|| String::new() $(+ &format!($($details)+))?),
+        )
+    };
     ($cond:expr, $name:literal $(,)?) => {
         $crate::api::probe::always($crate::probe!(Always, $name), $cond, || String::new())
     };
@@ -102,14 +109,16 @@ macro_rules! planted {
 #[track_caller]
 #[inline]
 pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> String) {
+    world::with_if_released(|world| world.probes.hit(site));
     if !holds {
         violated(site, Box::new(details));
     }
 }
 
+#[doc(hidden)]
 #[cold]
 #[track_caller]
-fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
+pub fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
     let alive = world::try_with(|world| {
         // The test driver is not a node, and cannot crash.
         world.kernel.current.alive || world.kernel.current.node == NodeId::HOST

@@ -37,6 +37,10 @@ pub enum Verdict {
     /// The run did too little for the check to examine, for the given reason. The run is vacuous, with the signature
     /// `vacuous:NAME`. A sweep tolerates such runs unless they are the majority of a scenario.
     Vacuous(String),
+    /// The check does not concern this run, for example because its operations belong to another workload. The run can
+    /// pass, but reports do not count it among those that the check has examined. A pass counts as this verdict if the
+    /// check has asked [`History::of`] for operations, and none of them has succeeded.
+    Inapplicable,
 }
 
 impl From<Violation> for Verdict {
@@ -98,18 +102,22 @@ impl Finished {
     /// `None` if one did succeed.
     ///
     /// If clients invoked operations of the same kinds as `O`, possibly with a different type, the verdict makes the
-    /// run vacuous. The verdict is a pass if they did not, as in a scenario with a different workload. It is also a
-    /// pass if no operation succeeded at all, because such a run is reported as vacuous anyway.
+    /// run vacuous. It is [`Verdict::Inapplicable`] if they did not, as in a scenario with a different workload, and
+    /// also if no operation succeeded at all, because such a run is reported as vacuous anyway.
     pub fn without_a_success<O: Op>(&self) -> Option<Verdict> {
         (!self.history.has_ok_of(TypeId::of::<O>())).then(|| self.unchecked(O::KINDS, type_name::<O>()))
     }
 
     fn unchecked(&self, kinds: &[&str], op: &str) -> Verdict {
-        let invoked = self.history.entries().iter().filter(|entry| kinds.contains(&entry.kind)).count();
-        if invoked == 0 || self.history.ok_count() == 0 {
-            return Verdict::Pass;
+        let invoked = self.history.entries().iter().enumerate().filter(|(_, entry)| kinds.contains(&entry.kind));
+        if invoked.clone().next().is_none() || self.history.ok_count() == 0 {
+            return Verdict::Inapplicable;
         }
-        let why = format!("of {invoked} operations of the kinds {kinds:?}, no `{op}` succeeded");
+        let why = if invoked.clone().any(|(_, entry)| entry.is_ok()) {
+            format!("no `{op}` succeeded, only operations of another type")
+        } else {
+            format!("the clients tried {}", self.history.summarize(invoked.map(|(index, _)| index)))
+        };
         Verdict::Vacuous(format!("nothing was checked: {why}"))
     }
 

@@ -82,7 +82,7 @@ impl Check for Isolated {
         }
         let operations = run.history.of::<Txn>();
         let levels = operations.iter().map(|operation| operation.op.level);
-        let Some(level) = levels.reduce(Level::common) else { return Ok(Verdict::Pass) };
+        let Some(level) = levels.reduce(Level::common) else { return Ok(Verdict::Inapplicable) };
         let transactions: Vec<Transaction> = operations.into_iter().map(transaction).collect();
         let report = check_named(&transactions, &|process| run.client_of(process), run.budget);
         if let Some(both) = report.ambiguous {

@@ -1,6 +1,7 @@
 //! The history of client operations, as data.
 
 use std::any::{Any, TypeId};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -206,6 +207,8 @@ pub struct History {
     errors: Map<usize, String>,
     /// The number of [unmatched replies](crate::api::history::note_unmatched_reply) since the setup, by shape.
     unmatched: Map<String, u64>,
+    /// See [`History::take_successes_read`].
+    successes_read: Cell<Option<usize>>,
 }
 
 impl History {
@@ -358,7 +361,8 @@ impl History {
 
     /// Returns the operations of one type, in the form that the linearizability checker takes.
     pub fn of<O: Op>(&self) -> Vec<Operation<O, O::Ret>> {
-        self.entries
+        let operations: Vec<_> = self
+            .entries
             .iter()
             .filter_map(|entry| {
                 let op = (&*entry.op as &dyn Any).downcast_ref::<O>()?.clone();
@@ -370,7 +374,17 @@ impl History {
                 };
                 Some(Operation { process: entry.process, op, invoked: entry.invoked, outcome })
             })
-            .collect()
+            .collect();
+        let successes = operations.iter().filter(|operation| matches!(operation.outcome, Outcome::Ok { .. })).count();
+        self.successes_read.update(|earlier| Some(earlier.unwrap_or(0) + successes));
+        operations
+    }
+
+    /// Returns the number of successful operations that [`History::of`] has returned since the last call, or `None` if
+    /// it was not used. This tells the harness whether any check, also that of a user, had something to examine.
+    #[doc(hidden)]
+    pub fn take_successes_read(&self) -> Option<usize> {
+        self.successes_read.take()
     }
 }
 

@@ -60,7 +60,7 @@ pub struct Probes {
     pub named_events: Counters,
     /// The assertions that programs have declared and hit.
     pub of_programs: Assertions,
-    /// How often each site held (sometimes, reachable) or fired (failpoint, planted).
+    /// How often each site was evaluated (always), held (sometimes, reachable) or fired (failpoint, planted).
     hits: Vec<u64>,
     planted: Vec<bool>,
     failpoints: Vec<Failpoint>,
@@ -192,6 +192,12 @@ impl Probes {
         sort::ascending(&mut held);
         held.dedup();
         held
+    }
+
+    /// The names of the `always!` sites that were evaluated.
+    pub fn evaluated(&self) -> impl Iterator<Item = &'static str> {
+        let sites = self.catalogue.iter().zip(&self.hits);
+        sites.filter(|(probe, hits)| probe.kind == ProbeKind::Always && **hits > 0).map(|(probe, _)| probe.name)
     }
 
     /// How often failpoints and planted bugs fired.

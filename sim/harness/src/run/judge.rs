@@ -17,6 +17,7 @@ use crate::metric::Metrics;
 use crate::scenario::plan::{DECLARED, KNOWN};
 use crate::scenario::{KnownBug, is_minimum_a_guarantee};
 use crate::system::NamedCheck;
+use crate::system::obligations::with_ledger;
 
 /// A run with its verdict.
 pub(super) struct Judged<'a> {
@@ -101,22 +102,30 @@ impl<'a> Ended<'a> {
     /// Runs one check, unless it is disabled. An error or a panic of a check is a failure, never a pass.
     fn run_check(&self, NamedCheck { name, check, .. }: &NamedCheck) -> Vec<Failure> {
         if !world::with(|world| world.is_checked(name)) {
-            return Vec::new();
+            return self.failures_for_verdict(name, Verdict::Inapplicable);
         }
 
         let end = self.finished.end_ns;
         let _busy = world::progress::Busy::in_check();
-        match panics::catch(|| check(&self.finished)) {
+        self.finished.history.take_successes_read();
+        let result = panics::catch(|| check(&self.finished));
+        let has_read_nothing = self.finished.history.take_successes_read() == Some(0);
+        match result {
+            Ok(Ok(Verdict::Pass)) if has_read_nothing => self.failures_for_verdict(name, Verdict::Inapplicable),
             Ok(Ok(verdict)) => self.failures_for_verdict(name, verdict),
             Ok(Err(error)) => vec![Failure::new(FailureKind::CheckError { check: name.to_string() }, end, error)],
             Err(panic) => vec![panic.failure(Some(name), end, &format!("the check `{name}`"))],
         }
     }
 
-    fn failures_for_verdict(&self, check: &str, verdict: Verdict) -> Vec<Failure> {
+    fn failures_for_verdict(&self, check: &'static str, verdict: Verdict) -> Vec<Failure> {
         let end = self.finished.end_ns;
         match verdict {
             Verdict::Pass => Vec::new(),
+            Verdict::Inapplicable => {
+                with_ledger(|ledger| ledger.inapplicable.push(check));
+                Vec::new()
+            }
             Verdict::Fail(found) => {
                 found.iter().map(|violation| failure_for_violation(check, violation, &self.finished)).collect()
             }

@@ -67,7 +67,7 @@ impl Ended<'_> {
         }
     }
 
-    fn check_that_found(&self, failure: &Failure) -> Option<&'static str> {
+    pub(super) fn check_that_found(&self, failure: &Failure) -> Option<&'static str> {
         let FailureKind::Violation { oracle, .. } = &failure.kind else { return None };
         self.prepared.instance.checks().into_iter().map(|check| check.name).find(|name| name == oracle)
     }

@@ -7,7 +7,7 @@
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
 //! | `phases` | `Ended` | runs workloads, faults and `interim` checks; drops all code; opens the `crash_states` |
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations, and notices a `vacuous` run |
-//! | `report` | [`Report`] | adds the digest, the counts of `obligations`, and what the `options` ask for |
+//! | `report` | [`Report`] | adds the digest, the `obligations` and `witnesses`, and what the `options` ask for |
 //!
 //! Most runs consist of one such execution. These modules handle the exceptions:
 //!
@@ -40,6 +40,7 @@ mod start;
 pub(crate) mod timeline;
 pub(crate) mod vacuous;
 mod warnings;
+mod witnesses;
 
 use crash_states::restart::{Noted, Restart};
 use options::{Capture, RunOptions};

@@ -91,11 +91,15 @@ fn can_start(rule: &FaultRule, action: &str) -> bool {
 impl Judged<'_> {
     /// The obligations and the excuses of the run. It can be called only once.
     pub(super) fn take_obligations(&self) -> (Vec<Obligation>, Excuses) {
-        let Ledger { attempts, mut excuses, inapplicable } = take_ledger();
+        let Ledger { attempts, mut excuses, inapplicable, invariants, required, .. } = take_ledger();
         let ended = &self.ended;
         let run = ended.prepared.run;
 
         let mut all = ended.system_obligations(attempts);
+        for obligation in &mut all {
+            obligation.is_optional &=
+                !required.iter().any(|(kind, name)| *kind == obligation.kind && *name == obligation.name);
+        }
         if ended.prepared.attempt.is_some() {
             // This run has injected one fault into a test suite, in place of the faults and workloads of its scenario.
             all.retain(|obligation| obligation.effects > 0);
@@ -110,7 +114,11 @@ impl Judged<'_> {
         let mut checks = Vec::new();
         for name in &run.description.checks {
             if !is_counted(name) && !inapplicable.contains(&name.as_str()) {
-                checks.push(self.check_obligation(name));
+                let has_evidence = match invariants.iter().find(|(invariant, _)| invariant == name) {
+                    Some((_, has_examined_event)) => has_examined_event.get(),
+                    None => !ended.lacks_crash_states(name),
+                };
+                checks.push(self.check_obligation(name, has_evidence));
             }
         }
         all.extend(checks);
@@ -132,12 +140,13 @@ impl Judged<'_> {
         (all, excuses)
     }
 
-    /// Returns the obligation of a check. It takes effect if the run passes, or if this check finds a violation.
-    fn check_obligation(&self, name: &str) -> Obligation {
+    /// Returns the obligation of a check. It takes effect if it has evidence and the run passes, or if it finds a
+    /// violation.
+    fn check_obligation(&self, name: &str, has_evidence: bool) -> Obligation {
         let has_passed = self.failures.is_empty() && self.declared.is_none() && self.vacuous.is_none();
         let mut kinds = self.failures.iter().map(|failure| &failure.kind);
         let has_found = kinds.any(|kind| matches!(kind, FailureKind::Violation { oracle, .. } if oracle == name));
-        let attempts = Attempts { made: 1, effective: u64::from(has_passed || has_found) };
+        let attempts = Attempts { made: 1, effective: u64::from((has_evidence && has_passed) || has_found) };
         Obligation::new(ObligationKind::Check, name, attempts).optional_if(true)
     }
 }
@@ -145,6 +154,13 @@ impl Judged<'_> {
 impl Ended<'_> {
     fn count(&self, counter: &str) -> u64 {
         self.counters.get(counter).copied().unwrap_or(0)
+    }
+
+    /// Whether a check is one of crash states, and has opened none.
+    fn lacks_crash_states(&self, check: &str) -> bool {
+        let run = self.prepared.run;
+        let is_chosen = run.plan.crash_states.as_ref().is_some_and(|table| table.of == check);
+        run.description.crash_state_checks.contains_key(check) && !(is_chosen && self.count(STATES_OPENED) > 0)
     }
 
     /// Returns the span of an entry's name if the user has written the entry. An entry that a swarm has generated has

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use seedbed_core::api::history;
 use seedbed_core::api::probe::MissedProbe;
-use seedbed_core::base::{Counters, Failure};
+use seedbed_core::base::failure::Requirement;
+use seedbed_core::base::{Counters, Failure, FailureKind};
 use seedbed_core::kernel::ListedPreemption;
 use seedbed_core::programs::{self, HostFiles, ReachedCode};
 use seedbed_core::world::{self, World};
@@ -23,7 +24,7 @@ use crate::metric::Metrics;
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::Replay;
 use crate::scenario::{self, Bounds, KnownBug};
-use crate::system::{Excuse, Excuses, Release, releases};
+use crate::system::{Evidence, Excuse, Excuses, Release, releases};
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,6 +38,8 @@ pub enum Outcome {
     /// A check gave up, or the run was [vacuous](Report::vacuous), missed a minimum of `[expect.run]`, or exceeded a
     /// time or memory limit.
     Unknown,
+    /// The run is that of an existing test, which has skipped itself. [`Report::failure`] has the reason.
+    Skipped,
 }
 
 /// The report of one run.
@@ -71,6 +74,7 @@ pub struct Report {
     /// | `vacuous:no-write` | a [write](seedbed_core::api::history::Op::class) has succeeded, if clients tried one |
     /// | `vacuous:no-write-after-heal` | a write that was invoked after the heal has succeeded, if clients tried one |
     /// | `vacuous:no-read` | a read has succeeded, if clients tried one |
+    /// | `vacuous:skipped` | its test has not skipped itself; the outcome is then [`Outcome::Skipped`] |
     /// | `vacuous:CHECK` | no check returns [`Verdict::Vacuous`](seedbed_core::check::Verdict::Vacuous) |
     ///
     /// A check returns that verdict if none of the operations that it examines has succeeded.
@@ -114,6 +118,8 @@ pub struct Report {
     pub faults_off: Vec<String>,
     /// What the scenario declares, and how often that took effect. A sweep requires an effect in at least one run.
     pub obligations: Vec<Obligation>,
+    /// The tests, tables and assertions that had something to examine.
+    pub evidence: Evidence,
     /// The excuses that the run has used.
     pub excuses: Excuses,
     /// The scenario's expectations for a whole sweep.
@@ -241,6 +247,7 @@ impl Judged<'_> {
 
     /// The report, without frozen scenario and history.
     fn report(mut self) -> Report {
+        let evidence = self.take_evidence();
         let (obligations, excuses) = self.take_obligations();
         let outcome = self.outcome();
         let programs = self.take_programs_report();
@@ -278,6 +285,7 @@ impl Judged<'_> {
             first_loss_ns: world::with(|world| world.disks.first_loss_ns),
             skipped_faults: injector.skipped().into_iter().chain(failed_actions(&obligations)).collect(),
             obligations,
+            evidence,
             excuses,
             expect_sweep: run.plan.expect_sweep(),
             programs,
@@ -289,7 +297,9 @@ impl Judged<'_> {
 
     fn outcome(&self) -> Outcome {
         assert!(self.declared.is_none() || self.failures.is_empty(), "a declared failure hides an undeclared one");
+        let is_skip = |vacuous: &Failure| vacuous.kind == FailureKind::Vacuous(Requirement::Test);
         match self.failures.first() {
+            None if self.vacuous.as_ref().is_some_and(is_skip) => Outcome::Skipped,
             None if self.vacuous.is_some() => Outcome::Unknown,
             None => Outcome::Pass,
             Some(failure) if failure.kind.is_inconclusive() => Outcome::Unknown,

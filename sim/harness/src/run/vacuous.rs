@@ -5,6 +5,7 @@ use seedbed_core::base::failure::Requirement;
 use seedbed_core::base::{Failure, FailureKind, OPERATOR, Phase};
 
 use super::ended::Ended;
+use crate::system::obligations::with_ledger;
 
 /// Returns whether more than half of a scenario's runs are vacuous, in which case the runs as a whole do not pass.
 ///
@@ -18,6 +19,9 @@ pub fn is_mostly_vacuous(vacuous: u64, runs: u64) -> bool {
 impl Ended<'_> {
     /// The first requirement that the run does not meet. `was_cut` says whether a failure has ended it early.
     pub(super) fn vacuous(&self, was_cut: bool) -> Option<Failure> {
+        if let Some(why) = with_ledger(|ledger| ledger.why_skipped) {
+            return Some(Failure::new(FailureKind::Vacuous(Requirement::Test), self.finished.end_ns, why));
+        }
         // An attempt knows best whether it has tested anything.
         if self.prepared.attempt.is_some() {
             return None;

@@ -61,6 +61,8 @@ pub use read::read;
 #[doc(hidden)]
 pub use renamed::{RENAMED_KEYS, RenamedKey};
 pub use schema::schema;
+#[doc(hidden)]
+pub use seedbed_core::base::glob_matches;
 pub use seedbed_core::base::{Diagnostic, Level};
 pub use source::Source;
 pub use swarm::declared_draw;

@@ -25,6 +25,7 @@ use super::point::PointTable;
 use super::schema;
 use super::target::Targets;
 use super::when::{Edge, Trigger, Until, When};
+use crate::system::Witness;
 use crate::system::{Description, Instance, NodeSpec, Swarm};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
@@ -595,6 +596,10 @@ pub struct Replay {
     pub faults: Vec<String>,
     /// The signature of the failure that the run had when it was saved.
     pub failure: Option<String>,
+    /// The checks, tests, tables and operations by which that failure showed. A search counts only the runs in which
+    /// each of them had something to examine.
+    #[serde(default)]
+    pub witnesses: Vec<Witness>,
     /// How often a sweep had that failure: the number of failing runs, and the number of all runs.
     pub rate: Option<[u64; 2]>,
     /// The signatures of the other failures of that sweep, which a fix of this one need not remove.

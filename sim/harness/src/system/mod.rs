@@ -13,6 +13,7 @@ pub(crate) mod cluster;
 mod crash_states;
 mod declined;
 mod description;
+mod evidence;
 mod excuses;
 pub(crate) mod faults;
 pub(crate) mod instance;
@@ -33,6 +34,7 @@ use client::Client;
 use cluster::{Cluster, MAX_NODES};
 pub(crate) use crash_states::Opener;
 pub use description::{Description, EventInfo, Suggested};
+pub use evidence::{Evidence, TestCounts, Witness};
 pub use excuses::{Excuse, Excuses};
 pub use faults::{
     extend_quiet, fault_free_since, has_failed_permanently, has_had_disk_fault, only_actions_since, quiet_time_left,
@@ -44,7 +46,11 @@ pub(crate) use instance::{DynSystem, MakeOpener, check_replaced, overlay};
 use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
 pub use names::TARGET_KEYWORDS;
-pub use obligations::{ObligationKind, note_attempts, note_effects, note_excuse, note_inapplicable};
+#[doc(hidden)]
+pub use obligations::INVARIANT;
+pub use obligations::{
+    ObligationKind, note_attempts, note_effects, note_excuse, note_required, note_skipped, with_evidence,
+};
 pub use planted::{Planted, PlantedInfo, Search};
 pub use recording::with_recording;
 pub(crate) use release::releases;

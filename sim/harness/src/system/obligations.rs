@@ -2,13 +2,17 @@
 //!
 //! Counting is not an event, so it changes no digest.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
 use super::excuses::{Excuse, Excuses};
-use super::{Manifest, System};
+use super::{Evidence, Manifest, System};
+
+/// What precedes the name of an invariant that a scenario or a cluster test declares, in the name of its check.
+pub const INVARIANT: &str = "invariant:";
 
 /// The kinds of thing that a scenario can declare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,8 +43,8 @@ pub enum ObligationKind {
     Comparison,
     /// A client that is a program.
     ClientProgram,
-    /// A check or an invariant. Unless its evaluations are counted, it takes effect in each run that passes, and in
-    /// each in which it finds a violation.
+    /// A check or an invariant. Unless its evaluations are counted, it takes effect in each passing run in which it
+    /// had something to examine, and in each run in which it finds a violation.
     Check,
 }
 
@@ -98,6 +102,13 @@ pub(crate) struct Ledger {
     pub excuses: Excuses,
     /// The checks that had nothing to do with this run.
     pub inapplicable: Vec<&'static str>,
+    /// The invariants, each with whether it has examined an event.
+    pub invariants: Vec<(&'static str, Rc<Cell<bool>>)>,
+    /// The obligations that were declared during the run.
+    pub required: BTreeSet<(ObligationKind, String)>,
+    pub evidence: Evidence,
+    /// Why the test of this run has skipped itself.
+    pub why_skipped: Option<&'static str>,
 }
 
 thread_local! {
@@ -116,10 +127,24 @@ pub fn note_effects(kind: ObligationKind, name: &str, count: u64) {
     LEDGER.with_borrow_mut(|ledger| ledger.attempts.entry((kind, name.to_owned())).or_default().effective += count);
 }
 
-/// Notes that a check does not apply to this run, such as that of another model. Reports then do not count the run
-/// among those that it has checked.
-pub fn note_inapplicable(check: &'static str) {
-    LEDGER.with_borrow_mut(|ledger| ledger.inapplicable.push(check));
+/// Declares an [obligation](Manifest::obligation) that is known only once the run is under way.
+pub fn note_required(kind: ObligationKind, name: &str) {
+    note_attempts(kind, name, 0);
+    LEDGER.with_borrow_mut(|ledger| ledger.required.insert((kind, name.to_owned())));
+}
+
+/// Gives the run the outcome [`Skipped`](crate::Outcome::Skipped), unless it fails.
+pub fn note_skipped(why: &'static str) {
+    LEDGER.with_borrow_mut(|ledger| ledger.why_skipped = Some(why));
+}
+
+/// Lets a system add to the evidence of the run. The harness adds that of checks and operations itself.
+pub fn with_evidence<T>(work: impl FnOnce(&mut Evidence) -> T) -> T {
+    with_ledger(|ledger| work(&mut ledger.evidence))
+}
+
+pub(crate) fn with_ledger<T>(work: impl FnOnce(&mut Ledger) -> T) -> T {
+    LEDGER.with_borrow_mut(work)
 }
 
 /// Counts one use of an excuse. It can be called during a run, and from a check.

@@ -9,6 +9,7 @@ use seedbed_core::check::Invariant;
 use seedbed_core::world;
 
 use super::description::Description;
+use super::obligations::with_ledger;
 use super::{Protect, Protected, Selector};
 use crate::metric::{self, Consistency, Outcomes, Watch};
 
@@ -77,8 +78,10 @@ impl Shared {
         self.description.checks.push(name.to_owned());
         self.description.invariants.push(name.to_owned());
         self.invariants.push(Rc::new(move || {
+            let mut on = On::new(Folds::new(scope), name);
+            with_ledger(|ledger| ledger.invariants.push((name, on.evidence())));
             if world::with(|world| world.is_checked(name)) {
-                subscribe(&mut On::new(Folds::new(scope), name));
+                subscribe(&mut on);
             }
         }));
     }

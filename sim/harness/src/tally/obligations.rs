@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Consequence, Extent, Shortfall, Tally, count};
 use crate::run::obligations::Obligation;
 use crate::scenario::Bounds;
-use crate::system::ObligationKind;
+use crate::system::{INVARIANT, ObligationKind};
 
 /// The number of runs, or of futile attempts, after which an obligation is enforced.
 const MIN_SAMPLES: u64 = 20;
@@ -84,7 +84,11 @@ impl Tally<'_> {
         let has_enough_samples = self.runs >= MIN_SAMPLES || obligation.attempts >= MIN_SAMPLES;
 
         // Each seed draws from many alternatives and operations, so one of them is often unlucky in a short sweep.
-        let is_one_of_many = obligation.kind == ObligationKind::Alternative || obligation.line.is_none();
+        let is_one_of_many = match obligation.kind {
+            ObligationKind::Alternative => true,
+            ObligationKind::Fault => false,
+            _ => obligation.line.is_none(),
+        };
         if is_one_of_many {
             return has_enough_samples && obligation.runs >= MIN_FUTILE_RUNS;
         }
@@ -149,7 +153,11 @@ fn remedy(Obligation { kind, name, line, .. }: &Obligation) -> String {
         | ObligationKind::Watch
         | ObligationKind::Comparison
         | ObligationKind::ClientProgram => "correct it, or remove it".to_owned(),
-        ObligationKind::Check if line.is_none() => {
+        // Only a cluster test has required faults that no line declares.
+        ObligationKind::Fault if line.is_none() => {
+            "the test's swarm or scenario injected no fault, so give it more time or more seeds".to_owned()
+        }
+        ObligationKind::Check if line.is_none() && !name.starts_with(INVARIANT) => {
             format!("correct it, or add \"{PREFIX}{name}\" to `unreachable` in [expect]")
         }
         ObligationKind::Check => "correct its event, or remove it".to_owned(),

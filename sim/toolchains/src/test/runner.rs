@@ -33,7 +33,7 @@ impl Runner {
         match self {
             Runner::Cargo => Box::new(Libtest::default()),
             Runner::Go => Box::new(GoTesting::new(tests)),
-            Runner::Command => Box::new(ExitCode::default()),
+            Runner::Command => Box::new(ExitCode),
         }
     }
 }
@@ -106,25 +106,13 @@ pub trait Judge {
 }
 
 /// The judge for any command.
-#[derive(Default)]
-struct ExitCode {
-    /// Whether the last line is a summary of pytest such as `2 skipped in 0.01s`, after which it exits with 0.
-    has_only_skipped: bool,
-}
+struct ExitCode;
 
 impl Judge for ExitCode {
-    fn read(&mut self, line: &str) {
-        // pytest lists the passed tests first, so a summary that begins with the skipped tests has no passed ones.
-        let (count, rest) = line.trim_matches(['=', ' ']).split_once(' ').unwrap_or_default();
-        self.has_only_skipped = count.parse::<u32>().is_ok() && rest.starts_with("skipped") && rest.contains(" in ");
-    }
+    fn read(&mut self, _: &str) {}
 
     fn verdict(&self, Ending { code, .. }: Ending) -> Verdict {
-        match code {
-            0 if self.has_only_skipped => Verdict::Skipped("all tests were skipped"),
-            0 => Verdict::Passed,
-            _ => Verdict::exited(code),
-        }
+        if code == 0 { Verdict::Passed } else { Verdict::exited(code) }
     }
 }
 
@@ -210,6 +198,11 @@ pub fn go_event(line: &str) -> Option<(&str, GoState)> {
         return results.into_iter().find(|(word, _)| before.ends_with(word)).map(|(_, state)| (name, state));
     }
     line.rsplit_once("UN   ").map(|(_, name)| (name, GoState::Running))
+}
+
+/// The parallel test that prints next, according to a line such as `=== CONT  TestA/b`.
+pub fn resumed_go_test(line: &str) -> Option<&str> {
+    ["=== CONT ", "=== NAME "].iter().find_map(|start| line.strip_prefix(start)).map(str::trim)
 }
 
 /// Splits `--- PASS: TestA (0.00s)` into `--- PASS` and `TestA`.
@@ -302,12 +295,6 @@ mod tests {
         assert!(is_skipped("=== RUN   TestA|--- PASS: TestA (0.00s)|testing: warning: no tests to run|PASS"));
         // `TestMain` exits before any test.
         assert!(is_skipped("no database"));
-    }
-
-    #[test]
-    fn a_command_that_has_skipped_all_its_tests_does_not_pass() {
-        assert!(matches!(verdict(Runner::Command, "s|=== 1 skipped in 0.01s ===", 0), Verdict::Skipped(_)));
-        assert_eq!(verdict(Runner::Command, ".s|1 passed, 1 skipped in 0.01s", 0), Verdict::Passed);
     }
 
     #[test]

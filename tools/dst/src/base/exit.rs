@@ -48,7 +48,7 @@ impl From<Outcome> for Exit {
     fn from(outcome: Outcome) -> Exit {
         match outcome {
             Outcome::Pass => Exit::Passed,
-            Outcome::Unknown => Exit::Inconclusive,
+            Outcome::Unknown | Outcome::Skipped => Exit::Inconclusive,
             Outcome::Fail => Exit::BugFound,
         }
     }

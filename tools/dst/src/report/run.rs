@@ -125,7 +125,7 @@ pub(crate) fn death(report: &Report) -> String {
     let verdict = match report.outcome {
         Outcome::Pass => format!("PASS: as declared, it failed with {signature}").green().bold().to_string(),
         Outcome::Fail => format!("FAIL {signature}").red().bold().to_string(),
-        Outcome::Unknown => format!("UNKNOWN {signature}").yellow().bold().to_string(),
+        Outcome::Unknown | Outcome::Skipped => format!("UNKNOWN {signature}").yellow().bold().to_string(),
     };
     format!("{verdict}\n{}", indented(explanation))
 }
@@ -141,6 +141,7 @@ fn verdict(report: &Report) -> String {
     match report.outcome {
         Outcome::Pass => what("PASS").green().bold().to_string(),
         Outcome::Fail => what("FAIL").red().bold().to_string(),
+        Outcome::Skipped => "SKIPPED".yellow().bold().to_string(),
         Outcome::Unknown => what("UNKNOWN").yellow().bold().to_string(),
     }
 }

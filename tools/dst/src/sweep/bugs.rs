@@ -370,11 +370,12 @@ impl Bugs {
 fn replay_table_of_failure(subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Replay {
     let mut record = saved::replay_table(report, &subject.planted);
     record.failure = Some(failure.signature.clone());
+    record.witnesses = report.witnesses_of(failure).into_iter().collect();
     let Some(in_file) = subject.loaded.saved_run() else { return record };
 
     // The one run of a corpus entry says nothing about a rate, but its file may have the rate of this bug.
     let rate = if in_file.failure == record.failure { in_file.rate } else { None };
-    Replay { digest: record.digest, failure: record.failure, rate, ..in_file.clone() }
+    Replay { digest: record.digest, failure: record.failure, witnesses: record.witnesses, rate, ..in_file.clone() }
 }
 
 #[cfg(test)]

@@ -22,8 +22,7 @@ impl Summary {
             return;
         }
         for row in &mut self.scenarios {
-            row.is_mostly_vacuous =
-                row.vacuous.as_ref().is_some_and(|vacuous| is_mostly_vacuous(vacuous.runs, row.counts.runs));
+            row.is_mostly_vacuous = is_mostly_vacuous(row.vacuous_runs(), row.counts.runs - row.counts.skipped);
         }
     }
 
@@ -80,6 +79,8 @@ impl Summary {
     fn why_minimums_are_not_enforced(&self, row: &ScenarioRow) -> Option<&'static str> {
         if self.is_cut() || row.counts.runs == 0 {
             Some("the sweep is not complete")
+        } else if row.counts.are_all_skipped() {
+            Some("the test was skipped")
         } else if row.is_mostly_vacuous {
             Some("most runs tested nothing")
         } else if row.counts.failed + row.harness_failures > 0 {

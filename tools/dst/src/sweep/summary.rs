@@ -220,6 +220,9 @@ pub(crate) struct ScenarioRow {
     /// The runs that tested nothing, if there are any. They are among the unknown ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vacuous: Option<Vacuous>,
+    /// The runs of a test that has skipped itself, if there are any.
+    #[serde(skip)]
+    pub skipped: Option<Vacuous>,
     /// Whether the vacuous runs are so many that the sweep is inconclusive.
     #[serde(rename = "mostly_vacuous")]
     pub is_mostly_vacuous: bool,
@@ -380,6 +383,11 @@ impl ScenarioRow {
         self.vacuous.as_ref().map_or(0, |vacuous| vacuous.runs)
     }
 
+    /// The number of runs that were neither vacuous nor skipped.
+    pub(crate) fn testing_runs(&self) -> u64 {
+        self.counts.runs - self.counts.skipped - self.vacuous_runs()
+    }
+
     /// The number of client operations, with any outcome.
     pub(crate) fn operations(&self) -> u64 {
         OPERATIONS.iter().filter_map(|name| self.counters.get(*name)).sum()
@@ -434,6 +442,7 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             metrics: metrics.into(),
             abandoned: row.is_abandoned(),
             vacuous: row.vacuous.clone(),
+            skipped: row.skipped.clone(),
             is_mostly_vacuous: false,
             unmatched_replies: row.unmatched.clone(),
             points: row.points.coverage(),

@@ -178,11 +178,15 @@ impl<'a> Tally<'a> {
         let subject = &self.subjects[run.scenario];
         let row = &mut self.totals.rows[run.scenario];
         row.counts.add_run(report.outcome);
-        row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(subject, report));
+        if report.outcome == Outcome::Skipped {
+            row.skipped = Vacuous::sum(row.skipped.take(), Vacuous::of_run(subject, report));
+        } else {
+            row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(subject, report));
+            row.obligations.add(&report.obligations);
+        }
         row.unmatched.add_run(&report.programs.unmatched_replies);
         row.points.add_run(report);
         row.scope.add_run(report);
-        row.obligations.add(&report.obligations);
         add_excuses(&mut row.excuses, report.excuses.clone());
         add_excuses(&mut row.excuses, [(Excuse::RetriedRun, u64::from(report.measured.is_retry))]);
         row.setup_cpu += report.measured.setup_cpu;

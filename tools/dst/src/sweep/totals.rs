@@ -66,7 +66,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 10;
+pub(crate) const FORMAT: u32 = 11;
 
 impl Totals {
     /// The totals before the first run.
@@ -148,6 +148,8 @@ pub(crate) struct Counts {
     pub failed: u64,
     /// Runs in which a check gave up, that tested nothing, or that exceeded a limit.
     pub unknown: u64,
+    /// Runs of an existing test that has skipped itself.
+    pub skipped: u64,
 }
 
 impl Counts {
@@ -157,13 +159,20 @@ impl Counts {
             Outcome::Pass => self.passed += 1,
             Outcome::Fail => self.failed += 1,
             Outcome::Unknown => self.unknown += 1,
+            Outcome::Skipped => self.skipped += 1,
         }
+    }
+
+    /// Whether there are runs, and all of them were skipped.
+    pub(crate) fn are_all_skipped(self) -> bool {
+        self.runs > 0 && self.skipped == self.runs
     }
 
     /// `N runs, P passed, F failed, U unknown`
     pub(crate) fn line(self) -> String {
-        let Counts { runs, passed, failed, unknown } = self;
-        format!("{}, {passed} passed, {failed} failed, {unknown} unknown", text::count(runs, "run"))
+        let Counts { runs, passed, failed, unknown, skipped } = self;
+        let skipped = if skipped > 0 { format!(", {skipped} skipped") } else { String::new() };
+        format!("{}, {passed} passed, {failed} failed, {unknown} unknown{skipped}", text::count(runs, "run"))
     }
 }
 
@@ -173,6 +182,7 @@ impl AddAssign for Counts {
         self.passed += other.passed;
         self.failed += other.failed;
         self.unknown += other.unknown;
+        self.skipped += other.skipped;
     }
 }
 
@@ -221,6 +231,8 @@ pub(crate) struct Row {
     pub hangs_in_start: u64,
     /// The runs that tested nothing.
     pub vacuous: Option<Vacuous>,
+    /// The runs of a test that has skipped itself.
+    pub skipped: Option<Vacuous>,
     /// The replies that matched no pattern.
     pub unmatched: UnmatchedReplies,
     pub points: TriedPoints,
@@ -249,6 +261,7 @@ impl Row {
         self.broken += other.broken;
         self.differing += other.differing;
         self.vacuous = Vacuous::sum(self.vacuous.take(), other.vacuous.clone());
+        self.skipped = Vacuous::sum(self.skipped.take(), other.skipped.clone());
         self.unmatched.add(&other.unmatched);
         self.points.add(&other.points);
         self.scope.add(other.scope.clone());

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `workloads` | runs the test, and reports its verdict |
 //! | `transcript`, `excerpt` | the failures in the output of a test, and the lines that their reports show |
+//! | `results` | the subtests that have run, and the totals of a command's test runner |
 //! | `cluster` | the nodes and faults that a cluster test adds |
 
 mod cluster;
 mod excerpt;
+mod results;
 mod transcript;
 mod workloads;
 
@@ -89,6 +91,9 @@ pub(crate) struct Params {
     /// that counts as a deadlock. By default only its timeout ends such a test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     patience: Option<u64>,
+    /// Whether a Go test passes although it leaves goroutines blocked. Each such run counts as an excuse.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    allow_leaks: bool,
 }
 
 impl System for Test {
@@ -104,6 +109,7 @@ impl System for Test {
         m.named_event(CLUSTER_BEGAN, &[], false);
         m.named_event(cluster::EVENT, &["name".to_owned(), "with".to_owned()], false);
         m.ops::<Printed>()
+            .check::<cluster::HistoryHasOperations>()
             .check::<HistoryIsLinearizable>()
             .check::<TransactionsAreIsolated>()
             .check::<HistoryFitsModel>();

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use check::sort;
 use regex_lite::Regex;
 use toolchains::test::output::{OutputPart, OutputParts};
-use toolchains::test::runner::{GoState, Runner, go_event};
+use toolchains::test::runner::{GoState, Runner, go_event, resumed_go_test};
 
 use super::excerpt::Excerpt;
 
@@ -128,8 +128,7 @@ impl Transcript {
 
     /// Tracks which Go test is printing, and the places of messages and panics.
     fn read_go_line(&mut self, line: &str, part: OutputPart) {
-        let resumed = ["=== CONT ", "=== NAME "].iter().find_map(|start| line.strip_prefix(start));
-        if let Some(name) = resumed {
+        if let Some(name) = resumed_go_test(line) {
             self.set_go_state(name, GoState::Running);
         } else if let Some((name, state)) = go_event(line) {
             self.set_go_state(name, state);

@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use seedbed::history::{self, Op};
 use seedbed::sync::oneshot;
+use seedbed::system::{Excuse, Witness, note_excuse, note_skipped, with_evidence};
 use seedbed::{Client, NoArgs};
 use seedbed_linux::program::Child;
 use serde::Serialize;
@@ -15,6 +16,7 @@ use toolchains::test::runner::{Ending, ExitingThread, Judge, Runner, Verdict};
 use toolchains::test::{FAILED, LEAKED, PANICKED, name_of_tests};
 
 use super::cluster::TestCluster;
+use super::results::Results;
 use super::transcript::{Bug, Transcript};
 use super::{Params, program};
 use crate::violations::{report_violation, report_violation_at};
@@ -37,12 +39,13 @@ struct RunningTest {
     hold: Option<oneshot::Sender<()>>,
 }
 
-/// The two consumers of the output of a test.
+/// The consumers of the output of a test.
 struct Readers {
     /// Decides whether the test has passed.
     judge: Box<dyn Judge>,
     /// Keeps the lines for the report of a failure.
     transcript: Transcript,
+    results: Results,
 }
 
 seedbed::node_local! {
@@ -54,16 +57,18 @@ impl RunningTest {
     fn spawn(params: &Params) -> RunningTest {
         let judge = params.runner.judge(&params.tests);
         let transcript = Transcript::new(params.runner);
-        let readers = Rc::new(RefCell::new(Readers { judge, transcript }));
+        let readers = Rc::new(RefCell::new(Readers { judge, transcript, results: Results::default() }));
 
         let mut child = program(params).spawn();
         child.close_stdin();
 
         let for_output = readers.clone();
+        let runner = params.runner;
         child.watch(move |line, _| {
-            let Readers { judge, transcript } = &mut *for_output.borrow_mut();
+            let Readers { judge, transcript, results } = &mut *for_output.borrow_mut();
             judge.read(line);
             transcript.push(line);
+            with_evidence(|evidence| results.read(runner, line, evidence));
         });
         let for_failures = readers.clone();
         child.watch_failures(move || for_failures.borrow_mut().transcript.mark_failure());
@@ -96,17 +101,27 @@ pub(super) async fn run(cx: Client<Params>, _: NoArgs) {
     drop(hold);
     let code = child.wait().await;
 
-    let Readers { judge, transcript } = &*readers.borrow();
+    let Readers { judge, transcript, results } = &*readers.borrow();
     let thread = match child.has_main_thread_exited() {
         Some(true) => ExitingThread::Main,
         Some(false) => ExitingThread::Other,
         None => ExitingThread::Unknown,
     };
     // Only the runner can fail the run. A panic alone does not, because a test may be expected to panic.
-    let verdict = judge.verdict(Ending { code, thread });
+    let verdict = match judge.verdict(Ending { code, thread }) {
+        Verdict::Passed if results.counts().is_some_and(|counts| counts.run == 0) => {
+            Verdict::Skipped("the command ran no test")
+        }
+        verdict => verdict,
+    };
+    with_evidence(|evidence| {
+        evidence.given.extend(results.counts().map(Witness::Tests));
+        evidence.of_failure.extend(results.counts().map(Witness::Tests));
+    });
+    cluster.count_evaluations();
 
-    // A skipped test fails its operation. The run is then vacuous, so no command counts it as a pass.
     if let Verdict::Skipped(why) = verdict {
+        note_skipped(why);
         call.note_error(why);
         call.fail();
         return;
@@ -115,11 +130,11 @@ pub(super) async fn run(cx: Client<Params>, _: NoArgs) {
 
     let leak = child.leak();
     match verdict {
-        Verdict::Passed => {
-            if let Some(leak) = leak {
-                report_violation(LEAKED, format!("the test {leak}"));
-            }
-        }
+        Verdict::Passed => match leak {
+            Some(_) if cx.params.allow_leaks => note_excuse(Excuse::LeakedGoroutines),
+            Some(leak) => report_violation(LEAKED, format!("the test {leak}")),
+            None => {}
+        },
         Verdict::Skipped(_) => unreachable!("a skipped test has returned above"),
         Verdict::Missing => report_violation("missing", format!("`{target}` has no test `{test}`")),
         Verdict::Failed { kind, description } => report_failure(kind, &description, transcript, &cluster),

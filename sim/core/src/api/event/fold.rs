@@ -1,7 +1,7 @@
 //! Folds over events: one for the whole system, or one for each group of nodes.
 
 use std::any::TypeId;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use crate::base::Violation;
@@ -59,12 +59,39 @@ impl<T: Default> Folds<T> {
 pub struct On<T> {
     folds: Folds<T>,
     owner: &'static str,
+    /// Whether a step that can report a violation has run.
+    has_evidence: Rc<Cell<bool>>,
 }
 
 impl<T: Default + 'static> On<T> {
     #[doc(hidden)]
     pub fn new(folds: Folds<T>, owner: &'static str) -> On<T> {
-        On { folds, owner }
+        On { folds, owner, has_evidence: Rc::default() }
+    }
+
+    /// Returns the flag that is set once the fold has had something to check.
+    #[doc(hidden)]
+    pub fn evidence(&self) -> Rc<Cell<bool>> {
+        self.has_evidence.clone()
+    }
+
+    /// Declares that the invariant listens to events that a correct system never has. It then counts as checked in a
+    /// run without any of them. Any other invariant counts only in the runs in which it has examined an event.
+    pub fn expect_silence(&mut self) -> &mut Self {
+        self.has_evidence.set(true);
+        self
+    }
+
+    /// Wraps a step that can report a violation, so that each of its calls is evidence.
+    fn checking<V, F>(&self, step: F) -> impl Fn(&mut T, &Moment, &V) -> Result<(), Violation> + use<T, V, F>
+    where
+        F: Fn(&mut T, &Moment, &V) -> Result<(), Violation>,
+    {
+        let has_evidence = self.evidence();
+        move |state, moment, value| {
+            has_evidence.set(true);
+            step(state, moment, value)
+        }
     }
 
     /// Calls `step` for each event of type `E`. If `step` returns an error, the error is reported as a violation.
@@ -72,6 +99,10 @@ impl<T: Default + 'static> On<T> {
         &mut self,
         step: impl Fn(&mut T, &Moment, &E) -> Result<(), Violation> + 'static,
     ) -> &mut Self {
+        self.listen(self.checking(step))
+    }
+
+    fn listen<E: Event>(&mut self, step: impl Fn(&mut T, &Moment, &E) -> Result<(), Violation> + 'static) -> &mut Self {
         let folds = self.folds.clone();
         subscribe(
             E::kind(),
@@ -93,6 +124,7 @@ impl<T: Default + 'static> On<T> {
         step: impl Fn(&mut T, &Moment, &toml::Table) -> Result<(), Violation> + 'static,
     ) -> &mut Self {
         let folds = self.folds.clone();
+        let step = self.checking(step);
         subscribe_by_name(
             name,
             self.owner,
@@ -109,6 +141,7 @@ impl<T: Default + 'static> On<T> {
         step: impl Fn(&mut T, &Moment, &N) -> Result<(), Violation> + 'static,
     ) -> &mut Self {
         let folds = self.folds.clone();
+        let step = self.checking(step);
         subscribe_to_notes(
             TypeId::of::<N>(),
             self.owner,
@@ -123,7 +156,7 @@ impl<T: Default + 'static> On<T> {
 
     /// Like [`On::event`], for a `step` that only updates the state and never reports a violation.
     pub fn fold<E: Event>(&mut self, step: impl Fn(&mut T, &Moment, &E) + 'static) -> &mut Self {
-        self.event(move |state, moment, event| {
+        self.listen(move |state, moment, event| {
             step(state, moment, event);
             Ok(())
         })

@@ -167,6 +167,8 @@ pub enum Requirement {
     Read,
     /// `CHECK`: what the check with this name needs in order to examine the run.
     OfCheck(String),
+    /// `skipped`: a test that has run, and has not skipped itself.
+    Test,
 }
 
 /// How a run ended or hung its process.
@@ -333,6 +335,7 @@ impl Display for Requirement {
             Self::WriteAfterHeal => "no-write-after-heal",
             Self::Read => "no-read",
             Self::OfCheck(check) => check,
+            Self::Test => "skipped",
         })
     }
 }

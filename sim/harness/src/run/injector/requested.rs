@@ -20,7 +20,7 @@ use super::{Injector, Origin, Rule, watch_of};
 use crate::scenario::roster::Roster;
 use crate::scenario::target::Targets;
 use crate::scenario::{FaultRule, Plan};
-use crate::system::{NodeSpec, ObligationKind, note_attempts, note_effects};
+use crate::system::{NodeSpec, ObligationKind, note_attempts, note_effects, note_required};
 
 /// The name under which faults are counted that a cluster test has drawn from a swarm or a scenario file.
 const DRAWN: &str = "swarm";
@@ -55,6 +55,7 @@ impl Injector {
             self.max_down.replace(plan.run.max_down.clone());
             self.set_nodes(self.nodes(), plan.run.zones);
             // The request itself is counted, so that a sweep notices if it never leads to a fault.
+            note_required(ObligationKind::Fault, DRAWN);
             note_attempts(ObligationKind::Fault, DRAWN, 1);
         }
 

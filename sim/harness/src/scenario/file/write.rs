@@ -113,6 +113,7 @@ impl Display for Replay {
         write_optional(f, "from", self.from.as_ref())?;
         write_list(f, "faults", &self.faults)?;
         write_optional(f, "failure", self.failure.as_ref())?;
+        write_list(f, "witnesses", &self.witnesses)?;
         write_optional(f, "rate", self.rate.as_ref())?;
         write_optional(f, "request", self.request.as_ref())?;
         write_list(f, "other_failures", &self.other_failures)
@@ -276,8 +277,8 @@ fn write_optional(f: &mut Formatter<'_>, key: &str, value: Option<impl Serialize
 }
 
 /// Writes a list, unless it is empty.
-fn write_list(f: &mut Formatter<'_>, key: &str, names: &[String]) -> fmt::Result {
-    if names.is_empty() { Ok(()) } else { f.write_str(&line(key, &names)) }
+fn write_list(f: &mut Formatter<'_>, key: &str, items: &[impl Serialize]) -> fmt::Result {
+    if items.is_empty() { Ok(()) } else { f.write_str(&line(key, &items)) }
 }
 
 /// Formats a list with each element on a line of its own. The key is written as it is.

@@ -152,6 +152,8 @@ impl Invariant for DamageHasACause {
     const NAME: &'static str = "damage-has-a-cause";
 
     fn subscribe(on: &mut On<Self>) {
+        // Without disk faults, a correct system finds no damage at all.
+        on.expect_silence();
         on.event::<Damaged>(|this, moment, event| {
             let is_known = !event.lasts || fs::damaged_disk(moment.node);
             let is_left = this.is_verified && this.finished.contains(&event.handle);

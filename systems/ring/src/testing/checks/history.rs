@@ -176,7 +176,7 @@ impl Check for NothingLost {
             return Ok(Verdict::Unknown("nothing has read what is left: add the final workload `settle`".to_owned()));
         }
         // The run has ended with another failure.
-        let Some(last) = &all.last else { return Ok(Verdict::Pass) };
+        let Some(last) = &all.last else { return Ok(Verdict::Inapplicable) };
         let deleted = all.deletes.iter().flat_map(|delete| &delete.replaces);
         let known = all.past(last.iter().chain(deleted).copied());
         let is_lost = |(value, put): &(&u64, &Put)| {
@@ -225,7 +225,7 @@ impl Check for SessionGuarantees {
     fn check(run: &Finished) -> Result<Verdict, String> {
         let history = run.history.of::<RingOp>();
         if history.iter().any(|operation| matches!(operation.op, RingOp::Put { by_time: true, .. })) {
-            return Ok(Verdict::Pass);
+            return Ok(Verdict::Inapplicable);
         }
         let deleted = deleted(&history);
         let access = |op, ret| access(op, ret).filter(|access| !deleted.contains(access.key));

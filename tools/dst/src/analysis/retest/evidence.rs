@@ -137,7 +137,7 @@ impl<'a> Evidence<'a> {
         match report.outcome {
             Outcome::Pass => RunClass::Passed,
             Outcome::Fail if !is_doubtful => RunClass::Failing,
-            Outcome::Fail | Outcome::Unknown => RunClass::WithoutVerdict,
+            Outcome::Fail | Outcome::Unknown | Outcome::Skipped => RunClass::WithoutVerdict,
         }
     }
 

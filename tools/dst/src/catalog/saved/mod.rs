@@ -96,6 +96,7 @@ pub(crate) fn replay_table(report: &Report, planted: &[String]) -> Replay {
         digest: name::digest(report),
         faults: effective_faults(report).into_iter().collect(),
         failure: report.failure.as_ref().map(|failure| failure.signature.clone()),
+        witnesses: report.failure.iter().flat_map(|failure| report.witnesses_of(failure)).collect(),
         request: report.programs.points.as_ref().map(|points| points.disturbed_request().name.clone()),
         ..Replay::default()
     }

@@ -30,7 +30,7 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
     let verdict = match report.outcome {
         Outcome::Pass => "pass",
         Outcome::Fail => "fail",
-        Outcome::Unknown => "unknown",
+        Outcome::Unknown | Outcome::Skipped => "unknown",
     };
     let signature = match (run.failure(), &report.declared) {
         (Some(failure), None) => format!("{} at {}", failure.signature, Stamp(failure.at_ns)),

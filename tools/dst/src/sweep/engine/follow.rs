@@ -179,7 +179,7 @@ impl Follower<'_> {
         }
 
         // Only the whole totals name the bugs, so they are loaded for shards that have new failures.
-        let not_passed = |seen: &Seen| seen.counts.runs - seen.counts.passed;
+        let not_passed = |seen: &Seen| seen.counts.failed + seen.counts.unknown;
         let mut failing: Vec<&mut Seen> = self.all.iter_mut().filter(|seen| not_passed(seen) > seen.shown).collect();
         sort::by_key(&mut failing, |seen| seen.shown);
         for seen in failing.into_iter().take(LOADS) {

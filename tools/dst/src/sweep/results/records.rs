@@ -84,7 +84,7 @@ impl SweepDirectory {
 fn systems(summary: &Summary) -> BTreeMap<String, System> {
     let mut systems: BTreeMap<String, System> = BTreeMap::new();
     // A scenario whose runs all tested nothing is left out, like one that did not run.
-    for row in summary.scenarios.iter().filter(|row| row.counts.runs > row.vacuous_runs()) {
+    for row in summary.scenarios.iter().filter(|row| row.testing_runs() > 0) {
         let system = systems.entry(row.system.clone()).or_default();
         system.scenarios.insert(row.path.clone(), record_scenario(row));
     }
@@ -117,7 +117,7 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
 fn record_scenario(row: &ScenarioRow) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
     // A run that tested nothing is not evidence that a bug is fixed.
-    let runs = row.counts.runs - row.vacuous_runs();
+    let runs = row.testing_runs();
     Scenario {
         hash: short_hash(&row.hash),
         runs,

@@ -30,6 +30,7 @@ pub(crate) struct Finding<'a> {
 pub(crate) enum Topic {
     UnmetExpectation,
     Vacuous,
+    Skipped,
     Drift,
 }
 
@@ -40,6 +41,7 @@ impl Topic {
         match self {
             Topic::UnmetExpectation => count(findings, "unmet expectation"),
             Topic::Vacuous => format!("{} tested nothing in most runs", count(findings, "scenario")),
+            Topic::Skipped => count(findings, "skipped test"),
             Topic::Drift => format!("{} drifted", count(findings, "corpus entry")),
         }
     }
@@ -71,6 +73,19 @@ impl Summary {
                 explanation: format!("{}; seed {}: {first}", vacuous.share_of(row.counts.runs), vacuous.seed),
                 command: vacuous.replay.clone(),
             });
+        }
+
+        // A skipped test does not affect the verdict of the others. But something must have been tested, and a corpus
+        // entry exists to be run.
+        for row in self.scenarios.iter().filter(|row| self.counts.are_all_skipped() || row.frozen_seed.is_some()) {
+            all.extend(row.skipped.iter().map(|skipped| Finding {
+                scenario: &row.path,
+                topic: Topic::Skipped,
+                verdict: SweepVerdict::TooLittleTested,
+                name: skipped.signature.clone(),
+                explanation: skipped.explanation.clone(),
+                command: skipped.replay.clone(),
+            }));
         }
 
         for drift in &self.drifted {

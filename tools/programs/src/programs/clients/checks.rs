@@ -2,7 +2,7 @@
 //! what that has examined and excused.
 //!
 //! A failure's signature begins with the name of its check. The history therefore has three checks (`linearizable`,
-//! `isolation` and `history`), of which the scenario's model selects one. The other two pass without doing anything.
+//! `isolation` and `history`), of which the scenario's model selects one. The other two are inapplicable.
 //!
 //! The counts appear in the summary of a sweep. An *obligation*, such as a check or a watch, must take effect in some
 //! run. An *excuse* is a reason for which a failure was tolerated.
@@ -14,7 +14,7 @@ use check::recording::{
     Cause, Completion, Function, Purpose, Recording, Request, durability, replies, restarts, service, versions, watches,
 };
 use seedbed::check::{Check, Conclusion, Finished, Verdict};
-use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse, note_inapplicable};
+use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse};
 
 use super::history::Printed;
 use crate::programs::base::record;
@@ -44,10 +44,10 @@ macro_rules! checks {
 }
 
 checks! {
-    HistoryIsLinearizable = "linearizable", is_safety: true, |run| check_model::<Self>(run, Checker::Linearizability);
-    TransactionsAreIsolated = "isolation", is_safety: true, |run| check_model::<Self>(run, Checker::Isolation);
+    HistoryIsLinearizable = "linearizable", is_safety: true, |run| check_model(run, Checker::Linearizability);
+    TransactionsAreIsolated = "isolation", is_safety: true, |run| check_model(run, Checker::Isolation);
     /// The eventual models evaluate the final reads, so they cannot judge the beginning of a history.
-    HistoryFitsModel = "history", is_safety: false, |run| check_model::<Self>(run, Checker::Other);
+    HistoryFitsModel = "history", is_safety: false, |run| check_model(run, Checker::Other);
     RepliesAreIntact = "program", is_safety: true, |run| judge(run, check_integrity);
     RepliesAreUnderstood = "replies", is_safety: false, |run| judge(run, check_replies);
     VersionsHold = "version", is_safety: true, |run| judge(run, check_versions);
@@ -66,15 +66,12 @@ fn judge<T: Into<Verdict>>(run: &Finished, check: impl FnOnce(&Recording) -> T) 
 }
 
 /// Checks the history against its model, if the scenario has selected this checker.
-fn check_model<C: Check>(run: &Finished, checker: Checker) -> Result<Verdict, String> {
+fn check_model(run: &Finished, checker: Checker) -> Result<Verdict, String> {
     let operations = run.history.of::<Printed>();
     let options = record::with(|recording| Options { budget: run.budget, ..recording.options.clone() });
     let model = match options.model {
         Some(model) if Checker::for_options(&options) == Some(checker) => model,
-        _ => {
-            note_inapplicable(C::NAME);
-            return Ok(Verdict::Pass);
-        }
+        _ => return Ok(Verdict::Inapplicable),
     };
     if let Some(verdict) = run.without_a_success::<Printed>() {
         return Ok(verdict);
@@ -121,15 +118,17 @@ fn check_integrity(recording: &Recording) -> Violations {
     replies::check_intact(recording)
 }
 
-fn check_versions(recording: &Recording) -> Conclusion {
+fn check_versions(recording: &Recording) -> Verdict {
     let mut replies = recording.requests.iter().filter_map(Request::success);
-    if replies.all(|(_, reply)| reply.numbers.revision.is_none() && reply.numbers.version.is_none()) {
-        note_inapplicable(VersionsHold::NAME);
+    let has_numbers = replies.any(|(_, reply)| reply.numbers.revision.is_some() || reply.numbers.version.is_some());
+    match versions::check(recording).into() {
+        Verdict::Pass if !has_numbers => Verdict::Inapplicable,
+        verdict => verdict,
     }
-    versions::check(recording)
 }
 
 fn check_replies(recording: &Recording) -> Conclusion {
+    count_run::<RepliesAreUnderstood>(!recording.requests.is_empty());
     // The history of the run shows a deletion as a write, so the harness cannot count it.
     for deletion in recording.requests.iter().filter(|request| request.function == Function::Delete) {
         count_attempt(ObligationKind::Operation, DELETE, deletion.success().is_some());
@@ -169,7 +168,10 @@ fn check_watches(recording: &Recording) -> Conclusion {
     watches::check(recording)
 }
 
-fn check_replicas(recording: &Recording) -> Conclusion {
+fn check_replicas(recording: &Recording) -> Verdict {
+    if recording.comparisons.is_empty() {
+        return Verdict::Inapplicable;
+    }
     let mut has_compared = false;
     for rounds in &recording.comparisons {
         // The dumps are repeated until they agree, so only the last round counts.
@@ -184,12 +186,8 @@ fn check_replicas(recording: &Recording) -> Conclusion {
         has_compared |= matches!(agreement, Agreement::Equal | Agreement::Different);
     }
 
-    if recording.comparisons.is_empty() {
-        note_inapplicable(ReplicasAgree::NAME);
-    } else {
-        count_run::<ReplicasAgree>(has_compared);
-    }
-    replicas::check(recording)
+    count_run::<ReplicasAgree>(has_compared);
+    replicas::check(recording).into()
 }
 
 fn check_restarts(recording: &Recording) -> Violations {

@@ -10,16 +10,19 @@ mod protocol;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use seedbed::check::{Check, Finished, Verdict};
 use seedbed::control::{Choice, Rules, between_steps};
 use seedbed::sync::Notify;
-use seedbed::system::with_recording;
+use seedbed::system::{
+    INVARIANT, ObligationKind, Witness, note_attempts, note_effects, note_required, with_evidence, with_recording,
+};
 use seedbed::{event, node, task};
 use seedbed_linux::program::{Replies, handle_requests};
 use serde_json::{Value, json};
 use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, protocol_mismatch};
 
 use super::Params;
-use crate::programs::{CheckSettings, PrintedHistory};
+use crate::programs::{CheckSettings, Printed, PrintedHistory};
 use crate::violations::{report_violation, report_violation_at};
 use faults::FaultTargets;
 use nodes::Server;
@@ -43,6 +46,8 @@ pub(super) struct TestCluster {
     seeded_injections: Cell<u64>,
     events: RefCell<Vec<Emitted>>,
     has_new_event: Notify,
+    /// The type of the events of each invariant.
+    invariants: RefCell<Vec<String>>,
     /// The number of boots so far. Each process numbers its operations from 0, so the history tells them apart by the
     /// number of their boot, which it calls a session.
     sessions: Cell<i64>,
@@ -58,6 +63,7 @@ impl TestCluster {
             seeded_injections: Cell::new(0),
             events: RefCell::default(),
             has_new_event: Notify::new(),
+            invariants: RefCell::default(),
             sessions: Cell::new(0),
         })
     }
@@ -92,9 +98,23 @@ impl TestCluster {
                     report_violation("bad-history", expected);
                 }
             }
-            Notice::Violation { place, message } => {
+            Notice::Invariant(event) => self.invariants.borrow_mut().push(event),
+            Notice::Violation { event, place, message } => {
+                with_evidence(|evidence| evidence.of_failure.insert(Witness::Check(format!("{INVARIANT}{event}"))));
                 report_violation_at("invariant", Some(&place), format!("{message}{}", self.last_output()));
             }
+        }
+    }
+
+    /// Counts the events that each invariant has examined, at the end of the test. An invariant is named after the type
+    /// of its events and not after its line, so that the name survives edits.
+    pub(super) fn count_evaluations(&self) {
+        for event in self.invariants.borrow().iter() {
+            let check = format!("{INVARIANT}{event}");
+            let evaluations = self.events.borrow().iter().filter(|emitted| emitted.name == *event).count() as u64;
+            note_required(ObligationKind::Check, &check);
+            note_attempts(ObligationKind::Check, &check, evaluations);
+            note_effects(ObligationKind::Check, &check, evaluations);
         }
     }
 
@@ -206,4 +226,19 @@ fn check_history(settings: &CheckSettings) -> Result<(), String> {
         recording.options = options;
         Ok(())
     })
+}
+
+/// Makes a run vacuous if the test has declared a history, and has recorded nothing in it.
+pub(super) struct HistoryHasOperations;
+
+impl Check for HistoryHasOperations {
+    const NAME: &'static str = "empty-history";
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        let is_declared = with_recording(|recording| recording.options.model.is_some());
+        if is_declared && run.history.of::<Printed>().is_empty() {
+            return Ok(Verdict::Vacuous("the test has a `History`, but recorded no operation in it".to_owned()));
+        }
+        Ok(Verdict::Inapplicable)
+    }
 }

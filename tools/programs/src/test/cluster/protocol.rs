@@ -62,8 +62,11 @@ pub(super) enum Notice {
     },
     /// An invocation or a completion, in Jepsen's format.
     Operation(Value),
-    /// The invariant that was declared at this source line has been violated.
+    /// The test has declared an invariant over the events of this type.
+    Invariant(String),
+    /// The invariant that was declared at this source line has been violated by an event of the type `event`.
     Violation {
+        event: String,
         place: String,
         message: String,
     },

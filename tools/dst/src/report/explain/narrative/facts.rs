@@ -138,7 +138,7 @@ impl<'a> Facts<'a> {
 
     /// Whether the run has failed, as opposed to one that was stopped or has tested nothing.
     pub(super) fn has_verdict(&self) -> bool {
-        self.run.report.outcome != seedbed::Outcome::Unknown
+        matches!(self.run.report.outcome, seedbed::Outcome::Pass | seedbed::Outcome::Fail)
     }
 
     /// Whether the run is one of `dst test`, whose only node is the test.

@@ -77,6 +77,7 @@ fn try_point(run: &mut Attempt<'_, '_>, params: &Rc<Params>, baseline: &Baseline
 
         let index = run.index(point_requests.len());
         run.report_points(baseline.summary(index));
+        baseline.note_evidence(usual);
         let judge = Judge { params, baseline, usual, point: &baseline.points[index], experiment };
         if let Some(dumps) = dumps {
             judge.check_effect(run, dumps)?;

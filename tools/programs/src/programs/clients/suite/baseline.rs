@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use seedbed::attempt::{Attempt, Nodes, Points, RunOver, SuiteRequest};
 use seedbed::scenario::Diagnostic;
-use seedbed::system::refuse;
+use seedbed::system::{Witness, refuse, with_evidence};
 use serde::{Deserialize, Serialize};
 
 use super::effects::{self, DumpError};
@@ -91,6 +91,17 @@ impl Baseline {
         let limit: Duration = 2 * self.usual.duration + 4 * suite(&params).recovery.duration();
         traffic::record(client(&params));
         async move { execute(&params, &suite(&params).during_faults, Some(limit)).await }
+    }
+
+    /// Notes the tests that run, and attributes any failure to that of the disturbed request. Other tests may make
+    /// requests with the same name, which need not show the same bug.
+    pub(super) fn note_evidence(&self, disturbed: &UsualRequest) {
+        self.usual.note_evidence();
+        let test = disturbed.identity.test.clone().filter(|test| self.tests.contains(test));
+        with_evidence(|evidence| {
+            evidence.given.extend(self.tests.iter().cloned().map(Witness::Test));
+            evidence.of_failure.insert(test.map_or_else(|| self.usual.as_witness(), Witness::Test));
+        });
     }
 
     /// The points for the report of the run that tries one of them.

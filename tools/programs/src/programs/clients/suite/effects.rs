@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use check::recording::replicas;
+use seedbed::system::Witness;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
@@ -17,6 +18,12 @@ use crate::programs::setup;
 pub(super) struct Table {
     pub server: String,
     pub name: String,
+}
+
+impl Table {
+    pub(super) fn as_witness(&self) -> Witness {
+        Witness::Table(self.name.clone())
+    }
 }
 
 /// How often each table has each row, by the hash of the row.
@@ -106,6 +113,10 @@ impl Dump {
     fn add(&mut self, table: Table, row: &str) {
         let rows = self.0.entry(table).or_default();
         *rows.entry(XxHash3_64::oneshot(row.as_bytes())).or_default() += 1;
+    }
+
+    pub(super) fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.0.keys()
     }
 
     pub(super) fn has(&self, table: &Table) -> bool {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::scenario::Diagnostic;
-use seedbed::system::{refuse, time_out_setup};
+use seedbed::system::{TestCounts, Witness, refuse, time_out_setup, with_evidence};
 use seedbed::time;
 use serde::{Deserialize, Serialize};
 use toolchains::test::suite::TEST;
@@ -94,6 +94,19 @@ pub(super) fn failed_among(tests: &[Test]) -> Vec<Failed> {
 }
 
 impl Usual {
+    /// Notes that these tests run. If one of them is skipped after a fault, that counts as its failure.
+    pub(super) fn note_evidence(&self) {
+        with_evidence(|evidence| {
+            evidence.given.extend(self.tests.iter().cloned().map(Witness::Test));
+            evidence.given.insert(self.as_witness());
+        });
+    }
+
+    /// The witness of a failure whose test is unknown.
+    pub(super) fn as_witness(&self) -> Witness {
+        Witness::Tests(TestCounts { run: self.tests.len() as u64, skipped: 0 })
+    }
+
     /// Returns the failures of an execution. A test that usually runs and is now missing counts as failed.
     pub(super) fn failures(&self, result: Executed) -> Vec<Failed> {
         let tests = match result {
@@ -137,6 +150,13 @@ impl Failed {
         }
     }
 
+    /// Attributes the failure of the run to this test.
+    pub(super) fn note_as_witness(&self) {
+        if let Part::Test(name) = &self.part {
+            with_evidence(|evidence| evidence.of_failure.insert(Witness::Test(name.clone())));
+        }
+    }
+
     pub(super) fn is_tolerant(&self, suite: &Suite) -> bool {
         match &self.part {
             Part::Test(name) => suite.is_tolerant(name),
@@ -150,6 +170,7 @@ impl Outage {
     /// Reports one bug for all the tests that have noticed it.
     pub(super) fn report(&self, moment: &str, failures: &[Failed]) {
         let Outage { role, symptom } = self;
+        failures[0].note_as_witness();
         let message = &failures[0].message;
         let text = format!("{role} does not recover {moment}: {symptom}\n  {} failed: {message}", names(failures));
         report_failed_test(&format!("no-recovery:{role}"), message, text);
@@ -177,12 +198,13 @@ pub(super) fn report_without_faults(failures: &[Failed]) {
 /// `moment` completes the sentence "the test failed", and `suffix` ends the signature.
 fn report_as(failures: &[Failed], moment: &str, suffix: &str) {
     let mut seen = BTreeSet::new();
-    for Failed { part, message, was_interrupted } in failures {
+    for failure @ Failed { part, message, was_interrupted } in failures {
         let is_new = seen.insert(message);
         if !is_new {
             continue;
         }
 
+        failure.note_as_witness();
         let about = match part {
             Part::Test(name) => format!("{TEST}{name}{suffix}"),
             Part::Suite { kind } => format!("suite:{kind}{suffix}"),

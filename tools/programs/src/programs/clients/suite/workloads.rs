@@ -40,6 +40,8 @@ pub(super) async fn try_without_faults(params: &Rc<Params>) {
     let Some(during_faults) = verdict::require_pass(params, &suite.during_faults).await else { return };
     let Some(after_heal) = verdict::require_pass(params, &suite.after_heal).await else { return };
     traffic::stop();
+    during_faults.note_evidence();
+    after_heal.note_evidence();
     let progress = Progress { set_up_ns: history::now_ns(), during_faults, after_heal, ..Progress::default() };
     *SharedState::current(params).suite.borrow_mut() = progress;
 }

@@ -128,6 +128,9 @@ impl Invariant {
     pub(crate) fn subscribe(&self, name: &str, on: &mut On<InvariantState>) {
         let rule = self.clone();
         let name = name.to_owned();
+        if self.never {
+            on.expect_silence();
+        }
         on.named(&event_name(&self.event), move |state, moment, fields| {
             note_attempts(ObligationKind::Check, &name, 1);
             note_effects(ObligationKind::Check, &name, 1);

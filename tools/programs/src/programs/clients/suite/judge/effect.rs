@@ -6,12 +6,14 @@
 //!
 //! *Usual* means as in the baseline, which has no fault.
 
+use std::collections::BTreeSet;
+
 use seedbed::attempt::{Attempt, RunOver};
-use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse};
+use seedbed::system::{Excuse, ObligationKind, Witness, note_attempts, note_effects, note_excuse, with_evidence};
 use toolchains::test::suite::{EFFECT, WRONG_EFFECT};
 
 use super::Judge;
-use crate::programs::clients::suite::effects::{self, Comparison, Difference, Dump, DumpError, Effect};
+use crate::programs::clients::suite::effects::{self, Comparison, Difference, Dump, DumpError, Effect, Table};
 use crate::programs::clients::suite::experiment::{Dumped, Observation};
 use crate::programs::clients::suite::points::Fault;
 use crate::programs::clients::suite::status::Status;
@@ -26,9 +28,8 @@ impl Judge<'_> {
         let usual = after.since(&before);
         let Observation { status, dump } = run.look_ahead(|run| self.experiment.with_fault(run, self.point).ok())?;
         let Some([found]) = self.dumps_or_warn(run, [dump]) else { return Ok(()) };
-        note_attempts(ObligationKind::Check, EFFECT, 1);
-        note_effects(ObligationKind::Check, EFFECT, 1);
         if self.is_allowed(&status, found.since(&before).compare(&usual)) {
+            note_comparison([&before, &after], &BTreeSet::new());
             return Ok(());
         }
 
@@ -42,6 +43,7 @@ impl Judge<'_> {
                 table.name
             ));
         }
+        note_comparison([&before, &after], &ignored);
         let expected = usual.without(&ignored);
         let found = found.since(&before).without(&ignored);
         self.compare_effects(run, &status, &found, &expected)
@@ -81,6 +83,7 @@ impl Judge<'_> {
     /// Returns the dumps, or else warns that one has failed, as it may if the held suite has locked a table.
     fn dumps_or_warn<const N: usize>(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; N]) -> Option<[Dump; N]> {
         if let Some(Err(DumpError { role, .. })) = dumps.iter().find(|dump| dump.is_err()) {
+            with_evidence(|evidence| evidence.skipped.insert(Witness::Check(EFFECT.to_owned())));
             run.warn(format!(
                 "the effect of `{}` was not compared, since a dump of {role} failed",
                 self.request_name()
@@ -108,6 +111,12 @@ impl Judge<'_> {
             patterns.join(", "),
         );
         let about = format!("{WRONG_EFFECT}{}:{}", self.request_name(), differences[0].table.name);
+        with_evidence(|evidence| {
+            // A table that has rows only because of the bug is missing from all dumps after the fix.
+            let tables = differences.iter().map(|difference| difference.table.as_witness());
+            evidence.of_failure.extend(tables.filter(|table| evidence.given.contains(table)));
+            evidence.of_failure.insert(Witness::Check(EFFECT.to_owned()));
+        });
         let place = kinds.join(",");
         self.report(run, move || report_violation_at(&about, Some(&place), text))
     }
@@ -115,4 +124,16 @@ impl Judge<'_> {
     fn is_allowed(&self, status: &Status, comparison: Comparison) -> bool {
         comparison == Comparison::Usual || (comparison == Comparison::Nothing && !self.is_usual(status))
     }
+}
+
+/// Notes which tables of the baseline's dumps were compared. The check has had no evidence unless there is one.
+fn note_comparison(baseline: [&Dump; 2], ignored: &BTreeSet<Table>) {
+    let tables = baseline.into_iter().flat_map(Dump::tables);
+    let compared = Vec::from_iter(tables.filter(|table| !ignored.contains(table)).map(Table::as_witness));
+    note_attempts(ObligationKind::Check, EFFECT, 1);
+    note_effects(ObligationKind::Check, EFFECT, u64::from(!compared.is_empty()));
+    with_evidence(|evidence| {
+        evidence.given.extend(compared);
+        evidence.skipped.extend(ignored.iter().map(Table::as_witness));
+    });
 }

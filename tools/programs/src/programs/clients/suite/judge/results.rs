@@ -49,6 +49,7 @@ impl Judge<'_> {
             counted.retain(|failure| failure.is_tolerant(suite(self.params)));
         }
         if let Some(first) = counted.first() {
+            first.note_as_witness();
             let message = first.message.clone();
             let about = format!("wrong-result:{}", self.request_name());
             let text = format!("{}, and {} failed: {message}", self.describe(&status), verdict::names(&counted));
