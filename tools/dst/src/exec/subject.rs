@@ -4,6 +4,7 @@ use crate::catalog::scenarios::Loaded;
 use crate::exec::worker::task::Task;
 
 /// A scenario, and the planted bugs that are on in its runs.
+#[derive(Clone)]
 pub(crate) struct RunSubject<'a> {
     pub loaded: Loaded<'a>,
     pub planted: Vec<String>,

@@ -69,7 +69,7 @@ pub(crate) struct BugKey {
 }
 
 impl BugKey {
-    fn new(report: &Report, failure: &Failure) -> BugKey {
+    pub(super) fn new(report: &Report, failure: &Failure) -> BugKey {
         BugKey { system: report.system.clone(), identity: failure.identity.clone() }
     }
 }
@@ -280,25 +280,29 @@ impl Bugs {
         }
     }
 
-    /// The table `[replay]` of the best run of a bug, whose scenario has had this many runs.
-    pub(super) fn record_of(&self, bug: &Bug, swept: &Swept, runs: u64) -> Replay {
-        let Example { scenario, record, signature, .. } = &bug.best;
+    /// Completes the table `[replay]` of a run with a bug, whose scenario has had this many runs.
+    pub(super) fn complete(&self, record: Replay, bug: &Bug, scenario: usize, swept: &Swept, runs: u64) -> Replay {
         if swept.frozen_seed.is_some() {
-            return record.clone();
+            return record;
         }
 
         let mut others = BTreeSet::new();
         for other in self.by_identity.values() {
-            if other.scenarios.contains_key(scenario) && other.best.signature != *signature {
+            if other.scenarios.contains_key(&scenario) && other.best.signature != bug.best.signature {
                 others.insert(&other.best.signature);
             }
         }
         Replay {
-            faults: bug.faults[scenario].iter().cloned().collect(),
-            rate: Some([bug.scenarios[scenario], runs]),
+            faults: bug.faults[&scenario].iter().cloned().collect(),
+            rate: Some([bug.scenarios[&scenario], runs]),
             other_failures: others.into_iter().cloned().collect(),
-            ..record.clone()
+            ..record
         }
+    }
+
+    /// The table `[replay]` of the best run of a bug, whose scenario has had this many runs.
+    pub(super) fn record_of(&self, bug: &Bug, swept: &Swept, runs: u64) -> Replay {
+        self.complete(bug.best.record.clone(), bug, bug.best.scenario, swept, runs)
     }
 
     /// Removes the best example of a hang, and returns it. The next best run takes its place, if there is one.
@@ -367,7 +371,7 @@ impl Bugs {
 }
 
 /// The table `[replay]` for one failure of a run.
-fn replay_table_of_failure(subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Replay {
+pub(super) fn replay_table_of_failure(subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Replay {
     let mut record = saved::replay_table(report, &subject.planted);
     record.failure = Some(failure.signature.clone());
     record.witnesses = report.witnesses_of(failure).into_iter().collect();

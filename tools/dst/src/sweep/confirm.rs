@@ -1,4 +1,4 @@
-//! Repeats the best example of each bug in a fresh process before its replay line is printed. A run that differs
+//! Repeats the best example of each bug in a fresh process before the summary names it. A run that differs
 //! depends on more than its seed, so a replay would not reproduce it. A run that is the same is saved with its inputs.
 
 use seedbed::{Outcome, Report};

@@ -5,7 +5,8 @@
 //! | `definition` | the settings that determine the runs of a sweep |
 //! | `engine` | carries out a sweep, on this host or on a cluster |
 //! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `planted`, `probes`, `scope`, `unexercised`, `unmatched` |
-//! | `confirm`, `canary` | repeats and saves the run of each bug; searches for a planted bug |
+//! | `announcement`, `confirm` | saves the first run of each bug at once; repeats and saves its best run at the end |
+//! | `canary` | searches for a planted bug |
 //! | `summary`, `failure` | the totals as they are reported |
 //! | `code_coverage` | the code of executables that the runs have reached, as it is reported |
 //! | `vacuous`, `drift`, `refresh` | runs that tested nothing; corpus entries whose digests have changed |
@@ -18,6 +19,7 @@
 //! The totals of shards add up to those of the whole sweep. Results are counted in a fixed order, so the number of
 //! threads affects only the times in the summary, and not the run at which a sweep stops.
 
+mod announcement;
 pub(crate) mod bugs;
 pub(crate) mod canary;
 pub(crate) mod cluster;

@@ -12,6 +12,7 @@ use seedbed::system::Excuse;
 use seedbed::tally::rated_failures;
 use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, Report};
 
+use super::announcement::Announcement;
 use super::bugs::{BugKey, Example};
 use super::definition::{Definition, StopAfter};
 use super::drift::Drift;
@@ -61,6 +62,20 @@ impl<'a> Tally<'a> {
         let scenario = bug.best.scenario;
         let record = bugs.record_of(bug, &self.definition.scenarios[scenario], rows[scenario].counts.runs);
         self.subjects[scenario].task().save(record, report, observer);
+    }
+
+    /// Saves an announced run again, now that the rate of its bug and the other failures of its scenario are known.
+    pub(super) fn save_again(&self, announced: &Announcement<'_>, observer: &dyn Observer) {
+        let Announcement { subject, scenario, report } = announced;
+        let Totals { bugs, rows, .. } = &self.totals;
+        let swept = &self.definition.scenarios[*scenario];
+        let Some(bug) = bugs.by_identity.get(&BugKey::new(report, announced.failure())) else { return };
+        let record = announced.record();
+        // The confirmation saves the best run.
+        if bug.scenarios.contains_key(scenario) && bug.best.record != record {
+            let record = bugs.complete(record, bug, *scenario, swept, rows[*scenario].counts.runs);
+            subject.task().save(record, report, observer);
+        }
     }
 
     /// Records a nondeterministic run, once.

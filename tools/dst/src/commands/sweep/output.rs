@@ -4,21 +4,19 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
-use owo_colors::OwoColorize;
 use seedbed::Report;
 use seedbed::scenario::ScenarioError;
 use serde_json::json;
 
 use crate::base::exit::BadScenarios;
-use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::error;
 use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::death;
-use crate::report::sweep::Files;
 use crate::report::sweep::bundles::Bundles;
+use crate::report::sweep::{Files, announcement};
 use crate::sweep::engine::listener::{Gauge, Listener, Novelty};
 use crate::sweep::summary::Summary;
 
@@ -61,17 +59,16 @@ impl Listener for Output<'_> {
 
     fn failed(&self, report: &Report, novelty: Novelty) -> Result<()> {
         if self.json {
-            return self.console.json(&failure_line(report));
+            return self.console.json(&failure_line(report, novelty));
         }
-        if let (Some(failure), Novelty::New) = (&report.failure, novelty) {
-            self.found(&failure.signature, &report.scenario, report.seed);
+        if let (Some(failure), Novelty::New { replay }) = (&report.failure, novelty) {
+            self.found(&failure.signature, report.seed, &replay);
         }
         Ok(())
     }
 
-    fn found(&self, signature: &str, scenario: &str, seed: u64) {
-        let signature = text::signature(signature);
-        self.console.say(&format!("{} {signature} in {scenario} with seed {seed}\n", "found".red().bold()));
+    fn found(&self, signature: &str, seed: u64, replay: &str) {
+        self.console.say(&announcement(signature, seed, replay));
     }
 
     fn bad_scenario(&self, error: ScenarioError, seed: u64) {
@@ -103,8 +100,9 @@ impl Listener for Output<'_> {
     }
 }
 
-/// A failed run as a line of JSON. Only the summary has the replay command, because the run must be confirmed first.
-fn failure_line(report: &Report) -> serde_json::Value {
+/// A failed run as a line of JSON. Only the first run with each bug is saved, and so has a replay command.
+fn failure_line(report: &Report, novelty: Novelty) -> serde_json::Value {
+    let replay = if let Novelty::New { replay } = novelty { Some(replay) } else { None };
     let failure = report.failure.as_ref();
     let also: Vec<&str> = report.later_failures.iter().map(|failure| failure.signature.as_str()).collect();
     json!({
@@ -121,5 +119,6 @@ fn failure_line(report: &Report) -> serde_json::Value {
         "later_failures": also,
         "digest": report.digest,
         "events": report.events,
+        "replay": replay,
     })
 }

@@ -9,9 +9,11 @@ pub(crate) mod screen;
 use std::path::Path;
 
 use anyhow::Result;
+use owo_colors::OwoColorize;
 use seedbed::Stamp;
 
 use crate::base::output::{self, Destination, Kind};
+use crate::base::text;
 use crate::report::bundle::{MINIMAL, PAGE};
 use crate::sweep::failure::Failure;
 use crate::sweep::summary::{NOT_ENDED, Summary};
@@ -95,6 +97,11 @@ impl Files {
         let lcov = self.lcov.as_ref().map(|place| place.write(lcov())).transpose();
         junit.and(markdown).and(lcov).map(drop)
     }
+}
+
+/// The line that announces a new bug.
+pub(crate) fn announcement(signature: &str, seed: u64, replay: &str) -> String {
+    format!("{} {} with seed {seed}: {replay}\n", "found".red().bold(), text::signature(signature))
 }
 
 /// The files of a failure's bundle that the reports link to: the minimal scenario and the page of the run.

@@ -187,8 +187,7 @@ impl Follower<'_> {
             let Ok(State::Partial(totals) | State::Ended(totals)) = self.directory.load(seen.index) else { continue };
             for (key, bug) in totals.bugs.by_identity {
                 if self.bugs.insert(key) {
-                    let scenario = &self.directory.definition.scenarios[bug.best.scenario].path;
-                    self.listener.found(&bug.best.signature, scenario, bug.best.seed);
+                    self.listener.found(&bug.best.signature, bug.best.seed, &bug.best.replay);
                 }
             }
         }

@@ -23,7 +23,7 @@ pub(crate) trait Listener {
     fn failed(&self, report: &Report, novelty: Novelty) -> Result<()>;
 
     /// Reports a new bug that a shard on a cluster has found.
-    fn found(&self, signature: &str, scenario: &str, seed: u64);
+    fn found(&self, signature: &str, seed: u64, replay: &str);
 
     /// Reports the error of a scenario that is invalid with one seed. The sweep has ended there.
     fn bad_scenario(&self, error: ScenarioError, seed: u64);
@@ -42,10 +42,9 @@ pub(crate) trait Listener {
 }
 
 /// Whether a run is the first of its sweep to show its bug.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Novelty {
-    /// No earlier run has shown the bug.
-    New,
+    /// No earlier run has shown the bug. This one is saved, and the command replays it.
+    New { replay: String },
     /// An earlier run has shown it.
     Repeated,
 }

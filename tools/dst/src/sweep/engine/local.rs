@@ -16,6 +16,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use seedbed::Report;
 
 use super::checkpoint::Checkpoints;
 use super::listener::{Listener, Novelty};
@@ -38,6 +39,7 @@ use crate::exec::subject::RunSubject;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Side};
+use crate::sweep::announcement::Announcement;
 use crate::sweep::definition::Definition;
 use crate::sweep::drift::FurtherSeeds;
 use crate::sweep::results::SweepDirectory;
@@ -162,13 +164,17 @@ impl Local<'_> {
             checkpoints,
             progress: Progress::new(listener, &plan),
             taken: 0,
+            announced: Vec::new(),
             uncopied_file: None,
             reported: Ok(()),
         };
         self.make_runs(&runners, &plan, &mut collector);
-        let Collector { tally, checkpoints, reported, progress, uncopied_file, .. } = collector;
+        let Collector { tally, checkpoints, reported, progress, uncopied_file, announced, .. } = collector;
         // This removes the progress bar from the screen.
         drop(progress);
+        for announcement in &announced {
+            tally.save_again(announcement, &*batch.observer);
+        }
 
         if let Some(missed) = uncopied_file
             && let Some(directory) = self.directory
@@ -333,11 +339,24 @@ struct Collector<'a> {
     progress: Progress<'a>,
     /// The number of jobs that were taken.
     taken: u64,
+    announced: Vec<Announcement<'a>>,
     /// A shard on a cluster runs from copies of the host's files. This is the run, if any, that has stopped the shard
     /// by reading a file that was not copied.
     uncopied_file: Option<Missed>,
     /// The result of reporting the last failing run. An error ends the sweep.
     reported: Result<()>,
+}
+
+impl Collector<'_> {
+    /// Saves a bug before it is shown, so that nothing is lost if the user kills the sweep on seeing it.
+    fn save_new_bug(&mut self, scenario: usize, report: &Report) -> Novelty {
+        let Local { subjects, batch, .. } = *self.local;
+        let announcement = Announcement { subject: subjects[scenario].clone(), scenario, report: report.clone() };
+        let replay = announcement.save(self.tally.totals.rows[scenario].counts.runs, &*batch.observer);
+        self.announced.push(announcement);
+        self.checkpoints.found(&self.tally.totals);
+        Novelty::New { replay }
+    }
 }
 
 impl pool::Consumer<RunResult> for Collector<'_> {
@@ -362,14 +381,10 @@ impl pool::Consumer<RunResult> for Collector<'_> {
 
         // The callback only keeps the report, because the checkpoint needs the tally, which is still borrowed there.
         let mut failed = None;
-        let flow = self.tally.add(done.job.run, done.result, done.took, |report, is_new| {
-            failed = Some((report, if is_new { Novelty::New } else { Novelty::Repeated }));
-        });
-        if let Some((report, novelty)) = failed {
-            // The bug is saved before it is shown, so that it is in the files if the user kills the sweep on seeing it.
-            if novelty == Novelty::New {
-                self.checkpoints.found(&self.tally.totals);
-            }
+        let flow =
+            self.tally.add(done.job.run, done.result, done.took, |report, is_new| failed = Some((report, is_new)));
+        if let Some((report, is_new)) = failed {
+            let novelty = if is_new { self.save_new_bug(done.job.run.scenario, &report) } else { Novelty::Repeated };
             self.reported = self.local.listener.failed(&report, novelty);
         }
         if self.reported.is_err() { ControlFlow::Break(()) } else { flow }
