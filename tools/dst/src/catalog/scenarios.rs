@@ -99,10 +99,15 @@ impl Loaded<'_> {
         self.saved_run().map(|replay| replay.seed)
     }
 
-    /// Identifies the version of the scenario: XXH3-128 of its text, with its bases and included files, in hexadecimal.
+    /// See [`hash_of`].
     pub(crate) fn hash(&self) -> String {
-        format!("{:032x}", XxHash3_128::oneshot(self.scenario.source().as_bytes()))
+        hash_of(&self.scenario)
     }
+}
+
+/// Identifies the version of a scenario: XXH3-128 of its text, with its bases and included files, in hexadecimal.
+pub(crate) fn hash_of(scenario: &Scenario) -> String {
+    format!("{:032x}", XxHash3_128::oneshot(scenario.source().as_bytes()))
 }
 
 /// Expands the paths of a command line into a sorted list of distinct scenario files. A directory stands for all

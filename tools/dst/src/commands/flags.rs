@@ -9,11 +9,13 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use seedbed::{Size, Stream, Time};
 
+use crate::base::exit::BadInput;
 use crate::catalog::saved::name::RunName;
 use crate::commands::console::Console;
 use crate::exec::batch::Batch;
 use crate::exec::worker::Workers;
 use crate::exec::worker::limits::{Limits, Memory};
+use crate::sweep::definition::{SEEDS_OF_LABEL, first_seed_of};
 use crate::sweep::summary::Minimums;
 
 /// The run that a command is about.
@@ -144,6 +146,21 @@ pub(crate) fn named<T: Copy + Send + Sync>(
 ) -> impl TypedValueParser<Value = T> {
     let names = PossibleValuesParser::new(all.iter().copied().map(name));
     names.map(move |given| *all.iter().find(|value| name(**value) == given).expect("one of the possible values"))
+}
+
+/// The seeds that `--seeds` names. With `--label`, it counts from the first seed of the label.
+///
+/// # Errors
+///
+/// If the label does not have that many seeds.
+pub(crate) fn seeds_of_label(seeds: Option<Range<u64>>, label: Option<&str>) -> anyhow::Result<Option<Range<u64>>> {
+    let (Some(relative), Some(label)) = (&seeds, label) else { return Ok(seeds) };
+    if relative.end > SEEDS_OF_LABEL {
+        let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --label, found {relative:?}");
+        return Err(BadInput::error(title, "with --label, --seeds counts from the first seed of the label"));
+    }
+    let first = first_seed_of(label);
+    Ok(Some(first + relative.start..first + relative.end))
 }
 
 #[cfg(test)]

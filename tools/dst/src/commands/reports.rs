@@ -1,5 +1,5 @@
-//! The last step of `sweep` and `merge`. It prints the summary as text or JSON, writes the report files, and derives
-//! the exit code.
+//! The last step of `sweep`, `merge` and `test`. It prints the summary as text or JSON, writes the report files, and
+//! derives the exit code.
 
 use std::path::{Path, PathBuf};
 
@@ -47,49 +47,59 @@ impl Reports {
         work: impl FnOnce(&Files) -> Result<Summary>,
     ) -> Result<Exit> {
         let files = Files::begin(self.junit.as_deref(), self.markdown.as_deref(), lcov)?;
-        let mut summary = match work(&files) {
-            Ok(summary) => summary,
-            Err(error) => {
-                let (text, exit) = error::describe(&error, None);
-                let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
-                // If this fails too, the files still say that the sweep has not ended.
-                let _ = files.write_notice(verdict, &text);
-                return Err(error);
+        let summary = work(&files).inspect_err(|error| write_error(&files, error))?;
+        Ok(finish(summary, &files, lcov, console, |summary| {
+            if self.json {
+                console.json(&summary.line())
+            } else {
+                console.print(&screen::text(summary, registry, console.width(), self.verbose))
             }
-        };
-
-        let fail = |summary: &mut Summary, error: anyhow::Error| {
-            summary.errors.push(format!("{error:#}"));
-            // The error changes the verdict, so what can still be written is written again.
-            let _ = files.write(summary);
-        };
-        if let Err(error) = files.write(&summary) {
-            fail(&mut summary, error);
-        }
-        let printed = if self.json {
-            console.json(&summary.line())
-        } else {
-            console.print(&screen::text(&summary, registry, console.width(), self.verbose))
-        };
-        if let Err(error) = printed {
-            fail(&mut summary, error);
-        }
-
-        for line in &summary.unfinished {
-            console.say(&format!("not complete: {line}\n"));
-        }
-        let has_line_tables = summary.code_coverage.iter().flatten().any(|executable| !executable.by_file.is_empty());
-        if let Some(file) = lcov
-            && !has_line_tables
-        {
-            console.say(&format!("`{}` has no records, because no executable has line tables\n", file.display()));
-        }
-        if let Some(context) = &summary.trends {
-            console.say(&trends::screen::warnings(&context.warnings));
-        }
-        for error in &summary.errors {
-            error::print(&anyhow::Error::msg(error.clone()), console);
-        }
-        Ok(summary.verdict().exit())
+        }))
     }
+}
+
+/// Writes the reports of a command that has ended without a summary. If that fails too, the files still say that the
+/// sweep has not ended.
+pub(super) fn write_error(files: &Files, error: &anyhow::Error) {
+    let (text, exit) = error::describe(error, None);
+    let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
+    let _ = files.write_notice(verdict, &text);
+}
+
+/// Writes the files, lets `print` show the summary, and returns the exit code of its verdict.
+pub(super) fn finish(
+    mut summary: Summary,
+    files: &Files,
+    lcov: Option<&Path>,
+    console: &Console,
+    print: impl FnOnce(&Summary) -> Result<()>,
+) -> Exit {
+    let fail = |summary: &mut Summary, error: anyhow::Error| {
+        summary.errors.push(format!("{error:#}"));
+        // The error changes the verdict, so what can still be written is written again.
+        let _ = files.write(summary);
+    };
+    if let Err(error) = files.write(&summary) {
+        fail(&mut summary, error);
+    }
+    if let Err(error) = print(&summary) {
+        fail(&mut summary, error);
+    }
+
+    for line in &summary.unfinished {
+        console.say(&format!("not complete: {line}\n"));
+    }
+    let has_line_tables = summary.code_coverage.iter().flatten().any(|executable| !executable.by_file.is_empty());
+    if let Some(file) = lcov
+        && !has_line_tables
+    {
+        console.say(&format!("`{}` has no records, because no executable has line tables\n", file.display()));
+    }
+    if let Some(context) = &summary.trends {
+        console.say(&trends::screen::warnings(&context.warnings));
+    }
+    for error in &summary.errors {
+        error::print(&anyhow::Error::msg(error.clone()), console);
+    }
+    summary.verdict().exit()
 }

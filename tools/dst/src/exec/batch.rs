@@ -13,6 +13,7 @@ use crate::base::observer::Observer;
 use crate::base::stop::Stop;
 use crate::exec::pool::lane::Lane;
 use crate::exec::pool::plan::Plan;
+use crate::exec::pool::sample::{Sample, SamplingLane};
 use crate::exec::pool::schedule::{Job, Schedule};
 use crate::exec::pool::{self, Done, Pipeline};
 use crate::exec::worker::capture::{Capture, Item};
@@ -89,14 +90,41 @@ impl Batch {
         &self,
         tasks: &[Task<'_>],
         runs: &[Run],
-        take: impl FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>,
+        mut take: impl FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        self.sweep(tasks, runs, Side::First, &Sample::default(), |Done { job, result, .. }| {
+            let report = match result {
+                RunResult::BadScenario(_) => None,
+                result => Some(result.into_report()?),
+            };
+            Ok(take(job.index as usize, report))
+        })
+    }
+
+    /// As [`Batch::run`], for runs that are counted like those of a sweep: the `sample` is repeated in a second
+    /// process, and `take` also gets the runs that could not be made.
+    ///
+    /// # Errors
+    ///
+    /// If the runners cannot be prepared, or `take` fails.
+    pub(crate) fn sweep(
+        &self,
+        tasks: &[Task<'_>],
+        runs: &[Run],
+        side: Side,
+        sample: &Sample,
+        take: impl FnMut(Done<RunResult>) -> Result<ControlFlow<()>>,
     ) -> Result<()> {
         let runners = self.runners(tasks)?.reusing(&self.idle);
         let stop = self.stop.renewed();
         let plan = Plan::of(runs.len() as u64);
-        let mut consumer = ReportConsumer { take, result: Ok(()) };
+        let mut consumer = ListConsumer { runs, take, result: Ok(()) };
         let setups = &shared_setups(tasks, runs);
-        let new_pipeline = || ListPipeline { lane: Lane::new(&runners, &stop), runs, setups, waiting: VecDeque::new() };
+        let new_pipeline = || {
+            let second = runners.runner_on(Side::Second, &stop);
+            let lane = SamplingLane::new(Lane::on(side, &runners, &stop), second, sample, &plan);
+            ListPipeline { lane, runs, setups, waiting: VecDeque::new() }
+        };
         pool::in_order(self.jobs.min(runs.len()), new_pipeline, Schedule::new(&plan), &stop, &mut consumer);
         consumer.result
     }
@@ -159,7 +187,7 @@ fn shared_setups(tasks: &[Task<'_>], runs: &[Run]) -> Vec<SetupId> {
 /// placeholder seed for each run. `begin` replaces the placeholder n by run n of the list, and `finish` restores it.
 struct ListPipeline<'a> {
     /// The runner of this thread, with its jobs in flight.
-    lane: Lane<'a>,
+    lane: SamplingLane<'a>,
     runs: &'a [Run],
     /// The setup of each run.
     setups: &'a [SetupId],
@@ -208,24 +236,19 @@ impl ListPipeline<'_> {
     }
 }
 
-/// Passes reports to the callback of [`Batch::run`], and stops at the first run that cannot be made.
-struct ReportConsumer<F> {
+/// Passes results to the callback of [`Batch::sweep`], and stops at its first error.
+struct ListConsumer<'a, F> {
+    runs: &'a [Run],
     take: F,
     result: Result<()>,
 }
 
-impl<F: FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>> pool::Consumer<RunResult> for ReportConsumer<F> {
+impl<F: FnMut(Done<RunResult>) -> Result<ControlFlow<()>>> pool::Consumer<RunResult> for ListConsumer<'_, F> {
     fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
-        let report = match done.result {
-            RunResult::BadScenario(_) => Ok(None),
-            result => result.into_report().map(Some),
-        };
-        match report {
-            Ok(report) => (self.take)(done.job.index as usize, report),
-            Err(error) => {
-                self.result = Err(error);
-                ControlFlow::Break(())
-            }
-        }
+        let job = Job { run: self.runs[done.job.index as usize], ..done.job };
+        (self.take)(Done { job, ..done }).unwrap_or_else(|error| {
+            self.result = Err(error);
+            ControlFlow::Break(())
+        })
     }
 }

@@ -1,4 +1,5 @@
-//! Groups the failing runs of a sweep into distinct bugs. Failures with the same system and identity count as one bug.
+//! Groups the failing runs of a sweep into distinct bugs. Failures with the same system and identity count as one bug,
+//! unless they are those of different existing tests.
 //!
 //! An *identity* is a specific name such as `linearizable:get`, whereas a *signature*, such as `linearizable`, is
 //! coarser. Each failing run first becomes a [`Bug`] with a count of 1, which is then merged into the known bug with
@@ -7,14 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use check::sort;
+use check::{Mentions, sort};
 use seedbed::scenario::Replay;
 use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
 use toolchains::test::is_test_failure;
 use toolchains::test::suite::is_suite_failure;
 
-use super::definition::Swept;
+use super::definition::{Swept, TestName};
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
 use crate::catalog::programs::PROGRAMS;
 use crate::catalog::saved;
@@ -65,12 +66,13 @@ fn node_to_inspect(subject: &RunSubject<'_>, report: &Report, failure: &Failure)
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct BugKey {
     pub system: String,
+    pub test: Option<TestName>,
     pub identity: String,
 }
 
 impl BugKey {
-    pub(super) fn new(report: &Report, failure: &Failure) -> BugKey {
-        BugKey { system: report.system.clone(), identity: failure.identity.clone() }
+    pub(super) fn new(swept: &Swept, failure: &Failure) -> BugKey {
+        BugKey { system: swept.system.clone(), test: swept.test.clone(), identity: failure.identity.clone() }
     }
 }
 
@@ -166,6 +168,12 @@ impl Bug {
 pub(crate) struct Example {
     /// Which scenario, by its index.
     pub scenario: usize,
+    /// The file that replays the run. For `dst test`, it has a variant of that scenario.
+    #[serde(default)]
+    pub path: String,
+    /// Whether the variant has fewer tests or a shorter stall, so that the rate of the bug does not apply to it.
+    #[serde(default)]
+    pub is_reduced: bool,
     /// The seed.
     pub seed: u64,
     /// The number of events, a measure of the length of the trace.
@@ -185,6 +193,11 @@ pub(crate) struct Example {
     pub node: Option<String>,
     /// The oracle's explanation.
     pub explanation: String,
+    #[serde(default)]
+    pub mentions: Mentions,
+    /// The conditions on which the failure depends, and hints about its cause.
+    #[serde(default)]
+    pub notes: Vec<String>,
     /// The command that replays the run.
     pub replay: String,
 }
@@ -199,6 +212,26 @@ struct Cost {
 }
 
 impl Example {
+    pub(super) fn new(scenario: usize, subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Example {
+        Example {
+            scenario,
+            path: subject.loaded.scenario.path().to_owned(),
+            is_reduced: false,
+            seed: report.seed,
+            events: report.events,
+            record: replay_table_of_failure(subject, report, failure),
+            kind: failure.kind.clone(),
+            signature: failure.signature.clone(),
+            is_later: report.failure.as_ref() != Some(failure),
+            at_ns: failure.at_ns,
+            node: node_to_inspect(subject, report, failure),
+            explanation: failure.explanation.clone(),
+            mentions: failure.mentions.clone(),
+            notes: Vec::new(),
+            replay: subject.task().named_replay_line(report),
+        }
+    }
+
     fn cost(&self) -> Cost {
         Cost { is_later: self.is_later, events: self.events, seed: self.seed, scenario: self.scenario }
     }
@@ -219,7 +252,13 @@ pub(crate) struct Bugs {
 impl Bugs {
     /// Adds the failures of a run. Returns whether its first failure is new, which means that no other run began with
     /// it.
-    pub(crate) fn add_run(&mut self, scenario: usize, subject: &RunSubject<'_>, report: &Report) -> bool {
+    pub(crate) fn add_run(
+        &mut self,
+        scenario: usize,
+        swept: &Swept,
+        subject: &RunSubject<'_>,
+        report: &Report,
+    ) -> bool {
         let Some(failure) = &report.failure else { return false };
 
         let others: BTreeSet<&str> = report.later_failures.iter().map(|later| later.signature.as_str()).collect();
@@ -227,39 +266,33 @@ impl Bugs {
             *self.secondary.entry((report.system.clone(), other.to_owned())).or_default() += 1;
         }
 
-        for later in bugs_of(report).skip(1) {
-            self.add_failure(scenario, subject, report, later);
+        let is_new = self.by_identity.get(&BugKey::new(swept, failure)).is_none_or(|bug| bug.best.is_later);
+        for failure in bugs_of(report) {
+            let bug = Bug {
+                count: 1,
+                scenarios: [(scenario, 1)].into(),
+                faults: [(scenario, saved::effective_faults(report))].into(),
+                best: Example::new(scenario, subject, report, failure),
+                other_hangs: Vec::new(),
+                examples: vec![(report.seed, scenario)],
+                suspects: Suspect::of(scenario, report).map(|suspect| vec![suspect]),
+                file_systems: None,
+            };
+            self.insert(BugKey::new(swept, failure), bug);
         }
-        let is_new = self.by_identity.get(&BugKey::new(report, failure)).is_none_or(|bug| bug.best.is_later);
-        self.add_failure(scenario, subject, report, failure);
         is_new
     }
 
-    fn add_failure(&mut self, scenario: usize, subject: &RunSubject<'_>, report: &Report, failure: &Failure) {
-        let best = Example {
-            scenario,
-            seed: report.seed,
-            events: report.events,
-            record: replay_table_of_failure(subject, report, failure),
-            kind: failure.kind.clone(),
-            signature: failure.signature.clone(),
-            is_later: report.failure.as_ref() != Some(failure),
-            at_ns: failure.at_ns,
-            node: node_to_inspect(subject, report, failure),
-            explanation: failure.explanation.clone(),
-            replay: subject.task().named_replay_line(report),
-        };
-        let bug = Bug {
-            count: 1,
-            scenarios: [(scenario, 1)].into(),
-            faults: [(scenario, saved::effective_faults(report))].into(),
-            best,
-            other_hangs: Vec::new(),
-            examples: vec![(report.seed, scenario)],
-            suspects: Suspect::of(scenario, report).map(|suspect| vec![suspect]),
-            file_systems: None,
-        };
-        self.insert(BugKey::new(report, failure), bug);
+    /// Gives another index to the only scenario of these bugs, which have been confirmed.
+    pub(super) fn renumber(&mut self, scenario: usize) {
+        for bug in self.by_identity.values_mut() {
+            bug.scenarios = [(scenario, bug.count)].into();
+            bug.faults = bug.faults.values().map(|faults| (scenario, faults.clone())).collect();
+            bug.best.scenario = scenario;
+            bug.examples.iter_mut().for_each(|(_, index)| *index = scenario);
+            bug.other_hangs.clear();
+            bug.suspects = None;
+        }
     }
 
     /// Adds the bugs of other runs.
@@ -302,7 +335,8 @@ impl Bugs {
 
     /// The table `[replay]` of the best run of a bug, whose scenario has had this many runs.
     pub(super) fn record_of(&self, bug: &Bug, swept: &Swept, runs: u64) -> Replay {
-        self.complete(bug.best.record.clone(), bug, bug.best.scenario, swept, runs)
+        let record = self.complete(bug.best.record.clone(), bug, bug.best.scenario, swept, runs);
+        Replay { rate: record.rate.filter(|_| !bug.best.is_reduced), ..record }
     }
 
     /// Removes the best example of a hang, and returns it. The next best run takes its place, if there is one.

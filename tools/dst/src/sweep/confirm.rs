@@ -8,6 +8,7 @@ use super::tally::Tally;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
 use crate::exec::pool::verify;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::{Run, RunResult, Runner, Side, death};
 
@@ -34,15 +35,29 @@ pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop,
     // each repetition.
     let mut repeated = Vec::new();
     while let Some((key, run)) = next_to_repeat(tally, &repeated) {
-        let best = &tally.totals.bugs.by_identity[&key].best;
-        match repeat(&key.identity, best, run, runners, stop) {
-            Repetition::Same(again) => tally.save(&key, &again, observer),
-            Repetition::Differs(how) => tally.add_differing(run, how),
-            Repetition::OnlySlow(again) => tally.retract_hang(&key, *again),
-            Repetition::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),
-            Repetition::Inconclusive => {}
-        }
+        let subjects = tally.subjects;
+        confirm_bug(tally, &key, &subjects[run.scenario], runners, stop, observer);
         repeated.push((key, run));
+    }
+}
+
+/// Repeats the best run of one bug, which is a run of `subject`. The runners have its task at the index of its scenario.
+pub(super) fn confirm_bug(
+    tally: &mut Tally<'_>,
+    key: &BugKey,
+    subject: &RunSubject<'_>,
+    runners: &Runners<'_>,
+    stop: &Stop,
+    observer: &dyn Observer,
+) {
+    let best = &tally.totals.bugs.by_identity[key].best;
+    let run = Run { scenario: best.scenario, seed: best.seed };
+    match repeat(&key.identity, best, run, runners, stop) {
+        Repetition::Same(again) => tally.save(key, subject, &again, observer),
+        Repetition::Differs(how) => tally.add_differing(run, how),
+        Repetition::OnlySlow(again) => tally.retract_hang(key, subject, *again),
+        Repetition::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),
+        Repetition::Inconclusive => {}
     }
 }
 

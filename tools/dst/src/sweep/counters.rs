@@ -56,6 +56,11 @@ impl CounterTable {
         }
     }
 
+    /// Gives another index to the only scenario of the table.
+    pub(super) fn renumber(&mut self, scenario: usize) {
+        self.0.values_mut().for_each(|column| column.scenarios = vec![scenario]);
+    }
+
     /// The sums over all scenarios.
     pub(super) fn sums(&self) -> Counters {
         self.0.iter().map(|(name, column)| (name.clone(), column.sums.iter().sum())).collect()

@@ -5,21 +5,25 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use seedbed::Scenario;
 use seedbed::scenario::Bounds;
 use seedbed::tally::Expectations;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use toolchains::test::name_of_tests;
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Build;
 use crate::catalog::executables::Built;
+use crate::catalog::programs::TEST;
 use crate::catalog::saved::name;
+use crate::catalog::scenarios;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::sample::Sample;
 use crate::exec::pool::shard::Shard;
 use crate::exec::subject::RunSubject;
-use crate::exec::worker::Run;
 use crate::exec::worker::limits::Limits;
+use crate::exec::worker::{Run, Side};
 
 /// The number of seeds that belong to one label.
 pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
@@ -41,7 +45,7 @@ pub(crate) struct Definition {
 }
 
 /// The flags that choose the runs.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Request {
     /// The seeds of each scenario; none if only time limits the sweep.
     pub seeds: Option<Range<u64>>,
@@ -60,15 +64,19 @@ pub(crate) struct Request {
     /// Whether the code coverage of the executables is measured.
     #[serde(default)]
     pub measures_code: bool,
+    /// Whether the sweep is that of `dst test`, which generates its scenarios and chooses the seeds of each.
+    #[serde(default)]
+    pub is_of_tests: bool,
     pub stop_after: StopAfter,
     pub limits: Limits,
 }
 
 /// When a sweep or a shard ends before its last run.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum StopAfter {
     /// The sweep never stops early.
+    #[default]
     Never,
     /// After the first run that keeps the sweep from passing. A single vacuous run does not.
     FirstFailure,
@@ -85,6 +93,9 @@ pub(crate) struct Swept {
     pub hash: String,
     /// The system.
     pub system: String,
+    /// The existing test that the scenario runs, if it is of the system `test`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test: Option<TestName>,
     /// The planted bugs that are on.
     pub planted: Vec<String>,
     /// The seed of the only run of a frozen run or corpus entry.
@@ -101,16 +112,51 @@ pub(crate) struct Swept {
     pub known_rates: BTreeMap<String, f64>,
 }
 
+/// Identifies an existing test, or several that run together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct TestName {
+    /// The Cargo target, the import path of the Go package, or the name of the command.
+    pub target: String,
+    pub name: String,
+}
+
+impl TestName {
+    fn of(scenario: &Scenario) -> Option<TestName> {
+        #[derive(Deserialize)]
+        struct System {
+            target: String,
+            tests: Vec<String>,
+        }
+        if scenario.system() != TEST {
+            return None;
+        }
+        let mut file: toml::Table = scenario.source().parse().ok()?;
+        let System { target, tests } = file.remove("system")?.try_into().ok()?;
+        Some(TestName { target, name: name_of_tests(&tests) })
+    }
+}
+
 impl Swept {
     fn new(RunSubject { loaded, planted }: &RunSubject<'_>) -> Swept {
-        let Expectations { bounds, runs_for_minimums, fails, known_rates } = loaded.expectations.clone();
         Swept {
-            path: loaded.scenario.path().to_owned(),
-            hash: loaded.hash(),
-            system: loaded.scenario.system().to_owned(),
             planted: planted.clone(),
             frozen_seed: loaded.only_seed(),
             digest: loaded.saved_run().and_then(name::recorded).map(str::to_owned),
+            ..Swept::of_scenario(&loaded.scenario, loaded.expectations.clone())
+        }
+    }
+
+    /// A scenario that is no saved run, without planted bugs.
+    pub(super) fn of_scenario(scenario: &Scenario, expectations: Expectations) -> Swept {
+        let Expectations { bounds, runs_for_minimums, fails, known_rates } = expectations;
+        Swept {
+            path: scenario.path().to_owned(),
+            hash: scenarios::hash_of(scenario),
+            system: scenario.system().to_owned(),
+            test: TestName::of(scenario),
+            planted: Vec::new(),
+            frozen_seed: None,
+            digest: None,
             expect: bounds,
             sweep_seeds: runs_for_minimums,
             fails,
@@ -135,6 +181,11 @@ pub(crate) fn first_seed_of(label: &str) -> u64 {
 }
 
 impl Request {
+    /// The kind of worker that makes the runs.
+    pub(super) fn side(&self) -> Side {
+        if self.measures_code { Side::Measuring } else { Side::First }
+    }
+
     /// The first seed of each scenario.
     pub(crate) fn first_seed(&self) -> u64 {
         let first = self.seeds.as_ref().map(|seeds| seeds.start);
@@ -185,8 +236,19 @@ impl Definition {
     /// Identifies the runs that the sweep asks for, regardless of its build. The map has a value for each flag,
     /// scenario and executable. Its keys are worded for error messages that say how two sweeps differ.
     pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
-        let Request { seeds, label, budget, shards, planted, canaries, verify, measures_code, stop_after, limits } =
-            &self.request;
+        let Request {
+            seeds,
+            label,
+            budget,
+            shards,
+            planted,
+            canaries,
+            verify,
+            measures_code,
+            stop_after,
+            limits,
+            is_of_tests: _,
+        } = &self.request;
         let mut flags = vec![
             ("--seeds", json!(seeds)),
             ("--label", json!(label)),

@@ -34,10 +34,10 @@ impl Summary {
         for row in &self.scenarios {
             let extent = if row.frozen_seed.is_some() {
                 Extent::OneRun
-            } else if self.seeds.is_some() {
-                Extent::Seeds
-            } else {
+            } else if self.is_timed {
                 Extent::Time
+            } else {
+                Extent::Seeds
             };
             let runs = row.counts.runs;
             let tally = Tally {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use check::sort;
+use check::{Mentions, sort};
+use seedbed::FailureKind;
 use seedbed::scenario::Replay;
-use seedbed::{FailureKind, Report};
 use serde::Serialize;
 
 use super::bugs::{Bug, BugKey};
-use super::definition::Swept;
+use super::definition::{Swept, TestName};
 use super::totals::Totals;
 use crate::analysis::file_systems::FileSystems;
 use crate::base::text::{self, Look};
@@ -25,6 +25,9 @@ pub(crate) struct Failure {
     pub identity: String,
     /// The system.
     pub system: String,
+    /// The existing test that has failed, if the system is `test`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub test: Option<TestName>,
     /// The number of runs with the bug.
     pub count: u64,
     /// The scenario of the shortest run with the bug: the run with the fewest events.
@@ -43,6 +46,11 @@ pub(crate) struct Failure {
     pub node: Option<String>,
     /// The check's explanation.
     pub explanation: String,
+    /// The nodes, keys, times and assertion that the failure is about.
+    pub mentions: Mentions,
+    /// The conditions on which the failure depends, and hints about its cause.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// The command that replays that run.
     pub replay: String,
     /// The table `[replay]` of that run.
@@ -65,36 +73,11 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    /// One of the bugs of a run, as if a sweep had seen it only there.
-    pub(crate) fn of_run(
-        system: String,
-        report: &Report,
-        bug: &seedbed::Failure,
-        replay: String,
-        record: Replay,
-    ) -> Failure {
-        let seedbed::Failure { kind, signature, identity, at_ns, explanation, .. } = bug.clone();
-        Failure {
-            is_later: report.failure.as_ref() != Some(bug),
-            at_ns: (!kind.ends_process()).then_some(at_ns),
-            kind,
-            signature,
-            identity,
-            system,
-            node: None,
-            count: 1,
-            scenario: report.scenario.clone(),
-            seed: report.seed,
-            events: report.events,
-            explanation,
-            replay,
-            record,
-            repeats: true,
-            file_systems: None,
-            scenarios: BTreeMap::new(),
-            examples: Vec::new(),
-            bundle: None,
-            minimal: None,
+    /// The name under which the trends follow the bug across commits: its signature, and its test if it has one.
+    pub(crate) fn lasting_name(&self) -> String {
+        match &self.test {
+            Some(TestName { target, name }) => format!("{}:{target}:{name}", self.signature),
+            None => self.signature.clone(),
         }
     }
 
@@ -148,6 +131,11 @@ impl Failure {
         self.repeats && is_bug && !self.is_later
     }
 
+    /// The notes as lines of text.
+    pub(crate) fn note_lines(&self) -> String {
+        self.notes.iter().map(|note| format!("note: {note}\n")).collect()
+    }
+
     /// The command that replays the run, or a note that the run is not reproducible.
     pub(crate) fn how_to_repeat(&self) -> &str {
         if self.repeats {
@@ -177,7 +165,7 @@ pub(super) fn list_failures(totals: &Totals, scenarios: &[Swept]) -> Vec<Failure
 
 /// Converts a bug of the totals to its reported form, which names scenarios by their paths instead of their indices.
 fn to_failure(key: BugKey, bug: Bug, totals: &Totals, scenarios: &[Swept]) -> Failure {
-    let BugKey { system, identity } = key;
+    let BugKey { system, test, identity } = key;
     let scenario = bug.best.scenario;
     let repeats = !totals.unrepeated.contains(&(scenario, bug.best.seed));
     let record = totals.bugs.record_of(&bug, &scenarios[scenario], totals.rows[scenario].counts.runs);
@@ -194,10 +182,13 @@ fn to_failure(key: BugKey, bug: Bug, totals: &Totals, scenarios: &[Swept]) -> Fa
         signature: best.signature,
         identity,
         system,
+        test,
+        mentions: best.mentions,
+        notes: best.notes,
         count: bug.count,
         replay: best.replay,
         record,
-        scenario: path(best.scenario),
+        scenario: best.path,
         seed: best.seed,
         events: best.events,
         explanation: best.explanation,

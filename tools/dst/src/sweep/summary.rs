@@ -55,8 +55,11 @@ pub(crate) struct Summary {
     pub label: Option<String>,
     /// Which part of the sweep this is; none if it is the whole.
     pub shard: Option<Shard>,
-    /// How many runs were asked for; none if only time limits the sweep.
+    /// How many runs were asked for; none if only time limits the sweep, and for `dst test`.
     pub requested_runs: Option<u64>,
+    /// Whether only time limits the sweep.
+    #[serde(skip)]
+    pub(super) is_timed: bool,
     /// When the sweep began, in milliseconds since 1970.
     #[serde(skip)]
     pub began_ms: u64,
@@ -248,7 +251,8 @@ impl Summary {
         let (scenarios, systems) = rows(swept, &totals);
         let secondary_failures = totals.bugs.secondary_failures();
         let failures = list_failures(&totals, swept);
-        let asked = request.seeds.as_ref().map(|_| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
+        let is_planned = request.seeds.is_some() && !request.is_of_tests;
+        let asked = is_planned.then(|| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
         let complete = asked == Some(totals.made());
 
         let virtual_ns = nanos(totals.rows.iter().map(|row| row.virtual_ns).sum());
@@ -269,6 +273,7 @@ impl Summary {
             label: request.label.clone(),
             shard,
             requested_runs: asked,
+            is_timed: request.seeds.is_none() && request.budget.is_some(),
             began_ms: totals.cost.began_ms,
             counts: totals.counts,
             virtual_seconds: seconds(virtual_ns),
@@ -336,7 +341,7 @@ impl Summary {
 
     /// The state of a failure's bug across commits, if the sweep has a results directory.
     pub(crate) fn trend_of(&self, failure: &Failure) -> Option<&Bug> {
-        self.trends.as_ref()?.bug(&failure.system, &failure.signature)
+        self.trends.as_ref()?.bug(&failure.system, &failure.lasting_name())
     }
 
     /// Whether the sweep ended before it had done what was asked, and not by a limit of its own. A sweep without a run

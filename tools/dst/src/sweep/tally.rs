@@ -7,6 +7,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use anyhow::Result;
 use seedbed::scenario::{Diagnostic, ScenarioError};
 use seedbed::system::Excuse;
 use seedbed::tally::rated_failures;
@@ -16,18 +17,22 @@ use super::announcement::Announcement;
 use super::bugs::{BugKey, Example};
 use super::definition::{Definition, StopAfter};
 use super::drift::Drift;
+use super::summary::{Minimums, Summary};
 use super::totals::{RunError, Totals, Warning, add_excuses};
 use super::vacuous::Vacuous;
 use crate::base::observer::Observer;
+use crate::base::stop::Stop;
+use crate::exec::pool::Done;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::schedule::Schedule;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::{Run, RunResult, death};
 
 /// The totals of a sweep that is in progress.
+#[derive(Clone)]
 pub(crate) struct Tally<'a> {
-    definition: &'a Definition,
-    subjects: &'a [RunSubject<'a>],
+    pub(super) definition: &'a Definition,
+    pub(super) subjects: &'a [RunSubject<'a>],
     /// The runs so far, with those of earlier attempts.
     pub totals: Totals,
     /// The error of a scenario that turned out to be wrong.
@@ -56,12 +61,12 @@ impl<'a> Tally<'a> {
     }
 
     /// Saves the best run of a bug with its inputs, given the report of its repetition.
-    pub(super) fn save(&self, key: &BugKey, report: &Report, observer: &dyn Observer) {
+    pub(super) fn save(&self, key: &BugKey, subject: &RunSubject<'_>, report: &Report, observer: &dyn Observer) {
         let Totals { bugs, rows, .. } = &self.totals;
         let bug = &bugs.by_identity[key];
         let scenario = bug.best.scenario;
         let record = bugs.record_of(bug, &self.definition.scenarios[scenario], rows[scenario].counts.runs);
-        self.subjects[scenario].task().save(record, report, observer);
+        subject.task().save(record, report, observer);
     }
 
     /// Saves an announced run again, now that the rate of its bug and the other failures of its scenario are known.
@@ -69,7 +74,7 @@ impl<'a> Tally<'a> {
         let Announcement { subject, scenario, report } = announced;
         let Totals { bugs, rows, .. } = &self.totals;
         let swept = &self.definition.scenarios[*scenario];
-        let Some(bug) = bugs.by_identity.get(&BugKey::new(report, announced.failure())) else { return };
+        let Some(bug) = bugs.by_identity.get(&BugKey::new(swept, announced.failure())) else { return };
         let record = announced.record();
         // The confirmation saves the best run.
         if bug.scenarios.contains_key(scenario) && bug.best.record != record {
@@ -94,7 +99,7 @@ impl<'a> Tally<'a> {
 
     /// Withdraws the best example of a hang, because its repetition `again` has not hung. The run has the failure of
     /// that repetition instead, or else no verdict. Other runs with the same hang stay as they are.
-    pub(super) fn retract_hang(&mut self, key: &BugKey, mut again: Report) {
+    pub(super) fn retract_hang(&mut self, key: &BugKey, subject: &RunSubject<'_>, mut again: Report) {
         let Totals { bugs, counts, rows, .. } = &mut self.totals;
         let Some(Example { scenario, .. }) = bugs.remove_best_hang(key) else { return };
         let row = &mut rows[scenario];
@@ -107,7 +112,7 @@ impl<'a> Tally<'a> {
                 counts.unknown += 1;
             }
         }
-        bugs.add_run(scenario, &self.subjects[scenario], &again);
+        bugs.add_run(scenario, &self.definition.scenarios[scenario], subject, &again);
     }
 
     /// Counts a run and its duration. Calls `failed` for a run that shows a failure, with whether its bug is new.
@@ -152,10 +157,48 @@ impl<'a> Tally<'a> {
             return self.reject_scenario(run, Box::new(error));
         }
         if report.failure.is_some() && !report.is_only_vacuous() {
-            let is_new = self.totals.bugs.add_run(run.scenario, &self.subjects[run.scenario], &report);
+            let swept = &self.definition.scenarios[run.scenario];
+            let is_new = self.totals.bugs.add_run(run.scenario, swept, &self.subjects[run.scenario], &report);
             failed(report, is_new);
         }
         self.continue_or_stop()
+    }
+
+    /// Takes the report out of a result of the only scenario, for a command that examines each report before it
+    /// [counts](Tally::count) it. Nondeterminism and the reached code are counted here, and so is a run that could not
+    /// be made, which has no report.
+    ///
+    /// # Errors
+    ///
+    /// If the scenario is invalid with this seed.
+    pub(super) fn receive(&mut self, Done { job, result, took }: Done<RunResult>) -> Result<Option<Report>> {
+        let mut report = match result {
+            RunResult::Ended(_) | RunResult::BadScenario(_) => result.into_report()?,
+            RunResult::Differs { first, how } => {
+                self.add_differing(job.run, how);
+                first
+            }
+            broken => {
+                _ = self.add(job.run, broken, took, |_, _| {});
+                return Ok(None);
+            }
+        };
+        self.totals.reached_code.add(std::mem::take(&mut report.measured.code));
+        Ok(Some(*report))
+    }
+
+    /// Counts a run of the only scenario.
+    pub(super) fn count(&mut self, report: Report) {
+        let run = Run { scenario: 0, seed: report.seed };
+        _ = self.add(run, RunResult::Ended(Box::new(report)), Duration::ZERO, |_, _| {});
+    }
+
+    /// The evaluated summary of the runs so far.
+    pub(super) fn summary(&self, minimums: Minimums, stop: &Stop) -> Summary {
+        let mut summary = Summary::new(self.definition, None, self.totals.clone());
+        summary.interrupted = stop.is_interrupted();
+        summary.judge(minimums);
+        summary
     }
 
     /// Ends the sweep with an error in the scenario of a run.

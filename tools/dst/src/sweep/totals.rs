@@ -85,6 +85,16 @@ impl Totals {
         self.counts.runs + self.broken.count
     }
 
+    /// Adds the totals of a sweep that has only one of the scenarios.
+    pub(crate) fn add_scenario(&mut self, scenario: usize, mut other: Totals) {
+        assert_eq!(other.rows.len(), 1);
+        self.rows[scenario].add(&other.rows.remove(0));
+        other.counters.renumber(scenario);
+        other.bugs.renumber(scenario);
+        other.unrepeated = other.unrepeated.iter().map(|(_, seed)| (scenario, *seed)).collect();
+        self.add(other);
+    }
+
     /// Adds another shard of the same sweep.
     pub(crate) fn add(&mut self, other: Totals) {
         // The pattern names every field, so that the compiler reports a new one that is not added up.
@@ -326,7 +336,7 @@ impl RunErrors {
 /// Suspicious behaviour of a system.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Warning {
-    /// The system.
+    /// The system, or for a warning of `dst test` the scenario of the test.
     pub system: String,
     /// The text of the warning.
     pub text: String,

@@ -1,4 +1,4 @@
-//! The flag `--coverage` of `dst sweep` and `dst merge`.
+//! The flag `--coverage` of `dst sweep`, `dst test` and `dst merge`.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +6,7 @@ use clap::Args;
 
 /// The flag for code coverage.
 #[derive(Debug, Args)]
-pub(super) struct CoverageFlag {
+pub(crate) struct CoverageFlag {
     /// Report which code of the executables the runs reach, without changing the runs. With FILE, also write an LCOV
     /// tracefile
     // Without `=`, a scenario after the flag would be taken for its file.
@@ -15,12 +15,12 @@ pub(super) struct CoverageFlag {
 }
 
 impl CoverageFlag {
-    pub(super) fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.coverage.is_some()
     }
 
     /// The LCOV file, if one is wanted.
-    pub(super) fn lcov(&self) -> Option<&Path> {
+    pub(crate) fn lcov(&self) -> Option<&Path> {
         self.coverage.as_ref()?.as_deref()
     }
 }

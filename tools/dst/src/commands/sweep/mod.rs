@@ -26,10 +26,10 @@ use crate::commands::flags::{self, Parallel, Planted, duration};
 use crate::commands::reports::Reports;
 use crate::exec::pool::shard::Shard;
 use crate::exec::worker::Workers;
-use crate::sweep::definition::{Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
+use crate::sweep::definition::{Request, StopAfter};
 use crate::sweep::engine::{Options, Place, Sweep};
 use cluster::ClusterFlags;
-use code_coverage::CoverageFlag;
+pub(crate) use code_coverage::CoverageFlag;
 pub(crate) use output::BundleFlags;
 use output::Output;
 
@@ -117,15 +117,7 @@ impl SweepArgs {
     /// The flags that choose the runs.
     fn request(&self) -> Result<Request> {
         let sorted = |names: &[String]| names.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
-        let mut seeds = self.seeds.clone();
-        if let (Some(seeds), Some(label)) = (&mut seeds, &self.label) {
-            if seeds.end > SEEDS_OF_LABEL {
-                let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --label, found {seeds:?}");
-                return Err(BadInput::error(title, "with --label, --seeds counts from the first seed of the label"));
-            }
-            let first = first_seed_of(label);
-            *seeds = (first + seeds.start)..(first + seeds.end);
-        }
+        let seeds = flags::seeds_of_label(self.seeds.clone(), self.label.as_deref())?;
         Ok(Request {
             budget: self.lasts.or(seeds.is_none().then_some(DEFAULT_TIME)),
             seeds,
@@ -135,6 +127,7 @@ impl SweepArgs {
             canaries: sorted(&self.canaries),
             verify: self.verify,
             measures_code: self.coverage.is_given(),
+            is_of_tests: false,
             stop_after: if self.fail_fast { StopAfter::FirstFailure } else { StopAfter::Never },
             limits: self.parallel.limits.get(),
         })

@@ -64,7 +64,7 @@ impl ClusterTest {
             shows_output: self.shows_output,
             stop: Stop::AfterTest,
             omits_doctests: false,
-            help_if_none: "a run does not count if none of its recorded reads, or none of its writes, has succeeded",
+            help_if_none: "run `cargo test` again, since the executable has changed",
         })
     }
 

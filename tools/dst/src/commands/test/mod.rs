@@ -7,6 +7,7 @@ mod choice;
 mod cluster;
 mod go;
 mod plan;
+mod progress;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -15,28 +16,31 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Command};
 use seedbed::ProgramsPlugin;
 use toolchains::test::variables::provide_variables;
 
 use crate::base::exit::{BadInput, Exit};
-use crate::base::output::{self, Destination};
+use crate::base::output;
 use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{self, Parallel};
-use crate::commands::sweep::BundleFlags;
+use crate::commands::sweep::{BundleFlags, CoverageFlag};
+use crate::commands::{error, reports};
 use crate::exec::pool::shard::Shard;
 use crate::exec::worker::Workers;
-use crate::report::test::{self as report, JsonStyle, LibtestStyle};
+use crate::report::sweep::Files;
+use crate::report::test::{Counts, JsonStyle, LibtestStyle};
+use crate::sweep::definition::Request;
 use crate::sweep::test::command::TestCommand;
-use crate::sweep::test::driver::TestDriver;
 use crate::sweep::test::suite::Settings;
 use cargo::CargoFlags;
 use choice::{Given, Kind};
 use cluster::ClusterTest;
 use go::GoFlags;
-use plan::{DEFAULT_TIME_LIMIT, Execution, Plan, Stop};
+use plan::{DEFAULT_TIME_LIMIT, Executed, Execution, Plan, Stop};
 
 /// The flags of `dst test`.
 #[derive(Debug, Args)]
@@ -57,6 +61,9 @@ pub(crate) struct TestArgs {
     /// Run further seeds for this much real time, which all tests share; each test gets at least one seed
     #[arg(long = "for", value_name = "DURATION", value_parser = flags::duration)]
     lasts: Option<Duration>,
+    /// Label the run, for example with the date; the first seed is derived from the label
+    #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
+    label: Option<String>,
     /// Fail a test that takes longer than this in virtual time [default: 1h, or 10m for Go]
     #[arg(long, value_name = "DURATION", value_parser = flags::timeout)]
     virtual_timeout: Option<Duration>,
@@ -76,6 +83,14 @@ pub(crate) struct TestArgs {
     /// Continue with the remaining targets after a target fails
     #[arg(long)]
     no_fail_fast: bool,
+    /// Repeat every run in a second process, to detect nondeterminism [default: about one run in fifty]
+    #[arg(long)]
+    verify: bool,
+    #[command(flatten)]
+    coverage: CoverageFlag,
+    /// Save the results in DIR, for `cargo dst merge` and its trends
+    #[arg(long, value_name = "DIR")]
+    results: Option<PathBuf>,
     /// Run only the I-th of N shards: its part of --seeds, or without that flag every N-th test
     #[arg(long, value_name = "slice:I/N")]
     shard: Option<Shard>,
@@ -85,6 +100,9 @@ pub(crate) struct TestArgs {
     /// Write a JUnit report to FILE
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
+    /// Write the summary to FILE as Markdown
+    #[arg(long, value_name = "FILE")]
+    markdown: Option<PathBuf>,
     /// Run one test of an executable that is built already (internal)
     #[arg(long, hide = true, value_parser = ClusterTest::parse)]
     cluster_test: Option<ClusterTest>,
@@ -113,7 +131,8 @@ Examples:
 
 A test that fails with every seed is run once on the host, to distinguish a bug from a limitation of the simulator. \
 If it passes there, and the simulator has declined one of its requests, its verdict is unknown (exit code 4). Doctests \
-and targets with `harness = false` are not run. See \"Running your existing tests\" in the Seedbed book.";
+and targets with `harness = false` are not run. The file `dst-test.toml` can list known failures. See \
+\"Running your existing tests\" in the Seedbed book.";
 
 /// Lets the arguments of `dst test` have the spelling of Go, in which a long flag has one dash.
 ///
@@ -148,9 +167,24 @@ impl TestArgs {
         Ok(plan)
     }
 
+    /// The flags that choose the runs of all shards together.
+    fn request(&self) -> Result<Request> {
+        Ok(Request {
+            seeds: flags::seeds_of_label(self.seeds.clone(), self.label.as_deref())?,
+            label: self.label.clone(),
+            budget: self.lasts,
+            shards: self.shard.unwrap_or(Shard::WHOLE).of,
+            verify: self.verify,
+            measures_code: self.coverage.is_given(),
+            is_of_tests: true,
+            limits: self.runs.limits.get(),
+            ..Request::default()
+        })
+    }
+
     /// The part of `--seeds` that this shard runs. It is one range, since adjacent seeds may share their start.
     fn seeds_of_shard(&self) -> Result<Option<Range<u64>>> {
-        let Some(seeds) = self.seeds.clone() else { return Ok(None) };
+        let Some(seeds) = self.request()?.seeds else { return Ok(None) };
         let Some(shard) = self.shard else { return Ok(Some(seeds)) };
         let count = seeds.end - seeds.start;
         if count < shard.of {
@@ -199,7 +233,15 @@ impl TestArgs {
             }
         }
         let secret_env = self.env.iter().map(|argument| parse_variable(argument)).collect::<Result<_>>()?;
-        Ok(Settings { programs, directory, env, secret_env, time_limit, varies_loopback: !self.plain_loopback })
+        Ok(Settings {
+            programs,
+            directory,
+            env,
+            secret_env,
+            time_limit,
+            varies_loopback: !self.plain_loopback,
+            is_strict: self.strict,
+        })
     }
 }
 
@@ -223,47 +265,51 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
         None => args.plan(&std::env::current_dir()?)?,
     };
     // The plan of a cluster test has changed the working directory.
-    let directory = std::env::current_dir()?;
-
-    let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
-    let batch = &args.runs.batch(workers, console).interruptible()?;
-    // `Execution` sets `deadline`, `cases` and `on_run` anew for each suite.
-    let driver = &TestDriver {
+    let settings = &args.settings(std::env::current_dir()?, plan.time_limit, programs)?;
+    provide_variables(settings.secret_env.clone());
+    let execution = Execution {
+        plan,
+        settings,
         registry,
-        batch,
-        seeds: args.seeds_of_shard()?,
-        deadline: None,
-        wants_output: plan.shows_output,
-        is_strict: args.strict,
-        cases: 1,
-        on_run: &|_| {},
+        console,
+        batch: &args.runs.batch(workers, console).interruptible()?,
+        request: &Request { seeds: args.seeds_of_shard()?, ..args.request()? },
+        // With --seeds, the shards divide the seeds, and each of them runs all tests.
+        shard: if args.seeds.is_some() { None } else { args.shard },
+        is_together: args.together,
+        bundles: args.bundles.create()?,
     };
-
-    // The JUnit report is written even after an error, with the results up to that point.
-    let mut results = Vec::new();
-    let settings = args.settings(directory, plan.time_limit, programs);
-    let exit = settings.and_then(|settings| execute(args, plan, &settings, driver, console, &mut results));
-    if let Some(junit) = junit {
-        let xml = report::junit(&results, exit.as_ref().err())?;
-        junit.write(xml)?;
+    if plan.only_lists {
+        return execution.list().map(|()| Exit::Passed);
     }
-    exit
+    run_and_report(args, &execution)
 }
 
-/// Carries out a plan, and adds the results of each finished suite to `results`.
-fn execute(
-    args: &TestArgs,
-    plan: &Plan,
-    settings: &Settings,
-    driver: &TestDriver<'_>,
-    console: &Console,
-    results: &mut Vec<report::Results>,
-) -> Result<Exit> {
-    provide_variables(settings.secret_env.clone());
-    let bundles = args.bundles.create()?;
-    // With --seeds, the shards divide the seeds, and each of them runs all tests.
-    let shard = if args.seeds.is_some() { None } else { args.shard };
-    let execution =
-        Execution { plan, settings, shard, driver, console, is_together: args.together, lasts: args.lasts, bundles };
-    execution.run(results)
+fn run_and_report(args: &TestArgs, execution: &Execution<'_>) -> Result<Exit> {
+    let Execution { plan, console, batch, .. } = *execution;
+    let lcov = args.coverage.lcov();
+    let files = Files::begin(args.junit.as_deref(), args.markdown.as_deref(), lcov)?;
+    let prepared = args.results.as_deref().map_or(Ok(()), output::prepare_directory);
+    let executed = prepared.and_then(|()| execution.run(args.request()?));
+    let Executed { whole, suites, error } = executed.inspect_err(|error| reports::write_error(&files, error))?;
+
+    // After an error, a merge must not take the shard for a finished one.
+    let results = args.results.as_deref().filter(|_| error.is_none());
+    let mut summary = whole.summary(results, args.shard, flags::minimums(args.strict), batch);
+    let tests = suites.iter().flat_map(|results| &results.tests);
+    for bug in tests.clone().flat_map(|test| &test.bugs) {
+        // Only the result of the test knows the bundle.
+        if let Some(same) = summary.failures.iter_mut().find(|it| it.test == bug.test && it.identity == bug.identity) {
+            same.clone_from(bug);
+        }
+    }
+
+    if let Some(error) = error {
+        summary.unfinished.push(error::describe(&error, None).0);
+        files.write(&summary)?;
+        return Err(error);
+    }
+    Ok(reports::finish(summary, &files, lcov, console, |summary| {
+        console.print_verbatim(&plan.style.conclusion(&Counts::of(tests), summary, console.width()))
+    }))
 }

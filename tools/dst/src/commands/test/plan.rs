@@ -4,27 +4,28 @@
 //! suites run one after the other. Within a suite the cases take turns, each with a *round* of seeds, so that a failure
 //! that is easy to find appears early.
 
-use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use owo_colors::OwoColorize;
-use seedbed::{Outcome, Report};
 
-use crate::base::exit::{BadInput, Exit};
-use crate::base::text::{self, count};
+use super::progress::Progress;
+use crate::base::exit::BadInput;
+use crate::base::text::count;
+use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
-use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
+use crate::commands::flags;
+use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
 use crate::report::sweep::bundles::Bundles;
 use crate::report::test::{self as report, Counts, Results, Style};
-use crate::sweep::engine::listener::Gauge;
+use crate::sweep::definition::Request;
 use crate::sweep::test::driver::TestDriver;
 use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::{Case, Framework, LeftOut, ListedTest, Settings, Suite};
-use crate::sweep::test::tally::certain_failure;
-use crate::sweep::totals;
+use crate::sweep::test::whole::Whole;
+
+const NO_HARNESS: &str = "needs libtest, but has `harness = false`";
 
 /// The virtual time that a run may take, unless its framework has a default of its own.
 pub(super) const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
@@ -58,82 +59,90 @@ pub(super) enum Stop {
 pub(super) struct Execution<'a> {
     pub plan: &'a Plan,
     pub settings: &'a Settings,
-    pub driver: &'a TestDriver<'a>,
+    pub registry: &'a Registry<'a>,
+    pub batch: &'a Batch,
+    /// The runs of this shard. All tests share the budget, which does not include their builds.
+    pub request: &'a Request,
     pub console: &'a Console,
     /// The part of the tests that is run, if not all are.
     pub shard: Option<Shard>,
     /// Whether the tests of a suite share one process.
     pub is_together: bool,
-    /// The real time that all tests share, without their builds.
-    pub lasts: Option<Duration>,
     pub bundles: Option<Bundles>,
 }
 
-/// The progress of the runs of one suite.
-struct Progress<'a> {
-    indicator: Indicator<'a>,
-    began: Instant,
-    runs: totals::Counts,
-    /// The number of cases that have their result.
-    finished: usize,
-    cases: usize,
-    /// The test whose seeds are being run.
-    current: String,
-    /// The failures that have been announced, by test and identity.
-    found: BTreeSet<(String, String)>,
-}
-
-impl<'a> Progress<'a> {
-    fn new(console: &'a Console, cases: usize, began: Instant) -> Progress<'a> {
-        Progress {
-            indicator: Indicator::new(console, cases as u64, MAX_LOG_INTERVAL),
-            began,
-            runs: totals::Counts::default(),
-            finished: 0,
-            cases,
-            current: String::new(),
-            found: BTreeSet::new(),
-        }
-    }
-
-    fn add_run(&mut self, outcome: Outcome) {
-        self.runs.add_run(outcome);
-        let line = format!("{}; {} of {} finished", self.runs.line(), self.finished, count(self.cases as u64, "test"));
-        self.indicator.show(self.finished as u64, &line, self.began.elapsed(), &line);
-    }
+/// The tests that have run.
+pub(super) struct Executed {
+    pub whole: Whole,
+    /// The results of each finished suite.
+    pub suites: Vec<Results>,
+    /// The error that has ended the command early.
+    pub error: Option<anyhow::Error>,
 }
 
 impl Execution<'_> {
-    /// Runs the tests. The results of each finished suite are added to `all`, so the caller has them even after an
-    /// error.
-    pub(super) fn run(&self, all: &mut Vec<Results>) -> Result<Exit> {
-        let Execution { plan, console, .. } = self;
-        let mut suites = plan.framework.suites(self.settings)?;
-        if let Some(shard) = self.shard {
-            self.keep_shard(&mut suites, shard)?;
-        }
-        if plan.only_lists {
-            for suite in &suites {
-                console.print_verbatim(&plan.style.list(suite))?;
-            }
-            return Ok(Exit::Passed);
-        }
+    /// Prints the names of the tests.
+    pub(super) fn list(&self) -> Result<()> {
+        let mut suites = self.plan.framework.suites(self.settings)?;
+        self.keep_shard(&mut suites)?;
+        suites.iter().try_for_each(|suite| self.console.print_verbatim(&self.plan.style.list(suite)))
+    }
 
-        self.run_suites(&suites, all)?;
-        self.print_notes(&suites, all);
-        self.conclude(all)
+    /// Runs the tests. `request` is that of all shards together.
+    ///
+    /// # Errors
+    ///
+    /// If the tests cannot be listed, or none of them is to be run.
+    pub(super) fn run(&self, request: Request) -> Result<Executed> {
+        let mut suites = self.plan.framework.suites(self.settings)?;
+        let mut whole = self.define(request, &suites)?;
+        self.keep_shard(&mut suites)?;
+
+        let mut all = Vec::new();
+        if let Err(error) = self.run_suites(&suites, &mut whole, &mut all) {
+            return Ok(Executed { whole, suites: all, error: Some(error) });
+        }
+        self.print_notes(&suites, &all);
+
+        if self.batch.stop.is_interrupted() {
+            self.console.say("interrupted: the results are partial\n");
+        } else if suites.iter().all(|suite| self.selections(suite).is_empty()) {
+            let Counts { ignored, skipped, .. } = Counts::of(all.iter().flat_map(|results| &results.tests));
+            let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
+            return Err(BadInput::error(title, self.plan.help_if_none));
+        }
+        Ok(Executed { whole, suites: all, error: None })
+    }
+
+    /// The tests of each case of a suite.
+    fn selections(&self, suite: &Suite) -> Vec<Vec<String>> {
+        let selected = suite.tests.iter().filter(|test| test.left_out.is_none());
+        let selected = Vec::from_iter(selected.map(|test| test.name.clone()));
+        let tests_per_case = if self.is_together { selected.len().max(1) } else { 1 };
+        selected.chunks(tests_per_case).map(<[String]>::to_vec).collect()
+    }
+
+    fn define(&self, request: Request, suites: &[Suite]) -> Result<Whole> {
+        let mut rows = Vec::new();
+        for suite in suites {
+            let left_out = suite.tests.iter().filter(|test| test.left_out.is_some());
+            rows.extend(self.selections(suite).into_iter().map(|tests| (suite, tests)));
+            rows.extend(left_out.map(|test| (suite, vec![test.name.clone()])));
+        }
+        let cases = rows.iter().map(|(suite, tests)| Case::new(&*self.plan.framework, self.settings, suite, tests));
+        Whole::new(request, &Vec::from_iter(cases), self.batch)
     }
 
     /// Runs the suites in order, until a failure or a signal ends the command.
-    fn run_suites(&self, suites: &[Suite], all: &mut Vec<Results>) -> Result<()> {
-        let stop = &self.driver.batch.stop;
-        let mut time_left = self.lasts;
+    fn run_suites(&self, suites: &[Suite], whole: &mut Whole, all: &mut Vec<Results>) -> Result<()> {
+        let stop = &self.batch.stop;
+        let mut time_left = self.request.budget;
         for (index, suite) in suites.iter().enumerate() {
             // Each test has the same share of the time. What a suite does not use goes to the later ones.
             let tests_left: usize = suites[index..].iter().map(|suite| suite.tests.len()).sum();
             let fraction = suite.tests.len() as f64 / tests_left.max(1) as f64;
             let share = time_left.map(|left| left.mul_f64(fraction));
-            let results = match self.run_suite(suite, share) {
+            let results = match self.run_suite(suite, share, whole) {
                 // Ctrl-C also ends a compiler that is building the suite, which is not an error to report.
                 Err(_) if stop.is_interrupted() => break,
                 results => results?,
@@ -142,7 +151,7 @@ impl Execution<'_> {
 
             let has_failed = Counts::of(&results.tests).failed > 0;
             all.push(results);
-            if stop.is_interrupted() || (has_failed && self.plan.stop != Stop::Never) {
+            if stop.is_interrupted() || whole.has_no_worker || (has_failed && self.plan.stop != Stop::Never) {
                 break;
             }
         }
@@ -152,7 +161,7 @@ impl Execution<'_> {
     /// Tells the user what the results do not cover.
     fn print_notes(&self, suites: &[Suite], all: &[Results]) {
         let Execution { plan, console, .. } = self;
-        let stop = &self.driver.batch.stop;
+        let stop = &self.batch.stop;
 
         let left = suites.len() - all.len();
         if left > 0 {
@@ -164,8 +173,12 @@ impl Execution<'_> {
             console.say(&format!("note: {} did not run{help}\n", count(left as u64, "target")));
         }
         let has_warnings = all.iter().flat_map(|results| &results.tests).any(|test| !test.warnings.is_empty());
-        if has_warnings && !self.driver.is_strict {
+        if has_warnings {
             console.say("note: warnings do not affect the exit code; --strict makes them failures\n");
+        }
+        let ran = Vec::from_iter(all.iter().flat_map(|results| &results.tests).filter(|test| test.runs > 0));
+        if !ran.is_empty() && ran.iter().all(|test| matches!(test.status, TestStatus::Skipped(_))) {
+            console.say("note: each test skipped itself, so the result is inconclusive\n");
         }
         console.say(&report::reach(all));
         // Only libraries have doctests. The name of a suite contains the kind of its Cargo target.
@@ -174,26 +187,11 @@ impl Execution<'_> {
         }
     }
 
-    /// Prints the verdict over all suites, and returns the exit code. It is an error if no test has run.
-    fn conclude(&self, all: &[Results]) -> Result<Exit> {
-        let Execution { plan, console, .. } = self;
-        let stop = &self.driver.batch.stop;
-        let counts = Counts::of(all.iter().flat_map(|results| &results.tests));
-        if stop.is_interrupted() {
-            console.say("interrupted: the results are partial\n");
-        } else if let Counts { passed: 0, failed: 0, unknown: 0, ignored, skipped } = counts {
-            let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
-            return Err(BadInput::error(title, plan.help_if_none));
-        }
-        let verdict = counts.verdict(stop.is_interrupted());
-        console.print_verbatim(&plan.style.conclusion(&counts, verdict))?;
-        Ok(verdict.exit())
-    }
-
     /// Removes the tests that belong to other shards. The cases of all suites are numbered from 1, and dealt out in
     /// turn: shard 2 of 3 keeps the cases 2, 5, 8, and so on. Each shard keeps the ignored tests, which it only
     /// reports.
-    fn keep_shard(&self, suites: &mut [Suite], shard: Shard) -> Result<()> {
+    fn keep_shard(&self, suites: &mut [Suite]) -> Result<()> {
+        let Some(shard) = self.shard else { return Ok(()) };
         let mut cases = 0;
         for suite in suites {
             let cases_before_suite = cases;
@@ -219,45 +217,26 @@ impl Execution<'_> {
         Ok(())
     }
 
-    /// Counts a run, and announces its failure if that is new.
-    fn on_run(&self, progress: &mut Progress<'_>, report: &Report) {
-        progress.add_run(report.outcome);
-        let Progress { current: test, found, .. } = progress;
-        let Some(failure) = certain_failure(report) else { return };
-        let is_new = found.insert((test.clone(), failure.identity.clone()));
-        if is_new {
-            let signature = text::signature(&failure.signature);
-            self.console.say(&format!("{} {signature} in {test} with seed {}\n", "found".red().bold(), report.seed));
-            // A write error cannot be returned from here. It recurs when the result of the test is printed.
-            _ = self.console.print_verbatim(&self.plan.style.found(test, report));
-        }
-    }
-
     /// Runs the tests of one executable in rounds, for at most this time. The result of each is printed as soon as it
     /// is known.
-    fn run_suite(&self, suite: &Suite, lasts: Option<Duration>) -> Result<Results> {
+    fn run_suite(&self, suite: &Suite, lasts: Option<Duration>, whole: &mut Whole) -> Result<Results> {
         let Execution { plan, settings, console, .. } = *self;
         console.print_verbatim(&plan.style.header(suite))?;
         let mut results = Results { target: suite.name.clone(), tests: Vec::new(), filtered_out: suite.filtered_out };
-        let mut selected = Vec::new();
         for ListedTest { name, left_out } in &suite.tests {
-            match left_out {
-                None => selected.push(name.clone()),
-                Some(LeftOut::Ignored) => results.tests.push(TestResult::new(name, TestStatus::Ignored)),
-                Some(LeftOut::NoHarness) => results.tests.push(TestResult::new(name, TestStatus::NoHarness)),
-            }
-        }
-        for test in &results.tests {
-            console.print_verbatim(&plan.style.line(test))?;
+            let status = match left_out {
+                None => continue,
+                Some(LeftOut::Ignored) => TestStatus::Ignored,
+                Some(LeftOut::NoHarness) => TestStatus::Skipped(NO_HARNESS.to_owned()),
+            };
+            let result = TestResult { name: name.clone(), status, ..TestResult::default() };
+            console.print_verbatim(&plan.style.line(&result))?;
+            results.tests.push(result);
         }
 
-        let tests_per_case = if self.is_together { selected.len().max(1) } else { 1 };
-        let case = |tests| Case::new(&*plan.framework, settings, suite, tests);
-        let cases = Vec::from_iter(selected.chunks(tests_per_case).map(case));
-        if let Some(first) = cases.first() {
-            self.driver.build(*first)?;
-            self.run_rounds(&cases, lasts, &mut results)?;
-        }
+        let selections = self.selections(suite);
+        let cases = Vec::from_iter(selections.iter().map(|tests| Case::new(&*plan.framework, settings, suite, tests)));
+        results.tests.extend(self.run_rounds(&cases, lasts, whole)?);
 
         results.tests.sort_by_cached_key(|result| suite.tests.iter().position(|test| test.name == result.name));
         console.print_verbatim(&plan.style.summary(&results))?;
@@ -265,47 +244,44 @@ impl Execution<'_> {
     }
 
     /// Gives each case a round of seeds in turn, until all have their results.
-    fn run_rounds(&self, cases: &[Case<'_>], lasts: Option<Duration>, results: &mut Results) -> Result<()> {
-        let Execution { plan, console, .. } = *self;
-        let began = Instant::now();
-        // Both this function and the driver's callback update the progress. A report does not name its test, so
-        // `current` must be set before each call that makes runs.
-        let progress = RefCell::new(Progress::new(console, cases.len(), began));
-        let driver = TestDriver {
-            seeds: self.driver.seeds.clone(),
-            deadline: lasts.map(|lasts| began + lasts),
+    fn run_rounds(&self, cases: &[Case<'_>], lasts: Option<Duration>, whole: &mut Whole) -> Result<Vec<TestResult>> {
+        let Execution { plan, console, registry, batch, request, .. } = *self;
+        let progress = Progress::new(console, &*plan.style, cases.len() as u64);
+        let mut driver = TestDriver {
+            registry,
+            batch,
+            request,
+            minimums: flags::minimums(self.settings.is_strict),
+            deadline: None,
+            wants_output: plan.shows_output,
             cases: cases.len(),
-            on_run: &|report| self.on_run(&mut progress.borrow_mut(), report),
-            ..*self.driver
+            listener: &progress,
         };
-
-        let mut searches = VecDeque::new();
-        for case in cases {
-            progress.borrow_mut().current = case.name();
-            searches.push_back(driver.begin(*case)?);
-        }
+        let tests = driver.prepare(cases)?;
+        driver.deadline = lasts.map(|lasts| Instant::now() + lasts);
+        let mut searches = tests.iter().map(|test| driver.begin(test)).collect::<Result<VecDeque<_>>>()?;
 
         let stops_at_failure = plan.stop == Stop::AfterTest;
+        let mut results = Vec::new();
         while let Some(mut search) = searches.pop_front() {
-            progress.borrow_mut().current = search.name();
             let wants_more = driver.advance(&mut search)?;
-            let must_stop = driver.batch.stop.is_interrupted() || (stops_at_failure && search.has_failed());
+            let must_stop = batch.stop.is_interrupted() || (stops_at_failure && search.has_failed());
             if wants_more && !must_stop {
                 searches.push_back(search);
                 continue;
             }
 
-            let mut result = driver.conclude(search)?;
+            let mut result = driver.conclude(search, whole)?;
             if let Some(bundles) = &self.bundles {
-                report::write_bundles(bundles, &results.target, &mut result, &driver)?;
+                report::write_bundles(bundles, &mut result, &driver)?;
             }
-            progress.borrow_mut().finished += 1;
+            progress.finished.update(|finished| finished + 1);
             console.print_verbatim(&plan.style.line(&result))?;
-            if stops_at_failure && matches!(result.status, TestStatus::Failed { .. }) {
+            if stops_at_failure && matches!(result.status, TestStatus::Failed) {
                 searches.clear();
             }
-            results.tests.push(result);
+            results.push(result);
         }
-        Ok(())
+        Ok(results)
     }
 }

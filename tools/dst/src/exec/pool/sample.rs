@@ -16,9 +16,11 @@ use crate::exec::worker::{Run, RunResult, Runner, death};
 /// every N-th seed, and would get the whole sample of a scenario if N were a multiple of the period.
 const PERIOD: u64 = 53;
 
-/// The runs of a sweep that are repeated.
+/// The runs of a sweep that are repeated. The default sample is empty.
+#[derive(Default)]
 pub(crate) struct Sample {
-    /// For each scenario, the remainder of its sampled seeds modulo [`PERIOD`].
+    period: u64,
+    /// For each scenario, the remainder of its sampled seeds modulo the period.
     remainders: Vec<u64>,
     /// The run that is repeated however short the sweep is.
     certain: Option<Run>,
@@ -33,7 +35,17 @@ impl Sample {
         // Prefer the last seed, which also exposes state that earlier runs have left behind. With a time budget that
         // seed may never be reached, so the first one is used.
         let nth = if whole.budget().is_some() { 0 } else { whole.runs_of(0).saturating_sub(1) };
-        Sample { remainders, certain: whole.run(0, nth) }
+        Sample { period: PERIOD, remainders, certain: whole.run(0, nth) }
+    }
+
+    /// The usual share of the seeds of one scenario, including this seed.
+    pub(crate) fn with_seed(seed: u64) -> Sample {
+        Sample { period: PERIOD, remainders: vec![seed % PERIOD], certain: None }
+    }
+
+    /// All seeds of one scenario.
+    pub(crate) fn all() -> Sample {
+        Sample { period: 1, remainders: vec![0], certain: None }
     }
 
     /// Whether a run is repeated. If `is_late`, the time budget has been used up, and only the `certain` run is
@@ -42,7 +54,7 @@ impl Sample {
         if Some(run) == self.certain {
             return true;
         }
-        !is_late && run.seed % PERIOD == self.remainders[run.scenario]
+        !is_late && self.remainders.get(run.scenario).is_some_and(|remainder| run.seed % self.period == *remainder)
     }
 }
 

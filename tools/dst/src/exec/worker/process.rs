@@ -142,6 +142,7 @@ pub(crate) struct WorkerProcess {
     pub(super) longest_run: Duration,
     /// A hash of the setup that it was started with.
     setup_hash: u64,
+    side: Side,
     child: Child,
     stream: UnixStream,
     inbox: Inbox,
@@ -175,7 +176,7 @@ impl WorkerProcess {
     pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<WorkerProcess>, String> {
         let setup = &launch.setup(side)?;
         let setup_hash = XxHash3_64::oneshot(setup);
-        if let Some(process) = WorkerProcess::reuse_idle(launch, setup_hash) {
+        if let Some(process) = WorkerProcess::reuse_idle(launch, side, setup_hash) {
             return Ok(Some(process));
         }
 
@@ -199,11 +200,13 @@ impl WorkerProcess {
         Err(format!("a worker process failed to start: {why}"))
     }
 
-    /// Takes an idle worker, and gives it the new tasks. A worker that has another setup, or does not become ready, is
-    /// ended.
-    fn reuse_idle(launch: &Launch, setup_hash: u64) -> Option<WorkerProcess> {
-        let idle = launch.idle.as_ref()?;
-        let mut process = idle.lock().unwrap_or_else(PoisonError::into_inner).pop()?;
+    /// Takes an idle worker of one side, and gives it the new tasks. A worker that has another setup, or does not
+    /// become ready, is ended.
+    fn reuse_idle(launch: &Launch, side: Side, setup_hash: u64) -> Option<WorkerProcess> {
+        let mut idle = launch.idle.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
+        let newest = idle.iter().rposition(|process| process.side == side)?;
+        let mut process = idle.remove(newest);
+        drop(idle);
         if process.setup_hash != setup_hash {
             return None;
         }
@@ -411,6 +414,7 @@ fn spawn(launch: &Launch, side: Side, setup_hash: u64) -> io::Result<WorkerProce
         finished_runs: 0,
         longest_run: Duration::ZERO,
         setup_hash,
+        side,
         child,
         stream,
         inbox: Inbox::default(),

@@ -1,4 +1,5 @@
-//! The summary as a JUnit report for CI. A system is a test suite, and a scenario is a test case.
+//! The summary as a JUnit report for CI. A system is a test suite, and a scenario is a test case. Existing tests keep
+//! their own names, and their targets are the suites.
 //!
 //! JUnit's *failure* is used for bugs, and its *error* for inconclusive results and problems of the harness, so that a
 //! slow host does not look like a bug. The report has either of the two if and only if the exit code is not 0.
@@ -43,7 +44,7 @@ const ATTACHMENT: &str = "[[ATTACHMENT|";
 /// If the report cannot be serialized.
 pub(super) fn report(summary: &Summary) -> Result<String> {
     let mut cases: Vec<(&str, TestCase)> =
-        summary.scenarios.iter().map(|row| (row.system.as_str(), scenario_case(row, summary))).collect();
+        summary.scenarios.iter().map(|row| (suite_of(row), scenario_case(row, summary))).collect();
     sort::by_key(&mut cases, |(system, _)| *system);
     let verdict = summary.verdict();
     // Any other verdict takes precedence over `NotFound`. A planted bug that is missing then does not count.
@@ -75,7 +76,7 @@ pub(super) fn notice(verdict: SweepVerdict, why: &str) -> Result<String> {
 }
 
 /// Serializes a report. Each case comes with the name of its suite, and the cases of one suite must be adjacent.
-pub(crate) fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> Result<String> {
+fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> Result<String> {
     let mut report = Report::new(title);
     report.set_time(time);
     for cases in cases.chunk_by(|(suite, _), (next, _)| suite == next) {
@@ -92,6 +93,10 @@ pub(crate) fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> 
     let xml = report.to_string().context("cannot write the JUnit report")?;
     // The schema of Jenkins' xUnit plugin, junit-10.xsd, rejects this attribute at the root.
     Ok(xml.replacen(&format!(r#" skipped="{}""#, report.skipped), "", 1))
+}
+
+fn suite_of(row: &ScenarioRow) -> &str {
+    row.test.as_ref().map_or(&row.system, |test| &test.target)
 }
 
 fn sweep_case(verdict: SweepVerdict, why: &str) -> TestCase {
@@ -132,7 +137,16 @@ fn scenario_case(row: &ScenarioRow, summary: &Summary) -> TestCase {
     }
     let files = failures.iter().take(MAX_FAILURES).flat_map(|failure| attachments(failure));
     let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
-    let mut case = TestCase::new(clean(&row.path), scenario_status(row, &failures, summary));
+    let name = row.test.as_ref().map_or(&row.path, |test| &test.name);
+    let mut case = TestCase::new(clean(name), scenario_status(row, &failures, summary));
+    if row.test.is_some() {
+        case.set_time(Duration::from_secs_f64(row.run_seconds));
+    }
+    let warnings = summary.warnings.iter().filter(|warning| warning.system == row.path);
+    let warnings = String::from_iter(warnings.map(|warning| format!("{}\n", warning.text)));
+    if !warnings.is_empty() {
+        case.set_system_err(clean(&warnings));
+    }
     case.set_system_out(clean(&out) + &links);
     case
 }
@@ -177,9 +191,9 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
             &message,
             &texts,
         )
-    } else if row.counts.runs == 0 {
+    } else if row.counts.runs == row.counts.skipped {
         let mut status = TestCaseStatus::skipped();
-        status.set_message("this scenario was not run");
+        status.set_message(row.skipped.as_ref().map_or("it was not run", |skipped| &skipped.explanation));
         status
     } else {
         TestCaseStatus::success()
@@ -188,7 +202,7 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
 
 /// The status of a failure or an error. `type_name` and `message` become the attributes `type` and `message` of its
 /// element, and `description` becomes the text.
-pub(crate) fn non_success(kind: NonSuccessKind, type_name: &str, message: &str, description: &str) -> TestCaseStatus {
+fn non_success(kind: NonSuccessKind, type_name: &str, message: &str, description: &str) -> TestCaseStatus {
     let mut status = TestCaseStatus::non_success(kind);
     status.set_type(clean(type_name)).set_message(clean(message)).set_description(clean(description));
     status
@@ -196,7 +210,7 @@ pub(crate) fn non_success(kind: NonSuccessKind, type_name: &str, message: &str, 
 
 /// Makes a text safe for the report: truncates it, escapes the characters that XML forbids, and defuses attachment
 /// links. quick-junit's own filter is not enough, because it lets U+FFFE and U+FFFF through.
-pub(crate) fn clean(text: &str) -> String {
+fn clean(text: &str) -> String {
     escape::for_file(&text::clipped(MAX_BYTES, text)).replace(ATTACHMENT, r"[[ATTACHMENT\u007c")
 }
 
@@ -213,7 +227,7 @@ fn describe_bug(failure: &Failure, row: &ScenarioRow, summary: &Summary) -> Stri
     };
     let place = format!("in {}{elsewhere}; the shortest is {scenario} seed {seed}{}", count(here, "run"), at(failure));
     let place = place + &summary.trend_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug)));
-    let explanation = text::indented(&text::clipped(text::EXCERPT_BYTES, &failure.explanation));
+    let explanation = text::indented(&text::clipped(text::EXCERPT_BYTES, &failure.explanation)) + &failure.note_lines();
     let next: String = failure.next_steps().iter().map(|next| format!("  {next}\n")).collect();
     format!("{}: {place}\n{explanation}  {}\n{next}", text::signature(&failure.signature), failure.how_to_repeat())
 }

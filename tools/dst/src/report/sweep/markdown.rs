@@ -219,13 +219,15 @@ fn describe_bug(failure: &Failure, summary: &Summary) -> String {
     let place =
         format!("{}; the shortest is {} seed {seed}{}", count(failure.count, "run"), code(scenario), at(failure));
     let name = code(failure.name_among(&summary.failures));
+    let owner = failure.test.as_ref().map_or(system, |test| &test.name);
     let since = summary.trend_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)));
-    let mut text = format!("\n### {name} in {}{since}\n\n{place}\n\n", code(system));
+    let mut text = format!("\n### {name} in {}{since}\n\n{place}\n\n", code(owner));
 
     let mut commands = vec![failure.how_to_repeat().to_owned()];
     commands.extend(failure.next_steps());
     text += &block("console", &commands.join("\n"));
     text += &format!("\n{}", excerpt(&failure.explanation));
+    text.extend(failure.notes.iter().map(list_item));
     if let Some(found) = &failure.file_systems {
         text += &format!("\n{}", block("text", &file_systems::lines(found).join("\n")));
     }

@@ -1,7 +1,7 @@
 //! The summary of a sweep: as text for a terminal, as JUnit, Markdown and LCOV files, and with a bundle for each bug.
 
 pub(crate) mod bundles;
-pub(crate) mod junit;
+mod junit;
 mod lcov;
 mod markdown;
 pub(crate) mod screen;

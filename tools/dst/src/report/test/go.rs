@@ -2,7 +2,7 @@
 
 use owo_colors::OwoColorize;
 
-use super::{Counts, Results, Style, describe_bugs, describe_warnings, output};
+use super::{Counts, Results, Style, describe_caveats, describe_failure, describe_problems, describe_warnings, output};
 use crate::base::text::count;
 use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::Suite;
@@ -23,13 +23,14 @@ impl Style for GoStyle {
     }
 
     fn line(&self, test: &TestResult) -> String {
+        let is_quiet = !self.is_verbose && test.caveats.is_empty();
         let (status, details) = match &test.status {
-            TestStatus::Passed if !test.warnings.is_empty() => ("WARN".yellow().to_string(), String::new()),
-            TestStatus::Passed | TestStatus::Ignored if !self.is_verbose => return String::new(),
-            TestStatus::Passed => ("PASS".green().to_string(), String::new()),
-            TestStatus::Ignored | TestStatus::NoHarness => ("SKIP".yellow().to_string(), String::new()),
-            TestStatus::Unknown(why) => ("UNKNOWN".yellow().to_string(), why.clone()),
-            TestStatus::Failed { bugs, .. } => ("FAIL".red().to_string(), describe_bugs(test, bugs)),
+            TestStatus::Passed if !test.warnings.is_empty() => ("WARN".yellow().to_string(), describe_caveats(test)),
+            TestStatus::Passed | TestStatus::Ignored | TestStatus::Skipped(_) if is_quiet => return String::new(),
+            TestStatus::Passed => ("PASS".green().to_string(), describe_caveats(test)),
+            TestStatus::Ignored | TestStatus::Skipped(_) => ("SKIP".yellow().to_string(), String::new()),
+            TestStatus::Unknown => ("UNKNOWN".yellow().to_string(), describe_problems(test)),
+            TestStatus::Failed => ("FAIL".red().to_string(), describe_failure(test)),
         };
         let name = &test.name;
         let warnings = describe_warnings(test);
@@ -37,7 +38,7 @@ impl Style for GoStyle {
         let begun = if self.is_verbose { format!("=== RUN   {name}\n{}", without_result(test)) } else { String::new() };
         let details: String = details.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect();
         let seconds = test.took.as_secs_f64();
-        let seeds = count(test.runs as u64, "seed");
+        let seeds = count(test.runs, "seed");
         format!("{begun}--- {status}: {name} ({seconds:.2}s, {seeds})\n{details}")
     }
 

@@ -3,14 +3,13 @@
 use seedbed::Report;
 use serde_json::{Value, json};
 
-use super::{Counts, NO_HARNESS, Results, Style};
+use super::{Counts, Results, Style};
 use crate::report::run::failure_object;
-use crate::sweep::test::blame::TestBug;
+use crate::sweep::summary::Summary;
 use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::Suite;
-use crate::sweep::verdict::SweepVerdict;
 
-/// The output of `--json`. Its failures and its verdict have the fields of those of `dst sweep --json`.
+/// The output of `--json`. Its failures and its summary have the fields of those of `dst sweep --json`.
 pub(crate) struct JsonStyle;
 
 impl Style for JsonStyle {
@@ -23,11 +22,12 @@ impl Style for JsonStyle {
         json_line(&json!({ "type": "suite", "target": suite.name, "tests": tests }))
     }
 
-    fn found(&self, test: &str, report: &Report) -> String {
+    fn found(&self, test: &str, report: &Report, replay: &str) -> String {
         let mut object = report.failure.as_ref().map(failure_object).unwrap_or_default();
         object["type"] = json!("failure");
         object["test"] = json!(test);
         object["seed"] = json!(report.seed);
+        object["replay"] = json!(replay);
         json_line(&object)
     }
 
@@ -38,26 +38,24 @@ impl Style for JsonStyle {
             "runs": test.runs,
             "virtual_ns": test.virtual_ns,
             "wall_seconds": test.took.as_secs_f64(),
-            "failures": [],
-            "warnings": Vec::from_iter(test.warnings.iter().map(bug_object)),
+            "failures": test.bugs,
+            "warnings": test.warnings,
+            "notes": test.caveats,
             "excuses": test.excuses,
             "output": test.output,
         });
+        if !test.problems.is_empty() {
+            object["reason"] = json!(test.problems.join("\n"));
+        }
         let verdict = match &test.status {
             TestStatus::Passed => "pass",
             TestStatus::Ignored => "ignored",
-            TestStatus::NoHarness => {
-                object["reason"] = json!(NO_HARNESS);
+            TestStatus::Skipped(why) => {
+                object["reason"] = json!(why);
                 "skipped"
             }
-            TestStatus::Unknown(why) => {
-                object["reason"] = json!(why);
-                "unknown"
-            }
-            TestStatus::Failed { bugs, .. } => {
-                object["failures"] = bugs.iter().map(bug_object).collect();
-                "fail"
-            }
+            TestStatus::Unknown => "unknown",
+            TestStatus::Failed => "fail",
         };
         object["verdict"] = json!(verdict);
         json_line(&object)
@@ -67,21 +65,13 @@ impl Style for JsonStyle {
         String::new()
     }
 
-    fn conclusion(&self, counts: &Counts, verdict: SweepVerdict) -> String {
-        json_line(&json!({ "type": "summary", "tests": counts, "verdict": verdict, "exit_code": verdict.exit() as u8 }))
+    fn conclusion(&self, counts: &Counts, summary: &Summary, _width: usize) -> String {
+        let mut object = json!(summary.line());
+        object["tests"] = json!(counts);
+        json_line(&object)
     }
 }
 
 fn json_line(object: &Value) -> String {
     format!("{object}\n")
-}
-
-fn bug_object(failed: &TestBug) -> Value {
-    let mut object = failure_object(&failed.failure);
-    object["count"] = json!(failed.count);
-    object["scenario"] = json!(failed.scenario.display().to_string());
-    object["seed"] = json!(failed.report.seed);
-    object["replay"] = json!(failed.replay);
-    object["bundle"] = json!(failed.bundle);
-    object
 }

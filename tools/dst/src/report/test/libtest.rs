@@ -2,7 +2,9 @@
 
 use owo_colors::OwoColorize;
 
-use super::{Counts, NO_HARNESS, Results, Style, describe_bugs, describe_warnings, output, share};
+use super::{
+    Counts, Results, Style, describe_caveats, describe_failure, describe_problems, describe_warnings, output, share,
+};
 use crate::base::text::count;
 use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::{LeftOut, Suite};
@@ -24,19 +26,21 @@ impl Style for LibtestStyle {
     fn line(&self, test: &TestResult) -> String {
         let status = match &test.status {
             TestStatus::Passed if !test.warnings.is_empty() => format!("ok, with {}", "warnings".yellow()),
-            TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs as u64, "seed")),
+            TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs, "seed")),
             TestStatus::Passed => "ok".green().to_string(),
             TestStatus::Ignored => "ignored".yellow().to_string(),
-            TestStatus::NoHarness => format!("{}, {NO_HARNESS}", "skipped".yellow()),
-            TestStatus::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
-            TestStatus::Failed { seeds, .. } => format!("{}, {}", "FAILED".red(), share(test, *seeds)),
+            TestStatus::Skipped(why) => format!("{}, {why}", "skipped".yellow()),
+            TestStatus::Unknown => format!("{}, {}", "UNKNOWN".yellow(), describe_problems(test)),
+            TestStatus::Failed if test.failed == 0 => "FAILED".red().to_string(),
+            TestStatus::Failed => format!("{}, {}", "FAILED".red(), share(test, test.failed)),
         };
-        format!("{}test {} ... {status}\n", output(test), test.name)
+        format!("{}test {} ... {status}\n{}", output(test), test.name, describe_caveats(test))
     }
 
     fn summary(&self, results: &Results) -> String {
         let Counts { passed, failed, ignored, skipped, unknown } = Counts::of(&results.tests);
         let status = match (failed, unknown) {
+            (0, 0) if passed == 0 && results.tests.iter().any(|test| test.runs > 0) => "skipped".yellow().to_string(),
             (0, 0) => "ok".green().to_string(),
             (0, _) => "UNKNOWN".yellow().to_string(),
             _ => "FAILED".red().to_string(),
@@ -67,8 +71,8 @@ fn failures(results: &Results) -> String {
     let mut descriptions = String::new();
     let mut names = String::new();
     for test in &results.tests {
-        if let TestStatus::Failed { bugs, .. } = &test.status {
-            descriptions += &format!("\n---- {} stdout ----\n{}", test.name, describe_bugs(test, bugs));
+        if matches!(test.status, TestStatus::Failed) {
+            descriptions += &format!("\n---- {} stdout ----\n{}", test.name, describe_failure(test));
             names += &format!("    {}\n", test.name);
         }
     }

@@ -1,6 +1,6 @@
 //! The output for one cluster test, which `cargo test` shows within its own.
 
-use super::{Results, Style, describe_bugs};
+use super::{Results, Style, describe_caveats, describe_failure, describe_problems, output};
 use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::Suite;
 
@@ -20,9 +20,10 @@ impl Style for NestedStyle {
 
     fn line(&self, test: &TestResult) -> String {
         match &test.status {
-            TestStatus::Failed { bugs, .. } => describe_bugs(test, bugs) + NEXT_STEPS,
-            TestStatus::Unknown(why) => format!("the test has no verdict: {why}\n"),
-            TestStatus::Passed | TestStatus::Ignored | TestStatus::NoHarness => test.output.clone(),
+            TestStatus::Failed if test.bugs.is_empty() => describe_failure(test),
+            TestStatus::Failed => describe_failure(test) + NEXT_STEPS,
+            TestStatus::Unknown => format!("the test has no verdict: {}\n", describe_problems(test)),
+            TestStatus::Passed | TestStatus::Ignored | TestStatus::Skipped(_) => output(test) + &describe_caveats(test),
         }
     }
 

@@ -246,7 +246,7 @@ impl Local<'_> {
     fn make_runs(&self, runners: &Runners<'_>, plan: &Plan, collector: &mut Collector<'_>) {
         let Batch { jobs, stop, .. } = self.batch;
         let schedule = collector.tally.schedule(plan);
-        let first = if self.definition.request.measures_code { Side::Measuring } else { Side::First };
+        let first = self.definition.request.side();
         let second = || runners.runner_on(Side::Second, stop);
         if self.definition.request.verify {
             pool::in_order(*jobs, || Pair::new(runners.runner_on(first, stop), second()), schedule, stop, collector);

@@ -15,11 +15,11 @@ mod follow;
 pub(crate) mod job;
 pub(crate) mod listener;
 mod local;
-mod meter;
+pub(super) mod meter;
 mod programs;
 mod progress;
 mod subjects;
-mod symbols;
+pub(super) mod symbols;
 
 use std::path::{Path, PathBuf};
 

@@ -107,6 +107,10 @@ pub(super) fn of<'a>(
 ) -> Result<Vec<RunSubject<'a>>> {
     let Definition { build, executables: expected, request, scenarios: swept } = &directory.definition;
     let sweep = directory.path.display();
+    if request.is_of_tests {
+        let title = format!("expected a sweep of scenario files, but `{sweep}` is one of `cargo dst test`");
+        return Err(BadInput::error(title, "to finish a shard or to write bundles, run that command again"));
+    }
     if let Some(difference) = build.difference(&Build::this()) {
         let help = "use the executable that started the sweep, or build it from the same commit without changes";
         return Err(BadInput::error(format!("the sweep `{sweep}` belongs to a different build: {difference}"), help));

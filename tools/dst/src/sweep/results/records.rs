@@ -100,14 +100,16 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     sort::by_key(&mut failures, |failure| (!failure.repeats, failure.events));
     for (index, failure) in failures.into_iter().enumerate() {
         let bytes = if index < EXPLAINED { text::EXCERPT_BYTES } else { SHORT_BYTES };
-        let bugs = &mut systems.entry(failure.system.clone()).or_default().bugs;
-        let bug = bugs.entry(record::key(&failure.signature)).or_insert_with(|| Sighting {
+        let System { bugs, scenarios, .. } = systems.entry(failure.system.clone()).or_default();
+        let bug = bugs.entry(record::key(&failure.lasting_name())).or_insert_with(|| Sighting {
             scenarios: BTreeMap::new(),
             replay: failure.repeats.then(|| failure.replay.clone()),
             explanation: text::clipped(bytes, &failure.explanation),
         });
         for (path, runs) in &failure.scenarios {
-            *bug.scenarios.entry(path.clone()).or_default() += runs;
+            // One run of a test can have several failures with the same signature.
+            let sum = bug.scenarios.entry(path.clone()).or_default();
+            *sum = (*sum + runs).min(scenarios.get(path).map_or(u64::MAX, |scenario| scenario.failed));
         }
     }
     systems

@@ -215,7 +215,12 @@ impl SweepDirectory {
         let mut summary = Summary::new(&self.definition, None, sum);
         summary.errors.extend(conflict);
         let line = |(index, what): &(u64, String)| {
-            format!("shard {index} of {of} {what}: cargo dst resume {} {index}", self.quoted())
+            let remedy = if self.definition.request.is_of_tests {
+                "run its `cargo dst test` again".to_owned()
+            } else {
+                format!("cargo dst resume {} {index}", self.quoted())
+            };
+            format!("shard {index} of {of} {what}: {remedy}")
         };
         summary.unfinished = unfinished.iter().take(LISTED).map(line).collect();
         summary.unfinished_shards = unfinished.iter().map(|(index, _)| *index).collect();

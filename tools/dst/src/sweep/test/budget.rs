@@ -15,8 +15,8 @@ use std::time::Instant;
 use toolchains::test::runner::Runner;
 
 use super::driver::TestDriver;
+use super::runs::Runs;
 use super::suite::{Case, SEEDS_PER_START};
-use super::tally::TestTally;
 use crate::analysis::work::{WORK_OF_START, is_presumed_deadlock};
 
 /// The default number of seeds.
@@ -52,18 +52,20 @@ const RUNS_FOR_PRESUMPTION: usize = 6;
 impl TestDriver<'_> {
     /// The seeds that a test may get.
     pub(super) fn seeds(&self) -> Range<u64> {
-        if self.seeds.is_none() && self.deadline.is_some() { 0..u64::MAX } else { self.usual_seeds() }
+        let usual = self.usual_seeds();
+        if self.request.seeds.is_none() && self.deadline.is_some() { usual.start..u64::MAX } else { usual }
     }
 
     /// The seeds that a test may get if there is no deadline.
     pub(super) fn usual_seeds(&self) -> Range<u64> {
-        self.seeds.clone().unwrap_or(0..SEEDS)
+        let first = self.request.first_seed();
+        self.request.seeds.clone().unwrap_or_else(|| first..first + SEEDS)
     }
 
     /// The seeds that have not been run yet.
-    pub(super) fn remaining_seeds(&self, tally: &TestTally) -> Range<u64> {
+    pub(super) fn remaining_seeds(&self, runs: &Runs<'_>) -> Range<u64> {
         let seeds = self.seeds();
-        seeds.start + tally.runs as u64..seeds.end
+        seeds.start + runs.seeds as u64..seeds.end
     }
 
     /// The work that one case may do without `--seeds`.
@@ -72,58 +74,58 @@ impl TestDriver<'_> {
     }
 
     /// Whether the runs so far have done less work than the budget allows.
-    fn is_within_budget(&self, case: Case<'_>, tally: &TestTally) -> bool {
-        // The tally charges each run for its start. If ten seeds share a start, nine of these charges are refunded.
-        let charged_for_starts = if case.shares_start { tally.work_of_starts } else { 0 };
+    fn is_within_budget(&self, case: Case<'_>, runs: &Runs<'_>) -> bool {
+        // Each run is charged for its start. If ten seeds share a start, nine of these charges are refunded.
+        let charged_for_starts = if case.shares_start { runs.work_of_starts } else { 0 };
         let refund = charged_for_starts - charged_for_starts / SEEDS_PER_START as u64;
-        tally.work < self.budget() + refund
+        runs.work < self.budget() + refund
     }
 
     /// Whether the test should get another of its remaining seeds, in this round or a later one.
-    pub(super) fn wants_more(&self, case: Case<'_>, tally: &TestTally) -> bool {
-        let is_affordable = self.is_within_budget(case, tally);
+    pub(super) fn wants_more(&self, case: Case<'_>, runs: &Runs<'_>) -> bool {
+        let is_affordable = self.is_within_budget(case, runs);
 
         // Runs that time out or seem deadlocked are expensive, so they limit the seeds even with `--seeds` or `--for`.
-        if tally.has_timed_out {
+        if runs.has_timed_out {
             // The test has failed. What remains to be seen is whether any seed passes.
-            return tally.passed == 0 && tally.runs < RUNS_FOR_UNSUPPORTED && is_affordable;
+            return runs.passed == 0 && runs.seeds < RUNS_FOR_UNSUPPORTED && is_affordable;
         }
-        if tally.passed == 0 && tally.failed.iter().any(is_presumed_deadlock) {
-            return tally.runs < RUNS_FOR_PRESUMPTION;
+        if runs.passed == 0 && runs.failed.iter().any(is_presumed_deadlock) {
+            return runs.seeds < RUNS_FOR_PRESUMPTION;
         }
 
         // The user's limits come next. Each test gets one seed even after the deadline.
-        if tally.runs > 0 && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+        if runs.seeds > 0 && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             return false;
         }
-        if self.seeds.is_some() {
+        if self.request.seeds.is_some() {
             return true;
         }
 
         // Without `--seeds`, the search ends when further seeds are unlikely to show anything new.
-        if !has_choices(case, tally) {
-            return tally.runs < SEEDS_WITHOUT_CHOICE;
+        if !has_choices(case, runs) {
+            return runs.seeds < SEEDS_WITHOUT_CHOICE;
         }
         if self.deadline.is_some() {
             // The report of each failing seed is kept, so more failures would only use up memory.
-            return tally.kept_reports() < SEEDS as usize;
+            return runs.kept_reports() < SEEDS as usize;
         }
-        if has_only_a_long_start(case, tally) {
-            return tally.runs < STARTS && is_affordable;
+        if has_only_a_long_start(case, runs) {
+            return runs.seeds < STARTS && is_affordable;
         }
         is_affordable
     }
 
     /// Whether all runs so far have failed after asking for a feature that is not simulated, but are too few to blame
     /// that feature. Another seed is then run, even beyond `--seeds`.
-    pub(super) fn needs_more_evidence(&self, tally: &TestTally) -> bool {
-        let needed = if tally.work < self.budget() { RUNS_FOR_UNSUPPORTED } else { RUNS_FOR_UNSUPPORTED_OVER_BUDGET };
-        tally.may_be_unsupported() && tally.runs < needed
+    pub(super) fn needs_more_evidence(&self, runs: &Runs<'_>) -> bool {
+        let needed = if runs.work < self.budget() { RUNS_FOR_UNSUPPORTED } else { RUNS_FOR_UNSUPPORTED_OVER_BUDGET };
+        runs.may_be_unsupported() && runs.seeds < needed
     }
 
     /// The seeds that may be run while [`TestDriver::needs_more_evidence`] holds.
-    pub(super) fn seeds_for_evidence(&self, tally: &TestTally) -> Range<u64> {
-        let next = self.remaining_seeds(tally).start;
+    pub(super) fn seeds_for_evidence(&self, runs: &Runs<'_>) -> Range<u64> {
+        let next = self.remaining_seeds(runs).start;
         next..next.saturating_add(RUNS_FOR_UNSUPPORTED as u64)
     }
 
@@ -133,7 +135,7 @@ impl TestDriver<'_> {
     }
 
     /// The seeds that have not been run yet, up to the end of a round.
-    pub(super) fn seeds_of_round(&self, round: usize, tally: &TestTally) -> Range<u64> {
+    pub(super) fn seeds_of_round(&self, round: usize, runs: &Runs<'_>) -> Range<u64> {
         let total = match SEEDS_OF_ROUNDS.get(round) {
             Some(&total) => total,
             None => {
@@ -142,30 +144,30 @@ impl TestDriver<'_> {
             }
         };
         let end = self.seeds().start.saturating_add(total);
-        let remaining = self.remaining_seeds(tally);
+        let remaining = self.remaining_seeds(runs);
         remaining.start..remaining.end.min(end)
     }
 
     /// Whether a test may do more work in a round. With a deadline the tests share the time, so a test with long runs
     /// gets fewer of them than the others.
-    pub(super) fn has_work_left_in_round(&self, round: usize, tally: &TestTally) -> bool {
+    pub(super) fn has_work_left_in_round(&self, round: usize, runs: &Runs<'_>) -> bool {
         let shares_time = self.deadline.is_some() && self.cases != 1;
-        !shares_time || tally.work < WORK_OF_TEST.start() * (round as u64 + 1)
+        !shares_time || runs.work < WORK_OF_TEST.start() * (round as u64 + 1)
     }
 }
 
 /// Whether different seeds could make a test behave differently. That is assumed for an arbitrary command, whose
 /// runtime may have drawn random values, and after a failure, which may have preceded the first choice of the test.
-pub(super) fn has_choices(case: Case<'_>, tally: &TestTally) -> bool {
-    let has_ended_normally = tally.passed + tally.skipped == tally.runs;
-    tally.has_schedules || tally.has_drawn || !has_ended_normally || case.suite.runner == Runner::Command
+pub(super) fn has_choices(case: Case<'_>, runs: &Runs<'_>) -> bool {
+    let has_ended_normally = runs.passed + runs.untested == runs.seeds;
+    runs.variety.has_schedules || runs.variety.has_drawn || !has_ended_normally || case.suite.runner == Runner::Command
 }
 
 /// Whether the whole run of a command is a long start, as for a Python script with one thread. Such a command gets only
 /// one seed for each of the [`STARTS`], since seeds that shared a start would have the same run.
-fn has_only_a_long_start(case: Case<'_>, tally: &TestTally) -> bool {
-    // A start is long if its own work exceeds `WORK_OF_START`. The tally also charges each run that amount as a flat
+fn has_only_a_long_start(case: Case<'_>, runs: &Runs<'_>) -> bool {
+    // A start is long if its own work exceeds `WORK_OF_START`. Each run is also charged that amount as a flat
     // rate, hence the factor 2.
-    let is_long = tally.work > 2 * WORK_OF_START * tally.runs as u64;
-    case.suite.runner == Runner::Command && !tally.has_schedules && is_long
+    let is_long = runs.work > 2 * WORK_OF_START * runs.seeds as u64;
+    case.suite.runner == Runner::Command && !runs.variety.has_schedules && is_long
 }

@@ -8,6 +8,7 @@ use seedbed::host::Executables;
 use toolchains::build::TestTarget;
 use toolchains::test::runner::Runner;
 
+use super::expectations::TestExpectations;
 use super::suite::{Framework, LeftOut, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
 use crate::base::supervisor;
@@ -42,11 +43,13 @@ impl Cargo {
     }
 
     fn suite(&self, target: TestTarget, settings: &Settings) -> Result<Suite> {
+        let directory = PathBuf::from(target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str));
         let mut suite = Suite {
             runner: Runner::Cargo,
             flags: self.flags.clone(),
             is_plain_build: self.built.is_some(),
-            directory: PathBuf::from(target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str)),
+            expectations: TestExpectations::load(&directory)?,
+            directory,
             helpers: Vec::new(),
             scenarios: target
                 .target_directory

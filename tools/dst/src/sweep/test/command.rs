@@ -12,6 +12,7 @@ use seedbed::ProgramsPlugin;
 use toolchains::build::scratch_directory;
 use toolchains::test::runner::Runner;
 
+use super::expectations::TestExpectations;
 use super::go::WRITABLE;
 use super::suite::{Framework, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
@@ -55,6 +56,7 @@ impl Framework for TestCommand {
             runner: Runner::Command,
             flags: Vec::new(),
             directory: directory.clone(),
+            expectations: TestExpectations::load(directory)?,
             env: BTreeMap::from([("PWD".to_owned(), directory.display().to_string())]),
             overlays: own.collect(),
             helpers: Vec::new(),

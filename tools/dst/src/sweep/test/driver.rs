@@ -2,11 +2,12 @@
 //!
 //! The caller starts a [`Search`] with [`TestDriver::begin`], calls [`TestDriver::advance`] for each round, and gets
 //! the result from [`TestDriver::conclude`]. Between two rounds it can run other tests. Further methods of the driver
-//! are in the modules `budget`, `recheck`, `verdict` and `blame`.
+//! are in the modules `budget`, `recheck`, `conclusion` and `blame`.
 //!
 //! A [`Case`] is a test together with the settings of its runs. The module `recheck` explains stalls, spin loops and
 //! presumed deadlocks.
 
+use std::cell::RefCell;
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 use std::slice;
@@ -21,98 +22,143 @@ use toolchains::test::runner::Runner;
 
 use super::budget::has_choices;
 use super::result::{TestResult, TestStatus};
+use super::runs::Runs;
 use super::suite::Case;
-use super::tally::TestTally;
+use super::whole::Whole;
 use crate::analysis::work::{WORK_OF_START, is_presumed_deadlock};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::output;
 use crate::catalog::registry::Registry;
+use crate::catalog::scenarios;
 use crate::exec::batch::Batch;
+use crate::exec::pool::sample::Sample;
+use crate::exec::subject::RunSubject;
 use crate::exec::worker::capture::{Capture, Item};
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{self, Run};
+use crate::sweep::announcement::Announcement;
+use crate::sweep::definition::{Definition, Request};
+use crate::sweep::summary::Minimums;
+use crate::sweep::tally::Tally;
+use crate::sweep::totals::Totals;
+
+/// The position of the first seed of a suite's first test that is repeated in a second process. With fewer seeds, that
+/// process would be a large part of the cost.
+const FIRST_REPEATED_SEED: u64 = 19;
+
+/// The sweep of one test.
+pub(crate) struct Test<'a> {
+    case: Case<'a>,
+    subject: RunSubject<'a>,
+    definition: Definition,
+    sample: Sample,
+    pub(super) announced: RefCell<Vec<Announcement<'a>>>,
+}
+
+impl Test<'_> {
+    pub(crate) fn name(&self) -> String {
+        self.case.name()
+    }
+
+    /// A tally without runs.
+    pub(super) fn tally(&self) -> Tally<'_> {
+        Tally::new(&self.definition, slice::from_ref(&self.subject), Totals::new(&self.definition))
+    }
+}
 
 /// A test whose seeds are being run.
-pub(crate) struct Search<'a> {
+pub(crate) struct Search<'t, 'a> {
+    pub test: &'t Test<'a>,
     pub(super) case: Case<'a>,
-    /// The spin loops that had breakpoints in the runs of `tally`. A `Case` only borrows its list of loops, so `case`
-    /// has an empty one, and must be combined with this field before it is run.
+    /// The spin loops that had breakpoints in the runs. A `Case` only borrows its list of loops, so `case` has an empty
+    /// one, and must be combined with this field before it is run.
     pub(super) spin_loops: Vec<String>,
-    pub(super) tally: TestTally,
+    pub(super) runs: Runs<'t>,
     /// The number of finished rounds.
     rounds: usize,
     /// The real time that was spent on the test so far.
     took: Duration,
 }
 
-impl Search<'_> {
-    /// The name of the test.
-    pub(crate) fn name(&self) -> String {
-        self.case.name()
-    }
-
+impl Search<'_, '_> {
     /// Whether a seed has failed so far.
     pub(crate) fn has_failed(&self) -> bool {
-        !self.tally.failed.is_empty()
+        !self.runs.failed.is_empty()
     }
 }
 
-/// Runs tests, with the options of one `dst test` command.
+/// Shows what happens to the tests of a suite.
+pub(crate) trait TestListener {
+    /// Called with the report of each seed.
+    fn ran(&self, report: &Report);
+
+    /// Called with the first run of a test that has a failure, once that run is saved.
+    fn found(&self, test: &str, report: &Report, replay: &str);
+}
+
+/// Runs the tests of a suite, with the options of one `dst test` command.
 pub(crate) struct TestDriver<'a> {
     pub registry: &'a Registry<'a>,
     pub batch: &'a Batch,
-    /// The value of `--seeds`. Without it and without a deadline, a budget of work limits the seeds.
-    pub seeds: Option<Range<u64>>,
+    /// Without seeds in it and without a deadline, a budget of work limits the seeds.
+    pub request: &'a Request,
+    pub minimums: Minimums,
     /// The time after which a test that has had a seed gets no further one.
     pub deadline: Option<Instant>,
     /// Whether the results of passing tests include their output.
     pub wants_output: bool,
-    /// Whether a warning fails its test.
-    pub is_strict: bool,
     /// The number of cases that share the work.
     pub cases: usize,
-    /// Called with the report of each seed.
-    pub on_run: &'a dyn Fn(&Report),
+    pub listener: &'a dyn TestListener,
 }
 
 impl<'a> TestDriver<'a> {
-    /// Builds the executable of a case, unless this process has done so.
+    /// Builds the executable of the cases of a suite, and validates their scenarios.
     ///
     /// # Errors
     ///
-    /// If it cannot be built.
-    pub(crate) fn build(&self, case: Case<'_>) -> Result<()> {
-        build_executable(&self.task(case)?)?;
-        output::prepare_directory(&case.suite.scenarios)
+    /// If it cannot be built, or a scenario is invalid.
+    pub(crate) fn prepare(&self, cases: &[Case<'a>]) -> Result<Vec<Test<'a>>> {
+        if let Some(first) = cases.first() {
+            build_executable(&self.task(*first)?)?;
+            output::prepare_directory(&first.suite.scenarios)?;
+        }
+
+        let mut tests = Vec::new();
+        // Each test repeats other seeds, so that many tests with few seeds also repeat their share.
+        for (&case, position) in cases.iter().zip(FIRST_REPEATED_SEED..) {
+            let repeated = self.request.first_seed().wrapping_add(position);
+            let sample = if self.request.verify { Sample::all() } else { Sample::with_seed(repeated) };
+            let subject = self.subject(case)?;
+            let definition = Definition::new(self.request.clone(), slice::from_ref(&subject));
+            tests.push(Test { case, subject, definition, sample, announced: RefCell::default() });
+        }
+        Ok(tests)
     }
 
-    /// Begins the search in a case that has been [built](TestDriver::build).
+    /// Begins the search in a test.
     ///
-    /// For `dst test -- COMMAND`, one run measures the *start*: the work before the first choice of a thread schedule,
-    /// such as loading an interpreter. If that is long, several seeds will continue from one start. Go tests never
-    /// share a start, since their runtime seeds its random choices there, and the start of a Rust test is short.
+    /// For `dst test -- COMMAND`, the first run measures the *start*: the work before the first choice of a thread
+    /// schedule, such as loading an interpreter. If that is long, several seeds will continue from one start. Go tests
+    /// never share a start, since their runtime seeds its random choices there, and the start of a Rust test is short.
     ///
     /// # Errors
     ///
     /// If a run cannot be made.
-    pub(crate) fn begin<'c>(&self, case: Case<'c>) -> Result<Search<'c>> {
+    pub(crate) fn begin<'t>(&self, test: &'t Test<'a>) -> Result<Search<'t, 'a>> {
         let began = Instant::now();
-        let mut search =
-            Search { case, spin_loops: Vec::new(), tally: TestTally::default(), rounds: 0, took: Duration::ZERO };
+        let mut case = test.case;
+        let mut runs = Runs::new(test.tally());
         let seeds = self.seeds();
         if case.suite.runner == Runner::Command && seeds.end - seeds.start > 1 {
-            let report = self.batch.observe(&self.task(case)?, seeds.start, &Capture::default(), drop)?;
-            let has_long_start = report.programs.choices.work_before_schedule.is_some_and(|work| work > WORK_OF_START);
-            if has_long_start {
+            self.run_while(test, case, seeds.start..seeds.start + 1, &mut runs, |_| Ok(true))?;
+            if runs.work_of_starts > WORK_OF_START {
                 // This changes the scenario, so the run that was just made does not count.
-                search.case.shares_start = true;
-            } else {
-                (self.on_run)(&report);
-                search.tally.add(report);
+                case.shares_start = true;
+                runs = Runs::new(test.tally());
             }
         }
-        search.took = began.elapsed();
-        Ok(search)
+        Ok(Search { test, case, spin_loops: Vec::new(), runs, rounds: 0, took: began.elapsed() })
     }
 
     /// Runs the next round of seeds. Returns whether the test wants another.
@@ -120,68 +166,58 @@ impl<'a> TestDriver<'a> {
     /// # Errors
     ///
     /// If a run cannot be made.
-    pub(crate) fn advance(&self, search: &mut Search<'_>) -> Result<bool> {
+    pub(crate) fn advance(&self, search: &mut Search<'_, 'a>) -> Result<bool> {
         let began = Instant::now();
         let round = self.first_round() + search.rounds;
         let case = Case { spin_loops: &search.spin_loops, ..search.case };
-        self.run_round(case, round, &mut search.tally)?;
+        self.run_round(search.test, case, round, &mut search.runs)?;
         self.break_spin_loops(search, round)?;
         search.rounds += 1;
         search.took += began.elapsed();
 
-        let Search { case, tally, .. } = search;
-        Ok(!self.remaining_seeds(tally).is_empty() && !tally.is_futile() && self.wants_more(*case, tally))
+        let Search { case, runs, .. } = search;
+        Ok(!self.remaining_seeds(runs).is_empty() && !runs.is_futile() && self.wants_more(*case, runs))
     }
 
-    /// Decides the status of a test after its last round. The scenario of each bug is written to a file.
+    /// Ends a test after its last round, and adds it to the whole. The scenario of each bug is written to a file.
     ///
     /// # Errors
     ///
-    /// If a run cannot be made, or a failure does not repeat.
-    pub(crate) fn conclude(&self, search: Search<'_>) -> Result<TestResult> {
+    /// If a run cannot be made.
+    pub(crate) fn conclude(&self, search: Search<'_, 'a>, whole: &mut Whole) -> Result<TestResult> {
         let began = Instant::now();
-        let Search { case, spin_loops, mut tally, took, .. } = search;
+        let Search { test, case, spin_loops, mut runs, took, .. } = search;
         let mut case = Case { spin_loops: &spin_loops, ..case };
-        tally.excuse(Excuse::SpinLoop, spin_loops.len());
+        runs.excuse(Excuse::SpinLoop, spin_loops.len());
 
         // The result tells the user if the test has had fewer seeds than planned, although more could have mattered.
-        let has_choices = has_choices(case, &tally);
-        let has_seed_limit = self.seeds.is_some() || self.deadline.is_none();
-        let is_cut = has_choices && has_seed_limit && !self.remaining_seeds(&tally).is_empty();
+        let has_choices = has_choices(case, &runs);
+        let has_seed_limit = self.request.seeds.is_some() || self.deadline.is_none();
+        let is_cut = has_choices && has_seed_limit && !self.remaining_seeds(&runs).is_empty();
 
         // If all seeds have failed after calls that are not simulated, extra seeds may still pass, and so clear the
         // simulator. A plain build was started by `cargo test`, which runs exactly the given seeds.
         if !case.suite.is_plain_build {
-            let task = self.task(case.without_stall())?;
-            let seeds = self.seeds_for_evidence(&tally);
-            self.run_while(&task, seeds, &mut tally, |tally| self.needs_more_evidence(tally))?;
+            let seeds = self.seeds_for_evidence(&runs);
+            self.run_while(test, case.without_stall(), seeds, &mut runs, |runs| Ok(self.needs_more_evidence(runs)))?;
         }
 
-        choose_patience(&mut case, &mut tally);
-        let (status, warnings) = self.decide(case, &mut tally)?;
-        let TestTally { runs, virtual_ns, has_schedules, has_generated_code, has_fixed_task_order, excuses, .. } =
-            tally;
-        let shows_output = self.wants_output && matches!(status, TestStatus::Passed | TestStatus::Ignored);
-        let output = if shows_output {
-            capture_output(&self.task(case.without_stall())?, self.seeds().start, self.batch)?
-        } else {
-            String::new()
-        };
-        Ok(TestResult {
-            name: case.name(),
-            status,
-            warnings,
-            runs,
-            virtual_ns,
-            took: took + began.elapsed(),
-            is_cut,
-            has_schedules,
-            has_choices,
-            has_generated_code,
-            has_fixed_task_order,
-            output,
-            excuses,
-        })
+        choose_patience(&mut case, &mut runs);
+        self.settle_failures(test, case, &mut runs)?;
+        let warnings = self.warnings(test, case, &mut runs)?;
+        let summary = runs.tally.summary(self.minimums, &self.batch.stop);
+        if !summary.findings().is_empty() || !summary.harness_examples.is_empty() {
+            self.write_plain_scenario(case, &summary)?;
+        }
+
+        let mut result =
+            TestResult { warnings, is_cut, has_choices, variety: runs.variety, ..TestResult::of(case.name(), summary) };
+        if self.wants_output && matches!(result.status, TestStatus::Passed | TestStatus::Skipped(_)) {
+            result.output = capture_output(&self.task(case.without_stall())?, self.seeds().start, self.batch)?;
+        }
+        result.took = took + began.elapsed();
+        whole.add(runs.tally, &result);
+        Ok(result)
     }
 
     /// Runs one seed in a worker.
@@ -197,52 +233,61 @@ impl<'a> TestDriver<'a> {
         }
     }
 
-    /// Generates and validates the scenario of a case.
+    /// Generates the scenario of a case.
     pub(super) fn task(&self, case: Case<'_>) -> Result<Task<'a>> {
         let scenario = case.scenario()?;
         let system = self.registry.of(scenario.draft()).context("the system `test` is built in")?.system;
-        seedbed::validate(system, &scenario).map_err(BadScenarios::from)?;
         Ok(Task::new(scenario, system, Vec::new()))
     }
 
+    /// Generates and validates the scenario of a case.
+    pub(super) fn subject(&self, case: Case<'_>) -> Result<RunSubject<'a>> {
+        let loaded = scenarios::load_draft(case.scenario()?.draft(), self.registry).map_err(BadScenarios::from)?;
+        Ok(RunSubject { loaded, planted: Vec::new() })
+    }
+
     /// Runs the seeds of a case up to the end of a round, as far as they are needed.
-    pub(super) fn run_round(&self, case: Case<'_>, round: usize, tally: &mut TestTally) -> Result<()> {
-        let task = &self.task(case)?;
-        let should_continue =
-            |tally: &TestTally| self.has_work_left_in_round(round, tally) && self.wants_more(case, tally);
+    pub(super) fn run_round(&self, test: &Test<'a>, case: Case<'_>, round: usize, runs: &mut Runs<'_>) -> Result<()> {
+        let should_continue = |runs: &Runs<'_>| {
+            self.announce(test, case, runs)?;
+            Ok(self.has_work_left_in_round(round, runs) && self.wants_more(case, runs))
+        };
         loop {
-            let seeds = self.seeds_of_round(round, tally);
-            self.run_while(task, seeds, tally, should_continue)?;
-            self.repeat_without_stalls(case, tally)?;
+            let seeds = self.seeds_of_round(round, runs);
+            self.run_while(test, case, seeds, runs, should_continue)?;
+            self.repeat_without_stalls(case, runs)?;
+            self.announce(test, case, runs)?;
 
             // Presumed deadlocks may have ended the round early. If they were all harmless, it continues.
-            let were_harmless = self.refute_deadlocks(case, tally)?;
+            let were_harmless = self.refute_deadlocks(case, runs)?;
             if !were_harmless {
                 return Ok(());
             }
         }
     }
 
-    /// Adds the runs of some seeds to the tally, in order and as long as a condition holds. The number of runs thus
-    /// depends neither on the number of jobs nor on the speed of the host.
+    /// Adds the runs of some seeds, in order and as long as a condition holds. The number of runs thus depends neither
+    /// on the number of jobs nor on the speed of the host.
     pub(super) fn run_while(
         &self,
-        task: &Task<'_>,
+        test: &Test<'_>,
+        case: Case<'_>,
         seeds: Range<u64>,
-        tally: &mut TestTally,
-        condition: impl Fn(&TestTally) -> bool,
+        runs: &mut Runs<'_>,
+        condition: impl Fn(&Runs<'_>) -> Result<bool>,
     ) -> Result<()> {
         let should_continue =
-            |tally: &TestTally| !tally.is_futile() && !self.batch.stop.is_interrupted() && condition(tally);
-        if seeds.is_empty() || !should_continue(tally) {
+            |runs: &Runs<'_>| anyhow::Ok(!runs.is_futile() && !self.batch.stop.is_interrupted() && condition(runs)?);
+        if seeds.is_empty() || !should_continue(runs)? {
             return Ok(());
         }
-        let runs: Vec<Run> = seeds.map(|seed| Run { scenario: 0, seed }).collect();
-        self.batch.run(slice::from_ref(task), &runs, |_, report| {
-            let report = *report.expect("the scenario is valid");
-            (self.on_run)(&report);
-            tally.add(report);
-            if should_continue(tally) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        let list = Vec::from_iter(seeds.map(|seed| Run { scenario: 0, seed }));
+        self.batch.sweep(&[self.task(case)?], &list, self.request.side(), &test.sample, |done| {
+            if let Some(report) = runs.tally.receive(done)? {
+                self.listener.ran(&report);
+                runs.add(report);
+            }
+            Ok(if should_continue(runs)? { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })
     }
 }
@@ -253,11 +298,11 @@ impl<'a> TestDriver<'a> {
 /// If a seed has turned out merely to wait for long, it was repeated beyond that limit, and a failure that it had then
 /// can be reproduced only without the limit. A presumed deadlock, in contrast, can be reproduced only with the limit. A
 /// case cannot have both, so presumed deadlocks are dropped unless they are the only failures.
-fn choose_patience(case: &mut Case<'_>, tally: &mut TestTally) {
-    let has_waited_beyond_limit = tally.excuses.contains_key(&Excuse::LongWait);
-    let has_only_presumed_deadlocks = !tally.failed.is_empty() && tally.failed.iter().all(is_presumed_deadlock);
+fn choose_patience(case: &mut Case<'_>, runs: &mut Runs<'_>) {
+    let has_waited_beyond_limit = runs.uses_of(Excuse::LongWait) > 0;
+    let has_only_presumed_deadlocks = !runs.failed.is_empty() && runs.failed.iter().all(is_presumed_deadlock);
     if has_waited_beyond_limit && !has_only_presumed_deadlocks {
-        tally.failed.retain(|report| !is_presumed_deadlock(report));
+        runs.failed.retain(|report| !is_presumed_deadlock(report));
         case.patience = None;
     }
 }

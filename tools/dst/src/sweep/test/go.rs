@@ -9,6 +9,7 @@ use seedbed::host::ExecutableError;
 use toolchains::build::{GoCommand, GoPackage, scratch_directory};
 use toolchains::test::runner::Runner;
 
+use super::expectations::TestExpectations;
 use super::go_pattern::Pattern;
 use super::suite::{Framework, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
@@ -53,6 +54,7 @@ impl Go {
             overlays: root.into_iter().chain([go_root.to_owned(), scratch]).collect(),
             helpers,
             name: import_path,
+            expectations: TestExpectations::load(&dir)?,
             directory: dir,
             tests: selected.into_iter().map(|name| ListedTest { name, left_out: None }).collect(),
             filtered_out: others.len(),

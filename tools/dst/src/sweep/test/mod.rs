@@ -1,6 +1,10 @@
 //! The sweep of `dst test`, which runs a project's existing tests with many seeds. Each test becomes a scenario of the
 //! built-in system `test`.
 //!
+//! These modules choose the runs, and repeat those whose failures may be harmless. They do not judge: each test is a
+//! sweep of one scenario, whose [`Tally`](super::tally::Tally) counts the settled runs, and whose summary has the
+//! verdict.
+//!
 //! | module | contents |
 //! |---|---|
 //! | `suite` | the tests of one executable, their scenarios, and the trait `Framework`, which finds them |
@@ -9,21 +13,25 @@
 //! | `driver` | runs the seeds of one test, in rounds |
 //! | `budget` | how many seeds a test gets |
 //! | `recheck` | repeats the failures that may be harmless |
-//! | `verdict`, `result` | the decision on a test, and what reports get of it |
-//! | `tally` | what the runs of one test have shown so far |
+//! | `expectations` | the known failures in the file `dst-test.toml` |
+//! | `runs` | what the runs of one test have shown so far |
+//! | `conclusion`, `result` | settles the failing runs after the last seed; what reports get of a test |
+//! | `whole` | adds up the tests to the summary of the command |
 //! | `blame` | from a failing run to a report that the user can replay |
 //! | `culprits` | the search for those tests of a binary that fail together |
 
-pub(crate) mod blame;
+mod blame;
 mod budget;
 pub(crate) mod cargo;
 pub(crate) mod command;
+mod conclusion;
 mod culprits;
 pub(crate) mod driver;
+mod expectations;
 pub(crate) mod go;
 pub(crate) mod go_pattern;
 mod recheck;
 pub(crate) mod result;
+mod runs;
 pub(crate) mod suite;
-pub(crate) mod tally;
-mod verdict;
+pub(crate) mod whole;

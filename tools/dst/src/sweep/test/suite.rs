@@ -20,6 +20,7 @@ use toml::{Table, toml};
 use toolchains::test::runner::Runner;
 use toolchains::test::{name_of_tests, places};
 
+use super::expectations::TestExpectations;
 use crate::analysis::work::PATIENCE;
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
@@ -29,6 +30,9 @@ use crate::catalog::programs;
 
 /// The length of the stall that a third of the seeds draw. A loaded CI machine suspends a thread for that long.
 pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
+
+/// The longest of the ordinary preemptions, which every test must tolerate.
+pub(super) const LONGEST_PREEMPTION: Time = Time::from_nanos(8_000_000);
 
 /// The number of seeds that share the start of a command, if that is long. They also share what is drawn by then, such
 /// as Python's hash keys, so the default seeds still have ten samples of that.
@@ -66,6 +70,8 @@ pub(crate) struct Settings {
     pub time_limit: Duration,
     /// Whether some seeds delay and split the traffic on the loopback interface. `--plain-loopback` disables this.
     pub varies_loopback: bool,
+    /// Whether a leak of goroutines, or a failure that needs a stall, fails its test instead of being a warning.
+    pub is_strict: bool,
 }
 
 /// A test that the user has selected.
@@ -104,6 +110,7 @@ pub(crate) struct Suite {
     pub helpers: Vec<PathBuf>,
     /// The directory for the scenarios of failed tests.
     pub scenarios: PathBuf,
+    pub(super) expectations: TestExpectations,
     pub tests: Vec<ListedTest>,
     /// The number of tests that the user has not selected.
     pub filtered_out: usize,
@@ -137,6 +144,8 @@ pub(crate) struct Case<'a> {
     pub stall: Option<Time>,
     /// Whether seeds share the start of the test, up to its first choice of a schedule.
     pub shares_start: bool,
+    /// Whether a run passes although it leaks goroutines.
+    pub allows_leaks: bool,
     /// The extension of its scenario file. Each bug and each warning has a file of its own.
     pub extension: &'a str,
 }
@@ -158,6 +167,7 @@ impl<'a> Case<'a> {
             patience: Some(PATIENCE),
             stall: None,
             shares_start: false,
+            allows_leaks: !settings.is_strict,
             extension: "toml",
         };
         if suite.is_plain_build {
@@ -245,7 +255,8 @@ impl<'a> Case<'a> {
                 ..Default::default()
             });
         }
-        let file = ScenarioFile { system, run, network, disk, workloads, ..ScenarioFile::default() };
+        let expect = self.suite.expectations.of(self.tests);
+        let file = ScenarioFile { system, run, network, disk, workloads, expect, ..ScenarioFile::default() };
         Ok(file.to_scenario(&self.path().display().to_string()).map_err(BadScenarios::from)?)
     }
 
@@ -270,6 +281,9 @@ impl<'a> Case<'a> {
         }))?;
         if self.suite.is_plain_build {
             system.insert("plain_build".to_owned(), true.into());
+        }
+        if self.allows_leaks && *runner != Runner::Cargo {
+            system.insert("allow_leaks".to_owned(), true.into());
         }
         if !helpers.is_empty() {
             system.insert("helpers".to_owned(), toml::Value::try_from(helpers)?);

@@ -221,7 +221,8 @@ fn directory_name(failure: &Failure) -> String {
     let Failure { system, signature, identity, .. } = failure;
     let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
-    let hash = XxHash3_64::oneshot(format!("{system}\0{signature}\0{identity}").as_bytes()) >> 32;
+    let name = failure.lasting_name();
+    let hash = XxHash3_64::oneshot(format!("{system}\0{name}\0{identity}").as_bytes()) >> 32;
     let slug = if slug.is_empty() { "failure" } else { slug.trim_end_matches('-') };
     format!("{slug}-{hash:08x}")
 }
@@ -348,6 +349,9 @@ mod tests {
         let explanation = "stderr:\nlast words".to_owned();
         Failure {
             node: None,
+            test: None,
+            mentions: Default::default(),
+            notes: Vec::new(),
             kind: crate::exec::worker::death::HANG,
             signature,
             identity: String::new(),

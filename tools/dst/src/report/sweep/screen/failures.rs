@@ -21,7 +21,7 @@ const FULL_BUGS: usize = 2;
 /// Without `--verbose`, this many bugs are shown at all.
 const MAX_BUGS: usize = 6;
 /// Without `--verbose`, this many fixed bugs are named, and this many that lack evidence.
-const MAX_ABSENT: usize = 2;
+pub(super) const MAX_ABSENT: usize = 2;
 /// Without `--verbose`, this many unmet expectations, scenarios that tested nothing and drifted runs are shown.
 const MAX_UNMET: usize = 4;
 /// Without `--verbose`, this many failures of the harness are shown.
@@ -155,7 +155,7 @@ fn evidence(explanation: &str, width: usize) -> String {
 }
 
 /// The bugs of earlier commits that this sweep did not show. More than `max_shown` of a kind are only counted.
-fn absent_bugs(summary: &Summary, max_shown: usize) -> String {
+pub(super) fn absent_bugs(summary: &Summary, max_shown: usize) -> String {
     let Some(trends) = &summary.trends else { return String::new() };
     let mut text = String::new();
     for (is_fixed, what) in [(true, "now fixed"), (false, "not seen, but not yet known to be fixed")] {

@@ -51,6 +51,15 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     sections.join("\n")
 }
 
+/// The sections that follow the results of `dst test`: the bugs of earlier commits, and the code coverage.
+pub(crate) fn after_tests(summary: &Summary, width: usize) -> String {
+    let is_verbose = false;
+    let mut sections = vec![failures::absent_bugs(summary, failures::MAX_ABSENT)];
+    sections.extend(summary.code_coverage.iter().flat_map(|all| code_coverage::sections(all, width, is_verbose)));
+    sections.retain(|section| !section.is_empty());
+    sections.join("\n")
+}
+
 /// A row for each system. The column of failed runs is there only if there are any.
 fn systems_table(summary: &Summary, width: usize) -> String {
     let has_failed = summary.scenarios.iter().any(|row| row.counts.failed > 0);

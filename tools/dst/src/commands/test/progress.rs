@@ -1,0 +1,61 @@
+//! What `dst test` shows while the tests of a suite run: a progress line, and each new bug.
+
+use std::cell::{Cell, RefCell};
+use std::time::Instant;
+
+use seedbed::Report;
+
+use crate::base::text::count;
+use crate::commands::console::Console;
+use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
+use crate::report::sweep::announcement;
+use crate::report::test::Style;
+use crate::sweep::engine::listener::Gauge;
+use crate::sweep::test::driver::TestListener;
+use crate::sweep::totals::Counts;
+
+/// The progress of the runs of one suite.
+pub(super) struct Progress<'a> {
+    console: &'a Console,
+    style: &'a dyn Style,
+    /// The indicator and its start. It appears with the first run, since the build has its own output.
+    indicator: RefCell<Option<(Indicator<'a>, Instant)>>,
+    runs: RefCell<Counts>,
+    /// The number of cases that have their result.
+    pub finished: Cell<u64>,
+    cases: u64,
+}
+
+impl<'a> Progress<'a> {
+    pub(super) fn new(console: &'a Console, style: &'a dyn Style, cases: u64) -> Progress<'a> {
+        Progress {
+            console,
+            style,
+            indicator: RefCell::default(),
+            runs: RefCell::default(),
+            finished: Cell::new(0),
+            cases,
+        }
+    }
+}
+
+impl TestListener for Progress<'_> {
+    fn ran(&self, report: &Report) {
+        let mut runs = self.runs.borrow_mut();
+        runs.add_run(report.outcome);
+        let finished = self.finished.get();
+        let line = format!("{}; {finished} of {} finished", runs.line(), count(self.cases, "test"));
+
+        let mut shown = self.indicator.borrow_mut();
+        let (indicator, began) =
+            shown.get_or_insert_with(|| (Indicator::new(self.console, self.cases, MAX_LOG_INTERVAL), Instant::now()));
+        indicator.show(finished, &line, began.elapsed(), &line);
+    }
+
+    fn found(&self, test: &str, report: &Report, replay: &str) {
+        let Some(failure) = &report.failure else { return };
+        self.console.say(&announcement(&failure.signature, report.seed, replay));
+        // A write error cannot be returned from here. It recurs when the result of the test is printed.
+        _ = self.console.print_verbatim(&self.style.found(test, report, replay));
+    }
+}

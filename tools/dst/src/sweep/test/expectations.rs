@@ -1,0 +1,60 @@
+//! The file `dst-test.toml`, which gives the generated scenarios of tests their table `[expect]`:
+//!
+//! ```toml
+//! [expect."cache::evicts_*"]
+//! known = ["test:failed"]
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::Result;
+use seedbed::scenario::{Expect, glob_matches};
+use serde::Deserialize;
+
+use crate::base::exit::BadInput;
+use crate::base::files;
+
+const FILE: &str = "dst-test.toml";
+
+/// What a project expects of its tests.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct TestExpectations {
+    /// The keys are the names of tests, in which `*` matches any characters.
+    expect: BTreeMap<String, Expect>,
+}
+
+impl TestExpectations {
+    /// Reads the nearest file in the directory of some tests or above it, if there is one.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be read, or is invalid.
+    pub(super) fn load(directory: &Path) -> Result<TestExpectations> {
+        let Some(file) = directory.ancestors().map(|it| it.join(FILE)).find(|file| file.exists()) else {
+            return Ok(TestExpectations::default());
+        };
+        toml::from_str(&files::read_text(&file)?).map_err(|error| {
+            let title = format!("`{}` is invalid: {}", file.display(), error.to_string().trim_end());
+            BadInput::error(title, "write a table such as [expect.\"NAME OF TEST\"], with the keys of [expect]")
+        })
+    }
+
+    /// The union of the tables that match any of these tests.
+    pub(super) fn of(&self, tests: &[String]) -> Expect {
+        let mut union = Expect::default();
+        for (pattern, table) in &self.expect {
+            if tests.iter().any(|test| glob_matches(pattern, test)) {
+                let Expect { run, sweep, sweep_seeds, fails, known, unreachable } = table.clone();
+                union.run.extend(run);
+                union.sweep.extend(sweep);
+                union.sweep_seeds = union.sweep_seeds.max(sweep_seeds);
+                union.fails.extend(fails);
+                union.known.extend(known);
+                union.unreachable.extend(unreachable);
+            }
+        }
+        union
+    }
+}
