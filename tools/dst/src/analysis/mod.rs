@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `failing` | a failing run, from which the searches start |
 //! | `shrink` | the smallest scenario that still has the failure |
-//! | `retest`, `rate` | whether a failure still occurs, and how many seeds it takes to tell |
+//! | `rate` | how many seeds it takes to tell whether a failure still occurs |
 //! | `work` | the cost of a run of a test, and whether its deadlock is only presumed |
 //! | `nearest` | the passing run that differs least from the failing one |
 //! | `likelihood` | when the failure became inevitable |
@@ -18,7 +18,6 @@ pub(crate) mod likelihood;
 pub(crate) mod metrics;
 pub(crate) mod nearest;
 pub(crate) mod rate;
-pub(crate) mod retest;
 pub(crate) mod shrink;
 
 pub(crate) mod work;

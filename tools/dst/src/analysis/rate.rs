@@ -7,6 +7,7 @@
 use std::fmt::{self, Display};
 use std::ops::AddAssign;
 
+use seedbed::scenario::Replay;
 use serde::Serialize;
 
 use crate::base::text::count;
@@ -29,6 +30,17 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
+    /// The rate that a saved run records. It has no runs if there is none.
+    pub(crate) fn of_bug(bug: &Replay) -> Rate {
+        let [failed, runs] = bug.rate.unwrap_or_default();
+        Rate { failed, runs }
+    }
+
+    /// The share of the runs that have failed.
+    pub(crate) fn share(self) -> Share {
+        Share(self.failed as f64 / self.runs as f64)
+    }
+
     /// Scales the counts down to independent observations, given that groups of `size` seeds have shared their setup
     /// and so may have failed together. With groups of 10, for example, 10 of 100 becomes 1 of 10.
     pub(crate) fn of_groups(self, size: u64) -> Rate {
@@ -70,12 +82,36 @@ impl Rate {
 
     /// The number of passing seeds after which the bug counts as fixed, if any failure is known.
     pub(crate) fn seeds_to_refute(self) -> Option<u64> {
+        Some(self.trials_to_refute()?.max(MIN_SEEDS))
+    }
+
+    /// The number of trials that would very probably show a bug with this rate.
+    pub(crate) fn trials_to_refute(self) -> Option<u64> {
         if !(1..=self.runs).contains(&self.failed) {
             return None;
         }
         // Solve (1 - rate)^seeds = ERROR_OF_SEARCH for the number of seeds.
         let seeds = ERROR_OF_SEARCH.ln() / (-self.lower_bound()).ln_1p();
-        Some((seeds.ceil() as u64).max(MIN_SEEDS))
+        Some(seeds.ceil() as u64)
+    }
+}
+
+/// A share of the seeds, from 0 to 1. It is displayed in percent and rounded up, as in `68%` or `0.8%`.
+#[derive(Clone, Copy, Serialize)]
+pub(crate) struct Share(f64);
+
+/// The upper confidence bound on the rate of a bug that none of this many seeds has shown.
+pub(crate) fn upper_bound(passed: u64) -> Share {
+    Share(1.0 - ERROR_OF_BOUND.powf(1.0 / passed as f64))
+}
+
+impl Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let percent = 100.0 * self.0;
+        let decimals = (-percent.log10().floor()).clamp(0.0, 9.0);
+        let scale = 10_f64.powf(decimals);
+        // The margin keeps an error of the floating point from rounding an exact value up.
+        write!(f, "{:.*}%", decimals as usize, (percent * scale - 1e-9).ceil() / scale)
     }
 }
 
@@ -118,6 +154,12 @@ mod tests {
         // A certain failure still needs the minimum, and without any failure there is nothing to refute.
         assert_eq!(seeds(50, 50), Some(MIN_SEEDS));
         assert_eq!(seeds(0, 50), None);
+    }
+
+    #[test]
+    fn a_bound_follows_the_rule_of_three_and_is_rounded_up() {
+        assert_eq!([1, 20, 400, 10_000].map(|seeds| upper_bound(seeds).to_string()), ["95%", "14%", "0.8%", "0.03%"]);
+        assert_eq!(Rate { failed: 7, runs: 100 }.share().to_string(), "7%");
     }
 
     #[test]

@@ -2,11 +2,17 @@
 
 use owo_colors::OwoColorize;
 use seedbed::Failure;
+use seedbed::scenario::Replay;
 use serde_json::json;
 
-use crate::analysis::rate::Rate;
+use crate::analysis::rate::{self, Rate};
 use crate::base::exit::Exit;
 use crate::base::text::{self, WIDTH, count};
+use crate::report::checked;
+use crate::sweep::summary::Summary;
+
+/// The most warnings that the text shows.
+const MAX_WARNINGS: usize = 3;
 
 /// Whether a bug is fixed.
 pub(crate) enum Answer {
@@ -15,8 +21,12 @@ pub(crate) enum Answer {
     Fails {
         seed: u64,
         failure: Box<Failure>,
+        /// How often today's code has that failure, if that is known.
+        rate: Option<Rate>,
         replay: String,
     },
+    /// No seed has failed, but a sweep of them would, for the given reason.
+    UnmetExpectation(String),
     /// The runs allow no conclusion, for the given reason.
     Inconclusive(String),
 }
@@ -24,36 +34,36 @@ pub(crate) enum Answer {
 /// The result of the command.
 pub(crate) struct Retested {
     pub answer: Answer,
-    /// The signature of the bug, if it is known.
-    pub signature: Option<String>,
+    /// The table `[replay]` of the saved run.
+    pub bug: Replay,
     /// The scenario that was searched.
     pub scenario: String,
     /// How often the old code had the bug.
     pub before: Rate,
     /// The number of seeds that must pass at that rate.
     pub needed: Option<u64>,
-    /// The number of seeds that have passed with the new code.
+    /// The number of seeds that could have shown the bug with the new code, and have passed.
     pub passed: u64,
     /// The number of seeds with another failure that the old code had too.
     pub failed_otherwise: u64,
-    /// The faults that occurred in every known run with the bug.
-    pub faults: Vec<String>,
-    /// The request whose points were tried, if an attempt has found the bug.
-    pub request: Option<String>,
+    /// The keys of the scenario that have changed since the bug was found.
+    pub changed_keys: Vec<String>,
+    /// The search as a sweep.
+    pub summary: Summary,
 }
 
 impl Retested {
     pub(crate) fn exit(&self) -> Exit {
         match self.answer {
             Answer::Fixed => Exit::Passed,
-            Answer::Fails { .. } => Exit::BugFound,
+            Answer::Fails { .. } | Answer::UnmetExpectation(_) => Exit::BugFound,
             Answer::Inconclusive(_) => Exit::Inconclusive,
         }
     }
 
     /// The evidence, and the answer in the last line.
     pub(crate) fn text(&self) -> String {
-        let name = self.signature.as_deref().map_or("the bug".to_owned(), text::signature);
+        let name = self.bug.failure.as_deref().map_or("the bug".to_owned(), text::signature);
         let mut text = format!("{name} in {}\n", self.scenario);
         if self.before.failed > 0 {
             text += &format!("  before: {} failed\n", self.before);
@@ -61,28 +71,26 @@ impl Retested {
         if self.failed_otherwise > 0 {
             text += &format!("  now: {} had another failure, which is not new\n", count(self.failed_otherwise, "seed"));
         }
+        text += &self.caveats();
 
         let conclusion = match &self.answer {
             Answer::Fixed => {
-                // The faults of a request are its points, which the conclusion mentions.
-                if !self.faults.is_empty() && self.request.is_none() {
-                    text += &format!("  its faults still take effect: {}\n", self.faults.join(", "));
-                }
-                let why = match &self.request {
-                    Some(request) => format!("and all points of `{request}` were tried"),
-                    None => "which is enough at that rate".to_owned(),
-                };
-                format!("FIXED: {} passed, {why}", count(self.passed, "seed")).green().to_string()
+                text += &self.grounds();
+                let seeds = Rate { failed: 0, runs: self.passed };
+                let bound = rate::upper_bound(self.passed);
+                format!("FIXED: {seeds}, so below {bound}; was {}", self.before.share()).green().to_string()
             }
-            Answer::Fails { seed, failure, replay } => {
+            Answer::UnmetExpectation(why) => format!("FAILS IN ANOTHER WAY: {why}").red().to_string(),
+            Answer::Fails { seed, failure, rate, replay } => {
+                text.extend(rate.map(|rate| format!("  now: {rate} failed\n")));
                 // The first line of a failed test does not say which assertion has failed.
-                let prefixes = ["  now: ", "       ", "       "];
+                let prefixes = [if rate.is_some() { "       " } else { "  now: " }, "       ", "       "];
                 let lines = failure.explanation.lines().map(str::trim).filter(|line| !line.is_empty());
                 for (prefix, line) in prefixes.into_iter().zip(lines) {
                     text += &format!("{prefix}{}\n", text::one_line(WIDTH - prefix.len(), line));
                 }
                 text += &format!("  {}\n", replay.cyan());
-                let is_same = self.signature.as_ref().is_none_or(|signature| *signature == failure.signature);
+                let is_same = self.bug.failure.as_ref().is_none_or(|signature| *signature == failure.signature);
                 let how = if is_same { "STILL FAILS" } else { "FAILS IN ANOTHER WAY" };
                 format!("{how}: {} with seed {seed}", text::signature(&failure.signature)).red().to_string()
             }
@@ -91,21 +99,61 @@ impl Retested {
         format!("{text}{}\n", conclusion.bold())
     }
 
+    /// The changes of the scenario, and the warnings and excuses that a sweep would show.
+    fn caveats(&self) -> String {
+        let mut lines = Vec::new();
+        if !self.changed_keys.is_empty() {
+            lines.push(format!("changed in the scenario: {}", self.changed_keys.join(", ")));
+        }
+        lines.extend(self.summary.warnings.iter().take(MAX_WARNINGS).map(|it| format!("warning: {}", it.text)));
+        lines.extend(checked::excuses(&self.summary.excuses));
+        lines.iter().map(|line| format!("  {line}\n")).collect()
+    }
+
+    /// Why the passing seeds could have shown the bug.
+    fn grounds(&self) -> String {
+        let Replay { faults, request, witnesses, .. } = &self.bug;
+        let mut text = match request {
+            Some(request) => format!("  all points of `{request}` were tried\n"),
+            None if faults.is_empty() => String::new(),
+            None => format!("  its faults still take effect: {}\n", faults.join(", ")),
+        };
+        if !witnesses.is_empty() {
+            text += &format!(
+                "  in each run that counts: {}\n",
+                Vec::from_iter(witnesses.iter().map(ToString::to_string)).join(", ")
+            );
+        }
+        text
+    }
+
     pub(crate) fn json(&self) -> serde_json::Value {
         let mut object = json!({
             "type": "retest",
-            "signature": self.signature,
+            "signature": self.bug.failure,
             "scenario": self.scenario,
             "before": self.before,
             "needed": self.needed,
             "passed": self.passed,
             "failed_otherwise": self.failed_otherwise,
-            "faults": self.faults,
+            "faults": self.bug.faults,
+            "witnesses": self.bug.witnesses,
+            "changed_keys": self.changed_keys,
+            "warnings": self.summary.warnings,
+            "excuses": self.summary.excuses,
             "exit_code": self.exit() as u8,
         });
         match &self.answer {
-            Answer::Fixed => object["verdict"] = json!("fixed"),
-            Answer::Fails { seed, failure, replay } => {
+            Answer::Fixed => {
+                object["verdict"] = json!("fixed");
+                object["bound"] = json!(rate::upper_bound(self.passed));
+            }
+            Answer::UnmetExpectation(why) => {
+                object["verdict"] = json!("fails");
+                object["reason"] = json!(why);
+            }
+            Answer::Fails { seed, failure, rate, replay } => {
+                object["now"] = json!(rate);
                 object["verdict"] = json!("fails");
                 object["seed"] = json!(seed);
                 object["failure"] = super::run::failure_object(failure);

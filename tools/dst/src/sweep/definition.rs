@@ -30,6 +30,9 @@ pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
 /// The number of ranges for labels. All their seeds are below 2^53, so JavaScript and jq keep them exact.
 const LABELS: u64 = 9_000_000;
 
+/// The time of a sweep that is given neither seeds nor a time.
+pub(crate) const DEFAULT_TIME: Duration = Duration::from_secs(60);
+
 /// The approximate number of runs from which the metrics of a sweep are computed.
 const MEASURED_RUNS: u64 = 50_000;
 
@@ -53,6 +56,9 @@ pub(crate) struct Request {
     pub label: Option<String>,
     /// The real time that each shard may take.
     pub budget: Option<Duration>,
+    /// Whether the user has chosen the budget. Corpus entries that have drifted then use all of their share.
+    #[serde(default)]
+    pub is_budget_chosen: bool,
     /// The number of shards.
     pub shards: u64,
     /// The planted bugs that are on, sorted.
@@ -248,6 +254,7 @@ impl Definition {
             stop_after,
             limits,
             is_of_tests: _,
+            is_budget_chosen: _,
         } = &self.request;
         let mut flags = vec![
             ("--seeds", json!(seeds)),

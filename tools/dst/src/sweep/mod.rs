@@ -14,6 +14,7 @@
 //! | `results`, `host_files` | the directory in which shards save their totals; the files on which these depend |
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `trends` | the records of past sweeps, and the state of each bug across commits |
+//! | `retest` | the search for a saved bug in changed code, which is a sweep with a rule for stopping |
 //! | `test` | the sweep of `dst test`: existing tests, each with many seeds |
 //!
 //! The totals of shards add up to those of the whole sweep. Results are counted in a fixed order, so the number of
@@ -37,6 +38,7 @@ pub(crate) mod points;
 pub(crate) mod probes;
 mod refresh;
 pub(crate) mod results;
+pub(crate) mod retest;
 pub(crate) mod scope;
 pub(crate) mod summary;
 pub(crate) mod tally;

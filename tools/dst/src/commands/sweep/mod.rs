@@ -26,15 +26,12 @@ use crate::commands::flags::{self, Parallel, Planted, duration};
 use crate::commands::reports::Reports;
 use crate::exec::pool::shard::Shard;
 use crate::exec::worker::Workers;
-use crate::sweep::definition::{Request, StopAfter};
+use crate::sweep::definition::{DEFAULT_TIME, Request, StopAfter};
 use crate::sweep::engine::{Options, Place, Sweep};
 use cluster::ClusterFlags;
 pub(crate) use code_coverage::CoverageFlag;
 pub(crate) use output::BundleFlags;
 use output::Output;
-
-/// The time of a sweep that is given neither seeds nor a time.
-const DEFAULT_TIME: Duration = Duration::from_secs(60);
 
 /// `dst sweep`
 #[derive(Debug, Args)]
@@ -120,6 +117,7 @@ impl SweepArgs {
         let seeds = flags::seeds_of_label(self.seeds.clone(), self.label.as_deref())?;
         Ok(Request {
             budget: self.lasts.or(seeds.is_none().then_some(DEFAULT_TIME)),
+            is_budget_chosen: self.lasts.is_some(),
             seeds,
             label: self.label.clone(),
             shards: self.shard.map(|shard| shard.of).or(self.cluster.tasks).unwrap_or(1),

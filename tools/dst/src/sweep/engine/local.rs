@@ -14,6 +14,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use seedbed::Report;
@@ -40,11 +41,12 @@ use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Side};
 use crate::sweep::announcement::Announcement;
-use crate::sweep::definition::Definition;
-use crate::sweep::drift::FurtherSeeds;
+use crate::sweep::definition::{DEFAULT_TIME, Definition, first_seed_of};
+use crate::sweep::drift::{Drift, FurtherSeeds};
 use crate::sweep::results::SweepDirectory;
 use crate::sweep::results::missed::Missed;
 use crate::sweep::results::shards::State;
+use crate::sweep::retest::corpus::{self, Effort};
 use crate::sweep::summary::{Minimums, Summary};
 use crate::sweep::tally::Tally;
 use crate::sweep::totals::Totals;
@@ -206,7 +208,7 @@ impl Local<'_> {
 
         // The bugs are confirmed even after Ctrl-C, which a renewed `Stop` has forgotten.
         confirm::confirm(&mut tally, runners, &stop.renewed(), &*batch.observer);
-        let searched = self.search_drifted(&mut tally.totals);
+        let searched = self.search_drifted(&mut tally.totals, plan);
 
         // The verdict is known now, so the reruns are not counted in the cost of the sweep.
         meter.stop();
@@ -257,15 +259,22 @@ impl Local<'_> {
         }
     }
 
-    /// Gives further seeds to the corpus entries whose runs have changed.
-    fn search_drifted(&self, totals: &mut Totals) -> Result<()> {
-        for (scenario, drift) in &mut totals.drifted {
-            if drift.further_seeds == FurtherSeeds::NotRun && !self.batch.stop.is_interrupted() {
-                let searched = drift.search(&self.subjects[*scenario], self.registry, self.batch);
-                searched.with_context(|| format!("cannot run further seeds for `{}`", drift.scenario))?;
-            }
+    /// Gives further seeds to the corpus entries whose runs have changed. They share the time that is left.
+    fn search_drifted(&self, totals: &mut Totals, plan: &Plan) -> Result<()> {
+        let left = plan.budget().map_or(DEFAULT_TIME, |budget| budget.saturating_sub(plan.elapsed()));
+        let share = left / totals.drifted.len().max(1) as u32;
+        totals.drifted.iter_mut().try_for_each(|(scenario, drift)| self.search_entry(*scenario, drift, share))
+    }
+
+    fn search_entry(&self, scenario: usize, drift: &mut Drift, time: Duration) -> Result<()> {
+        if drift.further_seeds != FurtherSeeds::NotRun || self.batch.stop.is_interrupted() {
+            return Ok(());
         }
-        Ok(())
+        let request = &self.definition.request;
+        let effort = if request.is_budget_chosen { Effort::All(time) } else { Effort::AtMost(time) };
+        let first_seed = request.label.as_deref().map_or(0, first_seed_of);
+        corpus::search(drift, &self.subjects[scenario], first_seed, effort, self.registry, self.batch)
+            .with_context(|| format!("cannot run further seeds for `{}`", drift.scenario))
     }
 
     /// Asks for a file that was not copied for the shards, and returns the error with which the shard stops.
@@ -357,6 +366,18 @@ impl Collector<'_> {
         self.checkpoints.found(&self.tally.totals);
         Novelty::New { replay }
     }
+
+    /// Gives a corpus entry that has drifted its share of the time at once, if other scenarios will use up the rest.
+    fn search_if_drifted(&mut self, scenario: usize) {
+        let Definition { request, scenarios, .. } = self.local.definition;
+        if let Some(drift) = self.tally.totals.drifted.get_mut(&scenario)
+            && let Some(budget) = request.budget
+            && scenarios.iter().any(|swept| swept.frozen_seed.is_none())
+        {
+            // After an error the entry is searched again at the end, which reports it.
+            _ = self.local.search_entry(scenario, drift, budget / scenarios.len() as u32);
+        }
+    }
 }
 
 impl pool::Consumer<RunResult> for Collector<'_> {
@@ -387,6 +408,7 @@ impl pool::Consumer<RunResult> for Collector<'_> {
             let novelty = if is_new { self.save_new_bug(done.job.run.scenario, &report) } else { Novelty::Repeated };
             self.reported = self.local.listener.failed(&report, novelty);
         }
+        self.search_if_drifted(done.job.run.scenario);
         if self.reported.is_err() { ControlFlow::Break(()) } else { flow }
     }
 

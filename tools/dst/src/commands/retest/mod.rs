@@ -1,0 +1,341 @@
+//! `dst retest`: tells whether the bug of a saved run is fixed.
+//!
+//! One passing replay proves little, because an edit of the code turns a seed into another run. So the command has
+//! three steps:
+//!
+//! 1. It runs the saved seed on today's code. If the bug occurs, a short search only measures what is left of it.
+//! 2. It determines the *rate* of the bug: the share of seeds that failed with the `old_code`.
+//! 3. It runs so many seeds on today's code that a bug with that rate would very probably have occurred, and goes on
+//!    for at least [`MIN_SEARCH`], since a partial fix makes a bug rarer.
+//!
+//! Two scenarios are involved. The *named* one is the file on the command line. If that was frozen or shrunk, it allows
+//! little variation, so the seeds are taken from the *original* scenario, in which a sweep has found the bug. The
+//! variable `bug` is the table `[replay]` of the saved run: its failure, its rate, and the faults that led to it.
+
+mod old_code;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use seedbed::scenario::{Draft, Replay, Source};
+
+use crate::analysis::rate::{MIN_SEEDS, Rate};
+use crate::base::exit::{BadScenarios, Exit};
+use crate::base::observer::{Observer, OnlyProgress};
+use crate::base::text::count;
+use crate::catalog::registry::Registry;
+use crate::catalog::saved::name::RunName;
+use crate::catalog::scenarios;
+use crate::commands::console::Console;
+use crate::commands::flags::{self, CurrentBuild, Parallel, Planted, RunArgs};
+use crate::commands::origin::Origin;
+use crate::exec::batch::Batch;
+use crate::exec::subject::RunSubject;
+use crate::exec::worker::capture::Capture;
+use crate::exec::worker::{Workers, death};
+use crate::report::retest::{Answer, Retested};
+use crate::sweep::definition::first_seed_of;
+use crate::sweep::retest::changes::Changes;
+use crate::sweep::retest::evidence::{Evidence, Failing, Goal};
+use crate::sweep::retest::seeds::Seeds;
+use crate::sweep::retest::{Search, Searched, scenario};
+use old_code::Before;
+
+/// With this many known failures, measuring one more costs about as many runs as it saves the search.
+const ENOUGH_FAILURES: u64 = 5;
+/// The number of seeds that are tried if the rate of the bug is unknown.
+const SEEDS_WITHOUT_RATE: u64 = 200;
+/// The least real time of a search that finds nothing, unless `--for` is shorter.
+const MIN_SEARCH: Duration = Duration::from_secs(10);
+
+/// `dst retest`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct RetestArgs {
+    /// A scenario file, a saved run, or a bundle directory written by `dst sweep --bundles`
+    #[arg(value_name = "SCENARIO")]
+    scenario: PathBuf,
+    /// The run as the sweep has named it; not needed for a saved run
+    #[arg(value_name = "SEED@DIGEST")]
+    seed: Option<RunName>,
+    #[command(flatten)]
+    planted: Planted,
+    /// Disable the planted bugs that a saved run lists, which stands for their fix
+    #[arg(long, conflicts_with = "planted")]
+    no_planted: bool,
+    /// Stop starting new runs after this much real time; the answer is inconclusive if too few have passed by then
+    #[arg(long = "for", value_name = "DURATION", value_parser = flags::timeout, default_value = "10m")]
+    lasts: Duration,
+    /// Search other seeds than those from 0 on; the first seed is derived from the label
+    #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
+    label: Option<String>,
+    #[command(flatten)]
+    parallel: Parallel,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+const EXAMPLES: &str = "\
+Almost any edit turns a seed into another run, which may pass although the bug is still there. So this command first \
+tries the seed on today's code, and then further seeds of the scenario in which the bug was found. Their number \
+follows from how often the bug occurred, and the search lasts at least ten seconds. If few failures are known, it \
+measures that rate with the saved inputs.
+
+Examples:
+  # take the replay command that the sweep printed, and replace `replay` with `retest`
+  cargo dst retest SCENARIO SEED@DIGEST
+  # allow more time for a rare bug
+  cargo dst retest SCENARIO SEED@DIGEST --for 1h
+  # search again, with other seeds
+  cargo dst retest SCENARIO SEED@DIGEST --label second
+
+The exit code is 0 if the bug is fixed, and 1 if a seed still fails. It is 4 if the time ran out, if the faults that \
+led to the bug no longer take effect, if its test or check no longer runs, or if its rate is unknown.";
+
+/// Runs the command.
+///
+/// # Errors
+///
+/// If the input names no run, or a run cannot be made.
+pub(crate) fn run(args: &RetestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let run = RunArgs {
+        scenario: args.scenario.clone(),
+        seed: args.seed.clone(),
+        planted: args.planted.clone(),
+        build: CurrentBuild { is_current: true },
+    };
+    let origin = &Origin::resolve(&run, registry, console)?;
+    let batch = args.parallel.batch(workers, console).interruptible()?;
+    let batch = &Batch { observer: Arc::new(OnlyProgress(batch.observer.clone())), ..batch };
+    let retest = Retest { args, origin, registry, console, batch, began: Instant::now() };
+    let result = retest.run()?;
+    if args.json {
+        console.json(&result.json())?;
+    } else {
+        console.print(&result.text())?;
+    }
+    Ok(result.exit())
+}
+
+/// One execution of the command.
+struct Retest<'a> {
+    args: &'a RetestArgs,
+    origin: &'a Origin<'a>,
+    registry: &'a Registry<'a>,
+    console: &'a Console,
+    batch: &'a Batch,
+    began: Instant,
+}
+
+impl<'a> Retest<'a> {
+    fn run(&self) -> Result<Retested> {
+        let mut bug = self.origin.record.clone().unwrap_or_default();
+        let subject = &self.scenario_to_search(&mut bug)?;
+
+        // Step 1: run the saved seed.
+        let first_subject = if self.is_named_file_unsuitable(&bug) { subject } else { &self.origin.subject };
+        let mut of_saved_seed = Evidence::new(&bug, Goal::Fix, 0);
+        of_saved_seed.add(&self.batch.observe(&first_subject.task(), self.origin.seed, &Capture::default(), drop)?);
+        let saved_seed = of_saved_seed.failing;
+
+        // Step 2: determine the rate.
+        let seeds = &Seeds::for_bug(subject, &bug, self.batch)?;
+        let before = match saved_seed {
+            Some(_) => Before { rate: Rate::of_bug(&bug), needed: None },
+            None => self.before(subject, &mut bug, seeds.points())?,
+        };
+
+        // Step 3: search today's code.
+        let first_seed = self.args.label.as_deref().map_or(0, first_seed_of);
+        let search = Search { subject, bug: &bug, goal: Goal::Fix, seeds, first_seed, batch: self.batch };
+        let search_began = Instant::now();
+        let searched = self.search(search, before.needed.unwrap_or(SEEDS_WITHOUT_RATE), saved_seed.is_some())?;
+        let took = search_began.elapsed();
+
+        let changes = self.changes(subject, &bug);
+        let answer = match self.failure(search, &searched.evidence, saved_seed, first_subject) {
+            Some(fails) => fails,
+            None => self.answer_without_failure(search, &searched, before.needed, took, &changes)?,
+        };
+        Ok(Retested {
+            answer,
+            scenario: subject.loaded.scenario.path().to_owned(),
+            before: before.rate,
+            needed: before.needed,
+            passed: searched.evidence.passed,
+            failed_otherwise: searched.evidence.failed_otherwise,
+            changed_keys: changes.keys,
+            summary: searched.summary,
+            bug: bug.clone(),
+        })
+    }
+
+    /// Whether even the saved seed must run in the original scenario, and not in the named file.
+    fn is_named_file_unsuitable(&self, bug: &Replay) -> bool {
+        // The copy in a bundle lacks any fix of the settings or of the included files.
+        let is_bundle = self.args.scenario.is_dir();
+        // A frozen run always has its planted bugs.
+        let disables_planted = self.args.no_planted;
+        // The saved run of a request adds nothing to the original scenario.
+        let is_bug_of_request = bug.request.is_some();
+        is_bundle || disables_planted || is_bug_of_request
+    }
+
+    /// Today's version of the scenario in which the bug was found, or else a saved version. If the rate in `bug` does
+    /// not apply to that scenario, it is removed.
+    fn scenario_to_search(&self, bug: &mut Replay) -> Result<RunSubject<'a>> {
+        let RunSubject { loaded: named, planted } = &self.origin.subject;
+        let loaded = match (scenario::original(bug, self.registry)?, &bug.from) {
+            (Some(original), _) => original,
+            // The named file was not derived from another, so it is the original.
+            (None, None) => named.clone(),
+            (None, Some(from)) => {
+                self.console.say(&format!("note: `{from}` does not exist here, so the saved scenario is searched\n"));
+                self.saved_scenario(bug)?
+            }
+        };
+
+        // A pinned scenario fixes its schedule. The search lets the seeds draw that again, which changes the rate.
+        if scenario::is_pinned(&loaded) {
+            bug.rate = None;
+        }
+        let planted = if self.args.no_planted { Vec::new() } else { planted.clone() };
+        Ok(RunSubject { loaded: scenario::unpinned(loaded, self.registry)?, planted })
+    }
+
+    /// The scenario to search if the original file is gone: its saved text, or else the file that was named.
+    fn saved_scenario(&self, bug: &mut Replay) -> Result<scenarios::Loaded<'a>> {
+        if let Some(text) = self.origin.original_text() {
+            return self.load(&text);
+        }
+        if !self.args.scenario.is_dir() {
+            // The rate and the names of the faults refer to the lost scenario.
+            bug.rate = None;
+            bug.faults.clear();
+        }
+        Ok(self.origin.subject.loaded.clone())
+    }
+
+    /// Loads another text under the path of the scenario that was named.
+    fn load(&self, text: &str) -> Result<scenarios::Loaded<'a>> {
+        let draft = Draft::new(Source::new(self.origin.subject.loaded.scenario.path(), text));
+        Ok(scenarios::load_draft(&draft, self.registry).map_err(BadScenarios::from)?)
+    }
+
+    /// Runs seeds on today's code until `needed` have passed, the rate of a failure is known, or the time is over.
+    fn search<'s>(&self, search: Search<'s, '_>, needed: u64, has_failed: bool) -> Result<Searched<'s>> {
+        let began = Instant::now();
+        let mut progress = self.console.search(if has_failed { 0 } else { needed });
+        search.run(|evidence, report| {
+            let has_failed = has_failed || evidence.failing.is_some();
+            progress.now(if has_failed {
+                "for the rate of a failure".into()
+            } else {
+                format!("of {needed} that must pass")
+            });
+            progress.made(1);
+            let is_early = began.elapsed() < MIN_SEARCH;
+            if self.is_late() {
+                false
+            } else if has_failed {
+                is_early && evidence.rate().failed < ENOUGH_FAILURES && !death::is_cut_short(report)
+            } else if evidence.suffices(needed) {
+                is_early || evidence.rare_fault().is_some()
+            } else {
+                !evidence.is_futile(needed)
+            }
+        })
+    }
+
+    fn is_late(&self) -> bool {
+        self.began.elapsed() >= self.args.lasts
+    }
+
+    /// Saves a failing run, if there is one: that of the saved seed in `first_subject`, or else that of the search.
+    fn failure(
+        &self,
+        search: Search<'_, '_>,
+        evidence: &Evidence<'_>,
+        saved_seed: Option<Failing>,
+        first_subject: &RunSubject<'_>,
+    ) -> Option<Answer> {
+        let answer = |failing: Failing, subject, rate| {
+            let replay = failing.save(subject, search.bug, rate, self.console);
+            Answer::Fails { seed: failing.report.seed, failure: Box::new(failing.failure), rate, replay }
+        };
+        let found = evidence.failing.clone();
+        let Some(first) = saved_seed else { return Some(answer(found?, search.subject, Some(evidence.rate()))) };
+
+        // The rate is that of the searched scenario. A shrunk version may fail far more often.
+        let is_same_scenario = first_subject.loaded.scenario.source() == search.subject.loaded.scenario.source();
+        Some(match found.filter(|found| found.failure.signature == first.failure.signature) {
+            Some(found) if is_same_scenario => {
+                answer(Failing { faults: &first.faults & &found.faults, ..first }, first_subject, Some(evidence.rate()))
+            }
+            Some(found) => answer(found, search.subject, Some(evidence.rate())),
+            None => {
+                answer(first, first_subject, is_same_scenario.then_some(Rate { failed: 1, runs: evidence.runs + 1 }))
+            }
+        })
+    }
+
+    /// The answer after a search in which no seed has failed. `needed` seeds must pass, if that number is known.
+    fn answer_without_failure(
+        &self,
+        search: Search<'_, '_>,
+        searched: &Searched<'_>,
+        needed: Option<u64>,
+        took: Duration,
+        changes: &Changes,
+    ) -> Result<Answer> {
+        let Searched { evidence, summary } = searched;
+        if let Some(finding) = summary.findings().into_iter().find(|it| it.verdict.exit() == Exit::BugFound) {
+            return Ok(Answer::UnmetExpectation(finding.explanation));
+        }
+
+        let passed = count(evidence.passed, "seed");
+        let Some(needed) = needed else {
+            let help = "name the run as the sweep did, on the same machine, or use its bundle";
+            return Ok(Answer::Inconclusive(format!(
+                "{passed} passed, but the old rate of the bug is unknown; {help}"
+            )));
+        };
+        let advice = |has: u64, needs: u64| self.advice_on_time(took, needs as f64 / has.max(1) as f64);
+        let why = if let Some(why) = &changes.why_milder {
+            format!("no seed failed, but {why} when the bug was found; restore it")
+        } else if self.batch.stop.is_interrupted() {
+            format!("{passed} passed before the interruption")
+        } else if let Some(why) = searched.why_inconclusive().filter(|_| evidence.runs >= MIN_SEEDS || !self.is_late())
+        {
+            why
+        } else if let Some(witness) = evidence.skipped
+            && !self.old_code_skips_too(search, evidence.runs)?
+        {
+            format!("{witness} only in some runs, and the others may have had the bug")
+        } else if evidence.passed < needed {
+            format!("{passed} passed before the time ran out, but {needed} must; {}", advice(evidence.passed, needed))
+        } else if let Some((fault, runs)) = evidence.rare_fault() {
+            format!(
+                "{passed} passed, but the fault `{fault}` took effect in too few of them; {}",
+                advice(runs, MIN_SEEDS)
+            )
+        } else {
+            return Ok(Answer::Fixed);
+        };
+        Ok(Answer::Inconclusive(why))
+    }
+
+    /// Estimates the time of a command whose search is `factor` times as long as this one.
+    fn advice_on_time(&self, search: Duration, factor: f64) -> String {
+        // The measurement of the rate may take a third of the time.
+        let seconds = (1.5 * factor * search.as_secs_f64()).ceil() as u64;
+        let rounded = if seconds > 60 { seconds.next_multiple_of(60) } else { seconds };
+        let time = humantime::format_duration(Duration::from_secs(rounded)).to_string().replace(' ', "");
+        format!("raise --for to about {time}")
+    }
+}

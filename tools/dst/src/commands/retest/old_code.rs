@@ -1,0 +1,136 @@
+//! What `dst retest` learns from the code and the scenario that had the bug.
+
+use anyhow::Result;
+use seedbed::Report;
+use seedbed::host::Executables;
+use seedbed::scenario::Replay;
+
+use super::{ENOUGH_FAILURES, Retest};
+use crate::analysis::rate::{MIN_SEEDS, Rate};
+use crate::base::observer::Observer;
+use crate::catalog::{programs, saved};
+use crate::exec::subject::RunSubject;
+use crate::sweep::retest::changes::Changes;
+use crate::sweep::retest::evidence::{Evidence, Goal};
+use crate::sweep::retest::seeds::Seeds;
+use crate::sweep::retest::{Search, scenario};
+
+/// The first seed with which a rate is measured. The sweep has not counted these seeds already.
+const FIRST_SEED_OF_MEASUREMENT: u64 = 1 << 52;
+
+/// How often the old code had the bug.
+pub(super) struct Before {
+    pub rate: Rate,
+    /// The number of seeds that must pass at that rate, if any failure is known.
+    pub needed: Option<u64>,
+}
+
+impl Retest<'_> {
+    /// Determines the rate of the bug. `points` is today's number of points of its request, if it has one.
+    pub(super) fn before(&self, today: &RunSubject<'_>, bug: &mut Replay, points: u64) -> Result<Before> {
+        let mut rate = Rate::of_bug(bug);
+        if bug.request.is_some() {
+            // The sweep has mostly tried other points. The rate at the bug's own point says how many rounds it needs.
+            let at_point = self.measure_rate(today, bug, ENOUGH_FAILURES)?;
+            return Ok(match at_point.trials_to_refute() {
+                Some(rounds) => Before { rate: at_point, needed: Some((rounds * points).max(MIN_SEEDS)) },
+                None => Before { rate, needed: rate.seeds_to_refute().map(|seeds| seeds.max(points)) },
+            });
+        }
+
+        // Seeds that share a setup may fail together, so the statistics count them in groups: 10 of 100 seeds in groups
+        // of 10 is only 1 of 10. `rate` keeps the plain counts for the user.
+        let mut independent = rate.of_groups(today.loaded.scenario.draft().seeds_per_setup());
+        if independent.failed < ENOUGH_FAILURES && bug.failure.is_some() {
+            let measured = self.measure_rate(today, bug, ENOUGH_FAILURES - independent.failed)?;
+            rate += measured;
+            independent += measured;
+        }
+        Ok(Before { rate, needed: independent.seeds_to_refute() })
+    }
+
+    /// Runs the old code until `wanted` seeds have failed. That also refines the record of the bug: the faults that all
+    /// its failures have needed, and the unrelated failures that the old code had too.
+    fn measure_rate(&self, today: &RunSubject<'_>, bug: &mut Replay, wanted: u64) -> Result<Rate> {
+        let mut rate = Rate::default();
+        let purpose = "few failures are known, so the rate of the bug is measured with the saved inputs";
+        self.run_old_code(today, &bug.clone(), purpose, |evidence, report| {
+            if let Some(failing) = evidence.failing.as_ref().filter(|failing| failing.count > rate.failed) {
+                bug.faults.retain(|name| failing.faults.contains(name));
+            } else if let Some(other) = report.failure.as_ref().filter(|other| !other.kind.is_inconclusive())
+                && !bug.other_failures.contains(&other.signature)
+            {
+                bug.other_failures.push(other.signature.clone());
+            }
+            rate = evidence.rate();
+            // The search needs about twice as many runs, so two thirds of the time are left for it.
+            rate.failed < wanted && self.began.elapsed() < self.args.lasts / 3
+        })?;
+        Ok(rate)
+    }
+
+    /// Whether the old code also leaves a test or a check of the bug out of some run, within this many runs.
+    pub(super) fn old_code_skips_too(&self, search: Search<'_, '_>, runs: u64) -> Result<bool> {
+        let mut skips = false;
+        let purpose = "some runs left out a test or a check of the bug, so the saved inputs are tried for comparison";
+        self.run_old_code(search.subject, search.bug, purpose, |evidence, _| {
+            skips = evidence.skipped.is_some();
+            !skips && evidence.runs < runs && (evidence.runs < MIN_SEEDS || !self.is_late())
+        })?;
+        Ok(skips)
+    }
+
+    /// Searches the code that had the bug, if that is available. The saved inputs replace the executables of this whole
+    /// process meanwhile, and today's are restored afterwards.
+    fn run_old_code(
+        &self,
+        today: &RunSubject<'_>,
+        bug: &Replay,
+        purpose: &str,
+        mut wants_more: impl FnMut(&Evidence<'_>, &Report) -> bool,
+    ) -> Result<()> {
+        let text = self.origin.original_text().unwrap_or_else(|| today.loaded.scenario.source().to_owned());
+        let executables = Executables::provided();
+
+        // The old code is available if its programs were saved, if it is a native system of this very build, or if it
+        // differs only by a planted bug.
+        let is_same_native =
+            self.origin.stored.as_ref().is_some_and(|run| run.inputs.is_none() && run.build == saved::this_build());
+        let was_planted = bug.planted.iter().any(|name| !today.planted.contains(name));
+        let has_saved_inputs = self.origin.provide_saved_inputs(self.console)?;
+        if !has_saved_inputs && !is_same_native && !was_planted {
+            return Ok(());
+        }
+
+        self.console.say(&format!("{purpose}\n"));
+        let loaded = scenario::unpinned(self.load(&text)?, self.registry)?;
+        let subject = &RunSubject { loaded, planted: bug.planted.clone() };
+        let mut progress = self.console.search(0);
+        let searched = Seeds::for_bug(subject, bug, self.batch).and_then(|mut seeds| {
+            seeds.keep_point_of(bug.seed);
+            let first_seed = FIRST_SEED_OF_MEASUREMENT;
+            let search = Search { subject, bug, goal: Goal::Measurement, seeds: &seeds, first_seed, batch: self.batch };
+            search.run(|evidence, report| {
+                progress.now(format!("{} with the old bug", evidence.rate().failed));
+                progress.made(1);
+                wants_more(evidence, report)
+            })?;
+            Ok(())
+        });
+        executables.provide();
+
+        // Another seed may read a file that the saved run has not, and that has changed since.
+        if let Err(error) = searched {
+            self.console.say(&format!("note: the measurement ended early: {error:#}\n"));
+        }
+        Ok(())
+    }
+
+    /// How today's scenario differs from the one in which the bug was found, as far as that is known.
+    pub(super) fn changes(&self, today: &RunSubject<'_>, bug: &Replay) -> Changes {
+        // `dst test` generates its scenarios, and adapts them to the code.
+        let text = self.origin.original_text().filter(|_| today.loaded.entry.description.name != programs::TEST);
+        let old = text.and_then(|text| scenario::unpinned(self.load(&text).ok()?, self.registry).ok());
+        old.map_or_else(Changes::default, |old| Changes::between(&old, &today.loaded, bug))
+    }
+}

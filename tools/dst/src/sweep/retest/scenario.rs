@@ -1,0 +1,49 @@
+//! The scenario that is searched for a saved bug.
+
+use std::path::Path;
+
+use anyhow::Result;
+use seedbed::scenario::{Draft, Replay, ScenarioFile, Source};
+
+use crate::analysis::shrink::passes::firings;
+use crate::base::exit::BadScenarios;
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::{self, Loaded};
+
+/// Returns today's version of the scenario from which a saved run was made, if it names one that still exists.
+///
+/// # Errors
+///
+/// If that file is invalid.
+pub(crate) fn original<'a>(bug: &Replay, registry: &'a Registry<'_>) -> Result<Option<Loaded<'a>>> {
+    let Some(path) = bug.from.as_deref().map(Path::new).filter(|path| path.is_file()) else { return Ok(None) };
+    let loaded = scenarios::load_one(path, registry).map_err(BadScenarios::from)?;
+    Ok(Some(loaded))
+}
+
+/// Whether a scenario fixes what its seeds would otherwise draw: everything, or its preemptions.
+pub(crate) fn is_pinned(loaded: &Loaded<'_>) -> bool {
+    if loaded.frozen().is_some() {
+        return true;
+    }
+    let Ok(file) = ScenarioFile::read("", loaded.scenario.source()) else { return false };
+    file.preemptions.is_some() || file.run.contains_key(firings::KEY)
+}
+
+/// Returns a [pinned](is_pinned) scenario with drawn preemptions and schedules, and any other as it is.
+///
+/// # Errors
+///
+/// If the result is invalid.
+pub(crate) fn unpinned<'a>(loaded: Loaded<'a>, registry: &'a Registry<'_>) -> Result<Loaded<'a>> {
+    if !is_pinned(&loaded) {
+        return Ok(loaded);
+    }
+    let path = loaded.scenario.path();
+    let mut file = ScenarioFile::read(path, loaded.scenario.source())?;
+    file.preemptions = None;
+    file.replay = None;
+    file.run.remove(firings::KEY);
+    let draft = Draft::new(Source::new(path, &file.to_string()));
+    Ok(scenarios::load_draft(&draft, registry).map_err(BadScenarios::from)?)
+}

@@ -1,0 +1,108 @@
+//! The seeds that can show a saved bug.
+//!
+//! The swarm of an application has two kinds of seed. With `points = 3`, for example, the seeds 0, 1 and 2 each try one
+//! *point*, which is a single fault at a single call. Seed 3 draws random faults, seed 4 tries the next point, and so
+//! on. After the last point, a new *round* tries the first one again, with other draws.
+
+use std::ops::ControlFlow;
+
+use anyhow::Result;
+use seedbed::attempt::Points;
+use seedbed::scenario::Replay;
+
+use crate::exec::batch::Batch;
+use crate::exec::subject::RunSubject;
+use crate::exec::worker::Run;
+
+/// Some of the seeds of a scenario, without an end.
+pub(crate) enum Seeds {
+    /// Those that draw random faults: the last one of each `period`. No two of them share their setup, so that their
+    /// runs are independent.
+    Ordinary { period: u64, stride: u64 },
+    /// Those that try the `chosen` ones of a suite's `total` points.
+    Points { per_period: u64, total: u64, chosen: Vec<u64> },
+}
+
+impl Seeds {
+    /// The seeds that try the points of the bug's request, if it has one, and otherwise the ordinary ones. The saved
+    /// seed is of no use for that, because an edit renumbers the points.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made.
+    pub(crate) fn for_bug(subject: &RunSubject<'_>, bug: &Replay, batch: &Batch) -> Result<Seeds> {
+        let per_period = points_per_period(subject);
+        let Some(request) = &bug.request else {
+            // With `points = 3`, the wanted seeds are 3, 7, 11 and so on. If 10 seeds share a setup, the stride is 12,
+            // which gives 3, 15 and 27.
+            let period = per_period + 1;
+            let stride = subject.loaded.scenario.draft().seeds_per_setup().next_multiple_of(period);
+            return Ok(Seeds::Ordinary { period, stride });
+        };
+
+        // The report of seed 0 lists all points.
+        let mut points = Points::default();
+        batch.run(&[subject.task()], &[Run { scenario: 0, seed: 0 }], |_, report| {
+            points = report.and_then(|report| report.programs.points).unwrap_or_default();
+            ControlFlow::Continue(())
+        })?;
+        let of_request = (0..).zip(&points.request_of).filter(|(_, index)| points.requests[**index].name == *request);
+        let chosen = of_request.map(|(point, _)| point).filter(|_| per_period > 0).collect();
+        Ok(Seeds::Points { per_period, total: points.request_of.len() as u64, chosen })
+    }
+
+    /// Keeps only the point that a seed tries, if that is among the chosen ones.
+    pub(crate) fn keep_point_of(&mut self, seed: u64) {
+        if let Seeds::Points { per_period, total, chosen } = self {
+            let number = seed - seed / (*per_period + 1);
+            if let Some(point) = number.checked_rem(*total).filter(|point| chosen.contains(point)) {
+                *chosen = vec![point];
+            }
+        }
+    }
+
+    /// The number of points in a round, which is 0 for ordinary seeds.
+    pub(crate) fn points(&self) -> u64 {
+        match self {
+            Seeds::Ordinary { .. } => 0,
+            Seeds::Points { chosen, .. } => chosen.len() as u64,
+        }
+    }
+
+    /// The n-th seed from about `first` on, or `None` if there are no such seeds.
+    pub(super) fn nth(&self, first: u64, n: u64) -> Option<u64> {
+        match self {
+            Seeds::Ordinary { period, stride } => Some(first.next_multiple_of(*period) + period - 1 + n * stride),
+            Seeds::Points { per_period, total, chosen } => {
+                let round = n.checked_div(self.points())? + first / total;
+                let number = round * total + chosen[(n % self.points()) as usize];
+                // One ordinary seed ends each period. With `points = 3`, number 7 has the seed 7 + 2.
+                Some(number + number / per_period)
+            }
+        }
+    }
+}
+
+/// The value of `points` in the swarm of an application, and 0 for any other scenario.
+fn points_per_period(subject: &RunSubject<'_>) -> u64 {
+    let task = subject.task();
+    let tries_point = |seed: u64| task.plan(seed).is_ok_and(|plan| plan.run.point.is_some());
+    // With `points = N`, the seeds below N try points, so N is the first seed that tries none.
+    (0..=u64::from(u8::MAX)).find(|&seed| !tries_point(seed)).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rounds_of_points_agree_with_an_enumeration_of_the_seeds() {
+        let attempts = (0..200).filter(|seed| seed % 4 != 3).zip((0..7).cycle());
+        let expected = Vec::from_iter(attempts.filter(|(_, point)| [2, 5].contains(point)).map(|(seed, _)| seed));
+        let mut seeds = Seeds::Points { per_period: 3, total: 7, chosen: vec![2, 5] };
+        assert_eq!(Vec::from_iter((0..expected.len() as u64).filter_map(|n| seeds.nth(0, n))), expected);
+
+        seeds.keep_point_of(expected[5]);
+        assert_eq!([0, 1].map(|n| seeds.nth(0, n).unwrap()), [expected[1], expected[3]]);
+    }
+}
