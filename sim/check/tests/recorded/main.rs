@@ -1,6 +1,10 @@
 //! The checker on recorded histories with known verdicts: Porcupine's public test set.
 //!
-//! Where `DST_HISTORIES` is unset the tests print so and pass.
+//! The repository does not include these files, so the tests are ignored by default. To run them:
+//!
+//! ```sh
+//! DST_HISTORIES=/path/to/histories cargo test -p seedbed-check --test recorded -- --ignored
+//! ```
 
 mod files;
 
@@ -12,25 +16,25 @@ use seedbed_check::models::{Kv, KvMap, Register};
 const BUDGET: u64 = 20_000_000;
 
 #[test]
+#[ignore = "needs Porcupine's histories in DST_HISTORIES"]
 fn etcd_verdicts_are_right() {
     every_verdict_is_right::<Register>("single register", files::etcd);
 }
 
 #[test]
+#[ignore = "needs Porcupine's histories in DST_HISTORIES"]
 fn kv_verdicts_are_right() {
     every_verdict_is_right::<Kv>("per-key partition", files::kv);
 }
 
 #[test]
+#[ignore = "needs Porcupine's histories in DST_HISTORIES"]
 fn kv_verdicts_are_right_without_partition() {
     every_verdict_is_right::<KvMap>("no partition", files::kv);
 }
 
 fn every_verdict_is_right<M: Model>(mode: &str, read: impl Fn(&Path) -> Vec<Operation<M::Op, M::Ret>>) {
-    let Some(directory) = files::directory() else {
-        println!("skipped: DST_HISTORIES does not name the directory of recorded histories");
-        return;
-    };
+    let directory = files::directory().expect("DST_HISTORIES must name the directory of the recorded histories");
     let mut checked = 0;
     for row in files::table(&directory).into_iter().filter(|row| row.mode == mode) {
         let history = read(&directory.join(&row.file));
