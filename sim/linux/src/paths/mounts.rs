@@ -41,7 +41,7 @@ pub(crate) fn place(tree: &mut Rc<ProcessTree>) {
 }
 
 /// Follows the links in all but the last component of an absolute path. A path with a loop is returned unchanged.
-fn resolve_parents(tree: &ProcessTree, at: &str) -> String {
+pub(crate) fn resolve_parents(tree: &ProcessTree, at: &str) -> String {
     match links::resolve_off_disk(tree, at.trim_end_matches('/'), LastLink::Keep) {
         Ok(resolved) => format!("/{resolved}"),
         Err(_) => at.to_owned(),

@@ -14,8 +14,8 @@ use super::child::{Child, loaded_or_fail};
 use super::executable::file_name;
 use crate::exec;
 use crate::monitor::assertions;
-use crate::paths::{installation, search};
-use crate::process::{ExitCause, GivenFile, Mount, Spawn, VolumeCopy};
+use crate::paths::{installation, lower, mounts, search};
+use crate::process::{ExitCause, GivenFile, Mount, ProcessTree, Spawn, VolumeCopy};
 
 /// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
 #[derive(Clone, Debug)]
@@ -311,6 +311,22 @@ impl Program {
         talk(&mut child).await;
         child.supervise().await;
         pending().await
+    }
+
+    /// Returns the place of an absolute path in the program's [root directory](Program::root), by following the
+    /// symbolic links in all but its last component. The path need not exist, and is returned unchanged if its links
+    /// form a loop. Links on the node's disk are not followed.
+    ///
+    /// A node that writes a file for the program needs this, because a directory on its disk would hide such a link.
+    ///
+    /// ```no_run
+    /// let server = seedbed_programs::program::Program::new("redis-server").root("images/debian");
+    /// assert_eq!(server.resolve_parents("/var/run/redis.pid"), "/run/redis.pid");
+    /// ```
+    pub fn resolve_parents(&self, path: &str) -> String {
+        let tree = ProcessTree::new(Spawn { host: Executables::provided(), ..self.0.clone() });
+        lower::set_up(&tree);
+        mounts::resolve_parents(&tree, path)
     }
 
     /// Starts the program on the calling node. If it cannot be loaded, the run fails with `program:NAME:cannot-load`.

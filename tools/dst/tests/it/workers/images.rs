@@ -285,6 +285,25 @@ fn the_files_of_the_host_hide_those_of_the_image_except_in_a_volume() {
 }
 
 #[test]
+fn a_writable_file_may_lie_below_a_link_of_the_image() {
+    let project = Project::new();
+    let links = [("run/old", File("0")), ("var/run", Symlink("/run")), ("var/lock", Symlink("run/missing"))];
+    project.image(shell_config("echo done"), &[layer(&links)]);
+
+    let server = "
+        [system.roles.server]
+        image = './layout'
+        args = ['sh', '-ec', 'printf 2 >>/run/a; echo found $(cat /var/run/old /var/run/a /run/missing/b /var/lock/b)']
+        ready = 'exit'
+        files.'/var/run/a' = { text = '1', writable = true }
+        files.'/var/lock/b' = { text = '3', writable = true }
+    ";
+    for init in ["", "init = { run = 'cat /run/a', cached = true }"] {
+        project.scenario("./layout", &format!("{server}{init}")).prints("found 01233");
+    }
+}
+
+#[test]
 fn an_image_can_be_a_tag_an_archive_or_a_directory() {
     let project = Project::new();
     project.image(shell_config("echo it runs"), &[]);

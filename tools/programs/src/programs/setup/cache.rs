@@ -20,7 +20,7 @@ use super::disk;
 use crate::programs::base::template::{Node, Values};
 use crate::programs::config::files::Contents;
 use crate::programs::config::params::Params;
-use crate::programs::wire::execute;
+use crate::programs::wire::{SHELL, execute};
 
 /// If the cache has more disks than this, it evicts the disks that no run is using.
 const CAPACITY: usize = 4;
@@ -66,6 +66,8 @@ impl MakeError {
 #[derive(Clone, Debug)]
 pub(super) struct Recipe {
     files: BTreeMap<String, Contents>,
+    /// A program in the node's image, if it has one. The paths of `files` may lead through the links of that image.
+    in_image: Option<Program>,
     /// The cached steps, with their timeouts.
     commands: Vec<(Program, Duration)>,
 }
@@ -88,7 +90,8 @@ impl Recipe {
             let timeout = step.timeout.map_or(TIMEOUT, Time::duration);
             commands.push((program, timeout));
         }
-        Recipe { files, commands }
+        let in_image = role.image.is_some().then(|| params.equip(Program::new(SHELL), node));
+        Recipe { files, in_image, commands }
     }
 
     /// The number of steps that the cached disk replaces.
@@ -97,7 +100,7 @@ impl Recipe {
     }
 
     pub(super) async fn write_files(&self) -> Result<(), String> {
-        disk::write(&self.files).await
+        disk::write(&self.files, self.in_image.as_ref()).await
     }
 
     /// The key under which the cache keeps the disk of this recipe.

@@ -14,10 +14,12 @@ use crate::programs::wire::{SHELL, execute};
 /// The virtual time that the copy of a file or a directory of the host may take.
 const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Creates the entries on the disk of the running node, each with the directories above it.
-pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), String> {
+/// Creates the entries on the disk of the running node, each with the directories above it. A directory would hide a
+/// link of the node's image, such as `/var/run`, so paths are resolved as for the program `in_image`.
+pub(super) async fn write(entries: &BTreeMap<String, Contents>, in_image: Option<&Program>) -> Result<(), String> {
     for (path, contents) in entries {
-        create(path, contents).await.map_err(|error| format!("cannot create `{path}`: {error}"))?;
+        let resolved = in_image.map_or_else(|| path.clone(), |program| program.resolve_parents(path));
+        create(&resolved, contents).await.map_err(|error| format!("cannot create `{path}`: {error}"))?;
     }
     Ok(())
 }
