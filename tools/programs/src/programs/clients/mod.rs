@@ -12,12 +12,14 @@
 //! | `suite` | a program that is a test suite |
 //! | `connect` | the built-in client that only connects |
 //! | `keys`, `values`, `words` | the keys of the built-in client; the values that it writes, and finds in replies |
+//! | `absence` | the replies that mean that there is no value |
 //! | `drivers` | how it performs an operation: with templates, or with a client program |
 //! | `invoker`, `locks`, `queues`, `watch` | its single operations and subscriptions, which it records |
 //! | `custom` | the operations of a client program that are not a part of the model |
 //! | `smoke_test`, `mixed`, `read_all` | its workloads for the setup, the main phase and the final phase |
 //! | `restart` | its workload that compares dumps before and after restarts |
 
+mod absence;
 pub(super) mod checks;
 pub(super) mod connect;
 pub(super) mod custom;

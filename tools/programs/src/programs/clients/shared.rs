@@ -11,6 +11,7 @@ use seedbed::OpError;
 use seedbed::history::{self, Call};
 use seedbed::sync::Notify;
 
+use super::absence::Absence;
 use super::history::{Answer, Printed};
 use super::keys::Keys;
 use super::locks::Leftover;
@@ -35,6 +36,7 @@ pub(crate) struct SharedState {
     /// The acquires whose locks may still be held.
     pub(super) leftovers: RefCell<Vec<Leftover>>,
     pub(super) values: RefCell<ValueFormat>,
+    pub(super) absence: RefCell<Absence>,
     pub(super) keys: RefCell<Keys>,
     pub(super) burst: Cell<Burst>,
     /// The virtual time at which the next operation would begin if all had kept to the maximum rate.
@@ -74,6 +76,7 @@ impl SharedState {
             abandoned: RefCell::default(),
             leftovers: RefCell::default(),
             values: RefCell::new(ValueFormat::for_client(&params.roles[CLIENT])),
+            absence: RefCell::default(),
             keys: RefCell::new(Keys::new(params.keys())),
             burst: Cell::default(),
             next_due_ns: Cell::default(),

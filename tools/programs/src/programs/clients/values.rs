@@ -16,7 +16,6 @@ use seedbed::rand;
 use super::words::{is_delimiter, word_at_end, word_at_start, words_of};
 use crate::programs::config::request::{Request, Requests};
 use crate::programs::config::role::Role;
-use crate::programs::wire::unmatched::shape;
 use crate::programs::wire::{Reply, is_unprintable, quoted};
 
 /// The number of digits of a name. With its letter, a name has 8 bytes and a key has 4. Both are therefore valid
@@ -44,9 +43,6 @@ pub(super) enum Length {
     Greatest,
 }
 
-/// The words with which a protocol may say that there is no value.
-const NO_VALUE: [&str; 3] = ["null", "nil", "none"];
-
 /// The values of one run, and what is known about the replies that carry them.
 pub(super) struct ValueFormat {
     /// The lengths of new values, in bytes. Both ends are multiples of 4.
@@ -62,9 +58,6 @@ pub(super) struct ValueFormat {
     separators: Option<BTreeSet<char>>,
     /// Whether the smoke test has had a result with one value twice.
     has_repeats: bool,
-    /// How the server says that a key is absent: the [`shape`] of the first text without a value that a pattern has
-    /// captured in its group `value`.
-    absent: Option<String>,
 }
 
 impl ValueFormat {
@@ -83,15 +76,7 @@ impl ValueFormat {
     /// The format for values of these lengths. `templates` are the texts of the requests and of their patterns.
     fn new<'t>(bytes: RangeInclusive<usize>, templates: impl Iterator<Item = &'t str>) -> Self {
         let words = templates.flat_map(words_of).collect();
-        ValueFormat {
-            bytes,
-            lengths: BTreeMap::new(),
-            words,
-            is_text: false,
-            separators: None,
-            has_repeats: false,
-            absent: None,
-        }
+        ValueFormat { bytes, lengths: BTreeMap::new(), words, is_text: false, separators: None, has_repeats: false }
     }
 
     /// The most bytes that a value can have.
@@ -193,13 +178,12 @@ impl ValueFormat {
         Err(format!("expected a delimiter {side} the value {name}, but found {}", quoted(word)))
     }
 
-    /// Whether a group `value` in which no name was found means that the key is absent. It does if it is a word such as
-    /// `null`, if it has only punctuation, or if it resembles the first such group of the run, which is remembered.
-    pub(super) fn means_absent(&mut self, group: &str) -> bool {
-        let word = group.trim_matches(|c: char| !c.is_alphanumeric()).to_lowercase();
-        let shape = shape(group);
-        let usual_shape = self.absent.get_or_insert_with(|| shape.clone());
-        *usual_shape == shape || word.is_empty() || NO_VALUE.contains(&word.as_str())
+    /// The texts before and after the value in a result, if that is printable and has exactly one value.
+    pub(super) fn around_only_value<'r>(&self, result: &'r str) -> Option<(&'r str, &'r str)> {
+        match self.spans(result).ok()?.as_slice() {
+            [span] if !result.contains(is_unprintable) => Some((&result[..span.start], &result[span.end..])),
+            _ => None,
+        }
     }
 
     /// The names of the values in a text that must consist of nothing else.

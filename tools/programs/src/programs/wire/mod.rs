@@ -40,6 +40,8 @@ pub(crate) struct Reply {
     pub may_be_cut: bool,
     /// Whether `empty` has accepted it, or a client program has returned no value.
     pub is_empty: bool,
+    /// Whether the request of an operation has the pattern `empty`.
+    pub has_empty_pattern: bool,
     /// During the smoke test, the other results that a reply on a stream could have had.
     pub extremes: Option<Extremes>,
     /// The named groups of the pattern.

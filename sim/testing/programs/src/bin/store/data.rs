@@ -288,7 +288,7 @@ impl Data {
                 list.push(list[0].clone());
                 return Reply::Values(list);
             }
-            ("get", []) if list.is_empty() && quirks::now("junk-for-no-value") => {
+            ("get" | "pop", []) if list.is_empty() && quirks::now("junk-for-no-value") => {
                 return Reply::Values(vec!["junk".into()]);
             }
             ("get", []) => return Reply::Values(list),

@@ -14,6 +14,7 @@ use seedbed::OpError;
 
 use super::{Answer, Driver, Operation, Unsuccessful};
 use crate::programs::base::template::Values;
+use crate::programs::clients::absence::AcceptedBy;
 use crate::programs::clients::values::{DIGITS, has_repeats, names_in, text};
 use crate::programs::config::operations::Kind;
 use crate::programs::config::request::Request;
@@ -102,7 +103,7 @@ impl Driver<'_> {
             // An acknowledgement must use the link of its dequeue.
             let position = if index == 0 && !is_ack { Position::First } else { Position::Later };
             let reply = match self.session.request(request, values, position).await {
-                Ok(reply) => reply,
+                Ok(reply) => Reply { has_empty_pattern: request.empty.is_some(), ..reply },
                 Err(problem) => {
                     // A compare-and-set or an acquire often fails on a healthy server. Its link is kept, unless
                     // the failure has left the sequence of requests unfinished.
@@ -179,10 +180,15 @@ impl Driver<'_> {
         }
         let value = value.map_err(|why| Problem::Wrong(with_reply(&why)))?;
 
+        if self.contradicts_empty_pattern(reply) {
+            let why = "expected a value that a client has written, or a reply that matches `empty`, found neither";
+            return Err(Problem::Wrong(with_reply(why)));
+        }
+
         // If the group `value` has captured something that is not a value, it must be the server's way of saying that
         // the key is absent, such as `(nil)`. Anything else may be a damaged value.
         let has_no_value = self.model_operations.model != Model::Counter && names_in(&reply.result).next().is_none();
-        if reply.has_group && has_no_value && !self.shared.values.borrow_mut().means_absent(&reply.result) {
+        if reply.has_group && has_no_value && !self.shared.absence.borrow_mut().is_usual_group(&reply.result) {
             let why = with_reply(
                 "expected a value or the usual reply for none (match any other with `empty`), found neither",
             );
@@ -193,6 +199,29 @@ impl Driver<'_> {
             return Err(Problem::Unmatched(Unmatched::new(why, &reply.text)));
         }
         Ok(value)
+    }
+
+    /// Whether a reply has junk in the place of a value, although its request says how the lack of one looks. Other
+    /// replies to that request show where this place is.
+    fn contradicts_empty_pattern(&self, reply: &Reply) -> bool {
+        let model = self.model_operations.model;
+        if !reply.has_empty_pattern || model == Model::Counter {
+            return false;
+        }
+        let mut absence = self.shared.absence.borrow_mut();
+        if names_in(&reply.result).next().is_some() {
+            if !absence.has_frame()
+                && let Some((before, after)) = self.shared.values.borrow().around_only_value(&reply.result)
+            {
+                absence.learn_frame(before, after);
+            }
+            return false;
+        }
+
+        // The setup may have given each key a placeholder, such as `0`, whereas a queue begins without messages.
+        let first = absence.note_reply(if reply.is_empty { AcceptedBy::Empty } else { AcceptedBy::Ok });
+        let may_be_placeholder = model != Model::Queue && first == AcceptedBy::Ok;
+        !reply.is_empty && !may_be_placeholder && absence.has_junk(&reply.result)
     }
 
     /// Learns the format of replies from a read of the smoke test. An error describes a flaw in the template that could
