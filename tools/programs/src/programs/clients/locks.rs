@@ -18,8 +18,8 @@ use super::drivers::{Answer, Operation, Unsuccessful};
 use super::invoker::Invoker;
 use super::shared::{Pending, SharedState};
 use super::values::text;
-use crate::programs::base::PAUSE;
 use crate::programs::base::template::{CLIENT, Values};
+use crate::programs::base::{PAUSE, record};
 use crate::programs::config::operations::Kind;
 use crate::programs::wire::Problem;
 
@@ -101,7 +101,13 @@ impl Invoker<'_> {
         };
         let result = self.send(Function::Acquire, key, &hold.owner, &mut hold.values).await;
         self.record_abandoned();
+        let index = pending.index;
         self.complete(pending, result.as_ref());
+        if let Err(Unsuccessful { problem: Problem::Failed(reply), .. }) = &result
+            && !self.may_be_stuck(key)
+        {
+            record::with(|recording| self.shared.refusals.borrow_mut().note(&mut recording.requests, index, reply));
+        }
 
         let result = result.map(drop);
         if result.as_ref().is_err_and(|unsuccessful| unsuccessful.outcome == OpError::Failed) {
@@ -114,6 +120,11 @@ impl Invoker<'_> {
             hold.ownership = Ownership::Held;
         }
         (Some(hold), result)
+    }
+
+    /// Whether a former owner may keep a lock until the final workload releases it.
+    fn may_be_stuck(&self, key: &str) -> bool {
+        !self.params.roles[CLIENT].leases && self.shared.leftovers.borrow().iter().any(|leftover| leftover.key == key)
     }
 
     /// Performs an acquire or a release without recording it.

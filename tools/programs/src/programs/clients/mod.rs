@@ -15,6 +15,7 @@
 //! | `absence` | the replies that mean that there is no value |
 //! | `drivers` | how it performs an operation: with templates, or with a client program |
 //! | `invoker`, `locks`, `queues`, `watch` | its single operations and subscriptions, which it records |
+//! | `refusals` | the refusals that claim that a lock is held |
 //! | `custom` | the operations of a client program that are not a part of the model |
 //! | `smoke_test`, `mixed`, `read_all` | its workloads for the setup, the main phase and the final phase |
 //! | `restart` | its workload that compares dumps before and after restarts |
@@ -32,6 +33,7 @@ pub(super) mod mixed;
 pub(super) mod program;
 mod queues;
 pub(super) mod read_all;
+mod refusals;
 pub(super) mod restart;
 mod shared;
 pub(super) mod smoke_test;

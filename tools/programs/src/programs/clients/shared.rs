@@ -16,6 +16,7 @@ use super::history::{Answer, Printed};
 use super::keys::Keys;
 use super::locks::Leftover;
 use super::mixed::Burst;
+use super::refusals::Refusals;
 use super::values::ValueFormat;
 use super::watch::ConfirmedWatch;
 use super::{restart, suite};
@@ -35,6 +36,7 @@ pub(crate) struct SharedState {
     pub abandoned: RefCell<Vec<(String, String)>>,
     /// The acquires whose locks may still be held.
     pub(super) leftovers: RefCell<Vec<Leftover>>,
+    pub(super) refusals: RefCell<Refusals>,
     pub(super) values: RefCell<ValueFormat>,
     pub(super) absence: RefCell<Absence>,
     pub(super) keys: RefCell<Keys>,
@@ -75,6 +77,7 @@ impl SharedState {
             numbers: Cell::new(0),
             abandoned: RefCell::default(),
             leftovers: RefCell::default(),
+            refusals: RefCell::default(),
             values: RefCell::new(ValueFormat::for_client(&params.roles[CLIENT])),
             absence: RefCell::default(),
             keys: RefCell::new(Keys::new(params.keys())),
@@ -120,7 +123,7 @@ impl SharedState {
 /// is unknown.
 pub(super) struct Pending {
     /// Its index in the recording.
-    index: usize,
+    pub index: usize,
     call: Call<Printed>,
 }
 

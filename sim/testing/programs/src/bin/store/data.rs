@@ -317,6 +317,7 @@ impl Data {
             ("push", [value]) => list.push((*value).to_owned()),
 
             ("cas" | "lock", _) if quirks::now("denies-conditions") => return Reply::No,
+            ("lock", _) if quirks::uptime() < LEASE && quirks::now("awaits-old-leases") => return Reply::No,
             ("cas", [old, new]) if list == [*old] || quirks::now("unconditional") => list = vec![(*new).to_owned()],
             ("lock", [owner]) if list.is_empty() || quirks::now("unconditional") => {
                 self.locked.insert((*key).to_owned(), Instant::now());
