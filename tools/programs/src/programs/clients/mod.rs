@@ -18,6 +18,7 @@
 //! | `refusals` | the refusals that claim that a lock is held |
 //! | `custom` | the operations of a client program that are not a part of the model |
 //! | `smoke_test`, `mixed`, `read_all` | its workloads for the setup, the main phase and the final phase |
+//! | `survey` | the end of the smoke test, which finds out what each server does |
 //! | `restart` | its workload that compares dumps before and after restarts |
 
 mod absence;
@@ -38,6 +39,7 @@ pub(super) mod restart;
 mod shared;
 pub(super) mod smoke_test;
 pub(super) mod suite;
+mod survey;
 mod values;
 mod watch;
 mod words;

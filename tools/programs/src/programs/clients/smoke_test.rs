@@ -18,6 +18,7 @@ use seedbed::time::{self, Instant};
 use super::drivers::{Answer, Unsuccessful};
 use super::invoker::Invoker;
 use super::keys::key;
+use super::survey;
 use super::values::names_in;
 use crate::programs::base::PAUSE;
 use crate::programs::base::template::CLIENT;
@@ -57,7 +58,10 @@ pub(crate) async fn run(params: &Rc<Params>) {
     params.has_smoke_test_begun.set(true);
     let mut client = Invoker::for_smoke_test(params);
     match try_each(&mut client).await {
-        Ok(()) => try_custom(&mut client).await,
+        Ok(()) => {
+            try_custom(&mut client).await;
+            _ = time::timeout_at(setup::deadline(), survey::run(&mut client)).await;
+        }
         Err(Setback::Retry(Unsuccessful { kind, problem, .. })) => {
             blame(&client, &kind.to_string(), client.driver.operations.key(kind), &problem);
         }
