@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use check::ParseError;
 use check::jepsen::{Error, History, Judgement, Model, Options, Validity, Value};
+use check::recording::Recording;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
@@ -14,7 +15,7 @@ use crate::base::output::{Destination, Kind};
 use crate::base::{files, text};
 use crate::commands::console::Console;
 use crate::report::explain::page;
-use crate::report::export::history::{self, Appended};
+use crate::report::export::history::{self, Appended, Appendix};
 
 /// `dst check-history`
 #[derive(Debug, Args)]
@@ -143,26 +144,49 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
 /// Checks the text of a history. If it has the recording of its run, that is judged as the run has judged it.
 fn judge(text: &str, options: Options) -> Result<(Judgement, History), Error> {
     let (operations, appended) = history::split(text)?;
-    let note = match appended {
-        Appended::Recording(mut recording) if options.model.is_none() || options.model == recording.options.model => {
-            let own = recording.options;
-            recording.options = Options {
-                model: own.model,
-                level: options.level.or(own.level),
-                initial: options.initial.or(own.initial),
-                allow_negative_balances: options.allow_negative_balances || own.allow_negative_balances,
-                ..options
-            };
-            return recording.judge();
+    let mut notes = Vec::new();
+    let Appendix { mut of_clients, accepted_failures } = match appended {
+        Appended::Valid(appendix) => appendix,
+        Appended::Outdated => {
+            notes.push("the operations were edited, so the recording in the last line is not checked".to_owned());
+            Appendix::default()
         }
-        Appended::Recording(_) => Some("the recording in the last line has another model, so it is not checked"),
-        Appended::Outdated => Some("the operations were edited, so the recording in the last line is not checked"),
-        Appended::Nothing => None,
     };
-    let history = History::parse(operations)?;
-    let mut judgement = history.check(&options)?;
-    judgement.notes.extend(note.map(str::to_owned));
+    if options.model.is_some() && of_clients.as_ref().is_some_and(|recording| recording.options.model != options.model)
+    {
+        notes.push("the recording in the last line has another model, so it is not checked".to_owned());
+        of_clients = None;
+    }
+
+    let (mut judgement, history) = if let Some(recording) = of_clients {
+        judge_recording(*recording, options)?
+    } else {
+        let history = History::parse(operations)?;
+        (history.check(&options)?, history)
+    };
+
+    // The conditions of an entry in `known` concern the whole run, and other options may reveal another violation.
+    if judgement.verdict != Validity::Pass && !accepted_failures.is_empty() {
+        let signatures = accepted_failures.join("`, `");
+        notes.push(format!(
+            "the run's scenario accepted `{signatures}` as a known or expected failure; this command excuses nothing"
+        ));
+    }
+    judgement.notes.extend(notes);
     Ok((judgement, history))
+}
+
+/// Checks a recording. The options of its run apply wherever `options` has none.
+fn judge_recording(mut recording: Recording, options: Options) -> Result<(Judgement, History), Error> {
+    let own = recording.options;
+    recording.options = Options {
+        model: own.model,
+        level: options.level.or(own.level),
+        initial: options.initial.or(own.initial),
+        allow_negative_balances: options.allow_negative_balances || own.allow_negative_balances,
+        ..options
+    };
+    recording.judge()
 }
 
 /// Decodes the bytes. The error has the line and the column of the first invalid byte.

@@ -79,12 +79,12 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     };
 
     if history::is_history(&args.run.scenario) {
-        let (lines, recording) = history::read(&args.run.scenario)?;
+        let (lines, appendix) = history::read(&args.run.scenario)?;
         if let Some(file) = history_file
             && args.pcap.is_none()
             && args.perfetto.is_none()
         {
-            write(file, history::serialize(&lines, recording.as_ref(), file.path()).as_bytes(), "history")?;
+            write(file, history::serialize(&lines, appendix, file.path()).as_bytes(), "history")?;
             return Ok(Exit::Passed);
         }
         let title =
@@ -111,7 +111,8 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
             .as_deref()
             .ok_or_else(|| BadInput::error("the run did not finish, so it has no history", help))?;
         let lines = check::jepsen::renumbered(history);
-        write(file, history::serialize(&lines, run.of_clients.as_ref(), file.path()).as_bytes(), "history")?;
+        let appendix = history::Appendix::new(&run.report, run.of_clients);
+        write(file, history::serialize(&lines, appendix, file.path()).as_bytes(), "history")?;
     }
     Ok(origin.exit())
 }

@@ -49,7 +49,7 @@ pub(crate) fn write(task: &Task<'_>, replay: &Replay, directory: &Path, batch: &
     let report = run.report;
     if let Some(lines) = &report.history {
         let file = directory.join("history.jsonl");
-        fs::write(&file, history::serialize(lines, run.of_clients.as_ref(), &file))?;
+        fs::write(&file, history::serialize(lines, history::Appendix::new(&report, run.of_clients), &file))?;
     }
 
     let saved_run = SavedRun::new(&task.scenario, task.system, replay.clone(), &report);

@@ -2,7 +2,8 @@
 //!
 //! Jepsen's format has no place for much of what the checks of programs read: the causes of failures, subscriptions,
 //! dumps around restarts, the order of simultaneous events. So the history of programs ends with a line that has their
-//! whole [`Recording`]. In EDN it is an event of the nemesis, which checkers skip.
+//! whole [`Recording`]. In EDN it is an event of the nemesis, which checkers skip. That line also names the failures
+//! that the scenario accepted, so any run with such a failure has it.
 
 use std::path::Path;
 
@@ -11,30 +12,50 @@ use check::ParseError;
 use check::jepsen;
 use check::lines::{self, Line};
 use check::recording::Recording;
+use seedbed::Report;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use crate::base::exit::BadInput;
 use crate::base::files;
 
-/// What surrounds the [`Appendix`] in the last line, in each format.
+/// What surrounds the [`LastLine`], in each format.
 const EDN_START: &str = "{:type :info, :process :nemesis, :f :recording, :value ";
 const JSON_START: &str = "{\"recording\":";
 const END: &str = "}";
 
-/// The contents of the last line. `R` is a [`Recording`], which is borrowed for writing and owned after reading.
+/// What a run adds to its operations.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Appendix {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of_clients: Option<Box<Recording>>,
+    /// The signatures of the run's failures that its scenario lists in `known` or `fails`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_failures: Vec<String>,
+}
+
+impl Appendix {
+    pub(crate) fn new(report: &Report, of_clients: Option<Recording>) -> Appendix {
+        let accepted = report.known.iter().chain(&report.declared);
+        let accepted_failures = accepted.map(|failure| failure.signature.clone()).collect();
+        Appendix { of_clients: of_clients.map(Box::new), accepted_failures }
+    }
+}
+
+/// The contents of the last line.
 #[derive(Serialize, Deserialize)]
-struct Appendix<R> {
-    /// The [`checksum`] of the operations, which reveals that they were edited and no longer agree with the recording.
+struct LastLine {
+    /// The [`checksum`] of the operations, which reveals that they were edited and no longer agree with the appendix.
     checksum: String,
-    of_clients: R,
+    #[serde(flatten)]
+    appendix: Appendix,
 }
 
 /// What a file has after its operations.
 pub(crate) enum Appended {
-    Nothing,
-    Recording(Box<Recording>),
-    /// A recording of other operations than the file has now.
+    /// The appendix of these operations. It is empty if the file has none.
+    Valid(Appendix),
+    /// The appendix of other operations than the file has now.
     Outdated,
 }
 
@@ -49,7 +70,7 @@ fn checksum(operations: &str) -> String {
 ///
 /// If that line begins like a recording, but is malformed.
 pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
-    let (operations, last) = text.trim_end().rsplit_once('\n').unwrap_or_default();
+    let (operations, last) = text.trim_end().rsplit_once('\n').unwrap_or(("", text.trim_end()));
     let malformed = |why: String| ParseError {
         line: operations.lines().count() + 1,
         column: 1,
@@ -57,20 +78,20 @@ pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
     };
 
     let last = last.strip_suffix(END).unwrap_or(last);
-    let appendix = if let Some(edn) = last.strip_prefix(EDN_START) {
+    let parsed = if let Some(edn) = last.strip_prefix(EDN_START) {
         let value: jepsen::Value = edn.parse().map_err(|error: ParseError| malformed(error.message))?;
         serde_json::from_value(value.to_json())
     } else if let Some(json) = last.strip_prefix(JSON_START) {
         serde_json::from_str(json)
     } else {
-        return Ok((text, Appended::Nothing));
+        return Ok((text, Appended::Valid(Appendix::default())));
     };
-    let appendix: Appendix<Box<Recording>> = appendix.map_err(|error| malformed(error.to_string()))?;
+    let last: LastLine = parsed.map_err(|error| malformed(error.to_string()))?;
 
-    if appendix.checksum != checksum(operations) {
+    if last.checksum != checksum(operations) {
         return Ok((operations, Appended::Outdated));
     }
-    Ok((operations, Appended::Recording(appendix.of_clients)))
+    Ok((operations, Appended::Valid(last.appendix)))
 }
 
 /// Whether a file is a history, by its name.
@@ -83,14 +104,16 @@ fn is_edn(file: &Path) -> bool {
 }
 
 /// Serializes a history in the format of `file`.
-pub(crate) fn serialize(lines: &[Line], recording: Option<&Recording>, file: &Path) -> String {
+pub(crate) fn serialize(lines: &[Line], appendix: Appendix, file: &Path) -> String {
     let operations = if is_edn(file) { jepsen::write(lines) } else { lines::to_json(lines) };
-    let Some(of_clients) = recording else { return operations };
-    let appendix = Appendix { checksum: checksum(&operations), of_clients };
+    if appendix.of_clients.is_none() && appendix.accepted_failures.is_empty() {
+        return operations;
+    }
+    let last = LastLine { checksum: checksum(&operations), appendix };
     if is_edn(file) {
-        format!("{operations}{EDN_START}{}{END}\n", jepsen::to_edn(&serde_json::json!(appendix)))
+        format!("{operations}{EDN_START}{}{END}\n", jepsen::to_edn(&serde_json::json!(last)))
     } else {
-        let json = serde_json::to_string(&appendix).expect("a recording has no map with other keys than strings");
+        let json = serde_json::to_string(&last).expect("a recording has no map with other keys than strings");
         format!("{operations}{JSON_START}{json}{END}\n")
     }
 }
@@ -100,7 +123,7 @@ pub(crate) fn serialize(lines: &[Line], recording: Option<&Recording>, file: &Pa
 /// # Errors
 ///
 /// If the file is unreadable or malformed. The error has the line and the column.
-pub(crate) fn read(file: &Path) -> Result<(Vec<Line>, Option<Recording>)> {
+pub(crate) fn read(file: &Path) -> Result<(Vec<Line>, Appendix)> {
     let name = file.display();
     let help = "specify a history that `dst export --history` wrote";
     let text =
@@ -114,6 +137,6 @@ pub(crate) fn read(file: &Path) -> Result<(Vec<Line>, Option<Recording>)> {
         lines::from_json(text)
     };
     let lines = lines.map_err(malformed)?;
-    let recording = if let Appended::Recording(recording) = appended { Some(*recording) } else { None };
-    Ok((lines, recording))
+    let appendix = if let Appended::Valid(appendix) = appended { appendix } else { Appendix::default() };
+    Ok((lines, appendix))
 }

@@ -311,6 +311,26 @@ fn an_exported_history_has_the_verdict_of_its_run() {
     }
 }
 
+#[test]
+fn an_exported_history_names_the_failures_that_its_scenario_accepted() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("row.toml");
+    let stale = Row { quirks: vec!["stale-reads".to_owned()], from: Some("300".to_owned()), ..Row::default() };
+    let of_programs = stale.scenario("lines", "kv").to_string();
+    let native = fs::read_to_string("tests/scenarios/calm.toml").unwrap();
+
+    for (scenario, flags) in [(of_programs, ""), (native, "--planted forgetful.stale")] {
+        for (key, name) in [("known", "history.edn"), ("fails", "history.jsonl")] {
+            fs::write(&path, format!("{scenario}\n[expect]\n{key} = ['linearizable']")).unwrap();
+            let history = path.with_file_name(name);
+            let export = format!("export {} 0 --force --history {} {flags}", path.display(), history.display());
+            dst(&export).expect(Exit::Passed);
+            let judged = dst(&format!("check-history {} --json", history.display())).expect(Exit::BugFound).last();
+            assert_has(&judged["notes"].to_string(), &["accepted `linearizable"]);
+        }
+    }
+}
+
 /// One combination of a row with a protocol and a model.
 struct Case<'a> {
     name: &'a str,
