@@ -3,6 +3,9 @@
 use seedbed_core::base::Effects;
 use seedbed_core::fault::Fault;
 
+use super::bounds::{Bounds, Unit};
+use super::error::Diagnostic;
+
 /// The name of the counter of crash states that were opened.
 pub const STATES_OPENED: &str = "crash_states.opened";
 /// The name of the counter of crash states that were drawn during a recovery.
@@ -35,6 +38,18 @@ pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     names.extend([CRASH_POINTS, STATES_ENUMERATED, STATES_CUT, STATES_COMPLETE].map(str::to_owned));
     names.extend(ops.iter().map(|op| format!("op.{op}.ok")));
     names
+}
+
+/// The error for bounds that do not have the unit of their counter.
+pub(super) fn wrong_unit(name: &str, bounds: &Bounds) -> Option<Diagnostic> {
+    if name == UNAVAILABLE && bounds.unit != Unit::Milliseconds {
+        let help = format!("give it a unit: {name} = {{ max = \"800ms\" }}");
+        Some(Diagnostic::error(format!("`{name}` is a duration")).label("found a number").help(help))
+    } else if name != UNAVAILABLE && bounds.unit != Unit::Count {
+        Some(Diagnostic::error(format!("`{name}` is a count")).label("found a duration").help("write a number"))
+    } else {
+        None
+    }
 }
 
 /// A counter of availability. A run computes it only if `[expect]` names it.

@@ -10,7 +10,7 @@ use seedbed_core::fault::Fault;
 
 use super::check::{unknown_names, unmet_preconditions};
 use super::draw::Choices;
-use super::error::{Diagnostic, ScenarioError};
+use super::error::{Diagnostic, Level, ScenarioError};
 use super::locate::{Places, alternative};
 use super::parse::{DistinctProblems, Draft, MAX_PASSES, Sample, Scenario, args_span};
 use super::plan::{Plan, What};
@@ -67,8 +67,12 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
     if !findings.all.is_empty() {
         return Examined { scenario: None, findings: draft.error(findings.all) };
     }
-    let scenario = draft.read(Choices::Pass(0), None).plan.map(|plan| Scenario::validated(draft, plan));
     let mut warnings = if system.is_some() { warnings.all() } else { Vec::new() };
+    let errors = Vec::from_iter(warnings.extract_if(.., |finding| finding.level == Level::Error));
+    if !errors.is_empty() {
+        return Examined { scenario: None, findings: draft.error(errors) };
+    }
+    let scenario = draft.read(Choices::Pass(0), None).plan.map(|plan| Scenario::validated(draft, plan));
     warnings.extend(renamed::warnings(tree, draft.source()));
     Examined { scenario, findings: draft.error(warnings) }
 }

@@ -31,7 +31,7 @@ use crate::system::{Description, Instance, NodeSpec, OPERATOR};
 ///
 /// # Errors
 ///
-/// All unknown names, with suggestions. An unknown name in `[expect]` counts zero, and is only a warning of
+/// All unknown names, with suggestions. Another seed may have a counter that this plan lacks, so counters are left to
 /// [`super::examine()`].
 pub(crate) fn check(
     scenario: &Scenario,

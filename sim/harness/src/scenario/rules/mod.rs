@@ -15,8 +15,7 @@ use seedbed_core::api::net::LinkConfig;
 use seedbed_core::base::{Problem, Time};
 use toml::Spanned;
 
-use super::bounds::Unit;
-use super::counters::UNAVAILABLE;
+use super::counters::{counted, wrong_unit};
 use super::error::Diagnostic;
 use super::locate::{Places, value_at};
 use super::plan::{CrashStatesTable, Plan};
@@ -122,17 +121,15 @@ impl Validator<'_> {
         }
     }
 
-    /// Bounds must have the unit of their counter.
+    /// Bounds must have the unit of their counter. One that depends on the system is checked once it is known to exist.
     fn check_expectations(&mut self) {
         let expect = &self.plan.expect;
         for (table, expected) in [("run", &expect.run), ("sweep", &expect.sweep)] {
             for (name, bounds) in expected {
-                let path = ["expect", table, name];
-                if name == UNAVAILABLE && bounds.unit != Unit::Milliseconds {
-                    let help = format!("give it a unit: {name} = {{ max = \"800ms\" }}");
-                    self.report(format!("`{name}` is a duration"), self.span(&path), "found a number", &help);
-                } else if name != UNAVAILABLE && bounds.unit != Unit::Count {
-                    self.report(format!("`{name}` is a count"), self.span(&path), "found a duration", "write a number");
+                if let Some(error) = wrong_unit(name, bounds)
+                    && counted(&[]).contains(name)
+                {
+                    self.problems.push(error.at(self.span(&["expect", table, name])));
                 }
             }
         }

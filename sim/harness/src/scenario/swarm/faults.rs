@@ -10,7 +10,7 @@ use toml::Value;
 
 use super::placeholders::{Placeholders, substitute};
 use super::template::{Actions, Rule};
-use super::{ConfiguredSystem, Generator, PREFIX, scale};
+use super::{ConfiguredSystem, Generator, PERMANENT_FAILURE, PREFIX, scale};
 use crate::document;
 use crate::scenario::draw::Draws;
 use crate::system::{Affected, OPERATOR, Swarm};
@@ -91,7 +91,7 @@ impl Generator<'_> {
 
     /// Lets a minority fail forever in some runs, and returns whether this is one of them.
     pub(super) fn add_permanent_failure(&mut self, system: &ConfiguredSystem<'_>) -> bool {
-        let name = format!("{PREFIX}permanent-failure");
+        let name = format!("{PREFIX}{PERMANENT_FAILURE}");
         let rule = &system.template().permanent_failure;
         if !self.draw_enabled(&name, rule.chance) {
             return false;

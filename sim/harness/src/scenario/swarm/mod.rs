@@ -40,7 +40,7 @@ use toml::{Spanned, Value};
 
 pub use self::settings::declared_draw;
 use self::system::ConfiguredSystem;
-use self::template::{Actions, Episode};
+use self::template::{Actions, Episode, Template};
 use super::draw::{Choices, Draws};
 use super::error::Diagnostic;
 use crate::document::from_toml;
@@ -49,6 +49,28 @@ use crate::system::{Affected, Description, DynSystem, Instance, Swarm};
 
 /// The names of generated faults begin with this.
 pub(super) const PREFIX: &str = "swarm-";
+
+/// The name of the rule that takes a node down for good, without [`PREFIX`].
+const PERMANENT_FAILURE: &str = "permanent-failure";
+
+/// Whether a swarm might generate a rule with this name for some seed.
+pub(super) fn may_generate(name: &str, description: &Description) -> bool {
+    let Some(name) = name.strip_prefix(PREFIX) else { return false };
+    let template = Template::for_system(!description.executables.is_empty());
+    let of_episodes = template.episodes.iter().flat_map(|episode| &episode.faults);
+    let rules = template.faults.iter().chain(of_episodes).chain(&Template::for_applications().faults);
+
+    let mut known = Vec::from_iter(rules.map(|rule| rule.name.clone()));
+    known.push(PERMANENT_FAILURE.to_owned());
+    for action in description.actions.iter().map(|action| action.replace('.', "-")) {
+        known.extend(template.during_action.iter().map(|rule| format!("{action}-{}", rule.name)));
+        known.push(action);
+    }
+
+    // The copies and the steps of a rule are numbered.
+    let unnumbered = name.trim_end_matches(|c: char| c.is_ascii_digit()).strip_suffix('-');
+    known.iter().any(|known| known == name || Some(known.as_str()) == unnumbered)
+}
 
 /// The generator has given up. The error is among its `problems`, or will be found when the plan is validated.
 struct InvalidScenario;

@@ -132,7 +132,6 @@ fn settings_without_effect() {
         ("no client", format!("{HEADER}{LOAD}on = \"server\"\n")),
         ("links of no client", format!("workload = []\n{HEADER}clients = 0\n[network]\nclients.loss = 0.1\n")),
         ("any number of times", format!("{HEADER}{LOAD}[expect.run]\nops_ok = 0\n\"net.lost\" = {{}}\n")),
-        ("a name that nothing counts", format!("{HEADER}{LOAD}[expect.run]\n\"net.patitioned\" = 1\n")),
         ("a fault that is not there", format!("{HEADER}{LOAD}[expect.sweep]\ncrash = 1\n")),
         ("a view that may not crash", at("{ crash = \"view\" }")),
         ("two of three", at("{ crash = \"random(2, server)\" }")),
@@ -150,7 +149,6 @@ fn settings_without_effect() {
             format!("{}[disk]\ncapacity = \"1MiB\"\n", at("{ disk_full = { nodes = \"server\", free = \"1MiB\" } }")),
         ),
         ("rot that lasts", fault("at = \"1s\"\nfor = \"1s\"\ndo = { bit_rot = { nodes = \"server\" } }")),
-        ("a rule without a name", format!("{}[expect.run]\n\"rule.fault-1\" = 1\n", at("{ pause = \"view\" }"))),
         ("no failpoints in the code", format!("{}[run]\nfailpoints = true\n", at("{ pause = \"view\" }"))),
         ("nobody at all", format!("{}[run]\nmax_down = 0\n", at("{ crash = \"primary\" }"))),
         ("more than there are", at("{ pause = \"random(5, server)\" }")),
@@ -253,5 +251,47 @@ fn a_value_of_another_type_is_an_error() {
              until = {{ event = 'pb.became_primary', where.{field} }}"
         )));
         assert!(findings.has_errors() && findings.to_string().contains(expected), "{field}: {findings}");
+    }
+}
+
+/// A scenario with a rule `rare` that hardly any seed enables, and with further keys in `[expect]`.
+fn expecting(keys: &str) -> String {
+    fault(&format!(
+        "name = 'rare'\nenabled.chance = 0.0001\nat = '1s'\nfor = '1s'\ndo.pause = 'view'\n[expect]\n{keys}"
+    ))
+}
+
+#[test]
+fn a_bound_on_a_counter_that_cannot_exist_is_an_error() {
+    for (keys, expected) in [
+        ("run.'pb.become_primary'.max = 1", "did you mean `pb.became_primary`?"),
+        ("sweep.'net.patitioned' = 1", "did you mean `net.partitioned`?"),
+        ("known = [{ signature = 'panic', needs.crsh.max = 0 }]", "did you mean `crash`?"),
+        ("run.failover.max = '1s'", "unknown counter `failover`"),
+        ("run.'pb.became_primary'.max = '1s'", "is a count"),
+        ("run.'op.put.ok'.max = 0", "unknown counter"),
+        ("run.'rule.fault-1' = 1", "unknown counter"),
+        ("run.'during.rar'.max = 0", "did you mean `rare`?"),
+        ("run.'during.rare.clent-0'.max = 0", "did you mean `client-0`?"),
+        ("run.'rule.swarm-permanent-failure'.max = 0", "unknown counter"),
+        ("run.'rule.swarm-nonsense'.max = 0\n[swarm]", "unknown counter"),
+        ("run.declared_failures.max = 0", "move the bound to [expect.sweep]"),
+        ("known = [{ signature = 'panic', needs.unavailable.max = '1s' }]", "is not counted here"),
+    ] {
+        let findings = findings(&expecting(keys));
+        assert!(findings.count(Level::Error) == 1 && findings.to_string().contains(expected), "{keys}: {findings}");
+    }
+}
+
+#[test]
+fn a_counter_that_only_some_runs_have_can_be_bounded() {
+    for keys in [
+        "sweep = { 'rule.rare' = 1, 'during.rare.client-*' = 1 }",
+        "sweep.'rule.swarm-permanent-failure' = 1\n[swarm]",
+        "known = ['panic']\nsweep.'known:panic' = 1",
+        "run.unavailable.max = '2s'\nknown = [{ signature = 'panic', needs.unavailable = '1s' }]",
+    ] {
+        let findings = findings(&expecting(keys));
+        assert!(!findings.has_errors(), "{keys}: {findings}");
     }
 }

@@ -2,26 +2,26 @@
 //!
 //! A warning must be true of every run, so it is given only if no sample of the scenario refutes it. The samples cover
 //! all alternatives of all draws, and some seeds: `random(5, server)` is fine if some seeds have five servers.
+//!
+//! A bound on a counter that no sample has is found in the same way, but is an error.
 
+mod counters;
 mod faults;
 
 use std::ops::Range;
 
-use seedbed_core::api::event::EVENTS;
-use seedbed_core::api::probe::{PROBES, ProbeKind};
+use seedbed_core::base::Phase;
 use seedbed_core::base::collections::{Map, Set};
-use seedbed_core::base::{Phase, glob_matches};
 use seedbed_core::fault::Fault;
 use toml::Spanned;
 
 use super::bounds::Bounds;
 use super::budget::Nodes;
-use super::counters::{Availability, counted, counted_as};
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
 use super::known::setting;
 use super::locate::{Item, Places, key_at, value_at};
-use super::plan::{Action, DECLARED, Plan, What};
+use super::plan::{Plan, What};
 use super::target::Targets;
 use crate::document::{Table, Value};
 use crate::system::{Description, Instance};
@@ -78,6 +78,7 @@ impl<'a> Warnings<'a> {
         linter.lint_links_of_clients();
         linter.lint_keys_for_programs();
         linter.lint_known(instance);
+        linter.check_counters();
         for rule in &plan.faults {
             linter.lint_rule(rule);
         }
@@ -85,7 +86,7 @@ impl<'a> Warnings<'a> {
         linter.lint_expectations("sweep", &plan.expect.sweep);
     }
 
-    /// All warnings.
+    /// All warnings, and the errors in the names of counters.
     pub(super) fn all(mut self) -> Vec<Diagnostic> {
         if self.frozen {
             return Vec::new();
@@ -193,17 +194,8 @@ impl Linter<'_, '_> {
         let places = self.warnings.places;
         let Some(list) = value_at(self.warnings.tree, &["expect", "known"]).map(Spanned::span) else { return };
         let place = |key: &str| places.first_from(list.start, Item::Key(key)).unwrap_or(list.clone());
-        let counters = self.counters();
         let settings = plan.settings(instance);
         for known in &plan.expect.known {
-            for name in known.needs.keys() {
-                let is_counted = counters.contains(name) || EVENTS.iter().any(|event| event.name == name);
-                self.warn_if(place(name), "needs", !is_counted, || {
-                    Diagnostic::warning(format!("nothing counts `{name}`"))
-                        .label("the count is always 0")
-                        .help(suggest(name, "counters", counters.iter().map(String::as_str)))
-                });
-            }
             for path in known.with.keys() {
                 self.warn_if(place(path), "with", setting(&settings, path).is_none(), || {
                     Diagnostic::warning(format!("there is no setting `{path}`"))
@@ -212,15 +204,6 @@ impl Linter<'_, '_> {
                 });
             }
         }
-    }
-
-    /// The counters that every run of the scenario keeps.
-    fn counters(&self) -> Vec<String> {
-        let mut names = counted(&self.description.ops);
-        names.extend(self.description.events.iter().map(|event| event.name.clone()));
-        let rules = self.plan.faults.iter().filter(|rule| *rule.what.get_ref() != Action::Nothing);
-        names.extend(rules.filter_map(|rule| counted_as(rule.name.as_ref()?.get_ref())));
-        names
     }
 
     /// Records a warning of this kind at `place` if it `applies` to this sample, and refutes it otherwise.
@@ -255,26 +238,8 @@ impl Linter<'_, '_> {
         }
     }
 
-    /// Whether a run can have a counter with this name. `counters` has those that every run keeps.
-    fn is_counted(&self, name: &str, counters: &[String]) -> bool {
-        // An event that the system did not declare is counted too.
-        let is_counter =
-            counters.iter().any(|counter| counter == name) || EVENTS.iter().any(|event| event.name == name);
-        match Availability::parse(name) {
-            Some(Availability::During { rule, clients }) => {
-                let has_rule = counted_as(rule).is_some_and(|rule| counters.contains(&rule));
-                has_rule && self.cluster.roster.nodes.iter().any(|node| glob_matches(clients, &node.name))
-            }
-            Some(_) => is_counter,
-            None => is_counter || self.description.may_have_probe(name) || is_native_probe(name),
-        }
-    }
-
     fn lint_expectations(&mut self, table: &str, expected: &std::collections::BTreeMap<String, Bounds>) {
         let plan = self.plan;
-        let mut known = self.counters();
-        known.push(DECLARED.to_owned());
-
         let actions = || plan.faults.iter().flat_map(|rule| rule.what.get_ref().all());
         for (name, bounds) in expected {
             let Some(place) = key_at(self.warnings.tree, &["expect", table, name]) else { continue };
@@ -282,13 +247,6 @@ impl Linter<'_, '_> {
                 Diagnostic::warning(format!("`{name}` is expected any number of times"))
                     .label("this expectation always holds")
                     .help(format!("set a bound: {name} = 10, or {{ max = 3 }}, or {{ max = 0 }} to forbid it"))
-            });
-
-            let is_known = self.is_counted(name, &known);
-            self.warn_if(place.clone(), "counted", !is_known, || {
-                Diagnostic::warning(format!("nothing counts `{name}`"))
-                    .label("the count is always 0, so the expectation is trivial or never met")
-                    .help(suggest(name, "counters", known.iter().map(String::as_str)))
             });
 
             let is_fault = Fault::<Targets>::NAMES.contains(&name.as_str());
@@ -308,9 +266,4 @@ fn injects(what: &What, name: &str) -> bool {
         What::Fault(fault) => fault.name() == name,
         What::Nemesis(nemesis) => nemesis.fault_name() == name,
     }
-}
-
-/// Whether a `sometimes!` or a `reachable!` in native code has this name.
-fn is_native_probe(name: &str) -> bool {
-    PROBES.iter().any(|probe| probe.name == name && matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable))
 }

@@ -338,13 +338,17 @@ fn known_failures_are_counted() {
         let risen = knowing(&entry("rate = 0.01"), "sweep @ --seeds 12").expect(Exit::BugFound);
         assert!(risen.out.contains("has a `rate` of 0.01, but occurred in"), "{}", risen.out);
     }
-    let misspelt = "known = [{ signature = 'panic', needs = { crsh = 1 }, with = { 'run.bugify' = true } }]";
+    let misspelt = "known = [{ signature = 'panic', with = { 'run.bugify' = true } }]";
     let directory = Results::new();
     std::fs::write(directory.0.path().join("s.toml"), format!("{calm}[expect]\n{misspelt}")).unwrap();
     let checked = directory.dst("check @").expect(Exit::Passed);
     let warned = checked.out + &checked.err;
-    assert!(warned.contains("nothing counts `crsh`") && warned.contains("no setting `run.bugify`"), "{warned}");
-    for (entry, said) in [("{ rate = 0.1 }", "exactly one of"), ("{ signature = 'panic', rate = 2 }", "from 0 to 1")] {
+    assert!(warned.contains("no setting `run.bugify`"), "{warned}");
+    for (entry, said) in [
+        ("{ signature = 'panic', needs.crsh = 1 }", "unknown counter `crsh`"),
+        ("{ rate = 0.1 }", "exactly one of"),
+        ("{ signature = 'panic', rate = 2 }", "from 0 to 1"),
+    ] {
         let wrong = knowing(&format!("known = [{entry}]"), "sweep @").expect(Exit::BadInput);
         assert!(wrong.err.contains(said), "{}", wrong.err);
     }
