@@ -239,12 +239,25 @@ pub(crate) fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Resul
     }
     let Some(entry) = entry else { return Err(findings) };
     let Some(scenario) = scenario else { return Err(findings) };
+    assemble(scenario, entry, findings)
+}
 
+/// Loads a text that was derived from a loaded scenario, and does not compare it with its system again. A frozen run
+/// may have bounds on the counters of faults that it has lost, which would be errors in any other file.
+pub(crate) fn load_derived<'a>(draft: &Draft, from: Loaded<'a>) -> Result<Loaded<'a>, ScenarioError> {
+    assemble(Scenario::of(draft)?, from.entry, from.warnings)
+}
+
+fn assemble<'a>(
+    scenario: Scenario,
+    entry: &'a Entry<'a>,
+    warnings: ScenarioError,
+) -> Result<Loaded<'a>, ScenarioError> {
     // The tables that describe the whole sweep are taken from the plan of an arbitrary seed.
     let plan = scenario.plan(0)?;
     let expectations = Expectations::of(&plan);
     let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
-    Ok(Loaded { scenario, entry, replay: plan.replay, inputs: plan.inputs, expect, expectations, warnings: findings })
+    Ok(Loaded { scenario, entry, replay: plan.replay, inputs: plan.inputs, expect, expectations, warnings })
 }
 
 /// The result of validating a scenario file.

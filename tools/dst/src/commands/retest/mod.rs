@@ -205,7 +205,7 @@ impl<'a> Retest<'a> {
             bug.rate = None;
         }
         let planted = if self.args.no_planted { Vec::new() } else { planted.clone() };
-        Ok(RunSubject { loaded: scenario::unpinned(loaded, self.registry)?, planted })
+        Ok(RunSubject { loaded: scenario::unpinned(loaded)?, planted })
     }
 
     /// The scenario to search if the original file is gone: its saved text, or else the file that was named.

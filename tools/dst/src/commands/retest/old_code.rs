@@ -103,7 +103,7 @@ impl Retest<'_> {
         }
 
         self.console.say(&format!("{purpose}\n"));
-        let loaded = scenario::unpinned(self.load(&text)?, self.registry)?;
+        let loaded = scenario::unpinned(self.load(&text)?)?;
         let subject = &RunSubject { loaded, planted: bug.planted.clone() };
         let mut progress = self.console.search(0);
         let searched = Seeds::for_bug(subject, bug, self.batch).and_then(|mut seeds| {
@@ -130,7 +130,7 @@ impl Retest<'_> {
     pub(super) fn changes(&self, today: &RunSubject<'_>, bug: &Replay) -> Changes {
         // `dst test` generates its scenarios, and adapts them to the code.
         let text = self.origin.original_text().filter(|_| today.loaded.entry.description.name != programs::TEST);
-        let old = text.and_then(|text| scenario::unpinned(self.load(&text).ok()?, self.registry).ok());
+        let old = text.and_then(|text| scenario::unpinned(self.load(&text).ok()?).ok());
         old.map_or_else(Changes::default, |old| Changes::between(&old, &today.loaded, bug))
     }
 }

@@ -52,7 +52,7 @@ pub(crate) fn search<'a>(
     // shrinking. A shrunk entry often shows its bug far more frequently than the original.
     let is_shrunk = original.is_some() && entry.loaded.frozen().is_none() && bug.request.is_none();
     // Unpinning removes a fixed schedule, so that the seeds can vary it.
-    let unpinned = |loaded| anyhow::Ok(RunSubject { loaded: scenario::unpinned(loaded, registry)?, ..entry.clone() });
+    let unpinned = |loaded| anyhow::Ok(RunSubject { loaded: scenario::unpinned(loaded)?, ..entry.clone() });
     if is_shrunk && let Some(failed) = search_shrunk(&unpinned(entry.loaded.clone())?, bug, first_seed, batch)? {
         drift.further_seeds = failed;
         return Ok(());

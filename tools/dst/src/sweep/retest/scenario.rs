@@ -35,7 +35,7 @@ pub(crate) fn is_pinned(loaded: &Loaded<'_>) -> bool {
 /// # Errors
 ///
 /// If the result is invalid.
-pub(crate) fn unpinned<'a>(loaded: Loaded<'a>, registry: &'a Registry<'_>) -> Result<Loaded<'a>> {
+pub(crate) fn unpinned(loaded: Loaded<'_>) -> Result<Loaded<'_>> {
     if !is_pinned(&loaded) {
         return Ok(loaded);
     }
@@ -45,5 +45,5 @@ pub(crate) fn unpinned<'a>(loaded: Loaded<'a>, registry: &'a Registry<'_>) -> Re
     file.replay = None;
     file.run.remove(firings::KEY);
     let draft = Draft::new(Source::new(path, &file.to_string()));
-    Ok(scenarios::load_draft(&draft, registry).map_err(BadScenarios::from)?)
+    Ok(scenarios::load_derived(&draft, loaded).map_err(BadScenarios::from)?)
 }
