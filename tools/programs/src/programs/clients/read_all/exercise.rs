@@ -31,7 +31,7 @@ impl<'a> Examination<'a> {
     /// Makes one attempt to show that an operation works on a key.
     pub(super) async fn exercise(&mut self, function: Function, key: &str) -> Result<(), Unsuccessful> {
         if self.client.model == Model::Lock {
-            return self.acquire(key).await;
+            return self.acquire(function, key).await;
         }
         match function {
             Function::Read | Function::Dequeue => self.client.read(key).await.map(drop),
@@ -180,8 +180,8 @@ impl<'a> Examination<'a> {
     }
 
     /// Acquires and releases a lock. If it is refused, this releases it for its former owners, for the next attempt.
-    async fn acquire(&mut self, key: &str) -> Result<(), Unsuccessful> {
-        let Err(unsuccessful) = self.hold_against_rival(key).await else { return Ok(()) };
+    async fn acquire(&mut self, function: Function, key: &str) -> Result<(), Unsuccessful> {
+        let Err(unsuccessful) = self.hold_against_rival(function, key).await else { return Ok(()) };
         if !is_refusal(&unsuccessful) && !may_have_waited(&unsuccessful) {
             return Err(unsuccessful);
         }
@@ -197,7 +197,7 @@ impl<'a> Examination<'a> {
     }
 
     /// Acquires a lock, lets a rival ask for it too, and releases it. The checker notices if both have got it.
-    async fn hold_against_rival(&mut self, key: &str) -> Result<(), Unsuccessful> {
+    async fn hold_against_rival(&mut self, function: Function, key: &str) -> Result<(), Unsuccessful> {
         let (hold, acquired) = self.client.acquire(key).await;
         let Some(hold) = hold else { return acquired };
         if acquired.is_ok()
@@ -208,6 +208,12 @@ impl<'a> Examination<'a> {
             if !self.client.params.roles[CLIENT].leases {
                 compare_replicas(self.client.params).await;
             }
+        }
+        // A redirect of the acquire has moved the link away from the server that owes the release.
+        if function == Function::Release
+            && let Some(server) = self.client.driver.session.entry()
+        {
+            self.client.driver.session.return_to(server);
         }
         let released = self.client.release(hold).await;
         acquired.and(released)
