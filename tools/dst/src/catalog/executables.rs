@@ -1,21 +1,22 @@
 //! Builds or finds the executables that systems declare. A command does this once, and passes the paths to its workers.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use anyhow::{Context, Result};
 use seedbed::DynSystem;
-use seedbed::host::{DynExecutable, Executables, HostFiles};
+use seedbed::host::{DynExecutable, Executables};
 use seedbed::system::Description;
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_128;
 
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
+use crate::catalog::hash::hash_of;
+use crate::catalog::inputs::pinned;
 
-/// The placeholder that a directory has instead of a hash.
-pub(crate) const DIRECTORY: &str = HostFiles::DIRECTORY;
+/// What to do if this host cannot run programs.
+pub(crate) const SUPPORTED_HOSTS: &str = "see \"Supported hosts\" in the book";
 
 /// One build of an executable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,8 +80,7 @@ pub(crate) fn prepare<'a>(
 /// Fails if a system has programs, and this host cannot run any.
 fn check_host(system: &Description) -> Result<()> {
     let Some(executable) = system.executables.first() else { return Ok(()) };
-    let help = "see \"Supported hosts\" in the book";
-    executable.runtime().check_host().map_err(|error| BadInput::error(error.to_string(), help))
+    executable.runtime().check_host().map_err(|error| BadInput::error(error.to_string(), SUPPORTED_HOSTS))
 }
 
 /// A mount that this host does not have, and the texts of the error.
@@ -96,7 +96,8 @@ pub(crate) fn missing_mount(system: &Description) -> Option<MissingMount<'_>> {
     if Executables::provided().copies.is_some() {
         return None;
     }
-    let (path, error) = system.mounts.iter().find_map(|path| Some((path, fs::metadata(path).err()?)))?;
+    let mut unpinned = system.mounts.iter().filter(|path| !pinned::exists(path));
+    let (path, error) = unpinned.find_map(|path| Some((path, fs::metadata(path).err()?)))?;
     let help = "specify a file or directory on the host; relative paths start at the working directory";
     let help = help_to_install(system).unwrap_or(help.to_owned());
     Some(MissingMount { path, title: format!("cannot mount `{}`: {error}", path.display()), help })
@@ -129,9 +130,4 @@ pub(crate) fn adopt(built: &BTreeMap<String, Built>) {
             Executables::add(name, &built.path);
         }
     }
-}
-
-/// The XXH3-128 of a file in hexadecimal, as in [`HostFiles::read`].
-pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
-    Ok(if path.is_dir() { DIRECTORY.to_owned() } else { format!("{:032x}", XxHash3_128::oneshot(&fs::read(path)?)) })
 }

@@ -8,11 +8,13 @@
 //! | `scenarios` | finds, loads and validates scenario files |
 //! | `programs` | the built-in systems and the layer that runs programs, which a build may lack |
 //! | `executables` | the current builds of the programs that systems run |
-//! | `inputs` | the files of the host that runs have used: to compare, copy and provide them |
+//! | `hash` | identifies the contents of a file |
+//! | `inputs` | the files of the host that runs have used: to compare, pin, copy and provide them |
 //! | `saved` | saved runs: their names, their files, and the store of their inputs |
 //! | `shard_inputs` | the copies that the shards of a sweep run on a cluster |
 
 pub(crate) mod executables;
+pub(crate) mod hash;
 pub(crate) mod inputs;
 pub(crate) mod presets;
 pub(crate) mod programs;

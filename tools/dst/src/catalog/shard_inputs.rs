@@ -17,7 +17,8 @@ use anyhow::Result;
 use seedbed::Report;
 use seedbed::host::{Fallback, HostLink, Places};
 
-use super::executables::{Built, DIRECTORY, hash_of};
+use super::executables::Built;
+use super::hash::{DIRECTORY, hash_of};
 use super::inputs::changes::{is_runnable, modified_ns};
 use super::inputs::{Inputs, MANIFEST};
 use crate::base::exit::BadInput;

@@ -38,6 +38,7 @@ use seedbed::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::base::text;
+use crate::catalog::inputs::{changes, pinned};
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::store;
 use crate::catalog::{inputs, programs};
@@ -204,8 +205,19 @@ pub(crate) fn run(
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic occurred outside of any run; see its message above"))),
     };
+    report_changes(console);
+    pinned::release();
     inputs::forget();
     done.unwrap_or_else(|error| error::print(&error, console))
+}
+
+/// Tells the user that the results are not those of the files as they are now.
+fn report_changes(console: &Console) {
+    let changes = pinned::changes();
+    if !changes.is_empty() {
+        console.say("files have changed meanwhile; all runs used them as they were first found:\n");
+        console.say(&changes::list(&changes));
+    }
 }
 
 fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Result<Exit> {

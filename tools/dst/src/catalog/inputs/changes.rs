@@ -14,7 +14,7 @@ use check::sort;
 use nix::libc::ENOENT;
 use seedbed::host::HostFiles;
 
-use crate::catalog::executables::hash_of;
+use crate::catalog::hash::hash_of;
 
 /// A path that is no longer as the runs have found it.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub(crate) enum ChangeKind {
     Contents,
     Missing,
     New,
+    /// The file has changed during the command, but before any run used it.
+    BeforeFirstUse,
     /// A symbolic link points elsewhere, or is no longer a link.
     Target,
     /// The file has gained or lost the permission to execute it.
@@ -45,12 +47,58 @@ impl Display for Change {
             ChangeKind::Contents => "has other contents",
             ChangeKind::Missing => "is missing",
             ChangeKind::New => "is new",
+            ChangeKind::BeforeFirstUse => "changed before its first use, so the runs had the new version",
             ChangeKind::Target => "is not the same link",
             ChangeKind::Mode => "has another mode",
             ChangeKind::Length => "has another length",
             ChangeKind::Time | ChangeKind::TimeOfDirectory => "has another modification time",
         };
         write!(f, "`{}` {how}", self.path.display())
+    }
+}
+
+/// The first changes, each on an indented line. A new checkout has changed the time of every file.
+pub(crate) fn list(changes: &[impl Display]) -> String {
+    const MAX_LISTED: usize = 5;
+
+    let mut text = String::from_iter(changes.iter().take(MAX_LISTED).map(|change| format!("  {change}\n")));
+    if changes.len() > MAX_LISTED {
+        text += &format!("  and {} more\n", changes.len() - MAX_LISTED);
+    }
+    text
+}
+
+/// The error with which a command stops if a file has changed, and its earlier version is lost.
+pub(crate) fn stop_message(path: &Path) -> String {
+    let help = "run the command again when no build, upgrade or editor is writing to the file";
+    format!("`{}` changed while runs were using it; {help}", path.display())
+}
+
+/// The fields of stat(2) that reveal a change of a file without reading it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Version {
+    pub inode: u64,
+    pub len: u64,
+    /// The mtime, in nanoseconds since 1970.
+    pub modified: i64,
+    /// The ctime, in nanoseconds since 1970.
+    pub changed: i64,
+}
+
+impl Version {
+    pub(crate) fn of(file: &Metadata) -> Version {
+        let changed = file.ctime().saturating_mul(1_000_000_000).saturating_add(file.ctime_nsec());
+        Version { inode: file.ino(), len: file.len(), modified: modified_ns(file), changed }
+    }
+
+    /// `None` if the file is gone.
+    pub(crate) fn at(path: &Path) -> Option<Version> {
+        fs::metadata(path).ok().as_ref().map(Version::of)
+    }
+
+    /// Whether at most the ctime differs, as it does after a link to the file was added or removed.
+    pub(crate) fn has_contents_of(self, other: Version) -> bool {
+        Version { changed: other.changed, ..self } == other
     }
 }
 
@@ -77,14 +125,7 @@ pub(crate) fn since(files: &HostFiles, project: &Path) -> Vec<Change> {
             kinds.insert(path.clone(), ChangeKind::New);
         }
     }
-    for directory in &files.listed {
-        let known = files.names_in(directory);
-        for name in names_in(&project.join(directory)) {
-            if !known.contains(name.as_os_str()) {
-                kinds.insert(directory.join(name), ChangeKind::New);
-            }
-        }
-    }
+    kinds.extend(new_entries(files, project).into_iter().map(|path| (path, ChangeKind::New)));
 
     // A path that was not used itself, such as a new file, takes the position of its directory.
     let positions: BTreeMap<&Path, usize> = files.order.iter().map(PathBuf::as_path).zip(0..).collect();
@@ -92,6 +133,17 @@ pub(crate) fn since(files: &HostFiles, project: &Path) -> Vec<Change> {
     let mut changes = Vec::from_iter(kinds.into_iter().map(|(path, kind)| Change { path, kind }));
     sort::by_key(&mut changes, |change| (change.kind, first_use(&change.path)));
     changes
+}
+
+/// The paths that have appeared in the listed directories.
+pub(super) fn new_entries(files: &HostFiles, project: &Path) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for directory in &files.listed {
+        let known = files.names_in(directory);
+        let names = names_in(&project.join(directory));
+        paths.extend(names.iter().filter(|name| !known.contains(name.as_os_str())).map(|name| directory.join(name)));
+    }
+    paths
 }
 
 /// The names in a directory. One that cannot be read counts as empty.

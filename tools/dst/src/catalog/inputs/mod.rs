@@ -8,6 +8,7 @@
 //! ```
 
 pub(crate) mod changes;
+pub(crate) mod pinned;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
 use crate::base::files;
-use crate::catalog::executables::hash_of;
+use crate::catalog::hash::hash_of;
 
 /// The name of the file with the table.
 pub(crate) const MANIFEST: &str = "inputs.json";
@@ -82,7 +83,6 @@ impl Inputs {
     ///
     /// If a file has changed since the run, or cannot be copied.
     pub(crate) fn copy_to(&self, directory: &Path, others: &[PathBuf]) -> Result<()> {
-        let provided = Executables::provided();
         for (path, hash) in self.files.contents() {
             let copy = copy_in(directory, path, hash);
             if is_intact(&copy, hash) {
@@ -98,8 +98,13 @@ impl Inputs {
 
             // Another command may be reading the copy, so it appears by a rename. It need not be durable, since each
             // reader verifies it.
-            let staged = stage_copy(&provided.real_path(path), files::directory(&copy)).with_context(context)?;
-            ensure!(is_intact(staged.path(), hash), "`{}` has changed since it was read", path.display());
+            let stage = || -> Result<NamedTempFile> {
+                let staged = stage_copy(&real_path(path), files::directory(&copy)).with_context(context)?;
+                ensure!(is_intact(staged.path(), hash), "`{}` has changed since it was read", path.display());
+                Ok(staged)
+            };
+            // If a pinned file changes during the first attempt, the second one finds its earlier version.
+            let staged = stage().or_else(|_| stage())?;
             staged.persist(&copy).with_context(context)?;
         }
         Ok(())
@@ -148,12 +153,24 @@ fn link_from_any(directories: &[PathBuf], path: &Path, hash: &str, link: &Path) 
     false
 }
 
-/// Copies a file to a temporary name in a directory. Other users can read the copy only if they can read the original.
-fn stage_copy(original: &Path, directory: &Path) -> io::Result<NamedTempFile> {
+/// The file with the contents that the runs of this process read for a path: a copy, or else the original.
+pub(crate) fn real_path(path: &Path) -> PathBuf {
+    let provided = Executables::provided();
+    let pinned = if provided.copies.is_none() { pinned::copy_of(path) } else { None };
+    pinned.unwrap_or_else(|| provided.real_path(path))
+}
+
+/// The permissions of a copy. Other users can read it only if they can read the original.
+fn mode_of_copy(original: u32) -> u32 {
     const OWNER_READS_AND_WRITES: u32 = 0o600;
     const GROUP_AND_OTHERS_READ: u32 = 0o044;
 
-    let mode = OWNER_READS_AND_WRITES | (original.metadata()?.mode() & GROUP_AND_OTHERS_READ);
+    OWNER_READS_AND_WRITES | (original & GROUP_AND_OTHERS_READ)
+}
+
+/// Copies a file to a temporary name in a directory.
+fn stage_copy(original: &Path, directory: &Path) -> io::Result<NamedTempFile> {
+    let mode = mode_of_copy(original.metadata()?.mode());
     let mut staged = files::temporary(mode).tempfile_in(directory)?;
     staged.write_all(&fs::read(original)?)?;
     Ok(staged)

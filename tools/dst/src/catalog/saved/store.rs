@@ -31,7 +31,7 @@ use super::name::DIGITS;
 use crate::base::exit::BadInput;
 use crate::base::files;
 use crate::base::observer::Observer;
-use crate::catalog::inputs::{self, FILES};
+use crate::catalog::inputs::{self, FILES, pinned};
 
 const RUNS: &str = "runs";
 const SUFFIX: &str = ".json.gz";
@@ -90,6 +90,7 @@ pub(crate) fn enable() -> Result<()> {
         Some(text) => parse_limit(&text.to_string_lossy())?,
     };
     if limit > 0 {
+        pinned::use_store(&directory);
         STORE.get_or_init(|| Store { directory, limit });
     }
     Ok(())
@@ -213,8 +214,7 @@ impl Store {
         }
 
         if let Some(inputs) = &run.inputs {
-            let provided = Executables::provided();
-            let bytes: u64 = inputs.files.contents().map(|(path, _)| size_of_entry(&provided.real_path(path))).sum();
+            let bytes: u64 = inputs.files.contents().map(|(path, _)| size_of_entry(&inputs::real_path(path))).sum();
             ensure!(bytes < self.limit, "its inputs have {bytes} bytes, which is more than DST_STORE_LIMIT allows");
             inputs.copy_to(&self.directory, &[])?;
         }

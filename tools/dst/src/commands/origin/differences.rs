@@ -22,9 +22,6 @@ use crate::catalog::inputs::{self, Inputs};
 use crate::catalog::saved::file::BUILD;
 use crate::catalog::saved::{self, SavedRun, name};
 
-/// The most changes that are listed. A new checkout has changed the time of every file.
-const MAX_LISTED: usize = 5;
-
 /// A line for each of the files of a scenario that has changed.
 pub(super) fn changed_sources(run: &SavedRun, today: &Draft) -> Vec<String> {
     let source = today.source();
@@ -81,10 +78,7 @@ impl Origin<'_> {
         }
 
         text += if changes.is_empty() { "\n" } else { "; since then:\n" };
-        text.extend(changes.iter().take(MAX_LISTED).map(|change| format!("  {change}\n")));
-        if changes.len() > MAX_LISTED {
-            text += &format!("  and {} more\n", changes.len() - MAX_LISTED);
-        }
+        text += &changes::list(&changes);
         if is_built || !changes.is_empty() {
             text += &format!("--current-build uses today's files; to test a fix: {}\n", self.command("retest"));
         }

@@ -1,39 +1,22 @@
-//! Detects that a host file has changed while a command makes runs with it: an executable, a library,
-//! `/etc/ld.so.cache` or a mounted file. The runs before and after the change test different things, and a run during
-//! the change may crash. Their results would be misleading, so the command stops instead.
+//! Detects that a host file has changed while a command makes runs with it. The runs before and after the change would
+//! test different things, and a run during the change may crash.
+//!
+//! The files of the project are [pinned], so such a run is repeated with their earlier versions. There are no copies
+//! of installed files, such as `/etc/ld.so.cache`, so a change of one stops the command.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use seedbed::host::Executables;
 use seedbed::{Outcome, Report};
 
-use super::death;
-use crate::catalog::executables::{DIRECTORY, hash_of};
-
-/// The fields of stat(2) that reveal a change of a file without reading it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Version {
-    inode: u64,
-    len: u64,
-    /// The mtime, in seconds and nanoseconds.
-    modified: (i64, i64),
-    /// The ctime, in seconds and nanoseconds.
-    changed: (i64, i64),
-}
-
-impl Version {
-    /// `None` if the file is gone.
-    fn of(path: &Path) -> Option<Version> {
-        let file = fs::metadata(path).ok()?;
-        let modified = (file.mtime(), file.mtime_nsec());
-        let changed = (file.ctime(), file.ctime_nsec());
-        Some(Version { inode: file.ino(), len: file.len(), modified, changed })
-    }
-}
+use super::task::Task;
+use super::{RunResult, death};
+use crate::catalog::hash::hash_of;
+use crate::catalog::inputs::changes::{Version, stop_message};
+use crate::catalog::inputs::pinned::scope::Scope;
+use crate::catalog::inputs::pinned::{self, Comparison, Overlay};
 
 struct Seen {
     version: Option<Version>,
@@ -41,27 +24,79 @@ struct Seen {
     hash: Option<String>,
 }
 
-/// The files of all runs of this process, which executes one command.
+/// The unpinned files of all runs of this process, which executes one command.
 static SEEN: Mutex<BTreeMap<PathBuf, Seen>> = Mutex::new(BTreeMap::new());
 
 fn seen<'a>(all: &'a mut BTreeMap<PathBuf, Seen>, path: &Path) -> &'a mut Seen {
-    all.entry(path.to_owned()).or_insert_with(|| Seen { version: Version::of(path), hash: None })
+    all.entry(path.to_owned()).or_insert_with(|| Seen { version: Version::at(path), hash: None })
 }
 
 /// The files that the workers of a command use.
 pub(super) struct Watched {
     executables: Executables,
+    /// The paths that are pinned, if any are.
+    scope: Option<Scope>,
 }
 
 impl Watched {
     /// Records the versions of the executables before the first run, which may die before it can report its files.
-    pub(super) fn new(executables: &Executables) -> Watched {
-        let watched = Watched { executables: executables.clone() };
+    pub(super) fn new(executables: &Executables, tasks: &[Task<'_>]) -> Watched {
+        let watched = Watched { executables: executables.clone(), scope: Scope::of_runs(executables) };
+        if watched.scope.is_some() {
+            pinned::pin(executables, tasks.iter().map(|task| (&task.scenario, task.system)));
+        }
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-        for path in executables.paths.values() {
+        for path in executables.paths.values().filter(|path| !watched.is_pinned(path)) {
             seen(&mut all, &watched.real(path));
         }
         watched
+    }
+
+    fn is_pinned(&self, path: &Path) -> bool {
+        self.scope.as_ref().is_some_and(|scope| scope.contains(path))
+    }
+
+    /// The copies with which a worker must start now.
+    pub(super) fn overlay(&self) -> Overlay {
+        match self.scope {
+            Some(_) => pinned::overlay(),
+            None => Overlay { generation: 0, copies: self.executables.copies.clone() },
+        }
+    }
+
+    /// Whether a worker with the overlay of this generation would see a change.
+    pub(super) fn is_outdated(&self, generation: u64) -> bool {
+        self.scope.is_some() && !matches!(pinned::compare_host(generation), Comparison::Same)
+    }
+
+    /// Checks the files after a run, whose worker had the overlay of this generation.
+    pub(super) fn check(&self, result: &RunResult, generation: u64) -> Comparison {
+        let report = match result {
+            RunResult::Ended(report) => Some(&**report),
+            _ => None,
+        };
+        if report.is_some_and(|report| !report.has_programs() && report.outcome == Outcome::Pass) {
+            return Comparison::Same;
+        }
+        if let Err(why) = self.check_unpinned(report) {
+            return Comparison::Lost(why);
+        }
+        if self.scope.is_none() {
+            return Comparison::Same;
+        }
+
+        if let Some(report) = report {
+            let has_passed = report.outcome == Outcome::Pass;
+            let comparison = pinned::compare_run(&report.measured.host_files, generation, has_passed);
+            // A run that has ended its process may not have reported its files.
+            if !matches!(comparison, Comparison::Same) || !death::is_death(report) {
+                return comparison;
+            }
+        }
+        match (pinned::compare_host(generation), result) {
+            (Comparison::Same, RunResult::NotCopied { file, .. }) => Comparison::Lost(stop_message(file)),
+            (comparison, _) => comparison,
+        }
     }
 
     /// The file that runs actually read for `path`, which is its copy if there is one.
@@ -69,34 +104,22 @@ impl Watched {
         self.executables.copies.as_ref().and_then(|copies| copies.copy_of(path)).unwrap_or_else(|| path.to_owned())
     }
 
-    /// Checks the files after a run. That includes the files of earlier runs, since a run does not report a file that
-    /// it no longer finds.
-    ///
-    /// # Errors
-    ///
-    /// Names a file that has changed.
-    pub(super) fn check(&self, report: Option<&Report>) -> Result<(), String> {
-        if report.is_some_and(|report| !report.has_programs() && report.outcome == Outcome::Pass) {
-            return Ok(());
-        }
-        let changed = |path: &Path| {
-            let help = "run the command again when no build, upgrade or editor is writing to the file";
-            format!("`{}` changed while runs were using it; {help}", path.display())
-        };
+    /// Checks the files that are not pinned. That includes those of earlier runs, since a run does not report a file
+    /// that it no longer finds. The error names a file that has changed.
+    fn check_unpinned(&self, report: Option<&Report>) -> Result<(), String> {
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-        for (path, hash) in
-            report.iter().flat_map(|report| &report.programs.files.read).filter(|(_, hash)| *hash != DIRECTORY)
-        {
+        let read = report.iter().flat_map(|report| report.programs.files.contents());
+        for (path, hash) in read.filter(|(path, _)| !self.is_pinned(path)) {
             let path = self.real(path);
             let first_hash = seen(&mut all, &path).hash.get_or_insert_with(|| hash.clone());
             if first_hash != hash {
-                return Err(changed(&path));
+                return Err(stop_message(&path));
             }
         }
 
         let has_passed = report.is_some_and(|report| report.outcome == Outcome::Pass && !death::is_death(report));
         for (path, seen) in all.iter_mut() {
-            let version = Version::of(path);
+            let version = Version::at(path);
             if version == seen.version {
                 continue;
             }
@@ -108,7 +131,7 @@ impl Watched {
             };
             let differs = |hash: &String| hash_of(path).ok().as_ref() != Some(hash);
             if version.is_none() || (is_rewritten && !has_passed) || seen.hash.as_ref().is_some_and(differs) {
-                return Err(changed(path));
+                return Err(stop_message(path));
             }
             seen.version = version;
         }

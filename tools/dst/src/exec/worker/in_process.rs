@@ -9,6 +9,7 @@ use seedbed::{Report, Snapshots};
 use super::capture::{Capture, Item};
 use super::task::{self, Task};
 use super::{Run, RunResult, Runner, Side};
+use crate::catalog::inputs::pinned::scope::Scope;
 
 /// Makes runs of these tasks.
 pub(crate) struct InProcess<'a> {
@@ -50,10 +51,11 @@ fn separate_host_details(report: &mut Report, capture: &Capture) {
     // Only the hashes of the files that were read remain in the part that is compared.
     report.programs.files.read = files.read.clone();
 
-    // The times and the order are needed only to save the inputs of the run.
+    // The order, and the times of files that are not pinned, are needed only to save the inputs of the run.
     let may_be_saved = capture.inputs || report.violations().next().is_some();
-    if !may_be_saved {
-        files.modified.clear();
+    if !may_be_saved && report.has_programs() {
+        let scope = Scope::new(&Executables::provided());
+        files.modified.retain(|path, _| scope.contains(path));
         files.order.clear();
     }
     report.measured.host_files = files;

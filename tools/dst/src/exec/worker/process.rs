@@ -35,6 +35,7 @@ use super::task::Task;
 use crate::base::build;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
+use crate::catalog::inputs::pinned::Overlay;
 
 /// The hidden command by which this program starts its workers.
 pub(crate) const COMMAND: &str = "worker";
@@ -83,7 +84,7 @@ pub(crate) struct Launch {
     pub(super) idle: Option<IdleWorkers>,
     /// Passes the output of the workers on to the user.
     shown: Arc<Shown>,
-    /// The files of the programs, which must not change between runs.
+    /// The files of the programs, of which all runs must see the same versions.
     pub(super) files: Watched,
     /// How much CPU time a run may take.
     pub timeout: Duration,
@@ -112,16 +113,17 @@ impl Launch {
             lossless: task.lossless,
         };
         let executables = Executables::provided();
-        let files = Watched::new(&executables);
+        let files = Watched::new(&executables, tasks);
         let tasks =
             frame(&Request::Tasks(tasks.iter().map(text).collect())).context("too many scenarios for one sweep")?;
         Ok(Launch { program, executables, tasks, idle: None, shown: Shown::new(observer), files, timeout, memory })
     }
 
     /// The encoded [`Request::Setup`] of one side.
-    fn setup(&self, side: Side) -> Result<Vec<u8>, String> {
+    fn setup(&self, side: Side, overlay: &Overlay) -> Result<Vec<u8>, String> {
         let Launch { memory, timeout, .. } = *self;
-        let setup = Setup { memory, timeout, side, executables: self.executables.clone(), variables: variables() };
+        let executables = Executables { copies: overlay.copies.clone(), ..self.executables.clone() };
+        let setup = Setup { memory, timeout, side, executables, variables: variables() };
         frame(&Request::Setup(setup)).map_err(|error| format!("too many mounted files for one sweep: {error}"))
     }
 
@@ -173,8 +175,13 @@ impl WorkerProcess {
     /// # Errors
     ///
     /// If the worker does not start, exits, or sends an unexpected reply.
-    pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<WorkerProcess>, String> {
-        let setup = &launch.setup(side)?;
+    pub(crate) fn start(
+        launch: &Launch,
+        side: Side,
+        overlay: &Overlay,
+        stop: &Stop,
+    ) -> Result<Option<WorkerProcess>, String> {
+        let setup = &launch.setup(side, overlay)?;
         let setup_hash = XxHash3_64::oneshot(setup);
         if let Some(process) = WorkerProcess::reuse_idle(launch, side, setup_hash) {
             return Ok(Some(process));

@@ -6,7 +6,7 @@
 //! the next wait starts a new one and sends it all unanswered requests again.
 //!
 //! A run is retried once if the death of its worker may have another cause: a signal from outside, or memory that
-//! earlier runs have leaked.
+//! earlier runs have leaked. It is also repeated if it has seen a change of a [pinned] file.
 
 use std::collections::VecDeque;
 use std::sync::PoisonError;
@@ -25,6 +25,8 @@ use super::task::Task;
 use super::watchdog::Overrun;
 use super::{Run, RunResult, Runner, Side, limits};
 use crate::base::stop::Stop;
+use crate::catalog::inputs::changes::stop_message;
+use crate::catalog::inputs::pinned::{self, Comparison};
 
 /// A worker is replaced after this many runs, which bounds the memory leaks of a system. The simulator does not leak: a
 /// worker has 6 MB after ten runs and after ten thousand.
@@ -48,6 +50,8 @@ pub(crate) struct Remote<'a> {
     stop: &'a Stop,
     /// The worker. It is `None` before the first run, and after a worker has ended or was discarded.
     process: Option<WorkerProcess>,
+    /// The generation of the overlay with which the latest worker was started.
+    generation: u64,
     /// The runs that were requested and have not been answered yet, oldest first.
     in_flight: VecDeque<Run>,
     /// What is wanted of these runs.
@@ -83,6 +87,7 @@ impl<'a> Remote<'a> {
             tasks,
             stop,
             process: None,
+            generation: 0,
             in_flight: VecDeque::new(),
             capture: Capture::default(),
             run_began: Instant::now(),
@@ -257,20 +262,39 @@ impl<'a> Remote<'a> {
         self.with_elapsed_time(self.death_result(run, failure, files))
     }
 
+    /// As [`Remote::wait_with_retry`], and repeats the run until it has seen the same files as all others.
+    fn wait_with_same_files(&mut self, run: Run, items: &mut ItemSink<'_>) -> Option<(RunResult, Duration)> {
+        loop {
+            let (result, took) = self.wait_with_retry(run, items)?;
+            let comparison = self.launch.files.check(&result, self.generation);
+            self.back_up_files();
+            // Items cannot be taken back, so a run that has delivered some is not repeated.
+            let result = match comparison {
+                Comparison::OtherMetadata | Comparison::OtherContents(_) if items.delivered == 0 => {
+                    self.process = None;
+                    self.is_retry = false;
+                    continue;
+                }
+                Comparison::Same | Comparison::OtherMetadata => result,
+                Comparison::OtherContents(path) => RunResult::NoWorker(stop_message(&path)),
+                Comparison::Lost(why) => RunResult::NoWorker(why),
+            };
+            return Some((result, took));
+        }
+    }
+
+    /// Backs up the files that are newly pinned. A single run, such as a replay, is not worth that.
+    fn back_up_files(&self) {
+        if self.side != Side::Alone {
+            pinned::back_up();
+        }
+    }
+
     /// Waits for the oldest run, and prepares for the next.
     fn complete(&mut self, run: Run, sink: &mut dyn FnMut(Item)) -> Option<(RunResult, Duration)> {
-        let (mut result, took) = self.wait_with_retry(run, &mut ItemSink { sink, delivered: 0 })?;
+        let (mut result, took) = self.wait_with_same_files(run, &mut ItemSink { sink, delivered: 0 })?;
         if let Some(report) = result.report_mut() {
             report.measured.is_retry = self.is_retry;
-        }
-
-        // If the files of the programs have changed, no further result would be comparable.
-        let report = match &result {
-            RunResult::Ended(report) => Some(&**report),
-            _ => None,
-        };
-        if let Err(why) = self.launch.files.check(report) {
-            result = RunResult::NoWorker(why);
         }
 
         self.in_flight.pop_front();
@@ -284,7 +308,10 @@ impl<'a> Remote<'a> {
     /// Starts a worker if none is running, and sends it the pending requests. Starts none if the sweep has ended.
     fn ensure_worker(&mut self) -> Result<(), String> {
         if self.process.is_none() {
-            self.process = WorkerProcess::start(self.launch, self.side, self.stop)?;
+            self.back_up_files();
+            let overlay = self.launch.files.overlay();
+            self.generation = overlay.generation;
+            self.process = WorkerProcess::start(self.launch, self.side, &overlay, self.stop)?;
             for run in &self.in_flight {
                 let Some(process) = &mut self.process else { break };
                 process.send(&Request::Run(*run, self.capture.clone()));
@@ -384,6 +411,10 @@ impl Runner for Remote<'_> {
 
     fn observe(&mut self, run: Run, capture: &Capture, sink: &mut dyn FnMut(Item)) -> Option<RunResult> {
         assert!(self.in_flight.is_empty(), "the items of a run in flight would be taken for those of this one");
+        // This run may not be repeatable, so changes are looked for in advance.
+        if self.launch.files.is_outdated(self.generation) {
+            self.process = None;
+        }
         self.capture = capture.clone();
         self.begin(run);
         let result = self.complete(run, sink);

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use check::sort;
-use seedbed::host::{CodeMap, Executables};
+use seedbed::host::CodeMap;
 
-use crate::catalog::programs;
+use crate::catalog::{inputs, programs};
 use crate::sweep::code_coverage::ExecutableCoverage;
 use crate::sweep::definition::Definition;
 use crate::sweep::results::SweepDirectory;
@@ -50,8 +50,8 @@ fn code_map(hash: &str, path: &Path, store: Store<'_>) -> Result<CodeMap> {
     {
         return Ok(map);
     }
-    // On a cluster, the programs run from copies.
-    let file = Executables::provided().real_path(path);
+    // On a cluster, and after a rebuild, the programs run from copies.
+    let file = inputs::real_path(path);
     let programs = programs::require("code coverage")?;
     let map = programs.code_map(&file).context("cannot read its symbols")?;
     ensure!(map.hash == hash, "expected the hash {hash}, found {}; restore the file that was swept", map.hash);

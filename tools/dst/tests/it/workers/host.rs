@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
 
 use nix::libc;
+use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use super::{BUG_FOUND, Ended, HARNESS_FAILED, PASSED, children, dst, launch, program};
+use super::{BUG_FOUND, Ended, HARNESS_FAILED, PASSED, dst, launch, program};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/host");
 
@@ -122,26 +122,22 @@ fn a_missing_library_is_named() {
 }
 
 #[test]
-fn a_file_that_changes_ends_the_sweep() {
-    for (change, cause) in [
-        ("mv bad.so lib/libcode.so", "libcode.so` changed while"),
-        ("cat bad.so > lib/libcode.so", "libcode.so` changed while"),
-        ("rm lib/libcode.so", "libcode.so` changed while"),
-        (": > client", "client` changed while"),
-        ("rm client", "client` changed while"),
+fn a_sweep_goes_on_with_the_earlier_version_of_an_executable_or_a_library() {
+    for (change, note) in [
+        ("mv bad.so lib/libcode.so", "libcode.so` has other contents"),
+        ("cat bad.so > lib/libcode.so", "libcode.so` has other contents"),
+        ("rm -r lib", "libcode.so` is missing"),
+        (": > client", "client` has other contents"),
+        ("rm client", "client` is missing"),
     ] {
         let directory = project();
-        let running = dst(&directory, "sweep s.toml --seeds 100000000 --jobs 1");
-        // Each run has a thread of its own, so a worker that has had this many threads has finished some runs.
-        let mut threads = std::collections::BTreeSet::new();
-        while threads.len() < 10 {
-            let tasks =
-                children(running.pid().as_raw()).into_iter().flat_map(|id| fs::read_dir(format!("/proc/{id}/task")));
-            threads.extend(tasks.flatten().flatten().map(|task| task.path()));
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        let running = dst(&directory, "sweep s.toml --seeds 100000000 --jobs 1 --json");
+        running.wait_for_runs();
         shell(&directory, change);
-        blames_host(running.end(), cause);
+        running.wait_for_runs();
+        running.signal(Signal::SIGINT);
+        let summary = running.end().says(note).summary();
+        assert_eq!(summary["passed"], summary["runs"], "{change}: {summary}");
     }
 }
 

@@ -227,6 +227,23 @@ impl Running {
         assert!(!self.workers.is_empty());
     }
 
+    /// Waits until a worker has made several further runs, each of which has a thread of its own.
+    #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+    fn wait_for_runs(&self) {
+        let mut threads = BTreeSet::new();
+        loop {
+            assert!(is_alive(self.pid().as_raw()), "the command has ended: {:?}", Vec::from_iter(self.err.iter()));
+            for worker in children(self.pid().as_raw()) {
+                let tasks = fs::read_dir(format!("/proc/{worker}/task")).into_iter().flatten().flatten();
+                threads.extend(tasks.map(|task| (worker, task.file_name())));
+                if threads.iter().filter(|(process, _)| *process == worker).count() >= 15 {
+                    return;
+                }
+            }
+            thread::sleep(Duration::from_millis(5));
+        }
+    }
+
     /// Waits until a run has stopped its worker, and returns that process.
     fn wait_for_stop(&mut self) -> Pid {
         loop {

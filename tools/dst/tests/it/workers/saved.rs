@@ -78,6 +78,11 @@ impl Project {
         self.cache.path().join("store")
     }
 
+    fn directories_of_copies(&self) -> usize {
+        let names = fs::read_dir(self.store()).unwrap().map(|entry| entry.unwrap().file_name());
+        names.filter(|name| name.to_string_lossy().starts_with("seedbed-pinned-")).count()
+    }
+
     fn start(&self, line: &str) -> Running {
         let mut command = Command::new(program());
         command.env("DST_STORE", self.store()).env("DST_STORE_LIMIT", self.limit);
@@ -134,6 +139,49 @@ fn the_printed_line_replays_after_any_change_and_names_the_change() {
     let elsewhere = Project { files: tempfile::tempdir().unwrap(), ..project };
     drop(project.files);
     elsewhere.replay_same(&run).says("is missing");
+}
+
+const ENDLESS_SWEEP: &str = "sweep app.toml --seeds 100000000 --jobs 1 --json";
+
+#[test]
+fn a_sweep_goes_on_beside_edits_and_saves_the_version_that_it_has_read() {
+    let project = Project::new();
+    let running = project.start(&format!("{ENDLESS_SWEEP} --verify"));
+    running.wait_for_runs();
+    project.write("notes", "");
+    running.wait_for_runs();
+    project.fix();
+    project.write("app.toml", "invalid");
+    fs::remove_file(project.files.path().join("flaky")).unwrap();
+    running.wait_for_runs();
+    running.signal(Signal::SIGINT);
+
+    let ended = running.end().expect(BUG_FOUND).says("`serve` has other contents");
+    let summary = ended.says("`app.toml` has other contents").says("`notes` is new").summary();
+    assert_eq!(summary["failures"].as_array().unwrap().len(), 1);
+    let (_, run) = summary["failures"][0]["replay"].as_str().unwrap().split_once("replay ").unwrap();
+    project.replay_same(run);
+    assert_eq!(project.directories_of_copies(), 0);
+}
+
+#[test]
+fn the_copies_of_a_killed_sweep_are_removed_but_not_those_of_a_running_one() {
+    let project = Project::new();
+    let sweep_from_copies = || {
+        let running = project.start(ENDLESS_SWEEP);
+        running.wait_for_runs();
+        project.edit("serve", "ls", " ls");
+        running.wait_for_runs();
+        running
+    };
+    for _ in 0..2 {
+        let sweeps = [sweep_from_copies(), sweep_from_copies()];
+        assert_eq!(project.directories_of_copies(), 2);
+        for running in sweeps {
+            running.signal(Signal::SIGKILL);
+            running.end();
+        }
+    }
 }
 
 /// A limit of 0 disables the store.

@@ -119,7 +119,9 @@ fn a_bug_of_a_shard_must_repeat_on_this_host() {
     assert!(copy_in(&bundle, "word").is_some());
 
     let directory = project("sleep 0.5; [ -e /app/late ] || exit 3; exec sleep 99", "app");
-    let summary = on_slurm(&directory, SLURM, "", "touch app/late").expect(HARNESS_FAILED).summary();
+    // The command that has submitted the shards has pinned its files, so only a later one sees the new file.
+    on_slurm(&directory, SLURM, "", "touch app/late").expect(BUG_FOUND);
+    let summary = on_slurm(&directory, SLURM, "", "").expect(HARNESS_FAILED).summary();
     assert_eq!(summary["failures"][0]["repeats"], false);
     assert!(summary["errors"][0].as_str().unwrap().contains("runs differently on this host"), "{summary}");
 }

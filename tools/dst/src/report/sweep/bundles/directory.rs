@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use crate::base::files;
-use crate::catalog::executables::hash_of;
+use crate::catalog::hash::hash_of;
 
 /// The number of attempts to rename a bundle into place, while other sweeps keep renaming theirs to the same path.
 const ATTEMPTS: u32 = 100;
