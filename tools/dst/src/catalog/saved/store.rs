@@ -1,7 +1,7 @@
 //! The saved runs of this user, with their inputs, in `$XDG_CACHE_HOME/seedbed/store` or `$DST_STORE`.
 //!
 //! ```text
-//! runs/KEY.json.gz   a saved run; the checksum of gzip reveals any damage
+//! runs/KEY.json.gz   a saved run, under each hash of its key; the checksum of gzip reveals any damage
 //! files/             the contents of the inputs of all runs
 //! ```
 //!
@@ -56,25 +56,36 @@ struct Store {
     limit: u64,
 }
 
-/// The key under which a run is stored. It does not depend on the directory of the project, which may move.
-pub(crate) struct Key(u64);
+/// The hashes under which a run is stored, from the most specific to the least. A lookup takes the first that exists.
+pub(crate) struct Key(Vec<u64>);
 
 impl Key {
     /// The key of a run that a command line names as `SCENARIO SEED@DIGEST`.
+    ///
+    /// Two checkouts can have runs with the same name, but with other inputs and rates. So can two directories of one
+    /// checkout, since the digest of a run that has ended its process covers only its failure and its files. The file
+    /// name alone still finds the run after its project has moved.
     pub(crate) fn of_name(scenario: &Path, seed: u64, digest: &str) -> Key {
-        Key(XxHash3_64::oneshot(format!("{:?} {seed} {digest:.DIGITS$}", scenario.file_name()).as_bytes()))
-    }
-
-    /// A second key, with the whole path, for a run that has ended its process. Its digest covers only its failure and
-    /// its files, so a scenario with the same name in another directory could have the same first key.
-    pub(crate) fn of_path(scenario: &Path, seed: u64, digest: &str) -> Key {
-        Key(XxHash3_64::oneshot(format!("{scenario:?} {seed} {digest:.DIGITS$}").as_bytes()))
+        let project = env::current_dir().unwrap_or_default();
+        let absolute = scenario.canonicalize().unwrap_or_else(|_| project.join(scenario).iter().collect());
+        let places = [
+            format!("{project:?} {absolute:?}"),
+            format!("{absolute:?}"),
+            format!("{scenario:?}"),
+            format!("{:?}", scenario.file_name()),
+        ];
+        Key::of_texts(&places.map(|place| format!("{place} {seed} {digest:.DIGITS$}")))
     }
 
     /// The key of the file of a saved run. An edit of more than its comments makes it the file of another run.
     pub(crate) fn of_file(text: &str) -> Key {
         let settings: String = text.lines().filter(|line| !line.starts_with('#')).collect();
-        Key(XxHash3_64::oneshot(settings.as_bytes()))
+        let project = env::current_dir().unwrap_or_default();
+        Key::of_texts(&[format!("{project:?} {settings}"), settings])
+    }
+
+    fn of_texts(texts: &[String]) -> Key {
+        Key(texts.iter().map(|text| XxHash3_64::oneshot(text.as_bytes())).collect())
     }
 }
 
@@ -138,7 +149,8 @@ pub(crate) fn save(key: &Key, run: &SavedRun, observer: &dyn Observer) {
 
 /// Returns a saved run, if the store has it. A damaged one is reported, and counts as missing.
 pub(crate) fn load(key: &Key, observer: &dyn Observer) -> Option<SavedRun> {
-    let file = STORE.get()?.file_of(key);
+    let store = STORE.get()?;
+    let file = key.0.iter().map(|hash| store.file_of(*hash)).find(|file| file.exists())?;
     match read(&file) {
         Ok(run) => {
             touch(&file);
@@ -201,8 +213,8 @@ fn touch(entry: &Path) {
 }
 
 impl Store {
-    fn file_of(&self, key: &Key) -> PathBuf {
-        self.directory.join(RUNS).join(format!("{:016x}{SUFFIX}", key.0))
+    fn file_of(&self, hash: u64) -> PathBuf {
+        self.directory.join(RUNS).join(format!("{hash:016x}{SUFFIX}"))
     }
 
     fn save(&self, key: &Key, run: &SavedRun) -> Result<()> {
@@ -222,7 +234,13 @@ impl Store {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(&serde_json::to_vec(run)?)?;
         self.touch_inputs(run);
-        files::replace(&self.file_of(key), encoder.finish()?)?;
+        let compressed = encoder.finish()?;
+        for hash in &key.0 {
+            // Like the copies, the entry need not be durable, since each reader verifies it.
+            let mut staged = files::temporary(0o600).tempfile_in(self.directory.join(RUNS))?;
+            staged.write_all(&compressed)?;
+            staged.persist(self.file_of(*hash))?;
+        }
         self.evict().context("cannot remove old entries")
     }
 
@@ -298,12 +316,8 @@ mod tests {
 
         // The files have 100 bytes each, and are listed from the oldest to the newest. The first lacks the suffix of an
         // entry, so it is not counted. Two of the three entries fit within the limit.
-        let files = [
-            store.directory.join("runs/0123456789abcdef"),
-            store.file_of(&Key(1)),
-            store.file_of(&Key(2)),
-            store.file_of(&Key(3)),
-        ];
+        let files =
+            [store.directory.join("runs/0123456789abcdef"), store.file_of(1), store.file_of(2), store.file_of(3)];
         for (file, second) in files.iter().zip(1..) {
             fs::write(file, [0; 100]).unwrap();
             File::open(file).unwrap().set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(second)).unwrap();

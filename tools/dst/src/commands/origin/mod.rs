@@ -252,8 +252,7 @@ fn find_in_store(args: &RunArgs, path: &Path, today: &Draft, console: &Console) 
         return store::load(&Key::of_file(own_file.text()), console);
     };
     let digest = digest.as_ref()?;
-    let by_path = store::load(&Key::of_path(path, *seed, digest), console);
-    by_path.or_else(|| store::load(&Key::of_name(path, *seed, digest), console))
+    store::load(&Key::of_name(path, *seed, digest), console)
 }
 
 /// Makes later runs use the inputs in a bundle or in the store. Returns whether there are any.

@@ -9,7 +9,7 @@ use seedbed::fs::FileSystem;
 use seedbed::scenario::{Plan, Replay, ScenarioError};
 use seedbed::{DynSystem, Report, Reseed, RunError, RunOptions, Scenario};
 
-use super::{RunResult, death, watchdog};
+use super::{RunResult, watchdog};
 use crate::base::observer::Observer;
 use crate::base::text;
 use crate::catalog::saved::SavedRun;
@@ -72,10 +72,6 @@ impl<'a> Task<'a> {
         let path = self.scenario.path().as_ref();
         let run = SavedRun::new(&self.scenario, self.system, record, report);
         store::save(&Key::of_name(path, run.replay.seed, &digest), &run, observer);
-        // The digest of a run that has ended its process is less specific, so it also gets a key with the whole path.
-        if death::is_death(report) {
-            store::save(&Key::of_path(path, run.replay.seed, &digest), &run, observer);
-        }
     }
 
     /// The command that replays exactly this run, from its saved inputs.

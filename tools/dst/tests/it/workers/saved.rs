@@ -199,6 +199,21 @@ fn without_its_inputs_a_run_is_compared_by_its_digest() {
 }
 
 #[test]
+fn each_checkout_keeps_its_own_run_of_the_same_name() {
+    let [first, second] = [Project::new(), Project::new()];
+    std::os::unix::fs::symlink(first.store(), second.store()).unwrap();
+    for project in [&first, &second] {
+        project.edit("serve", "ls -l /app; ", "");
+    }
+    let run = first.find_bug();
+    assert_eq!(second.find_bug(), run);
+
+    second.fix();
+    assert_eq!(first.replay_same(&run).times_said("since then"), 0);
+    second.replay_same(&run).says("serve` has other contents");
+}
+
+#[test]
 fn the_store_is_private_and_notices_damage() {
     let project = Project::new();
     let run = project.find_bug();
@@ -214,8 +229,10 @@ fn the_store_is_private_and_notices_damage() {
     project.dst(&format!("replay {run}")).expect(INCONCLUSIVE).says("is damaged").says("serve` has other contents");
 
     // Truncate the record of the run itself.
-    let entry = fs::read_dir(project.store().join("runs")).unwrap().next().unwrap().unwrap().path();
-    fs::write(&entry, &fs::read(&entry).unwrap()[..100]).unwrap();
+    for entry in fs::read_dir(project.store().join("runs")).unwrap() {
+        let entry = entry.unwrap().path();
+        fs::write(&entry, &fs::read(&entry).unwrap()[..100]).unwrap();
+    }
     project.dst(&format!("replay {run}")).expect(INCONCLUSIVE).says(".json.gz` is damaged");
 }
 
