@@ -8,6 +8,7 @@
 //! The inputs may hold secrets, so only the user can enter the directory. Each entry appears by a rename, so commands
 //! need no lock. The entries that were used least recently are removed beyond `$DST_STORE_LIMIT`.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, Permissions};
@@ -43,9 +44,10 @@ const PATH_HASH_DIGITS: usize = 8;
 
 /// The size of the store without `DST_STORE_LIMIT`: 2 GiB.
 const DEFAULT_LIMIT: u64 = 2 << 30;
-/// The limit on the number of entries. Each save lists all of them, and native runs are so small that the size limit
-/// alone would allow too many.
-const MAX_ENTRIES: usize = 10_000;
+/// The limits on the numbers of entries. Each save lists all of them, and most are so small that the size limit alone
+/// would allow too many.
+const MAX_RUNS: usize = 10_000;
+const MAX_FILES: usize = 50_000;
 
 /// The store of this process. A caller of [`crate::run_from`] has none.
 static STORE: OnceLock<Store> = OnceLock::new();
@@ -241,19 +243,25 @@ impl Store {
             staged.write_all(&compressed)?;
             staged.persist(self.file_of(*hash))?;
         }
-        self.evict().context("cannot remove old entries")
+
+        let own = key.0.iter().map(|hash| self.file_of(*hash)).chain(self.entries_of_inputs(run)).collect();
+        self.evict(&own, MAX_FILES).context("cannot remove old entries")
     }
 
     /// Marks the inputs of a run as used, by touching the directory of each copy. If the copy itself got a new time, a
     /// command that is using it would report it as changed.
     fn touch_inputs(&self, run: &SavedRun) {
-        for (path, hash) in run.inputs.iter().flat_map(|inputs| inputs.files.contents()) {
-            touch(files::directory(&inputs::copy_in(&self.directory, path, hash)));
-        }
+        self.entries_of_inputs(run).for_each(|entry| touch(&entry));
     }
 
-    /// Removes the entries that were used least recently, until the rest is within the limits.
-    fn evict(&self) -> io::Result<()> {
+    fn entries_of_inputs(&self, run: &SavedRun) -> impl Iterator<Item = PathBuf> {
+        let contents = run.inputs.iter().flat_map(|inputs| inputs.files.contents());
+        contents.map(|(path, hash)| files::directory(&inputs::copy_in(&self.directory, path, hash)).to_owned())
+    }
+
+    /// Removes the entries that were used least recently, until the rest is within the limits. Those in `kept` stay,
+    /// even if they alone exceed a limit.
+    fn evict(&self, kept: &BTreeSet<PathBuf>, max_files: usize) -> io::Result<()> {
         let mut entries = Vec::new();
         for entry in fs::read_dir(self.directory.join(RUNS))?.chain(fs::read_dir(self.directory.join(FILES))?) {
             let path = entry?.path();
@@ -268,9 +276,18 @@ impl Store {
 
         // Count from the newest entry on, and remove all entries beyond a limit.
         let mut bytes = 0;
-        for (newer_entries, (_, path)) in entries.iter().rev().enumerate() {
+        let mut runs = 0;
+        let mut files = 0;
+        for (_, path) in entries.iter().rev() {
             bytes += size_of_entry(path);
-            if bytes > self.limit || newer_entries >= MAX_ENTRIES {
+            let is_too_many = if files::directory(path).ends_with(RUNS) {
+                runs += 1;
+                runs > MAX_RUNS
+            } else {
+                files += 1;
+                files > max_files
+            };
+            if (bytes > self.limit || is_too_many) && !kept.contains(path) {
                 _ = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
             }
         }
@@ -325,7 +342,22 @@ mod tests {
 
         // Using entry 1 leaves entry 2 as the least recently used.
         touch(&files[1]);
-        store.evict().unwrap();
+        store.evict(&BTreeSet::new(), MAX_FILES).unwrap();
         assert_eq!(files.map(|file| file.exists()), [true, true, false, true]);
+    }
+
+    #[test]
+    fn a_run_with_too_many_inputs_evicts_only_those_of_others() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store { directory: directory.path().to_owned(), limit: DEFAULT_LIMIT };
+        fs::create_dir(store.directory.join(RUNS)).unwrap();
+        let inputs = [0, 1, 2, 3].map(|hash| store.directory.join(format!("{FILES}/{hash:032x}-00000000")));
+        for input in &inputs {
+            fs::create_dir_all(input).unwrap();
+        }
+        File::open(&inputs[0]).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+
+        store.evict(&inputs[1..].iter().cloned().collect(), 2).unwrap();
+        assert_eq!(inputs.map(|input| input.exists()), [false, true, true, true]);
     }
 }
