@@ -57,7 +57,7 @@ impl FailingRun {
             let title = format!("the run did not finish: {}: {why}", death.signature);
             return Err(BadInput::error(
                 title,
-                format!("its trace shows how far it got: {} --trace", task.replay_line(seed)),
+                format!("its trace shows how far it got: {} --trace", task.named_replay_line(&report)),
             ));
         }
 
@@ -83,7 +83,7 @@ pub(crate) fn failure(task: &Task<'_>, seed: u64, report: &Report) -> Result<Fai
     // A counter below its expected minimum is inconclusive too, but such a run can still be analysed.
     if failure.kind.is_inconclusive() && failure.kind.counter().is_none() {
         let title = format!("the run of seed {seed} ends with `{}`, which is not a bug", failure.signature);
-        return Err(BadInput::error(title, format!("see why: cargo dst replay {path} {seed}{flags}")));
+        return Err(BadInput::error(title, format!("see why: {}", task.named_replay_line(report))));
     }
     Ok(failure.clone())
 }

@@ -254,7 +254,10 @@ impl Inquiry<'_> {
                 Some(failure) if failure.identity != self.identity => sums.failed_otherwise += 1,
                 Some(_) => {
                     sums.failed += 1;
-                    sums.replay.get_or_insert_with(|| self.replay_line(trial, model));
+                    if sums.replay.is_none() {
+                        tasks[nth].save_if_new(&report, &*batch.observer);
+                        sums.replay = Some(self.replay_line(trial, model, &report));
+                    }
                 }
                 None => sums.complete += report.counters.get(STATES_COMPLETE).unwrap_or(&0),
             }
@@ -268,9 +271,9 @@ impl Inquiry<'_> {
         Ok((results == runs.len()).then_some(found))
     }
 
-    fn replay_line(&self, Rerun { run, reseed }: Rerun, model: FileSystem) -> String {
+    fn replay_line(&self, Rerun { run, reseed }: Rerun, model: FileSystem, report: &Report) -> String {
         let reseed = reseed.map(|it| format!(" --reseed-at {}:{} --only disk", Stamp(it.at_ns), it.number));
-        let line = self.tasks[run.scenario].replay_line(run.seed);
+        let line = self.tasks[run.scenario].named_replay_line(report);
         format!("{line} --file-system {}{}", model.name(), reseed.unwrap_or_default())
     }
 }

@@ -58,7 +58,7 @@ pub(crate) fn find<'a>(subject: &RunSubject<'a>, failing: &FailingRun, batch: &B
     let mut candidates = without_a_preemption(subject, failing)?;
     candidates.extend(timed.into_iter().map(|(_, side)| side));
 
-    let replay = subject.replay_line(seed);
+    let replay = subject.task().named_replay_line(&failing.report);
     let tasks: Vec<Task<'_>> = candidates.iter().map(|side| side.task.clone()).collect();
     let runs: Vec<Run> =
         candidates.iter().enumerate().map(|(scenario, side)| Run { scenario, seed: side.seed }).collect();
@@ -127,7 +127,7 @@ fn without_a_fault<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> Result
 fn reseeded<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> Vec<(u64, Side<'a>)> {
     let seed = failing.report.seed;
     let mut candidates = Vec::new();
-    let replay = subject.replay_line(seed);
+    let replay = subject.task().named_replay_line(&failing.report);
     for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
         let at_ns = failing.failure.at_ns - earlier;
         for number in 1..=TRIES {

@@ -53,7 +53,7 @@ impl Search {
             scenario: report.scenario.clone(),
             seed: report.seed,
             signature: failure.signature.clone(),
-            replay: subject.replay_line(report.seed),
+            replay: subject.task().named_replay_line(report),
         };
         let found = shown.is_some();
         let after_seeds = found.then_some(position + 1);

@@ -36,7 +36,7 @@ impl Vacuous {
             seed: report.seed,
             signature: vacuous.signature.clone(),
             explanation: vacuous.explanation.clone(),
-            replay: subject.replay_line(report.seed),
+            replay: subject.task().named_replay_line(report),
         })
     }
 

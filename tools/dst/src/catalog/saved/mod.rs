@@ -17,9 +17,10 @@ pub(crate) mod store;
 
 use std::collections::BTreeSet;
 
+use seedbed::fs::FileSystem;
 use seedbed::scenario::{Replay, Source};
 use seedbed::system::ObligationKind;
-use seedbed::{DynSystem, Report, Scenario};
+use seedbed::{DynSystem, Report, Reseed, Scenario};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
@@ -43,6 +44,15 @@ pub(crate) struct SavedRun {
     pub outline: Vec<String>,
     /// The files of the host that its programs have used. A native run has none.
     pub inputs: Option<Inputs>,
+    #[serde(default)]
+    pub variant: Variant,
+}
+
+/// The flags of `replay` with which a run departs from its scenario and its seed.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Variant {
+    pub file_system: Option<FileSystem>,
+    pub reseed: Option<Reseed>,
 }
 
 impl SavedRun {
@@ -56,6 +66,7 @@ impl SavedRun {
             build: this_build(),
             outline: outline(report),
             inputs: Inputs::of_run(system, report),
+            variant: Variant::default(),
         }
     }
 

@@ -149,6 +149,11 @@ pub(crate) fn save(key: &Key, run: &SavedRun, observer: &dyn Observer) {
     });
 }
 
+/// Whether this checkout has saved a run under the key.
+pub(crate) fn contains(key: &Key) -> bool {
+    STORE.get().is_some_and(|store| store.file_of(key.0[0]).exists())
+}
+
 /// Returns a saved run, if the store has it. A damaged one is reported, and counts as missing.
 pub(crate) fn load(key: &Key, observer: &dyn Observer) -> Option<SavedRun> {
     let store = STORE.get()?;

@@ -32,7 +32,7 @@ use crate::catalog::presets::presets;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::name::{self, RunName};
 use crate::catalog::saved::store::{self, Key};
-use crate::catalog::saved::{self, SavedRun};
+use crate::catalog::saved::{self, SavedRun, Variant};
 use crate::catalog::scenarios::{self, Loaded};
 use crate::catalog::{executables, programs};
 use crate::commands::console::Console;
@@ -157,6 +157,20 @@ impl<'a> Origin<'a> {
         let difference = self.first_difference(report);
         console.say(&self.describe_other_run(record, &found, &difference));
         Some(difference)
+    }
+
+    /// As [`Origin::compare`], for a replay whose flags may change the run on purpose. It is then compared only with a
+    /// run that was saved with the same flags.
+    pub(crate) fn compare_variant(&self, variant: Variant, report: &Report, console: &Console) -> Option<String> {
+        if variant == Variant::default() || self.stored.as_ref().is_some_and(|run| run.variant == variant) {
+            return self.compare(report, console);
+        }
+        // Without the saved run, it is unknown whether the digest is that of the variant.
+        let is_missing = self.args.seed.is_some() && self.stored.is_none() && self.bundle.is_none();
+        if is_missing && name::differing_digest(self.record.as_ref()?, report).is_some() {
+            console.say("the store does not have the run that was named, so this is a run of today's files\n");
+        }
+        None
     }
 
     /// The exit code of a command that shows the run, whatever its verdict is.

@@ -31,6 +31,7 @@ use crate::base::output::{self, Destination};
 use crate::base::text;
 use crate::catalog::programs;
 use crate::catalog::registry::Registry;
+use crate::catalog::saved::Variant;
 use crate::catalog::saved::file::in_project;
 use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs, duration, named, stream};
@@ -228,9 +229,8 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         keep(args, origin, file, &report, console)?;
     }
 
-    // These flags change the run on purpose, so it is not compared with the saved one.
-    let is_variant = args.reseed_at.is_some() || args.file_system.is_some();
-    let difference = if is_variant { None } else { origin.compare(&report, console) };
+    let variant = Variant { file_system: args.file_system, reseed: args.reseed() };
+    let difference = origin.compare_variant(variant, &report, console);
     if args.json {
         let mut line = run::object(&report, &subject.planted);
         let frozen_file = if args.freeze { args.keep.as_ref() } else { None };

@@ -12,9 +12,9 @@ use seedbed::{DynSystem, Report, Reseed, RunError, RunOptions, Scenario};
 use super::{RunResult, watchdog};
 use crate::base::observer::Observer;
 use crate::base::text;
-use crate::catalog::saved::SavedRun;
 use crate::catalog::saved::name::RunName;
 use crate::catalog::saved::store::{self, Key};
+use crate::catalog::saved::{self, SavedRun, Variant};
 
 /// A scenario to run, with any seed.
 #[derive(Clone)]
@@ -70,8 +70,18 @@ impl<'a> Task<'a> {
     pub(crate) fn save(&self, record: Replay, report: &Report, observer: &dyn Observer) {
         let Some(digest) = record.digest.clone() else { return };
         let path = self.scenario.path().as_ref();
-        let run = SavedRun::new(&self.scenario, self.system, record, report);
+        let variant = Variant { file_system: self.model, reseed: self.reseed.map(|(_, reseed)| reseed) };
+        let run = SavedRun { variant, ..SavedRun::new(&self.scenario, self.system, record, report) };
         store::save(&Key::of_name(path, run.replay.seed, &digest), &run, observer);
+    }
+
+    /// As [`Task::save`], for a run of which only the report is known. It does not replace the same run with its rate.
+    pub(crate) fn save_if_new(&self, report: &Report, observer: &dyn Observer) {
+        let record = saved::replay_table(report, &self.planted);
+        let Some(digest) = &record.digest else { return };
+        if !store::contains(&Key::of_name(self.scenario.path().as_ref(), record.seed, digest)) {
+            self.save(record, report, observer);
+        }
     }
 
     /// The command that replays exactly this run, from its saved inputs.

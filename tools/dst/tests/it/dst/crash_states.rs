@@ -29,7 +29,7 @@ impl Case {
 
     /// Runs a command line in which `@` stands for the directory.
     fn dst(&self, line: &str) -> Ended {
-        dst_of(&[Box::new(Store)], &line.replace('@', self.0.path().to_str().unwrap()))
+        dst_of(&[Box::new(Store)], &line.replace(" @", &format!(" {}", self.0.path().display())))
     }
 }
 

@@ -237,6 +237,23 @@ fn the_store_is_private_and_notices_damage() {
 }
 
 #[test]
+fn the_line_for_another_file_system_names_a_saved_run() {
+    let project = Project::new();
+    // After a power loss, the server finds its log but not its data.
+    let server =
+        "[ -e /log -a ! -s /data ] && exit 3; echo 1 >/data; : >/log; sync /log /; sleep 0.1; echo >>/log; sleep 99";
+    project.write("serve", server);
+    project.edit("app.toml", "do.kill", "do.crash");
+    let out = project.dst(SWEEP).expect(BUG_FOUND).out;
+    let line = out.lines().find(|line| line.contains("--file-system")).expect(&out);
+    let (_, run) = line.split_once("dst replay ").unwrap();
+
+    project.edit("serve", "exit 3", "true");
+    assert_eq!(project.replay_same(run).times_said(OTHER_RUN), 0);
+    project.dst(&format!("replay {run} --current-build")).expect(INCONCLUSIVE).says(OTHER_RUN);
+}
+
+#[test]
 fn a_sweep_goes_on_if_it_cannot_save_a_run() {
     let project = Project::new();
     fs::write(project.store(), "not a directory").unwrap();
