@@ -117,7 +117,7 @@ fn require_features(has_dispatch: bool) -> Result<(), LoadError> {
     if has_dispatch && unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE != 0 {
         return Ok(());
     }
-    let help = "use Linux 5.11 or later, without valgrind, gVisor or qemu-user";
+    let help = "use Linux 5.13 or later, without valgrind, gVisor or qemu-user";
     let text = format!("programs need Syscall User Dispatch and FSGSBASE, but this host lacks one of them: {help}");
     Err(LoadError::Host(text))
 }

@@ -16,6 +16,8 @@ impl LoadError {
     pub fn denied(call: &str, error: &std::io::Error) -> LoadError {
         let help = match error.raw_os_error() {
             Some(libc::EMFILE) => "raise `ulimit -n`",
+            Some(libc::ENOMEM) => "raise `ulimit -v`, or free some memory",
+            Some(libc::ENOENT) if call.starts_with("/proc/") => "mount /proc",
             Some(libc::EPERM | libc::EACCES | libc::ENOSYS) => "allow it in the seccomp filter or the security policy",
             Some(libc::EADDRINUSE) => {
                 "the simulator itself has that address; set `sysctl vm.mmap_rnd_bits=28` and `ulimit -s 8192`"

@@ -130,7 +130,12 @@ fn git(args: &[&str]) -> Option<String> {
 pub(crate) fn running() -> io::Result<PathBuf> {
     // A rebuild may have replaced the executable, but this link still leads to the running file.
     let link = PathBuf::from("/proc/self/exe");
-    if link.exists() { Ok(link) } else { std::env::current_exe() }
+    if link.exists() {
+        return Ok(link);
+    }
+    std::env::current_exe().map_err(|error| {
+        io::Error::new(error.kind(), format!("cannot find this program at `{}`: {error}; mount /proc", link.display()))
+    })
 }
 
 /// Hashes an executable. Headers with a build ID stand for the whole file, which takes longer to read than a short

@@ -18,7 +18,7 @@ use seedbed::tally::Expectations;
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
-use crate::catalog::executables::{MissingMount, help_to_install, missing_mount};
+use crate::catalog::executables::{MissingMount, SUPPORTED_HOSTS, help_to_install, missing_mount};
 use crate::catalog::inputs;
 use crate::catalog::presets::presets;
 use crate::catalog::programs;
@@ -298,7 +298,9 @@ fn check_command(executable: &dyn DynExecutable, draft: &Draft, system: &Descrip
     let Err(error) = executable.prepare() else { return None };
     let image = image_named(executable.name());
     let place = locate(image.unwrap_or(executable.name()), draft)?;
-    let help = if image.is_some() {
+    let help = if executable.runtime().check_host().is_err() {
+        SUPPORTED_HOSTS.to_owned()
+    } else if image.is_some() {
         "build, pull or save the image anew; a path begins with `/`, or with `.` for the working directory".to_owned()
     } else {
         let general = "specify a command in PATH, or a path relative to the working directory";
