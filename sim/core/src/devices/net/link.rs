@@ -30,7 +30,7 @@ pub struct LinkConfig {
     /// The capacity of the link's queue, in bytes. A datagram that does not fit is dropped. This setting applies only
     /// if `bandwidth` is limited.
     pub queue: Size,
-    /// Whether datagrams may overtake each other.
+    /// Whether datagrams between two nodes may overtake each other.
     pub order: Order,
     /// Whether a node's traffic to itself also passes through a link with these settings. Otherwise, TCP and UDP over
     /// loopback are neither delayed nor split.

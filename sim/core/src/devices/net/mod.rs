@@ -275,19 +275,26 @@ impl Net {
     /// Gives all links the settings of a phase.
     pub(crate) fn begin_phase(&mut self, now: u64, phase: Phase) {
         self.phase = phase;
-        let bases = [false, true].map(|has_client| self.base(has_client));
-        for (row, from) in self.links.iter_mut().zip(&self.is_client) {
-            for (link, to) in row.iter_mut().zip(&self.is_client) {
+        let mut links = std::mem::take(&mut self.links);
+        for (from, row) in links.iter_mut().enumerate() {
+            for (to, link) in row.iter_mut().enumerate() {
                 if let Some(link) = link {
-                    link.rebase(now, bases[usize::from(from | to)]);
+                    link.rebase(now, self.base(from, to));
                 }
             }
         }
+        self.links = links;
     }
 
     /// The settings of a link in this phase, while no fault is active.
-    fn base(&self, has_client: bool) -> LinkConfig {
-        if has_client { self.config.patched(&self.config.clients) } else { self.config }.during(self.phase)
+    fn base(&self, from: usize, to: usize) -> LinkConfig {
+        let has_client = self.is_client[from] || self.is_client[to];
+        let mut config = if has_client { self.config.patched(&self.config.clients) } else { self.config };
+        // Programs rely on the order of loopback traffic, however slow it is.
+        if from == to {
+            config.order = Order::Fifo;
+        }
+        config.during(self.phase)
     }
 
     /// The number of datagrams sent on each link: `[from][to]`.
@@ -310,7 +317,7 @@ impl Net {
     fn connect(&mut self, from: usize, to: usize) {
         let key = link_key(self.seed, &self.names[from], &self.names[to]);
         self.links[from].resize_with(self.names.len(), || None);
-        let base = self.base(self.is_client[from] || self.is_client[to]);
+        let base = self.base(from, to);
         self.links[from][to] = Some(Box::new(Link::new(key, base)));
     }
 

@@ -36,6 +36,17 @@ fn the_links_of_a_client_have_their_own_settings_in_each_phase() {
 }
 
 #[test]
+fn delayed_loopback_keeps_its_order_in_each_phase() {
+    let mut net = net(LinkConfig { delay_loopback: true, ..LinkConfig::default() });
+    for phase in [Phase::Main, Phase::Final] {
+        net.begin_phase(0, phase);
+        let mut is_in_order = |to| (0..20).map(|_| send(&mut net, to).unwrap()[0].0).is_sorted();
+        assert!(is_in_order(A));
+        assert!(!is_in_order(B));
+    }
+}
+
+#[test]
 fn a_partition_drops_new_messages_and_those_that_a_clog_holds() {
     let mut net = net(LinkConfig::default());
     let (_, id) = send(&mut net, B).unwrap()[0];

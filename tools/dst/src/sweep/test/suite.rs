@@ -237,10 +237,7 @@ impl<'a> Case<'a> {
     pub(crate) fn scenario(&self) -> Result<Scenario> {
         // The seeds inject no faults. They vary only what a test may also encounter on a busy host.
         let disk = toml! { write = { one_of = [{ constant = "0ns" }, { uniform = ["1us", "100us"] }] } };
-        let mut network = toml! {
-            order = "fifo"
-            latency = { uniform = ["5us", "200us"] }
-        };
+        let mut network = toml! { latency = { uniform = ["5us", "200us"] } };
         if self.settings.varies_loopback {
             network.extend(toml! { delay_loopback = { chance = 0.5 } });
         }
