@@ -49,6 +49,8 @@ pub struct When {
     /// Matches only messages whose other end is one of these nodes: the receiver with `sent`, and the sender with
     /// `delivered`.
     pub peer: Option<Targets>,
+    /// If `false`, matches only messages between two nodes. If `true`, matches only those that a node sends to itself.
+    pub loopback: Option<bool>,
     /// Matches only in a group with this name: the group that an event is about, or else that of the node. `*` matches
     /// any characters.
     pub group: Option<String>,
@@ -218,6 +220,9 @@ impl fmt::Display for When {
         }
         if let Some(peer) = &self.peer {
             write!(f, " {} {peer}", if self.sent.is_some() { "to" } else { "from" })?;
+        }
+        if let Some(loopback) = self.loopback {
+            f.write_str(if loopback { " over loopback" } else { " between nodes" })?;
         }
         if let Some(group) = &self.group {
             write!(f, " of {group}")?;

@@ -18,6 +18,7 @@ pub(super) enum Condition {
     Where,
     Node,
     Peer,
+    Loopback,
     Group,
     /// `at`, `every` or `after` has armed the trigger.
     Armed,
@@ -102,6 +103,8 @@ impl Rule {
             }
             Condition::Node => format!("that node was not among `{}`", when.node.as_ref().expect(GIVEN)),
             Condition::Peer => format!("that peer was not among `{}`", when.peer.as_ref().expect(GIVEN)),
+            Condition::Loopback if when.loopback == Some(true) => "that was not over loopback".to_owned(),
+            Condition::Loopback => "that was over loopback".to_owned(),
             Condition::Armed => match &self.entry.after {
                 Some(after) => format!("`{after}` had not ended yet"),
                 None => "that was too early".to_owned(),
@@ -124,6 +127,7 @@ impl Rule {
         add_if(!when.fields.is_empty(), Condition::Where, "where");
         add_if(when.node.is_some(), Condition::Node, "node");
         add_if(when.peer.is_some(), Condition::Peer, "peer");
+        add_if(when.loopback.is_some(), Condition::Loopback, "loopback");
         add_if(when.group.is_some(), Condition::Group, "group");
 
         // The keys of the rule itself do not restrict its `until`.

@@ -175,7 +175,7 @@ impl Rule {
         let when = self.trigger(Edge::When);
 
         // Start from the trigger without the conditions that depend on the state of the run.
-        let mut plain = When { nth: None, node: None, peer: None, group: None, ..when.clone() };
+        let mut plain = When { nth: None, node: None, peer: None, loopback: None, group: None, ..when.clone() };
         // A frozen run may lack the rule that a reference names, so matches are counted regardless of references.
         plain.fields.retain(|_, value| !is_reference(value));
         let mut narrowed = Table::try_from(plain).expect("what was read from TOML can be written as TOML");

@@ -1,8 +1,8 @@
 //! Matches the triggers of rules, and subscribes them to events and operations.
 //!
 //! A [`Candidate`] is anything of the kind that a trigger waits for, such as an event with the right name. The rule
-//! fires at a candidate that meets all conditions: the *filters* `where`, `node`, `peer` and `group`, the rule's own
-//! timing keys, and `nth`. Messages and system calls become candidates in `occurrences`.
+//! fires at a candidate that meets all conditions: the *filters* `where`, `node`, `peer`, `loopback` and `group`, the
+//! rule's own timing keys, and `nth`. Messages and system calls become candidates in `occurrences`.
 //!
 //! A rule has up to two triggers, `when` and `until`, which an [`Edge`] tells apart. A `when` is *armed* while the
 //! rule's timing keys let it count matches. Each fault is recorded with a trigger that is *narrowed* to its one match,
@@ -225,6 +225,10 @@ impl Injector {
             && !resolve(wanted).contains(&peer)
         {
             return Err(Condition::Peer);
+        }
+        let is_loopback = site.peer == Some(site.node);
+        if when.loopback.is_some_and(|wanted| wanted != is_loopback) {
+            return Err(Condition::Loopback);
         }
 
         let Some(wanted) = &when.group else { return Ok(()) };

@@ -64,9 +64,14 @@ impl Validator<'_> {
             }
             (Some(_), None) => {}
         }
-        if when.peer.is_some() && when.message().is_none() {
+        if when.message().is_none() {
             let help = "remove it, or wait for a message with `sent` or `delivered`";
-            self.report("only messages have a peer", key("peer"), "not allowed here", help);
+            if when.peer.is_some() {
+                self.report("only messages have a peer", key("peer"), "not allowed here", help);
+            }
+            if when.loopback.is_some() {
+                self.report("only messages use loopback", key("loopback"), "not allowed here", help);
+            }
         }
         if when.nth == Some(0) {
             self.report("`nth` counts from one", key("nth"), "expected at least 1", "");
