@@ -102,7 +102,7 @@ settings! {
         pauses: bool => Value::from,
         /// Partitions of any shape, also of the client.
         partitions: bool => Value::from,
-        /// Lost, duplicated and delayed packets.
+        /// Lost, duplicated, reordered and delayed packets, and connections that are reset or closed.
         bad_links: bool => Value::from,
         /// Slow and stalled disks.
         slow_disks: bool => Value::from,

@@ -4,3 +4,4 @@ mod faults;
 mod nodes;
 mod reports;
 mod server;
+mod transports;

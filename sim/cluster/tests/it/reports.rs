@@ -77,8 +77,19 @@ fn output(command: &mut Command, code: i32) -> String {
 /// Runs one of the failing tests with these environment variables, and returns its output.
 #[track_caller]
 fn failure_of(name: &str, variables: &[(&str, &str)]) -> String {
+    failure_at(&format!("reports::failing_tests::{name}"), variables)
+}
+
+/// Asserts that the ignored test with this path fails, and that its report has these parts.
+#[track_caller]
+pub(crate) fn assert_fails(path: &str, parts: &[&str]) {
+    assert_contains(&failure_at(path, &[]), parts);
+}
+
+#[track_caller]
+fn failure_at(path: &str, variables: &[(&str, &str)]) -> String {
     let mut test = Command::new(env::current_exe().unwrap());
-    test.args(["--ignored", "--exact", &format!("reports::failing_tests::{name}")]).envs(variables.iter().copied());
+    test.args(["--ignored", "--exact", path]).envs(variables.iter().copied());
     output(&mut test, TEST_FAILED)
 }
 

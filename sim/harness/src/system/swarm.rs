@@ -35,8 +35,8 @@ pub struct Swarm {
     pub pauses: Affected,
     /// The nodes that may be partitioned, in any shape and also in one direction only. `true` includes the clients.
     pub partitions: Affected,
-    /// The nodes whose links may lose, duplicate, reorder and delay messages, by up to three times `timeout`. `true`
-    /// includes the clients.
+    /// The nodes whose links may lose, duplicate, reorder and delay messages, by up to three times `timeout`. The
+    /// connections of programs may also be reset or closed. `true` includes the clients.
     pub bad_links: Affected,
     /// The nodes whose disks may be slow or stall.
     pub slow_disks: Affected,

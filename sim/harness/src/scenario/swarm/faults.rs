@@ -55,18 +55,20 @@ pub(super) fn left_out(swarm: &Swarm) -> Vec<String> {
 impl Generator<'_> {
     /// Appends a subset of the template's faults.
     pub(super) fn add_faults(&mut self, system: &ConfiguredSystem<'_>) {
-        let share = self.resolve("swarm.share", system.template().mix.share.clone());
-        let added = self.add_share(system, share.as_float().expect("the share is a number"));
+        let template = system.template();
+        let share = self.resolve("swarm.share", template.mix.share.clone()).as_float().expect("the share is a number");
+        let added = self.add_share(system, &template.faults, share);
         // A run of programs is too expensive to go without faults, and a first sweep has only a few seeds.
         if added.is_empty() && system.runs_programs() {
-            self.add_share(system, 1.0);
+            self.add_share(system, &template.faults, 1.0);
         }
+        self.add_share(system, &template.transport_faults, share);
     }
 
     /// Appends each rule with its chance times `share`, and returns the names of those that it has added.
-    fn add_share(&mut self, system: &ConfiguredSystem<'_>, share: f64) -> Set<&'static str> {
+    fn add_share(&mut self, system: &ConfiguredSystem<'_>, rules: &'static [Rule], share: f64) -> Set<&'static str> {
         let mut added = Set::new();
-        for rule in &system.template().faults {
+        for rule in rules {
             let name = rule.name.as_str();
             let names = match rule.copies {
                 Some(copies) => (1..=copies).map(|copy| format!("{PREFIX}{name}-{copy}")).collect(),

@@ -58,7 +58,8 @@ pub(super) fn may_generate(name: &str, description: &Description) -> bool {
     let Some(name) = name.strip_prefix(PREFIX) else { return false };
     let template = Template::for_system(!description.executables.is_empty());
     let of_episodes = template.episodes.iter().flat_map(|episode| &episode.faults);
-    let rules = template.faults.iter().chain(of_episodes).chain(&Template::for_applications().faults);
+    let lists = [&template.faults, &template.transport_faults, &Template::for_applications().faults];
+    let rules = lists.into_iter().flatten().chain(of_episodes);
 
     let mut known = Vec::from_iter(rules.map(|rule| rule.name.clone()));
     known.push(PERMANENT_FAILURE.to_owned());

@@ -102,9 +102,8 @@ impl Generator<'_> {
             all.insert("several_servers", true.into());
         }
 
-        // Programs mostly talk over TCP.
         if !system.runs_programs() {
-            all.insert("datagrams", true.into());
+            all.insert("native", true.into());
         }
         // In a scenario that promises FIFO links, no message may be overtaken.
         let order = value_at(self.tree, &["network", "order"]).and_then(|order| order.get_ref().as_str());

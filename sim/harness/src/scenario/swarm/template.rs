@@ -27,6 +27,7 @@ pub(super) struct Template {
     pub permanent_failure: Rule,
     pub episodes: Vec<Episode>,
     pub faults: Vec<Rule>,
+    pub transport_faults: Vec<Rule>,
 }
 
 /// The draws that set the density of faults.
@@ -110,7 +111,8 @@ impl Template {
 
     /// The names of the episodes and the rules that a scenario can leave out.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        let rules = self.faults.iter().chain(&self.during_action).map(|rule| rule.name.as_str());
+        let rules =
+            self.faults.iter().chain(&self.transport_faults).chain(&self.during_action).map(|rule| rule.name.as_str());
         self.episodes.iter().map(|episode| episode.name.as_str()).chain(rules)
     }
 
@@ -146,6 +148,7 @@ impl Template {
             permanent_failure: file.table("permanent_failure").into_rule(),
             episodes: file.tables("episode").map(Keys::into_episode).collect(),
             faults: file.tables("fault").map(Keys::into_rule).collect(),
+            transport_faults: file.tables("transport_fault").map(Keys::into_rule).collect(),
         };
         mix.finish();
         file.finish();

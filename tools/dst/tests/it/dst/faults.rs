@@ -174,7 +174,8 @@ fn only_the_swarm_of_an_application_draws_these_faults_and_its_dependencies_get_
     };
     let usual = plans("");
     let application = plans("application = ['api']");
-    for fault in ["errno E", "reset the message", " <-> ", "dns ", "readdress "] {
+    assert_has(&application, &["reset the message", " <-> "]);
+    for fault in ["errno E", "dns ", "readdress "] {
         assert_has(&application, &[fault]);
         assert_lacks(&usual, fault);
     }
