@@ -4,4 +4,5 @@ mod faults;
 mod nodes;
 mod reports;
 mod server;
+mod swarms;
 mod transports;

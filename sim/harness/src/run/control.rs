@@ -124,7 +124,7 @@ impl Control<'_> {
 
         // Planning normally precedes the run, and must not see or disturb the simulated C library.
         let passthrough = Passthrough::begin();
-        let scenario = Scenario::parse("request", text)?;
+        let scenario = Scenario::parse_open_ended("request", text)?;
         let description = system.description();
         let mut plan = scenario.plan_for(system, &description, seed)?;
         scenario::check(&scenario, &plan, &description, &injector.nodes())?;

@@ -17,6 +17,7 @@ use super::draw::{self, Choices};
 use super::error::{Diagnostic, ScenarioError};
 use super::plan::{FaultRule, Plan, WorkloadTable};
 use super::recovery::{Recovery, Suppressed};
+use super::rules::MainLength;
 use super::source::Source;
 use super::swarm::Generator;
 use super::{entries, locate, paths, rules, translate};
@@ -30,6 +31,7 @@ pub struct Draft {
     tree: Arc<Table>,
     /// Why the file could not be read or parsed.
     problems: Arc<[Diagnostic]>,
+    length: MainLength,
 }
 
 /// A draft with one choice for each draw.
@@ -60,7 +62,7 @@ impl Draft {
     /// Like [`Draft::new`], for a text that may extend one of the `presets`, and whose path is relative to `home`.
     pub fn compose(source: Source, home: &Path, presets: &Presets) -> Draft {
         let Composed { source, tree, problems } = compose(source, home, presets);
-        Draft { source, tree: Arc::new(tree), problems: problems.into() }
+        Draft { source, tree: Arc::new(tree), problems: problems.into(), length: MainLength::Exact }
     }
 
     /// Reads and parses a scenario file, which may extend one of the `presets`. An unreadable file is reported later,
@@ -70,7 +72,7 @@ impl Draft {
         if problems.is_empty() {
             Draft::compose(source, Path::new(""), presets)
         } else {
-            Draft { source, tree: Arc::default(), problems: problems.into() }
+            Draft { source, tree: Arc::default(), problems: problems.into(), length: MainLength::Exact }
         }
     }
 
@@ -147,7 +149,7 @@ impl Draft {
         let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, faults_off, phases, ..plan });
         let Recovery { mut problems, suppressed, .. } = recovery;
         if let Some(plan) = &plan {
-            let found = rules::problems(plan, &tree, &suppressed);
+            let found = rules::problems(plan, &tree, &suppressed, self.length);
             problems.extend(found.into_iter().filter(|problem| !suppressed.hides(problem)));
         }
         let plan = match system {
@@ -200,6 +202,11 @@ impl Scenario {
     /// [`validate`](crate::run::validate).
     pub fn parse(path: &str, source: &str) -> Result<Scenario, ScenarioError> {
         Scenario::of(&Draft::new(Source::new(path, source)))
+    }
+
+    /// Like [`Scenario::parse`], for faults that last until a workload heals them.
+    pub(crate) fn parse_open_ended(path: &str, source: &str) -> Result<Scenario, ScenarioError> {
+        Scenario::of(&Draft { length: MainLength::UpperBound, ..Draft::new(Source::new(path, source)) })
     }
 
     /// Reads a scenario file. For one that extends a preset, use [`Draft::load`] and [`Scenario::of`].

@@ -23,10 +23,18 @@ use super::recovery::Suppressed;
 use super::target::{Target, Targets};
 use crate::document::{Table, Value};
 
+/// What `main` in `[run]` says about the time for which the rules are in force.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum MainLength {
+    Exact,
+    /// A workload ends the rules, usually much earlier.
+    UpperBound,
+}
+
 /// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same
 /// indexes.
-pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed) -> Vec<Diagnostic> {
-    Places::errors(tree, |places| check_all(Validator { plan, tree, places, suppressed, problems: Vec::new() }))
+pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed, length: MainLength) -> Vec<Diagnostic> {
+    Places::errors(tree, |places| check_all(Validator { plan, tree, places, suppressed, length, problems: Vec::new() }))
 }
 
 fn check_all(mut validator: Validator<'_>) -> Vec<Diagnostic> {
@@ -56,6 +64,7 @@ struct Validator<'a> {
     places: &'a Places<'a>,
     /// The parts of the file that could not be read. Errors that would follow from their absence are not reported.
     suppressed: &'a Suppressed,
+    length: MainLength,
     problems: Vec<Diagnostic>,
 }
 

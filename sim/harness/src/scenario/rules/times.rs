@@ -5,13 +5,16 @@ use std::ops::Range;
 use seedbed_core::base::Time;
 use toml::Spanned;
 
-use super::Validator;
+use super::{MainLength, Validator};
 use crate::scenario::locate::key_at;
 use crate::scenario::plan::{Action, Every, FaultRule};
 use crate::scenario::swarm;
 
 /// A fault that happens more often than this in a run leaves no time for anything else.
 const MAX_FIRINGS: u64 = 1_000_000;
+
+/// The time in which firings are counted if the length of the main phase is unknown.
+const ASSUMED_MAIN: Time = Time::from_secs(10);
 
 impl Validator<'_> {
     /// Checks that the rule at `index` can fire within the main phase, and that its durations and its count are valid.
@@ -88,6 +91,10 @@ impl Validator<'_> {
 
     /// Rejects a fault that would fire too often in `within`.
     pub(super) fn check_frequency(&mut self, every: Time, within: Time, span: Range<usize>, help: &str) {
+        let within = match self.length {
+            MainLength::Exact => within,
+            MainLength::UpperBound => within.min(ASSUMED_MAIN),
+        };
         if within.nanos() / every.nanos().max(1) > MAX_FIRINGS {
             let label = format!("more than {MAX_FIRINGS} times in {within}");
             self.report("the fault would fire too often", span, label, help);
