@@ -8,7 +8,7 @@ use std::process::{ExitCode, Termination};
 
 use serde_json::json;
 
-use crate::{Cluster, channel, host, node};
+use crate::{Cluster, channel, host, node, panics};
 
 /// What the function of a test or a node may return: whatever `main` may, or a future of that. `Kind` is inferred.
 ///
@@ -38,6 +38,8 @@ impl<F: Future<Output: Termination>> Outcome<Awaited> for F {
     fn finish(self) -> bool {
         let runtime = tokio::runtime::Runtime::new().expect("the simulator has all that tokio needs");
         let output = runtime.block_on(self);
+        // The shutdown can make correct tasks panic, for example in a timer.
+        panics::stop_watching();
         runtime.shutdown_background();
         Outcome::<Returned>::finish(output)
     }
@@ -78,7 +80,9 @@ impl Test {
 
         let (_, name) = self.crate_and_name();
         let cluster = Cluster::new(name);
+        panics::start_watching(name);
         let has_succeeded = body(cluster.clone()).finish();
+        panics::stop_watching();
         assert!(has_succeeded, "the test has returned an error");
         cluster.finish();
     }

@@ -4,7 +4,7 @@
 //! local log, passes each to the invariants, and wakes the tasks that wait for one.
 
 use std::any::{Any, type_name};
-use std::panic::{AssertUnwindSafe, Location, catch_unwind};
+use std::panic::Location;
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::{Cluster, Node, channel};
+use crate::{Cluster, Node, channel, panics};
 
 /// The virtual time for which a test waits for an event.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -89,7 +89,7 @@ impl Invariant {
         if event.name != self.name {
             return;
         }
-        let result = catch_unwind(AssertUnwindSafe(|| (self.check)(event)));
+        let result = panics::catch(|| (self.check)(event));
         let Err(panic) = result else { return };
 
         let Event { node, name, value, .. } = event;

@@ -42,6 +42,7 @@ mod faults;
 mod history;
 mod host;
 mod node;
+mod panics;
 mod settings;
 mod trigger;
 

@@ -2,6 +2,7 @@
 
 mod faults;
 mod nodes;
+mod panics;
 mod reports;
 mod server;
 mod swarms;
