@@ -6,6 +6,7 @@ use std::fs;
 use std::ops::Deref;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -182,6 +183,22 @@ impl Cluster {
             Ok(text) => Fault::inject(json!({ "file": text })),
             Err(error) => panic!("cannot read `{}`: {error}", file.as_ref().display()),
         }
+    }
+
+    /// Sets the virtual time that the system may take to recover, which is 30 seconds by default.
+    ///
+    /// The test fails if the operations of its [`History`](crate::History) are tried for this long while no fault is
+    /// active, and never succeed again. `Duration::MAX` turns that check off.
+    ///
+    /// ```
+    /// # fn test(cluster: seedbed_test::Cluster) {
+    /// cluster.recovery_timeout(std::time::Duration::from_secs(300));
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn recovery_timeout(&self, timeout: Duration) {
+        let ns = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX);
+        call(json!({ "recovery_timeout": { "ns": ns } }));
     }
 
     /// Checks, after the body of the test, that what it has declared has taken effect.

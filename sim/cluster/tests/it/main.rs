@@ -1,6 +1,7 @@
 //! Cluster tests of a small server. They need `dst`, which `.ci/run cluster` builds and names.
 
 mod faults;
+mod liveness;
 mod nodes;
 mod panics;
 mod reports;

@@ -101,6 +101,10 @@ pub(super) async fn run(cx: Client<Params>, _: NoArgs) {
     drop(hold);
     let code = child.wait().await;
 
+    if code == 0 {
+        cluster.check_liveness().await;
+    }
+
     let Readers { judge, transcript, results } = &*readers.borrow();
     let thread = match child.has_main_thread_exited() {
         Some(true) => ExitingThread::Main,

@@ -137,6 +137,19 @@ impl Injector {
         }
     }
 
+    /// See [`Control::healthy_since`](crate::run::control::Control::healthy_since).
+    pub(crate) fn healthy_since(&self, at_ns: u64) -> Option<u64> {
+        let mut since = 0;
+        for injected in self.state.borrow().injected.iter().filter(|injected| injected.at_ns <= at_ns) {
+            if !injected.fault.damages().is_empty() {
+                return None;
+            }
+            let lasts = if injected.fault.is_momentary() { 0 } else { injected.lasts? };
+            since = since.max(injected.at_ns.saturating_add(lasts));
+        }
+        (since <= at_ns).then_some(since)
+    }
+
     /// Releases a node from the faults that hold it down, and boots it. Returns false if it is running.
     pub(crate) fn boot(&self, node: NodeId) -> bool {
         if !self.is_held_down(node) && world::with(|world| world.kernel.is_up(node)) {

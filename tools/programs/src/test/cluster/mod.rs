@@ -4,6 +4,7 @@
 //! nodes and to inject faults. They change the world, so they are performed between two steps of the simulation.
 
 mod faults;
+mod liveness;
 mod nodes;
 mod protocol;
 
@@ -16,7 +17,7 @@ use seedbed::sync::Notify;
 use seedbed::system::{
     INVARIANT, ObligationKind, Witness, note_attempts, note_effects, note_required, with_evidence, with_recording,
 };
-use seedbed::{event, node, task};
+use seedbed::{Time, event, node, task};
 use seedbed_linux::program::{Replies, handle_requests};
 use serde_json::{Value, json};
 use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, protocol_mismatch};
@@ -51,6 +52,7 @@ pub(super) struct TestCluster {
     /// The number of boots so far. Each process numbers its operations from 0, so the history tells them apart by the
     /// number of their boot, which it calls a session.
     sessions: Cell<i64>,
+    recovery_timeout: Cell<Time>,
 }
 
 impl TestCluster {
@@ -65,6 +67,7 @@ impl TestCluster {
             has_new_event: Notify::new(),
             invariants: RefCell::default(),
             sessions: Cell::new(0),
+            recovery_timeout: Cell::new(liveness::DEFAULT_RECOVERY_TIMEOUT),
         })
     }
 
@@ -144,6 +147,7 @@ impl TestCluster {
                 self.apply_and_wait(move |control| control.heal(&rules)).await;
             }
             Call::CheckHistory(settings) => check_history(&settings)?,
+            Call::RecoveryTimeout { ns } => self.recovery_timeout.set(Time::from_nanos(ns)),
 
             // These calls return a value.
             Call::IsUp(name) => {

@@ -50,6 +50,10 @@ pub(super) enum Call {
     },
     /// Chooses the model against which the operations are checked.
     CheckHistory(CheckSettings),
+    /// Sets for how long the last operations may be tried in vain.
+    RecoveryTimeout {
+        ns: u64,
+    },
 }
 
 /// A request without a reply.
