@@ -16,7 +16,7 @@ use crate::scenario::{Draft, Plan, Presets, Scenario, Source};
 use crate::system::DynSystem;
 use crate::tally::{Consequence, Expectations, Extent, Obligations, Shortfall, Tally, rated_failures};
 
-/// The seeds that a saved run gets if it has changed. A sweep gives it as many.
+/// The seeds that a saved run gets if it has changed. A sweep gives it at least as many.
 const FURTHER_SEEDS: RangeInclusive<u64> = 0..=19;
 
 impl Test {
@@ -56,9 +56,11 @@ impl Test {
         let planted = saved_run.map_or(&[][..], |replay| &replay.planted);
 
         let sums = RefCell::new(Sums::default());
+        let silent_witnesses = RefCell::new(saved_run.map(|replay| replay.witnesses.clone()).unwrap_or_default());
         let run_seed = |seed| match run(system, &scenario, seed, RunOptions::default().planted(planted)) {
             Ok(report) => {
                 sums.borrow_mut().add(&plan, &report);
+                silent_witnesses.borrow_mut().retain(|witness| !report.has_evidence_from(witness));
                 RunResult {
                     failure: report.failure.as_ref().map(describe),
                     is_vacuous: report.is_only_vacuous(),
@@ -78,9 +80,15 @@ impl Test {
             extent = Extent::Seeds;
         }
 
-        match failed {
-            Some(failed) => Err(self.describe_failed_seed(file, &failed, extent)),
-            None => sums.into_inner().judge(file, &plan, extent),
+        if let Some(failed) = failed {
+            return Err(self.describe_failed_seed(file, &failed, extent));
+        }
+        sums.into_inner().judge(file, &plan, extent)?;
+        match silent_witnesses.borrow().first() {
+            Some(witness) if extent == Extent::Seeds => {
+                Err(format!("INCONCLUSIVE {file}: its bug needs a run in which {witness}, but there was none"))
+            }
+            _ => Ok(()),
         }
     }
 
