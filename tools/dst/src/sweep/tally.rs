@@ -83,6 +83,15 @@ impl<'a> Tally<'a> {
         }
     }
 
+    /// Makes an announced run the example of its bug. Any other run would have to be repeated before it is saved.
+    pub(super) fn prefer_announced(&mut self, announced: &Announcement<'_>) {
+        let Announcement { subject, scenario, report } = announced;
+        let key = BugKey::new(&self.definition.scenarios[*scenario], announced.failure());
+        if let Some(bug) = self.totals.bugs.by_identity.get_mut(&key) {
+            bug.best = Example::new(*scenario, subject, report, announced.failure());
+        }
+    }
+
     /// Records a nondeterministic run, once.
     pub(crate) fn add_differing(&mut self, run: Run, how: String) {
         let is_new = self.totals.unrepeated.insert((run.scenario, run.seed));

@@ -98,6 +98,7 @@ impl Execution<'_> {
         let mut whole = self.define(request, &suites)?;
         self.keep_shard(&mut suites)?;
 
+        self.build(&suites);
         let mut all = Vec::new();
         if let Err(error) = self.run_suites(&suites, &mut whole, &mut all) {
             return Ok(Executed { whole, suites: all, error: Some(error) });
@@ -112,6 +113,17 @@ impl Execution<'_> {
             return Err(BadInput::error(title, self.plan.help_if_none));
         }
         Ok(Executed { whole, suites: all, error: None })
+    }
+
+    /// Builds all suites before the first run, so that an edit during the runs cannot reach only the later ones.
+    fn build(&self, suites: &[Suite]) {
+        for suite in suites.iter().take_while(|_| !self.batch.stop.is_interrupted()) {
+            let Some(tests) = self.selections(suite).pop() else { continue };
+            // The error is reported in the suite's turn, after the results of the earlier ones.
+            if Case::new(&*self.plan.framework, self.settings, suite, &tests).build(self.registry).is_err() {
+                return;
+            }
+        }
     }
 
     /// The tests of each case of a suite.

@@ -171,11 +171,14 @@ impl Local<'_> {
             reported: Ok(()),
         };
         self.make_runs(&runners, &plan, &mut collector);
-        let Collector { tally, checkpoints, reported, progress, uncopied_file, announced, .. } = collector;
+        let Collector { mut tally, checkpoints, reported, progress, uncopied_file, announced, .. } = collector;
         // This removes the progress bar from the screen.
         drop(progress);
         for announcement in &announced {
             tally.save_again(announcement, &*batch.observer);
+            if tally.has_no_worker {
+                tally.prefer_announced(announcement);
+            }
         }
 
         if let Some(missed) = uncopied_file

@@ -1,8 +1,8 @@
 //! Compares a scenario with the version in which a bug was found.
 //!
 //! A milder scenario passes without any fix. But a fix may well be a setting of the servers, or need more time. So each
-//! changed key is listed, and only those that describe the test, as opposed to the system under test, prevent the answer
-//! "fixed".
+//! changed key is listed, and only those that describe the test, as opposed to the system under test, prevent the
+//! answer "fixed".
 
 use std::collections::BTreeSet;
 

@@ -98,6 +98,10 @@ impl<'s> Search<'s, '_> {
             })?;
         }
 
+        if tally.totals.counts.failed > 0 && tally.has_no_worker {
+            // The failure answers the question, although it can no longer be repeated here.
+            return Ok(Searched { evidence, summary: tally.summary(Minimums::WithEnoughRuns, &batch.stop) });
+        }
         if tally.totals.counts.failed > 0 {
             confirm(&mut tally, &batch.runners(&tasks)?, &batch.stop.renewed(), &*batch.observer);
             // The confirmation withdraws a hang that was only a slow run.

@@ -10,7 +10,7 @@ use seedbed::system::Excuse;
 use seedbed::{FailureKind, Outcome, ProgramFailure, Report};
 use toolchains::test::{CLUSTER_BEGAN, NAME};
 
-use super::driver::{Test, TestDriver, build_executable};
+use super::driver::{Test, TestDriver};
 use super::runs::{Runs, failure_of};
 use super::suite::{Case, HostOutcome};
 use crate::analysis::work::is_presumed_deadlock;
@@ -86,11 +86,7 @@ impl<'a> TestDriver<'a> {
     fn count_as_bugs(&self, test: &Test<'a>, case: Case<'_>, tally: &mut Tally<'_>, failed: &[Report]) {
         failed.iter().for_each(|report| tally.count(report.clone()));
         let announced = test.announced.borrow();
-        for (key, bug) in &mut tally.totals.bugs.by_identity {
-            if let Some(first) = announced.iter().find(|it| it.failure().identity == key.identity) {
-                bug.best = Example::new(0, &first.subject, &first.report, first.failure());
-            }
-        }
+        announced.iter().for_each(|announcement| tally.prefer_announced(announcement));
 
         if let Err(error) = self.blame(test, case, tally, failed) {
             let run = Run { scenario: 0, seed: failed[0].seed };
@@ -157,7 +153,7 @@ impl<'a> TestDriver<'a> {
 
         // The test may change files, of which idle workers would keep the old contents.
         self.batch.end_idle_workers();
-        let executable = build_executable(&self.task(case)?)?;
+        let executable = case.build(self.registry)?;
         case.run_on_host(&executable, limit, &self.batch.stop)
     }
 }

@@ -120,7 +120,7 @@ impl<'a> TestDriver<'a> {
     /// If it cannot be built, or a scenario is invalid.
     pub(crate) fn prepare(&self, cases: &[Case<'a>]) -> Result<Vec<Test<'a>>> {
         if let Some(first) = cases.first() {
-            build_executable(&self.task(*first)?)?;
+            first.build(self.registry)?;
             output::prepare_directory(&first.suite.scenarios)?;
         }
 
@@ -235,9 +235,7 @@ impl<'a> TestDriver<'a> {
 
     /// Generates the scenario of a case.
     pub(super) fn task(&self, case: Case<'_>) -> Result<Task<'a>> {
-        let scenario = case.scenario()?;
-        let system = self.registry.of(scenario.draft()).context("the system `test` is built in")?.system;
-        Ok(Task::new(scenario, system, Vec::new()))
+        case.task(self.registry)
     }
 
     /// Generates and validates the scenario of a case.
@@ -307,14 +305,26 @@ fn choose_patience(case: &mut Case<'_>, runs: &mut Runs<'_>) {
     }
 }
 
-/// Builds the executable of a test and its helpers, unless this process has done so, and returns the path of the
-/// test's executable.
-pub(super) fn build_executable(task: &Task<'_>) -> Result<PathBuf> {
-    let built: Result<Vec<PathBuf>, _> =
-        task.system.description().executables.iter().map(|executable| executable.prepare()).collect();
-    let mut built = built.map_err(|error| BadInput::error(error.to_string(), "the tests must build on the host"))?;
-    // The helpers come first.
-    built.pop().context("a test has an executable")
+impl Case<'_> {
+    fn task<'r>(&self, registry: &'r Registry<'_>) -> Result<Task<'r>> {
+        let scenario = self.scenario()?;
+        let system = registry.of(scenario.draft()).context("the system `test` is built in")?.system;
+        Ok(Task::new(scenario, system, Vec::new()))
+    }
+
+    /// Builds the executable and its helpers, unless this process has done so, and returns the path of the former.
+    ///
+    /// # Errors
+    ///
+    /// If the build fails.
+    pub(crate) fn build(&self, registry: &Registry<'_>) -> Result<PathBuf> {
+        let executables = self.task(registry)?.system.description().executables;
+        let built: Result<Vec<PathBuf>, _> = executables.iter().map(|executable| executable.prepare()).collect();
+        let mut built =
+            built.map_err(|error| BadInput::error(error.to_string(), "the tests must build on the host"))?;
+        // The helpers come first.
+        built.pop().context("a test has an executable")
+    }
 }
 
 /// What a test prints with a seed.
