@@ -5,8 +5,12 @@ name: sweep
 on:
   workflow_call:
     inputs:
+      command:
+        description: The command that each shard runs, which is `sweep` for scenarios or `test` for existing tests
+        type: string
+        default: sweep
       sweep:
-        description: The scenarios and options for `dst sweep` in each shard, such as `--for 10m`; do not use quotes
+        description: The arguments of that command, such as `--for 10m`; do not use quotes
         type: string
         required: true
       merge:
@@ -47,11 +51,19 @@ on:
         description: A shell command that builds the programs under test; it runs on each machine
         type: string
         default: ""
+      program-bundles:
+        description: >-
+          Whether to upload bundles for the bugs of programs and tests. Such a bundle has the executables and each file
+          that the run has read, including any secrets, and all who can read the repository can download it
+        type: boolean
+        default: false
 
 permissions:
   contents: read
 
 env:
+  COMMAND: ${{ inputs.command }}
+  PROGRAM_BUNDLES: ${{ inputs.program-bundles }}
   LABEL: ${{ inputs.label }}
   INSTALL: ${{ inputs.install }}
 
@@ -72,6 +84,12 @@ jobs:
         with:
           persist-credentials: false
           submodules: true
+      - name: Check the command
+        run: |
+          if [[ $COMMAND != sweep && $COMMAND != test ]]; then
+            echo "::error::expected the command 'sweep' or 'test', found '$COMMAND': change the input 'command'"
+            exit 2
+          fi
       - name: List the shards
         id: shards
         env:
@@ -130,7 +148,7 @@ jobs:
           set -o pipefail
           chmod +x "$RUNNER_TEMP/dst"
           {
-            "$RUNNER_TEMP/dst" list --json
+            if [[ $COMMAND == sweep ]]; then "$RUNNER_TEMP/dst" list --json; fi
             if [[ -d seeds ]]; then "$RUNNER_TEMP/dst" list --json ./seeds; fi
           } | jq -rs '"list=" + ([.[].scenarios[].packages[]] | unique | join(" "))' >> "$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@v7
@@ -174,8 +192,7 @@ jobs:
           fi
           bash -e -c "$SETUP"
       - name: Check the scenarios
-        run: |
-          "$RUNNER_TEMP/dst" check --deny-warnings
+        run: if [[ $COMMAND == sweep ]]; then "$RUNNER_TEMP/dst" check --deny-warnings; fi
       - name: Run the regression corpus
         run: if [[ -d seeds ]]; then "$RUNNER_TEMP/dst" sweep seeds; fi
 
@@ -216,16 +233,21 @@ jobs:
           shopt -s nullglob
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
+          options=(--label "$LABEL" --shard "slice:$SHARD" --results target/sweep/results)
+          if [[ $COMMAND == test ]]; then
+            options+=(--no-fail-fast)
+            # The merge job does not build the tests, so it cannot write their bundles.
+            if [[ $PROGRAM_BUNDLES == true ]]; then options+=(--bundles "target/sweep/bugs/shard-${SHARD%/*}"); fi
+          fi
           # Exit codes 1 and 4 are verdicts, which the merge job reports. A shard fails only if it cannot do its work.
           # shellcheck disable=SC2086
-          "$RUNNER_TEMP/dst" sweep $FLAGS --label "$LABEL" --shard "slice:$SHARD" --results target/sweep/results ||
-            case $? in 1 | 4) ;; *) exit 1 ;; esac
+          "$RUNNER_TEMP/dst" "$COMMAND" "${options[@]}" $FLAGS || case $? in 1 | 4) ;; *) exit 1 ;; esac
       # Artifacts are unpacked in parallel, which would mix the files of two attempts, so each has its own archive.
       - name: Pack the results, even if the shard was interrupted
         if: always()
         env:
           ARCHIVE: shard-${{ matrix.shard }}-${{ github.run_attempt }}.tar
-        run: tar -cf "$RUNNER_TEMP/$ARCHIVE" -C target/sweep results
+        run: tar -cf "$RUNNER_TEMP/$ARCHIVE" -C target/sweep .
       - uses: actions/upload-artifact@v7
         if: always()
         with:
@@ -273,9 +295,13 @@ jobs:
           shopt -s nullglob
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
+          options=(--label "$LABEL" --markdown target/sweep/summary.md --junit target/sweep/junit.xml)
+          if [[ $COMMAND == sweep ]]; then
+            options+=(--bundles target/sweep/bugs)
+            if [[ $PROGRAM_BUNDLES != true ]]; then options+=(--no-program-bundles); fi
+          fi
           # shellcheck disable=SC2086
-          "$RUNNER_TEMP/dst" merge target/sweep/results $FLAGS --label "$LABEL" \
-            --markdown target/sweep/summary.md --junit target/sweep/junit.xml --bundles target/sweep/bugs
+          "$RUNNER_TEMP/dst" merge target/sweep/results "${options[@]}" $FLAGS
       - uses: actions/cache/save@v6
         if: always()
         with:

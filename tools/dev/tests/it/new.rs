@@ -230,6 +230,11 @@ fn new_workflows_need_programs_and_a_source_of_dst_and_replace_nothing() {
         ["pull-request", "nightly"].map(|name| directory.join(format!(".github/workflows/seedbed-{name}.yml")));
     assert!(fs::read_to_string(nightly).unwrap().contains("install: --git https://example.com/seedbed.git\n"));
 
+    // The workflows for tests can be added, and share the reusable one.
+    assert!(dst(directory, &format!("{new} --tests"), BAD_INPUT).contains("expected a Cargo.toml or a go.mod"));
+    fs::write(directory.join("Cargo.toml"), "").unwrap();
+    assert_eq!(dst(directory, &format!("{new} --tests"), PASSED).matches("wrote ").count(), 2);
+
     // If one of the two files exists, neither is written.
     fs::remove_file(&pull_request).unwrap();
     assert!(dst(directory, new, BAD_INPUT).contains("seedbed-nightly.yml` already exists"));

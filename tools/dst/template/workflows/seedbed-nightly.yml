@@ -17,6 +17,8 @@ jobs:
       install: $INSTALL
       # The packages of the scenarios are installed first. To test a program of this repository, build it here.
       #setup: make
+      # A bundle replays a bug on any machine. It has each file that the run has read, so it may publish secrets.
+      #program-bundles: true
       shards: 4
       sweep: --for 10m
       timeout-minutes: 20

@@ -32,13 +32,19 @@ for = "100ms"
 do.crash = "server"
 "#;
 
-/// A repository with that scenario and the workflows, with sweeps of few seeds.
-fn project() -> GitHub {
+/// A repository with one file, and the workflows for it.
+fn with_workflows(file: &str, text: &str) -> GitHub {
     let github = GitHub::new(tempfile::tempdir().unwrap(), DST.into());
-    github.commit(SCENARIO, STORE);
+    github.commit(file, text);
     let mut new = Command::new(DST);
     new.args(["new", "workflows", "--git", "https://example.com/seedbed.git"]).current_dir(&github.repository);
     assert!(new.output().unwrap().status.success());
+    github
+}
+
+/// A repository with that scenario and the workflows, with sweeps of few seeds.
+fn project() -> GitHub {
+    let github = with_workflows(SCENARIO, STORE);
     github.edit(NIGHTLY, "shards: 4", "shards: 2");
     github.edit(NIGHTLY, "--for 10m", "--seeds 2");
     github.edit(PULL_REQUEST, "--seeds 20", "--seeds 2");
@@ -56,8 +62,43 @@ fn each_machine_installs_the_packages_and_a_pull_request_with_a_bug_is_red() {
     github.edit(SCENARIO, "always", "no");
     github.run(PULL_REQUEST, &[], &["merge"]);
     assert_has(&github.log, &["1 scenario: all right"]);
-    assert_has(&github.summary, &["\ndst replay target/sweep/bugs/"]);
+    assert_has(&github.summary, &[&format!("\ndst replay {SCENARIO} ")]);
     assert_eq!(github.built_and_saved(), (false, false));
+    assert!(!has_uploaded_bundle(&github));
+
+    github.edit(PULL_REQUEST, "#program-bundles", "program-bundles");
+    github.run(PULL_REQUEST, &[], &["merge"]);
+    assert_has(&github.summary, &["\ndst replay target/sweep/bugs/"]);
+    assert!(has_uploaded_bundle(&github));
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn a_project_without_scenarios_gets_workflows_for_its_tests() {
+    const NIGHTLY: &str = ".github/workflows/seedbed-tests-nightly.yml";
+    const PULL_REQUEST: &str = ".github/workflows/seedbed-tests-pull-request.yml";
+    let mut github = with_workflows("go.mod", "module example.com/bank\n");
+    // The emulated machines have no compilers, so a script stands for the tests.
+    github.commit("test.sh", "exit 0\n");
+    github.edit(PULL_REQUEST, "./...", "-- sh test.sh");
+    github.edit(NIGHTLY, "--for 10m ./...", "--seeds 4 -- sh test.sh");
+    github.edit(NIGHTLY, "shards: 1", "shards: 2");
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_has(&github.summary, &["# Passed", "20 runs"]);
+
+    github.commit("test.sh", "exit 1\n");
+    github.run(NIGHTLY, &[], &["merge"]);
+    assert_has(&github.summary, &["test:failed", "4 runs", "new"]);
+    assert!(!has_uploaded_bundle(&github));
+
+    github.edit(NIGHTLY, "#program-bundles", "program-bundles");
+    github.run(NIGHTLY, &[], &["merge"]);
+    assert_has(&github.summary, &["ongoing"]);
+    assert!(has_uploaded_bundle(&github));
+}
+
+fn has_uploaded_bundle(github: &GitHub) -> bool {
+    github.storage.artifacts.values().flat_map(|files| files.keys()).any(|path| path.starts_with("bugs"))
 }
 
 #[test]

@@ -48,7 +48,7 @@ pub(crate) enum NewWhat {
     /// Create a Rust crate with a small native system, its scenarios, a planted bug and workflows for GitHub
     #[command(after_help = EXAMPLES)]
     System(NewSystemArgs),
-    /// Create workflows for GitHub Actions that run the scenarios of programs for each pull request and every night
+    /// Create workflows for GitHub Actions that run scenarios of programs, or tests, on pull requests and every night
     #[command(after_help = EXAMPLES)]
     Workflows(workflows::NewWorkflowsArgs),
 }

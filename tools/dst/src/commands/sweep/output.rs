@@ -30,6 +30,9 @@ pub(crate) struct BundleFlags {
     /// Do not shrink the runs that --bundles writes
     #[arg(long, requires = "bundles")]
     no_shrink: bool,
+    /// Write bundles only for native systems. A bundle of programs has the files that they read, which may hold secrets
+    #[arg(long, requires = "bundles")]
+    no_program_bundles: bool,
 }
 
 impl BundleFlags {
@@ -39,7 +42,9 @@ impl BundleFlags {
     ///
     /// If the directory is not writable.
     pub(crate) fn create(&self) -> Result<Option<Bundles>> {
-        self.bundles.as_deref().map(|directory| Bundles::create(directory, !self.no_shrink)).transpose()
+        let Some(directory) = &self.bundles else { return Ok(None) };
+        let bundles = Bundles::create(directory, !self.no_shrink)?;
+        Ok(Some(if self.no_program_bundles { bundles.without_programs() } else { bundles }))
     }
 }
 

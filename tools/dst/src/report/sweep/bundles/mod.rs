@@ -53,6 +53,8 @@ pub(crate) struct Bundles {
     directory: PathBuf,
     /// Whether a bundle also gets the smallest scenario with its failure.
     shrinks: bool,
+    /// Whether runs of programs get no bundle, since their inputs may hold secrets.
+    omits_programs: bool,
     /// The *early* bundles, which were written while the sweep was still running. The version of each reveals
     /// whether its directory has been replaced since.
     early: RefCell<BTreeMap<PathBuf, Version>>,
@@ -66,7 +68,16 @@ impl Bundles {
     /// If the directory is not writable.
     pub(crate) fn create(directory: &Path, shrinks: bool) -> Result<Bundles> {
         output::prepare_directory(directory)?;
-        Ok(Bundles { directory: directory.to_owned(), shrinks, early: RefCell::default() })
+        Ok(Bundles { directory: directory.to_owned(), shrinks, omits_programs: false, early: RefCell::default() })
+    }
+
+    /// The same bundles, but only for native systems.
+    pub(crate) fn without_programs(self) -> Bundles {
+        Bundles { omits_programs: true, ..self }
+    }
+
+    fn omits(&self, subject: &RunSubject<'_>) -> bool {
+        self.omits_programs && !subject.task().system.description().executables.is_empty()
     }
 
     /// Repeats the run of each failure in a fresh process, writes its bundle, and records the path in the summary. A
@@ -111,6 +122,9 @@ impl Bundles {
         batch: &Batch,
         may_shrink: bool,
     ) -> Result<Option<String>> {
+        if self.omits(subject) {
+            return Ok(None);
+        }
         // Repeat the run with its saved inputs, because writing bundles may have changed a directory that it lists.
         let digest = failure.record.digest.as_deref().unwrap_or_default();
         let key = Key::of_name(failure.scenario.as_ref(), failure.seed, digest);
@@ -164,7 +178,7 @@ impl Bundles {
         let destination = self.directory.join(directory_name(failure));
         let mut early = self.early.borrow_mut();
         let Some(subject) = subject_of(failure, subjects) else { return Ok(()) };
-        if early.contains_key(&destination) {
+        if early.contains_key(&destination) || self.omits(subject) {
             return Ok(());
         }
 
