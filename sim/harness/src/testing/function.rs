@@ -77,7 +77,7 @@ impl Test {
         let Some(failed) = first_failure(self.seeds(), &|seed| run(world().seed(seed), program)) else { return };
         let why = format!("FAIL with seed {}: {}", failed.seed, failed.why);
         let repeat = format!("repeat:  {}", self.command(&failed, is_ignored));
-        match (should_panic, failed.is_repeatable) {
+        match (should_panic, failed.is_repeatable()) {
             (false, _) => panic!("{why}\n\n{repeat}\n"),
             (true, false) => is_broken(&format!("{why}\n\n{repeat}")),
             (true, true) => {

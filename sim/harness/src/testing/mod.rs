@@ -55,8 +55,23 @@ impl RunResult {
 struct FailedSeed {
     seed: u64,
     why: String,
-    /// False if two runs of the seed differed.
-    is_repeatable: bool,
+    cause: Cause,
+}
+
+/// Why a seed did not pass.
+#[derive(PartialEq)]
+enum Cause {
+    Failure,
+    /// Its run tested nothing, like most others.
+    Vacuous,
+    /// Two runs of the seed differed.
+    Nondeterminism,
+}
+
+impl FailedSeed {
+    fn is_repeatable(&self) -> bool {
+        self.cause != Cause::Nondeterminism
+    }
 }
 
 impl Test {
@@ -82,7 +97,7 @@ impl Test {
 
     /// The command that repeats a failure, from any directory of the workspace.
     fn command(&self, failed: &FailedSeed, is_ignored: bool) -> String {
-        let verify = if failed.is_repeatable { "" } else { " DST_VERIFY=1" };
+        let verify = if failed.is_repeatable() { "" } else { " DST_VERIFY=1" };
         // Cargo and nextest set it. Neither says which target of the package this is.
         let package = std::env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
         let ignored = if is_ignored { " --include-ignored" } else { "" };
@@ -106,14 +121,18 @@ fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> RunResult) -> 
         if Settings::of_process().verify {
             let second = run(seed);
             if second.digest != first.digest || second.failure.is_some() != first.failure.is_some() {
-                return Some(FailedSeed { seed, why: describe_difference(&first, &second), is_repeatable: false });
+                return Some(FailedSeed {
+                    seed,
+                    why: describe_difference(&first, &second),
+                    cause: Cause::Nondeterminism,
+                });
             }
         }
 
         runs += 1;
         let Some(why) = first.failure else { continue };
         if !first.is_vacuous {
-            return Some(FailedSeed { seed, why, is_repeatable: true });
+            return Some(FailedSeed { seed, why, cause: Cause::Failure });
         }
         vacuous += 1;
         first_vacuous.get_or_insert((seed, why));
@@ -125,7 +144,7 @@ fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> RunResult) -> 
         eprintln!("note: seed {seed} does not count: {why}");
         return None;
     }
-    Some(FailedSeed { seed, why, is_repeatable: true })
+    Some(FailedSeed { seed, why, cause: Cause::Vacuous })
 }
 
 fn describe_difference(first: &RunResult, second: &RunResult) -> String {

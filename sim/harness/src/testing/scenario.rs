@@ -8,7 +8,7 @@ use std::{fs, io};
 use check::sort;
 use seedbed_core::base::Counters;
 
-use super::{FailedSeed, RunResult, Test, describe, first_failure, quoted};
+use super::{Cause, FailedSeed, RunResult, Test, describe, first_failure, quoted};
 use crate::run::options::RunOptions;
 use crate::run::report::Report;
 use crate::run::{run, validate};
@@ -102,8 +102,9 @@ impl Test {
             arguments += &format!(" {}", failed.seed);
         }
 
-        let mut text = format!("FAIL {title}: {}\n\nrepeat:  {}", failed.why, self.command(failed, false));
-        if failed.is_repeatable {
+        let verdict = if failed.cause == Cause::Vacuous { "INCONCLUSIVE" } else { "FAIL" };
+        let mut text = format!("{verdict} {title}: {}\n\nrepeat:  {}", failed.why, self.command(failed, false));
+        if failed.is_repeatable() {
             for command in ["replay", "shrink", "explain"] {
                 let label = format!("{command}:");
                 text += &format!("\n{label:9}cargo dst {command} {arguments}");
