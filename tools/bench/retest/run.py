@@ -39,7 +39,8 @@ class Native:
 
     def prepare(self, name, edited, fixed):
         text = (REPOSITORY / "scenarios" / self.scenario).read_text()
-        if edited:
+        # The code of a native system cannot be edited here, so its scenario is. A fix must face the original one.
+        if edited and not fixed:
             # A latency shifts a run from its start, whereas a duration would change only its end.
             if "[network]\n" not in text:
                 text += "\n[network]\n"

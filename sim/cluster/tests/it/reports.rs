@@ -153,13 +153,13 @@ fn a_violation_or_an_unexercised_declaration_fails_the_test() {
         ("has_a_panic", "as asked"),
         ("breaks_an_invariant", "fails for u64 3 of a: too large"),
         ("has_an_idle_swarm", "injected no fault"),
-        ("has_no_event", "was never evaluated"),
         ("misses_its_trigger", "has not happened"),
         ("waits_in_vain", "have emitted 0 of `u64`"),
-        ("has_no_success", "has succeeded"),
+        ("has_no_success", "tested nothing"),
     ] {
         assert_contains(&failure_of(name, &[]), &[error]);
     }
+    assert_contains(&failure_of("has_no_event", &[("DST_SEEDS", "20")]), &["invariant:u64", "never"]);
 }
 
 #[test]

@@ -18,9 +18,11 @@ const WORDED_PER_COMMAND: &[(&str, &str)] = &[
     ("label", "the label that identifies a sweep"),
     ("only", "the one random stream that is reseeded"),
     ("output", "the file that the command writes"),
+    ("results", "the directory in which the results are saved"),
     ("seeds", "the seeds to run"),
     ("shard", "the part of the work that this command does"),
     ("strict", "fail for what is otherwise only noted"),
+    ("tests", "select the tests of the project"),
     ("verbose", "print the details that the default output leaves out"),
 ];
 

@@ -22,6 +22,7 @@ mod merge;
 mod narratives;
 mod obligations;
 mod pages;
+mod parity;
 mod program_errors;
 mod program_events;
 mod program_histories;

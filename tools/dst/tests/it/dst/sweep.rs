@@ -39,9 +39,10 @@ fn the_replay_line_reproduces_the_failure() {
     for field in ["signature", "seed", "scenario", "at_ns", "explanation"] {
         assert_eq!(run[field], failure[field], "{field}");
     }
-    // The summary comes after the run was made again; a line that comes before has no such command.
-    let early = ended.json().into_iter().filter(|line| line["type"] == "failure");
-    assert!(early.clone().count() > 0 && early.map(|line| line["replay"].clone()).all(|replay| replay.is_null()));
+
+    // The first line about the bug has such a command too.
+    let first = ended.json().into_iter().find(|line| line["type"] == "failure").unwrap();
+    dst(first["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap()).expect(Exit::BugFound);
 }
 
 #[test]

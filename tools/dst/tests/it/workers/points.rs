@@ -123,10 +123,17 @@ fn a_duplicate_is_one_bug_that_is_explained_shrunk_and_retested() {
 
     // Without the dump the bug could not be seen, so this does not count as a fix.
     write_orders(&project, "", "", "");
-    assert_has(
-        &project.dst("retest small.toml --jobs 1").expect(INCONCLUSIVE).out,
-        &["no run has checked `POST /*` as before"],
-    );
+    let answer = project.dst("retest small.toml --jobs 1 --for 1ms").expect(INCONCLUSIVE).out;
+    assert_has(&answer, &["db.dump` is not what it was"]);
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn a_duplicate_is_not_fixed_by_a_dump_that_lacks_its_table() {
+    let project = orders("retry", DUMP, "");
+    project.dst("replay a.toml 1 --keep kept.toml").expect(BUG_FOUND);
+    write_orders(&project, "retry", "files.'/dump'.text = 'true'\ndump = 'sh /dump'", "");
+    assert_has(&project.dst("retest kept.toml --jobs 1").expect(INCONCLUSIVE).out, &["`cart:*` was compared in none"]);
 }
 
 #[test]

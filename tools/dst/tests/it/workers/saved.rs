@@ -281,7 +281,7 @@ fn only_a_fix_counts_as_fixed() {
 
     // Nor is a weaker fault, or a change with which the fault no longer fires.
     project.write("app.toml", &SCENARIO.replace("do.kill", "do.pause"));
-    retest("").expect(INCONCLUSIVE).prints("`fault` is not what it was");
+    retest("").expect(INCONCLUSIVE).prints("`fault.0.do.kill` is not what it was");
     project.write("app.toml", SCENARIO);
     project.edit("serve", "/log", "/journal");
     retest("").expect(INCONCLUSIVE).prints("`at-write` took effect in none");
@@ -289,7 +289,7 @@ fn only_a_fix_counts_as_fixed() {
     // The real fix counts, if there is time for enough seeds.
     project.write("serve", SERVER);
     project.fix();
-    retest("--for 1ms").expect(INCONCLUSIVE).prints("raise --for");
+    retest("--for 1ms").expect(INCONCLUSIVE).prints("raise --for to about");
     let answer = retest("--json").expect(PASSED).says("measured with the saved inputs").json().remove(0);
     assert_eq!(answer["verdict"], "fixed");
 
@@ -315,7 +315,7 @@ fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
     dst("retest").expect(BUG_FOUND);
     laptop.fix();
     assert_eq!(dst("replay").expect(BUG_FOUND).times_said(OTHER_RUN), 0);
-    dst("retest").expect(PASSED).prints("FIXED");
+    dst("retest --jobs 1").expect(PASSED).prints("FIXED: 0 of ").prints("seeds, so below ");
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn a_corpus_entry_whose_run_has_changed_gets_further_seeds() {
     let project = Project::new();
     project.dst(&format!("replay {} --keep kept.toml", project.find_bug())).expect(BUG_FOUND);
     project.fix();
-    project.dst("sweep kept.toml").expect(PASSED).prints("so do 20 further seeds");
+    project.dst("sweep kept.toml").expect(PASSED).prints("further seeds, which puts its bug below");
 
     // The further seeds prove nothing if the fault no longer fires.
     project.edit("serve", "/log", "/journal");
@@ -371,11 +371,11 @@ fn a_native_run_is_named_compared_and_retested() {
     // Leaving out the planted bug stands for a fix.
     let (fixed, _) = run.split_once(" --planted").unwrap();
     project.dst(&format!("replay {fixed}")).expect(INCONCLUSIVE).says(OTHER_RUN).says("the planted bugs were");
-    project.dst(&format!("retest {fixed}")).expect(PASSED);
+    project.dst(&format!("retest {fixed} --jobs 1")).expect(PASSED);
 
     project.dst(&format!("replay {run} --keep kept.toml")).expect(BUG_FOUND);
     project.dst("retest kept.toml").expect(BUG_FOUND);
-    project.dst("retest kept.toml --no-planted").expect(PASSED);
+    project.dst("retest kept.toml --no-planted --jobs 1").expect(PASSED);
 }
 
 #[test]
@@ -399,4 +399,83 @@ fn a_test_announces_a_bug_at_once_and_reports_it_after_an_interruption() {
     running.wait_for("found ");
     running.signal(Signal::SIGINT);
     running.end().expect(BUG_FOUND).prints("dst replay ").says("interrupted");
+}
+
+#[test]
+fn the_line_that_announces_a_bug_replays_after_the_command_is_killed() {
+    for command in ["sweep app.toml --seeds 100000000 --jobs 1", "test --seeds 100000 --jobs 1 -- sh flaky"] {
+        let project = Project::new();
+        let mut running = project.start(command);
+        running.wait_for("found ");
+        running.signal(Signal::SIGKILL);
+        let said = running.end().err;
+        let (_, run) = said.iter().find_map(|line| line.split_once("dst replay ")).unwrap();
+
+        project.fix();
+        project.write("flaky", "true");
+        project.replay_same(run);
+    }
+}
+
+#[test]
+fn the_rest_of_a_bug_has_its_own_rate_and_a_label_selects_other_seeds() {
+    let project = Project::new();
+    project.edit("flaky", "128", "16");
+    let run = project.failure_of("test --seeds 20 -- sh flaky");
+    let retest =
+        |arguments: &str| project.dst(&format!("retest {arguments} --json")).expect(BUG_FOUND).json().remove(0);
+
+    // Only the few seeds that have passed so far now fail.
+    project.edit("flaky", "-lt", "-ge");
+    let first = retest(&run);
+    assert!(first["now"]["failed"].as_u64().unwrap() * 2 < first["now"]["runs"].as_u64().unwrap(), "{first}");
+    let (_, rest) = first["replay"].as_str().unwrap().split_once("replay ").unwrap();
+    assert_eq!(retest(rest)["before"], first["now"]);
+    assert_ne!(retest(&format!("{run} --label second"))["seed"], first["seed"]);
+}
+
+#[test]
+fn a_suite_that_runs_fewer_tests_is_not_fixed() {
+    let project = Project::new();
+    let summary = |counts: &str| format!("echo '=== {counts} in 0.01s ==='");
+    project.write(
+        "flaky",
+        &format!("{FLAKY} && {} && exit; {}; false", summary("2 passed"), summary("1 failed, 1 passed")),
+    );
+    let run = project.failure_of("test --seeds 20 -- sh flaky");
+    for counts in ["1 passed", "2 passed, 1 skipped"] {
+        project.write("flaky", &summary(counts));
+        project
+            .dst(&format!("retest {run}"))
+            .expect(INCONCLUSIVE)
+            .prints("the whole suite (2 tests before) ran in none");
+    }
+    project.write("flaky", &summary("3 passed"));
+    project.dst(&format!("retest {run} --jobs 1")).expect(PASSED);
+}
+
+#[test]
+fn a_test_can_have_known_failures() {
+    let project = Project::new();
+    let test_with = |expectations: &str| {
+        project.write("dst-test.toml", expectations);
+        project.dst("test --seeds 20 -- sh flaky")
+    };
+    test_with("expect.'*'.known = ['test:failed']").expect(PASSED).prints("known");
+    test_with("expect.'*'.known = ['test:deadlock']").expect(BUG_FOUND);
+    test_with("expect.other.known = ['test:failed']").expect(BUG_FOUND);
+    test_with("expect.'*'.knwon = []").expect(BAD_INPUT).says("dst-test.toml` is invalid");
+}
+
+#[test]
+fn the_results_of_tests_have_trends() {
+    let project = Project::new();
+    let results = project.cache.path().join("results");
+    let summary_of = |label: &str| {
+        let flags = format!("--label {label} --results {} --markdown summary.md", results.display());
+        project.dst(&format!("test --seeds 20 {flags} -- sh flaky")).expect(BUG_FOUND);
+        project.read("summary.md")
+    };
+    assert!(!summary_of("monday").contains("ongoing"));
+    assert!(summary_of("tuesday").contains("ongoing"));
 }

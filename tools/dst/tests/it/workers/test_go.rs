@@ -8,7 +8,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use super::test::{command, failed_run, run, run_block_of_guide};
-use super::{BAD_INPUT, BUG_FOUND, PASSED};
+use super::{BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED};
 use crate::dst::assert_has;
 
 /// A copy of the module, which a test may change.
@@ -227,8 +227,8 @@ fn a_test_that_has_not_run_has_not_passed() {
     let module = Module::new();
     for selection in ["./good -run Sleeps -short", "./good -run Table/third", "./absent"] {
         assert_has(
-            &module.dst(&format!("test -v -count 2 {selection}"), BAD_INPUT),
-            &["--- SKIP: ", "\t1 skipped", "found none"],
+            &module.dst(&format!("test -v -count 2 {selection}"), INCONCLUSIVE),
+            &["--- SKIP: ", "\t1 skipped", "each test skipped itself"],
         );
     }
     assert_has(&module.dst("test ./good -run Nothing", BAD_INPUT), &["[no tests to run]"]);
@@ -353,4 +353,38 @@ fn code_from_before_modules_replays_without_its_variable() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_status_is_right_for_each_defect_and_oddity() {
     super::test_rows::go::check_all();
+}
+
+/// A subtest that fails with half of the seeds, in a test that always leaks a goroutine.
+const TOSS: &str = r#"package toss
+
+import ("crypto/rand"; "testing")
+
+func TestToss(t *testing.T) {
+	go func() { select {} }()
+	t.Run("other", func(t *testing.T) {})
+	t.Run("heads", func(t *testing.T) {
+		coin := []byte{0}
+		rand.Read(coin)
+		if coin[0] < 128 { t.Fatal("tails") }
+	})
+}
+"#;
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn a_flaky_test_is_not_fixed_by_leaving_out_its_subtest() {
+    let module = Module::new();
+    module.write("toss/toss_test.go", TOSS);
+    let report = module.dst("test ./toss -count 20", BUG_FOUND);
+    let (_, run) = report.split_once("dst retest ").unwrap();
+    let retest = |text: &str, code| {
+        module.write("toss/toss_test.go", text);
+        module.dst(&format!("retest {} --jobs 1", run.lines().next().unwrap()), code)
+    };
+
+    let fixed = TOSS.replace("t.Fatal", "t.Log");
+    assert_has(&retest(&fixed.replace("heads", "renamed"), INCONCLUSIVE), &["`TestToss/heads` passed in none"]);
+    assert_has(&retest(&TOSS.replace("t.Fatal", "t.Skip"), INCONCLUSIVE), &["passed only in some runs"]);
+    assert_has(&retest(&fixed, PASSED), &["in each run that counts: the test `TestToss"]);
 }

@@ -64,9 +64,9 @@ const DEFECTS: &[Defect] = &[
         runAsChild(func() {}); if os.Getenv("CHILD") == "" { t.Fail() }
         func TestMain(m *testing.M) { m.Run(); fmt.Println("PASS"); os.Exit(0) }"#),
     ("fails_after_all_tests", Fails("exited with code 1"), "\nfunc TestMain(m *testing.M) { m.Run(); os.Exit(1) }"),
-    ("skips", NotRun, "t.Skip()"),
-    ("skips_after_a_forged_result", NotRun, r#"fmt.Println("--- PASS: TestRow (0.00s)"); t.Skip()"#),
-    ("is_never_run", NotRun, r#"
+    ("skips", Skipped, "t.Skip()"),
+    ("skips_after_a_forged_result", Skipped, r#"fmt.Println("--- PASS: TestRow (0.00s)"); t.Skip()"#),
+    ("is_never_run", Skipped, r#"
         func TestMain(*testing.M) { fmt.Println("=== RUN   TestOther\n--- PASS: TestOther (0.00s)\nPASS") }"#),
 ];
 

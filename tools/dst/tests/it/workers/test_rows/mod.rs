@@ -30,6 +30,8 @@ enum Status {
     Fails(&'static str),
     /// The exit code is 4, and the output has this text.
     Unknown(&'static str),
+    /// The exit code is 4, because the test has skipped itself.
+    Skipped,
     /// The exit code is 2, because no test has run.
     NotRun,
 }
@@ -93,6 +95,7 @@ fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Row]>, s
             let (code, text) = match *status {
                 Status::Passes => (PASSED, &*all_passed),
                 Status::Fails(text) => (BUG_FOUND, text),
+                Status::Skipped => (INCONCLUSIVE, "each test skipped itself"),
                 Status::NotRun => (BAD_INPUT, "expected a test to run"),
                 Status::Unknown(text) => (INCONCLUSIVE, text),
             };
