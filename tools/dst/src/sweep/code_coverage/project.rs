@@ -23,7 +23,9 @@ impl Project {
         ];
         let find = |is_main: fn(&str) -> bool| map.functions.iter().find(|it| is_main(&it.name))?.source;
         let (file, _) = names.into_iter().find_map(find)?;
-        let main = &map.files[file as usize].path;
+        // The main function of Go's tests is generated, and has no directory.
+        let go_test = map.files.iter().find(|file| file.path.ends_with("_test.go"));
+        let main = &go_test.unwrap_or(&map.files[file as usize]).path;
         let project = Project::around(main)?;
 
         // The deepest directory that still contains all these files is the most precise name for the project.

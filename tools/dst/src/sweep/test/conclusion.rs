@@ -138,7 +138,7 @@ impl<'a> TestDriver<'a> {
     /// Writes the scenario that the commands in a summary's findings name, unless that file belongs to a bug.
     pub(super) fn write_plain_scenario(&self, case: Case<'_>, summary: &Summary) -> Result<()> {
         if summary.failures.iter().all(|failure| failure.scenario != summary.scenarios[0].path) {
-            self.write_scenario(case.without_stall())?;
+            self.write_scenario(case)?;
         }
         Ok(())
     }

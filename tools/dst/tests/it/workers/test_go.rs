@@ -388,3 +388,11 @@ fn a_flaky_test_is_not_fixed_by_leaving_out_its_subtest() {
     assert_has(&retest(&TOSS.replace("t.Fatal", "t.Skip"), INCONCLUSIVE), &["passed only in some runs"]);
     assert_has(&retest(&fixed, PASSED), &["in each run that counts: the test `TestToss"]);
 }
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn the_coverage_of_tests_shows_their_own_code() {
+    let printed = Module::new().dst("test ./good -run Table -count 2 --coverage", PASSED);
+    assert_has(&printed, &["never entered", "good.Test"]);
+    assert!(!printed.contains("runtime"), "{printed}");
+}
