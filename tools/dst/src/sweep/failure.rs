@@ -85,7 +85,8 @@ impl Failure {
     /// same signature.
     pub(crate) fn name_among(&self, all: &[Failure]) -> &str {
         let is_sibling = |other: &Failure| {
-            other.system == self.system && other.signature == self.signature && other.identity != self.identity
+            let has_same_subject = other.system == self.system && other.test == self.test;
+            has_same_subject && other.signature == self.signature && other.identity != self.identity
         };
         if all.iter().any(is_sibling) { &self.identity } else { &self.signature }
     }

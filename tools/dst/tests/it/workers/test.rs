@@ -125,7 +125,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
-        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="5""#, r#"type="test:failed""#, r#"type="unknown""#],
+        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="5""#, r#"type="test:failed""#, r#"type="unknown:test""#],
     );
 }
 
