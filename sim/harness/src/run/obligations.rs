@@ -115,7 +115,7 @@ impl Judged<'_> {
         for name in &run.description.checks {
             if !is_counted(name) && !inapplicable.contains(&name.as_str()) {
                 let has_evidence = match invariants.iter().find(|(invariant, _)| invariant == name) {
-                    Some((_, has_examined_event)) => has_examined_event.get(),
+                    Some((_, evidence)) => evidence.exists(),
                     None => !ended.lacks_crash_states(name),
                 };
                 checks.push(self.check_obligation(name, has_evidence));

@@ -22,6 +22,10 @@ pub enum Witness {
     Table(String),
     /// A kind of client operation, which must succeed.
     Operation(String),
+    /// A kind of client operation, which must succeed after the last fault of the run was injected.
+    OperationAfterFaults(String),
+    /// The name of an event that an invariant examines, which must occur.
+    Event(String),
     /// The name of a check, an invariant or an assertion, which must have something to examine.
     Check(String),
 }
@@ -44,6 +48,8 @@ impl Display for Witness {
             Witness::Tests(TestCounts { run, .. }) => write!(f, "the whole suite ({run} tests before) ran"),
             Witness::Table(name) => write!(f, "the table `{name}` was compared"),
             Witness::Operation(kind) => write!(f, "the operation `{kind}` succeeded"),
+            Witness::OperationAfterFaults(kind) => write!(f, "the operation `{kind}` succeeded after the last fault"),
+            Witness::Event(name) => write!(f, "the event `{name}` occurred"),
             Witness::Check(name) => write!(f, "the check `{name}` was evaluated"),
         }
     }

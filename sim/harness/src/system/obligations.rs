@@ -2,10 +2,11 @@
 //!
 //! Counting is not an event, so it changes no digest.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use seedbed_core::api::event::FoldEvidence;
 use serde::{Deserialize, Serialize};
 
 use super::excuses::{Excuse, Excuses};
@@ -102,8 +103,8 @@ pub(crate) struct Ledger {
     pub excuses: Excuses,
     /// The checks that had nothing to do with this run.
     pub inapplicable: Vec<&'static str>,
-    /// The invariants, each with whether it has examined an event.
-    pub invariants: Vec<(&'static str, Rc<Cell<bool>>)>,
+    /// The invariants, each with what it has examined.
+    pub invariants: Vec<(&'static str, Rc<FoldEvidence>)>,
     /// The obligations that were declared during the run.
     pub required: BTreeSet<(ObligationKind, String)>,
     pub evidence: Evidence,

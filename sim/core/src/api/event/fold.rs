@@ -1,7 +1,7 @@
 //! Folds over events: one for the whole system, or one for each group of nodes.
 
 use std::any::TypeId;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
 use crate::base::Violation;
@@ -59,26 +59,46 @@ impl<T: Default> Folds<T> {
 pub struct On<T> {
     folds: Folds<T>,
     owner: &'static str,
+    evidence: Rc<FoldEvidence>,
+}
+
+/// What a fold has examined in a run.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct FoldEvidence {
+    expects_silence: Cell<bool>,
     /// Whether a step that can report a violation has run.
-    has_evidence: Rc<Cell<bool>>,
+    has_checked: Cell<bool>,
+    violating_event: OnceCell<&'static str>,
+}
+
+impl FoldEvidence {
+    /// Whether the fold had something to check.
+    pub fn exists(&self) -> bool {
+        self.has_checked.get() || self.expects_silence.get()
+    }
+
+    /// The name of the event at which the first violation was reported, if a correct system has such events too.
+    pub fn violating_event(&self) -> Option<&'static str> {
+        self.violating_event.get().copied().filter(|_| !self.expects_silence.get())
+    }
 }
 
 impl<T: Default + 'static> On<T> {
     #[doc(hidden)]
     pub fn new(folds: Folds<T>, owner: &'static str) -> On<T> {
-        On { folds, owner, has_evidence: Rc::default() }
+        On { folds, owner, evidence: Rc::default() }
     }
 
-    /// Returns the flag that is set once the fold has had something to check.
     #[doc(hidden)]
-    pub fn evidence(&self) -> Rc<Cell<bool>> {
-        self.has_evidence.clone()
+    pub fn evidence(&self) -> Rc<FoldEvidence> {
+        self.evidence.clone()
     }
 
     /// Declares that the invariant listens to events that a correct system never has. It then counts as checked in a
     /// run without any of them. Any other invariant counts only in the runs in which it has examined an event.
     pub fn expect_silence(&mut self) -> &mut Self {
-        self.has_evidence.set(true);
+        self.evidence.expects_silence.set(true);
         self
     }
 
@@ -87,9 +107,9 @@ impl<T: Default + 'static> On<T> {
     where
         F: Fn(&mut T, &Moment, &V) -> Result<(), Violation>,
     {
-        let has_evidence = self.evidence();
+        let evidence = self.evidence();
         move |state, moment, value| {
-            has_evidence.set(true);
+            evidence.has_checked.set(true);
             step(state, moment, value)
         }
     }
@@ -99,7 +119,10 @@ impl<T: Default + 'static> On<T> {
         &mut self,
         step: impl Fn(&mut T, &Moment, &E) -> Result<(), Violation> + 'static,
     ) -> &mut Self {
-        self.listen(self.checking(step))
+        let evidence = self.evidence();
+        self.listen(self.checking(move |state, moment, event| {
+            step(state, moment, event).inspect_err(|_| _ = evidence.violating_event.set(E::kind().name))
+        }))
     }
 
     fn listen<E: Event>(&mut self, step: impl Fn(&mut T, &Moment, &E) -> Result<(), Violation> + 'static) -> &mut Self {

@@ -7,7 +7,7 @@
 
 mod fold;
 
-pub use fold::{Folds, On};
+pub use fold::{FoldEvidence, Folds, On};
 
 use crate::base::GroupId;
 use crate::observation::event::Fields;

@@ -150,6 +150,11 @@ impl Injector {
         (since <= at_ns).then_some(since)
     }
 
+    /// The virtual time at which the last fault was injected, in nanoseconds.
+    pub(crate) fn last_injection_ns(&self) -> Option<u64> {
+        self.state.borrow().injected.last().map(|injected| injected.at_ns)
+    }
+
     /// Releases a node from the faults that hold it down, and boots it. Returns false if it is running.
     pub(crate) fn boot(&self, node: NodeId) -> bool {
         if !self.is_held_down(node) && world::with(|world| world.kernel.is_up(node)) {

@@ -47,6 +47,7 @@ mod usage;
 mod vacuous;
 mod verdicts;
 mod width;
+mod witnesses;
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};

@@ -7,6 +7,7 @@
 use seedbed::Time;
 use seedbed::control::{Control, between_steps};
 use seedbed::history::{self, Ended, Entry, History, Op, OpClass};
+use seedbed::system::{Witness, with_evidence};
 
 use super::TestCluster;
 use crate::programs::Printed;
@@ -60,6 +61,8 @@ fn find_outage(history: &History, control: &Control<'_>, timeout: Time) -> Optio
         let began = Time::from_nanos(entries[first].invoked);
         let span = Time::from_nanos(entries[last].invoked - began.nanos());
         if attempts.len() >= MIN_ATTEMPTS && span >= timeout {
+            let witness = Witness::OperationAfterFaults(entries[last].kind.to_owned());
+            with_evidence(|evidence| evidence.of_failure.insert(witness));
             return Some(format!(
                 "no {noun} succeeded from {} on, although no fault was active\n  for {}, the test tried {}",
                 began.rounded(),
