@@ -44,6 +44,8 @@ pub(crate) struct Retested {
     pub needed: Option<u64>,
     /// The number of seeds that could have shown the bug with the new code, and have passed.
     pub passed: u64,
+    /// The number of independent chances that the bug has had in them.
+    pub trials: u64,
     /// The number of seeds with another failure that the old code had too.
     pub failed_otherwise: u64,
     /// The keys of the scenario that have changed since the bug was found.
@@ -77,8 +79,9 @@ impl Retested {
             Answer::Fixed => {
                 text += &self.grounds();
                 let seeds = Rate { failed: 0, runs: self.passed };
-                let bound = rate::upper_bound(self.passed);
-                format!("FIXED: {seeds}, so below {bound}; was {}", self.before.share()).green().to_string()
+                let bound = rate::upper_bound(self.trials);
+                let unit = if self.bug.request.is_some() { " at each point" } else { "" };
+                format!("FIXED: {seeds}, so below {bound}{unit}; was {}", self.before.share()).green().to_string()
             }
             Answer::UnmetExpectation(why) => format!("FAILS IN ANOTHER WAY: {why}").red().to_string(),
             Answer::Fails { seed, failure, rate, replay } => {
@@ -146,7 +149,7 @@ impl Retested {
         match &self.answer {
             Answer::Fixed => {
                 object["verdict"] = json!("fixed");
-                object["bound"] = json!(rate::upper_bound(self.passed));
+                object["bound"] = json!(rate::upper_bound(self.trials));
             }
             Answer::UnmetExpectation(why) => {
                 object["verdict"] = json!("fails");

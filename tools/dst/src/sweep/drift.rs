@@ -26,6 +26,8 @@ pub(crate) struct Drift {
     pub further_seeds: FurtherSeeds,
     /// The number of these seeds that could have shown the bug, and have passed.
     pub passed_seeds: u64,
+    /// The number of independent chances that the bug has had in them.
+    pub trials: u64,
 }
 
 /// What the further seeds of a changed entry have shown.
@@ -51,6 +53,7 @@ impl Drift {
             has_programs: report.has_programs(),
             further_seeds: FurtherSeeds::NotRun,
             passed_seeds: 0,
+            trials: 0,
         })
     }
 
@@ -60,7 +63,7 @@ impl Drift {
             FurtherSeeds::NotRun => "further seeds have not been run".to_owned(),
             FurtherSeeds::Passed => {
                 let seeds = self.passed_seeds;
-                format!("so do {seeds} further seeds, which puts its bug below {}", rate::upper_bound(seeds))
+                format!("so do {seeds} further seeds, which puts its bug below {}", rate::upper_bound(self.trials))
             }
             FurtherSeeds::Failed { seed, signature, .. } => {
                 format!("seed {seed} fails with {}", text::signature(signature))

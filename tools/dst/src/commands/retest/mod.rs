@@ -140,7 +140,8 @@ impl<'a> Retest<'a> {
         // Step 1: run the saved seed.
         let first_subject = if self.is_named_file_unsuitable(&bug) { subject } else { &self.origin.subject };
         let mut of_saved_seed = Evidence::new(&bug, Goal::Fix, 0);
-        of_saved_seed.add(&self.batch.observe(&first_subject.task(), self.origin.seed, &Capture::default(), drop)?);
+        let report = self.batch.observe(&first_subject.task(), self.origin.seed, &Capture::default(), drop)?;
+        of_saved_seed.add(&report);
         let saved_seed = of_saved_seed.failing;
 
         // Step 2: determine the rate.
@@ -157,7 +158,7 @@ impl<'a> Retest<'a> {
         let searched = self.search(search, before.needed.unwrap_or(SEEDS_WITHOUT_RATE), saved_seed.is_some())?;
         let took = search_began.elapsed();
 
-        let changes = self.changes(subject, &bug);
+        let changes = self.changes(subject, &bug, &report.measured.host_files)?;
         let answer = match self.failure(search, &searched.evidence, saved_seed, first_subject) {
             Some(fails) => fails,
             None => self.answer_without_failure(search, &searched, before.needed, took, &changes)?,
@@ -168,6 +169,7 @@ impl<'a> Retest<'a> {
             before: before.rate,
             needed: before.needed,
             passed: searched.evidence.passed,
+            trials: searched.evidence.trials(),
             failed_otherwise: searched.evidence.failed_otherwise,
             changed_keys: changes.keys,
             summary: searched.summary,
@@ -235,6 +237,8 @@ impl<'a> Retest<'a> {
             let has_failed = has_failed || evidence.failing.is_some();
             progress.now(if has_failed {
                 "for the rate of a failure".into()
+            } else if evidence.passed >= needed {
+                "for a rare remainder of the bug".into()
             } else {
                 format!("of {needed} that must pass")
             });

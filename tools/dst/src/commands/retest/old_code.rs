@@ -2,16 +2,18 @@
 
 use anyhow::Result;
 use seedbed::Report;
-use seedbed::host::Executables;
+use seedbed::host::{Executables, HostFiles};
 use seedbed::scenario::Replay;
 
 use super::{ENOUGH_FAILURES, Retest};
 use crate::analysis::rate::{MIN_SEEDS, Rate};
 use crate::base::observer::Observer;
+use crate::catalog::scenarios::Loaded;
 use crate::catalog::{programs, saved};
 use crate::exec::subject::RunSubject;
 use crate::sweep::retest::changes::Changes;
 use crate::sweep::retest::evidence::{Evidence, Goal};
+use crate::sweep::retest::forbidden::ForbiddenLine;
 use crate::sweep::retest::seeds::Seeds;
 use crate::sweep::retest::{Search, scenario};
 
@@ -126,11 +128,30 @@ impl Retest<'_> {
         Ok(())
     }
 
-    /// How today's scenario differs from the one in which the bug was found, as far as that is known.
-    pub(super) fn changes(&self, today: &RunSubject<'_>, bug: &Replay) -> Changes {
+    /// How today's scenario differs from the one in which the bug was found, as far as that is known. `files` are those
+    /// of a run of today's code.
+    pub(super) fn changes(&self, today: &RunSubject<'_>, bug: &Replay, files: &HostFiles) -> Result<Changes> {
         // `dst test` generates its scenarios, and adapts them to the code.
         let text = self.origin.original_text().filter(|_| today.loaded.entry.description.name != programs::TEST);
         let old = text.and_then(|text| scenario::unpinned(self.load(&text).ok()?).ok());
-        old.map_or_else(Changes::default, |old| Changes::between(&old, &today.loaded, bug))
+        let Some(old) = old else { return Ok(Changes::default()) };
+
+        let mut changes = Changes::between(&old, &today.loaded, bug);
+        if let Some(line) = ForbiddenLine::of(&today.loaded, bug)
+            && !line.can_be_printed(files)
+            && self.old_code_has_forbidden_line(&old, bug)?
+        {
+            changes.why_milder = Some(format!("no program has the forbidden text `{}`, as one had", line.text));
+        }
+        Ok(changes)
+    }
+
+    fn old_code_has_forbidden_line(&self, old: &Loaded<'_>, bug: &Replay) -> Result<bool> {
+        let Some(line) = ForbiddenLine::of(old, bug) else { return Ok(false) };
+        let executables = Executables::provided();
+        self.origin.provide_saved_inputs(self.console)?;
+        let has_line = Executables::provided().copies.is_some_and(|saved| line.can_be_printed(&saved.files));
+        executables.provide();
+        Ok(has_line)
     }
 }

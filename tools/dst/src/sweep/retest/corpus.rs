@@ -79,6 +79,7 @@ pub(crate) fn search<'a>(
 
     let evidence = &searched.evidence;
     drift.passed_seeds = evidence.passed;
+    drift.trials = evidence.trials();
     drift.further_seeds =
         match (save_failure(evidence, subject, Some(evidence.rate()), batch), searched.why_inconclusive()) {
             (Some(failed), _) => failed,

@@ -210,6 +210,11 @@ impl<'a> Evidence<'a> {
         Rate { failed, runs: failed + self.passed }
     }
 
+    /// The number of independent chances that the bug has had. It may lie at a single point, so a round counts as one.
+    pub(crate) fn trials(&self) -> u64 {
+        self.passed / self.points.max(1)
+    }
+
     /// Whether the search should end, since each further run may cost a whole timeout.
     pub(super) fn has_too_many_hangs(&self) -> bool {
         self.cut_short >= MAX_HANGS
@@ -252,7 +257,9 @@ impl<'a> Evidence<'a> {
             return Some(format!("{untried} of the request's {} had no verdict", count(self.points, "point")));
         }
         let idle = self.bug.faults.iter().find(|fault| !self.effective.contains_key(*fault))?;
-        Some(format!("the fault `{idle}` took effect in none of {runs}; adapt its trigger to the changed code"))
+        Some(format!(
+            "the fault `{idle}` took effect in none of {runs}; restore it, or adapt its trigger to the new code"
+        ))
     }
 
     /// A fault of the bug that too few passing runs have had, with the number of these runs. An edit may have made the

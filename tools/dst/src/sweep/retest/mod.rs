@@ -9,11 +9,13 @@
 //! | `scenario`, `seeds` | what is searched |
 //! | `evidence` | whether the runs could have shown the bug |
 //! | `changes` | whether the scenario has become milder |
+//! | `forbidden` | whether the programs can still print the line that showed the bug |
 //! | `corpus` | the search for the bug of a corpus entry |
 
 pub(crate) mod changes;
 pub(super) mod corpus;
 pub(crate) mod evidence;
+pub(crate) mod forbidden;
 pub(crate) mod scenario;
 pub(crate) mod seeds;
 

@@ -19,8 +19,9 @@ pub(crate) enum Seeds {
     /// Those that draw random faults: the last one of each `period`. No two of them share their setup, so that their
     /// runs are independent.
     Ordinary { period: u64, stride: u64 },
-    /// Those that try the `chosen` ones of a suite's `total` points.
-    Points { per_period: u64, total: u64, chosen: Vec<u64> },
+    /// Those that try the `chosen` ones of a suite's `total` points, in one round of each `stride`. The attempts of one
+    /// setup are the same up to their faults, so a point is never tried twice with one setup.
+    Points { per_period: u64, total: u64, chosen: Vec<u64>, stride: u64 },
 }
 
 impl Seeds {
@@ -32,11 +33,12 @@ impl Seeds {
     /// If a run cannot be made.
     pub(crate) fn for_bug(subject: &RunSubject<'_>, bug: &Replay, batch: &Batch) -> Result<Seeds> {
         let per_period = points_per_period(subject);
+        let per_setup = subject.loaded.scenario.draft().seeds_per_setup();
         let Some(request) = &bug.request else {
             // With `points = 3`, the wanted seeds are 3, 7, 11 and so on. If 10 seeds share a setup, the stride is 12,
             // which gives 3, 15 and 27.
             let period = per_period + 1;
-            let stride = subject.loaded.scenario.draft().seeds_per_setup().next_multiple_of(period);
+            let stride = per_setup.next_multiple_of(period);
             return Ok(Seeds::Ordinary { period, stride });
         };
 
@@ -48,12 +50,13 @@ impl Seeds {
         })?;
         let of_request = (0..).zip(&points.request_of).filter(|(_, index)| points.requests[**index].name == *request);
         let chosen = of_request.map(|(point, _)| point).filter(|_| per_period > 0).collect();
-        Ok(Seeds::Points { per_period, total: points.request_of.len() as u64, chosen })
+        let total = points.request_of.len() as u64;
+        Ok(Seeds::Points { per_period, total, chosen, stride: per_setup.div_ceil(total.max(1)) })
     }
 
     /// Keeps only the point that a seed tries, if that is among the chosen ones.
     pub(crate) fn keep_point_of(&mut self, seed: u64) {
-        if let Seeds::Points { per_period, total, chosen } = self {
+        if let Seeds::Points { per_period, total, chosen, .. } = self {
             let number = seed - seed / (*per_period + 1);
             if let Some(point) = number.checked_rem(*total).filter(|point| chosen.contains(point)) {
                 *chosen = vec![point];
@@ -73,8 +76,8 @@ impl Seeds {
     pub(super) fn nth(&self, first: u64, n: u64) -> Option<u64> {
         match self {
             Seeds::Ordinary { period, stride } => Some(first.next_multiple_of(*period) + period - 1 + n * stride),
-            Seeds::Points { per_period, total, chosen } => {
-                let round = n.checked_div(self.points())? + first / total;
+            Seeds::Points { per_period, total, chosen, stride } => {
+                let round = n.checked_div(self.points())? * stride + first / total;
                 let number = round * total + chosen[(n % self.points()) as usize];
                 // One ordinary seed ends each period. With `points = 3`, number 7 has the seed 7 + 2.
                 Some(number + number / per_period)
@@ -99,10 +102,13 @@ mod tests {
     fn the_rounds_of_points_agree_with_an_enumeration_of_the_seeds() {
         let attempts = (0..200).filter(|seed| seed % 4 != 3).zip((0..7).cycle());
         let expected = Vec::from_iter(attempts.filter(|(_, point)| [2, 5].contains(point)).map(|(seed, _)| seed));
-        let mut seeds = Seeds::Points { per_period: 3, total: 7, chosen: vec![2, 5] };
+        let mut seeds = Seeds::Points { per_period: 3, total: 7, chosen: vec![2, 5], stride: 1 };
         assert_eq!(Vec::from_iter((0..expected.len() as u64).filter_map(|n| seeds.nth(0, n))), expected);
 
         seeds.keep_point_of(expected[5]);
         assert_eq!([0, 1].map(|n| seeds.nth(0, n).unwrap()), [expected[1], expected[3]]);
+
+        let sparse = Seeds::Points { per_period: 3, total: 7, chosen: vec![2, 5], stride: 3 };
+        assert_eq!([1, 2].map(|n| sparse.nth(0, n).unwrap()), [expected[1], expected[6]]);
     }
 }

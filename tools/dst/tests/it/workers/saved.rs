@@ -455,6 +455,22 @@ fn a_suite_that_runs_fewer_tests_is_not_fixed() {
 }
 
 #[test]
+fn a_forbidden_line_is_not_fixed_by_other_words() {
+    let project = Project::new();
+    let invariant =
+        "[system]\nevents.stale.line = 'lock is stale'\ninvariants.fresh = { event = 'stale', never = true }";
+    project.edit("app.toml", "[system]", invariant);
+    project.edit("serve", "exit 3", "echo lock is stale");
+    let retest = format!("retest {} --jobs 1", project.find_bug());
+
+    project.edit("serve", "is stale", "was left");
+    project.dst(&format!("{retest} --for 1ms")).expect(INCONCLUSIVE).prints("the forbidden text `lock is stale`");
+    project.edit("app.toml", "is stale", "was left");
+    project.fix();
+    project.dst(&retest).expect(PASSED);
+}
+
+#[test]
 fn a_test_can_have_known_failures() {
     let project = Project::new();
     let test_with = |expectations: &str| {
@@ -471,11 +487,9 @@ fn a_test_can_have_known_failures() {
 fn the_results_of_tests_have_trends() {
     let project = Project::new();
     let results = project.cache.path().join("results");
-    let summary_of = |label: &str| {
-        let flags = format!("--label {label} --results {} --markdown summary.md", results.display());
-        project.dst(&format!("test --seeds 20 {flags} -- sh flaky")).expect(BUG_FOUND);
-        project.read("summary.md")
-    };
-    assert!(!summary_of("monday").contains("ongoing"));
-    assert!(summary_of("tuesday").contains("ongoing"));
+    let results = results.display();
+    project.dst(&format!("test --seeds 20 --results {results} --markdown summary.md -- sh flaky")).expect(BUG_FOUND);
+    assert!(project.read("summary.md").contains("`test:failed` in `sh flaky`: new"));
+    project.dst(&format!("merge {results} --trends trends.html")).expect(PASSED);
+    assert!(project.read("trends.html").contains("sh flaky"));
 }
