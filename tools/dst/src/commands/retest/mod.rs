@@ -51,6 +51,9 @@ const ENOUGH_FAILURES: u64 = 5;
 const SEEDS_WITHOUT_RATE: u64 = 200;
 /// The least real time of a search that finds nothing, unless `--for` is shorter.
 const MIN_SEARCH: Duration = Duration::from_secs(10);
+/// The real time for which a search goes on to give each point [`MIN_SEEDS`] trials. That many cannot be required,
+/// since a round of a large application takes minutes.
+const SEARCH_OF_POINTS: Duration = Duration::from_secs(60);
 
 /// `dst retest`
 #[derive(Debug, Args)]
@@ -249,7 +252,8 @@ impl<'a> Retest<'a> {
             } else if has_failed {
                 is_early && evidence.rate().failed < ENOUGH_FAILURES && !death::is_cut_short(report)
             } else if evidence.suffices(needed) {
-                is_early || evidence.rare_fault().is_some()
+                let wants_rounds = evidence.trials() < MIN_SEEDS && began.elapsed() < SEARCH_OF_POINTS;
+                is_early || wants_rounds || evidence.rare_fault().is_some()
             } else {
                 !evidence.is_futile(needed)
             }
