@@ -93,7 +93,7 @@ fn a_project_without_scenarios_gets_workflows_for_its_tests() {
 
     github.edit(NIGHTLY, "#program-bundles", "program-bundles");
     github.run(NIGHTLY, &[], &["merge"]);
-    assert_has(&github.summary, &["ongoing"]);
+    assert_eq!(github.remembered(), 2);
     assert!(has_uploaded_bundle(&github));
 }
 

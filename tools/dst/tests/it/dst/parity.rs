@@ -138,7 +138,7 @@ mod cluster_test {
             let results = tempfile::tempdir().unwrap();
             let results = results.path().display();
             let by_cargo = match run(env!("CARGO"), "test", SEEDS) {
-                (LIBTEST_FAILED, text) if text.contains("UNKNOWN") => (Inconclusive as i32, text),
+                (LIBTEST_FAILED, text) if text.contains("the test has no verdict") => (Inconclusive as i32, text),
                 (LIBTEST_FAILED, text) => (BugFound as i32, text),
                 other => other,
             };

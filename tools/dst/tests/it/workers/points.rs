@@ -129,11 +129,15 @@ fn a_duplicate_is_one_bug_that_is_explained_shrunk_and_retested() {
 
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
-fn a_duplicate_is_not_fixed_by_a_dump_that_lacks_its_table() {
-    let project = orders("retry", DUMP, "");
-    project.dst("replay a.toml 1 --keep kept.toml").expect(BUG_FOUND);
-    write_orders(&project, "retry", "files.'/dump'.text = 'true'\ndump = 'sh /dump'", "");
-    assert_has(&project.dst("retest kept.toml --jobs 1").expect(INCONCLUSIVE).out, &["`cart:*` was compared in none"]);
+fn a_lost_row_is_not_fixed_by_a_dump_that_lacks_its_table() {
+    let project = orders("audit", DUMP, "");
+    let seed = &sweep(&project, "6 --fail-fast", BUG_FOUND)["failures"][0]["seed"];
+    project.dst(&format!("replay a.toml {seed} --keep kept.toml")).expect(BUG_FOUND);
+
+    // The entry has its own copy of the scenario. It gets its least number of seeds however short the time is.
+    project.shell("sed -i 's,sh /dump,sh /dump | sed /^audit/d,' kept.toml");
+    let out = project.dst("sweep kept.toml --for 5s --jobs 1").expect(INCONCLUSIVE).out;
+    assert_has(&out, &["`audit`", "compared"]);
 }
 
 #[test]

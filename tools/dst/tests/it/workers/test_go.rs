@@ -372,7 +372,7 @@ func TestToss(t *testing.T) {
 "#;
 
 #[test]
-#[ignore = "needs Go: .ci/run programs_go"]
+#[ignore = "needs Go: .ci/run tutorials"]
 fn a_flaky_test_is_not_fixed_by_leaving_out_its_subtest() {
     let module = Module::new();
     module.write("toss/toss_test.go", TOSS);
