@@ -42,6 +42,12 @@ pub struct Line {
     pub invoked_ns: u64,
     /// The time of the completion, in nanoseconds.
     pub ended_ns: Option<u64>,
+    /// In an open-loop workload, the time at which the request arrived, in nanoseconds. It then waited for a client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arrived_ns: Option<u64>,
+    /// Whether the failure is an answer that a healthy system may give, such as the abort of a transaction.
+    #[serde(default, rename = "refused", skip_serializing_if = "std::ops::Not::not")]
+    pub is_refused: bool,
 }
 
 /// How an operation completed.

@@ -94,6 +94,15 @@ impl<O: Op> Call<O> {
         end(self.index.take(), Ended::Failed, 0, None);
     }
 
+    /// Like [`Call::fail`], for an answer that a healthy system may give, such as the abort of a transaction or "the
+    /// lock is taken". Checkers see a failure, but metrics and bounds see no outage.
+    pub fn refuse(self) {
+        if let Some(index) = self.index {
+            world::try_with(|world| world.history.note_refusal(index));
+        }
+        self.fail();
+    }
+
     /// Records that the operation may have taken effect, or may take effect later.
     pub fn unknown(self) {
         drop(self);

@@ -1,5 +1,6 @@
 //! The simulator as the code on a node sees it. The crate's root exports these modules.
 
+pub mod arrivals;
 pub mod event;
 pub mod fs;
 pub mod group;

@@ -39,6 +39,8 @@ pub enum Purpose {
     Reseed,
     /// The times and outcomes of crash states.
     CrashStates,
+    /// The times at which the requests of an open-loop workload arrive.
+    Arrivals,
 }
 
 impl Purpose {
@@ -56,6 +58,7 @@ impl Purpose {
             Purpose::Failpoint => "buggify",
             Purpose::Host => "host",
             Purpose::Reseed => "reseed",
+            Purpose::Arrivals => "arrivals",
         }
     }
 }

@@ -151,7 +151,7 @@ impl Sim {
 
     /// Returns the number of datagrams that the node has received.
     pub fn received(&self, node: NodeId) -> u64 {
-        world::with(|world| world.node(node).sockets.received)
+        world::with(|world| world.node(node).sockets.received.total())
     }
 
     /// Returns the number of task polls so far.

@@ -181,6 +181,7 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
                 let count_change = if on { 1 } else { -1 };
                 world.probes.force_failpoints(world.seed, count_change, |name| glob_matches(points, name))
             }
+            Fault::Load(factor) => wakers = world.faults.load.switch(world.kernel.now, id, on.then_some(*factor)),
             Fault::Partition { in_flight, .. } => switch_cuts(world, fault, *in_flight, on),
             Fault::Isolate(_) | Fault::Ring(_) | Fault::OneWay { .. } => switch_cuts(world, fault, InFlight::Drop, on),
             Fault::Clog { from, to } => {

@@ -100,6 +100,7 @@ impl<N> Fault<N> {
             Fault::Reset { from, to } => format!("{name} {} <-> {}", list(from), list(to)),
             Fault::Dns { nodes, answer } => format!("{name} {} on {}", answer.name(), list(nodes)),
             Fault::Errno(which) | Fault::Failpoints(which) => format!("{name} {which}"),
+            Fault::Load(factor) => format!("{name} {factor}x"),
             Fault::SlowCpu { nodes, poll } => format!("{name} {} {poll} a poll", list(nodes)),
             Fault::Disk { nodes, files, set } => {
                 let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();

@@ -220,6 +220,8 @@ pub enum Fault<N> {
     },
     /// Enables the failpoints whose names match a pattern, in which `*` matches any characters.
     Failpoints(String),
+    /// Multiplies the `rate` of each open-loop workload by this factor.
+    Load(f64),
 }
 
 /// Clocks run between half and twice as fast as true time.
@@ -295,11 +297,12 @@ impl<N> Fault<N> {
             Fault::Reconfigure { .. } => "reconfigure",
             Fault::Action { .. } => "action",
             Fault::Failpoints(_) => "failpoints",
+            Fault::Load(_) => "load",
         }
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 30] = [
+    pub const NAMES: [&'static str; 31] = [
         "crash",
         "kill",
         "terminate",
@@ -330,6 +333,7 @@ impl<N> Fault<N> {
         "reconfigure",
         "action",
         "failpoints",
+        "load",
     ];
 
     /// All its node lists, in the order in which they are written.
@@ -363,7 +367,7 @@ impl<N> Fault<N> {
             | Fault::Link { from, to, .. }
             | Fault::Reset { from, to } => vec![from, to],
             Fault::Action { on, .. } => on.iter().collect(),
-            Fault::Message(_) | Fault::Errno(_) | Fault::Failpoints(_) => Vec::new(),
+            Fault::Message(_) | Fault::Errno(_) | Fault::Failpoints(_) | Fault::Load(_) => Vec::new(),
         }
     }
 
@@ -405,6 +409,7 @@ impl<N> Fault<N> {
             Fault::Dns { nodes, answer } => Fault::Dns { nodes: rename(nodes), answer },
             Fault::Errno(name) => Fault::Errno(name),
             Fault::Failpoints(points) => Fault::Failpoints(points),
+            Fault::Load(factor) => Fault::Load(factor),
         }
     }
 

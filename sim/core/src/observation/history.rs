@@ -37,6 +37,11 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     fn class(&self) -> OpClass {
         OpClass::of_kind(self.kind())
     }
+    /// Returns the name of the key, file or lock on which the operation acts, so that an outage of only some of them
+    /// is noticed. By default, this is the field `key` of [`Op::export`].
+    fn object(&self) -> Option<String> {
+        self.export().field("key").map(Data::to_string)
+    }
     /// Returns the [model](check::jepsen::Model::names) against which `dst check-history` checks this operation in an
     /// exported history. [`Op::export`] and [`Op::export_result`] must then produce the format that the model expects.
     /// Without a model, the verdict on an exported history is unknown.
@@ -62,7 +67,7 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
 }
 
 /// What an operation does to the data of a system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OpClass {
     /// The operation only observes the data.
     Read,
@@ -104,6 +109,10 @@ pub struct Entry {
     pub invoked: u64,
     /// When and how the operation completed, or `None` if it never did.
     pub ended: Option<(u64, Ended)>,
+    /// In an open-loop workload, the time at which the request arrived, in virtual nanoseconds.
+    pub arrived: Option<u64>,
+    /// Whether the operation was [refused](crate::api::history::Call::refuse).
+    pub is_refused: bool,
     op: Rc<dyn AnyOp>,
     ret: Option<Rc<dyn Value>>,
 }
@@ -117,6 +126,16 @@ impl Entry {
     #[doc(hidden)]
     pub fn class(&self) -> OpClass {
         self.op.op_class()
+    }
+
+    /// The time from which the latency counts: that of the arrival, or else that of the invocation.
+    pub fn began(&self) -> u64 {
+        self.arrived.unwrap_or(self.invoked)
+    }
+
+    #[doc(hidden)]
+    pub fn object(&self) -> Option<String> {
+        self.op.op_object()
     }
 
     /// The key on which the operation acts, as text.
@@ -149,6 +168,8 @@ impl Entry {
             output: self.ret.as_ref().map(|ret| format!("{ret:?}")),
             invoked_ns: self.invoked,
             ended_ns: self.ended.map(|(at, _)| at),
+            arrived_ns: self.arrived,
+            is_refused: self.is_refused,
         }
     }
 }
@@ -159,6 +180,8 @@ pub trait AnyOp: Value {
     fn checked_as(&self) -> (Option<&'static str>, Option<Level>);
     /// [`Op::class`].
     fn op_class(&self) -> OpClass;
+    /// [`Op::object`].
+    fn op_object(&self) -> Option<String>;
     /// [`Op::export`].
     fn exported(&self) -> Data;
     /// [`Op::export_result`] of a result of this operation.
@@ -172,6 +195,10 @@ impl<O: Op> AnyOp for O {
 
     fn op_class(&self) -> OpClass {
         self.class()
+    }
+
+    fn op_object(&self) -> Option<String> {
+        self.object()
     }
 
     fn exported(&self) -> Data {
@@ -207,6 +234,8 @@ pub struct History {
     errors: Map<usize, String>,
     /// The number of [unmatched replies](crate::api::history::note_unmatched_reply) since the setup, by shape.
     unmatched: Map<String, u64>,
+    /// The time of the arrival that each node has taken, until the node invokes its operation.
+    arrivals: Map<NodeId, u64>,
     /// See [`History::take_successes_read`].
     successes_read: Cell<Option<usize>>,
 }
@@ -238,6 +267,16 @@ impl History {
     #[doc(hidden)]
     pub fn after_setup(&self) -> impl Iterator<Item = (usize, &Entry)> + Clone {
         self.entries.iter().enumerate().skip(self.of_setup.unwrap_or(self.entries.len()))
+    }
+
+    pub(crate) fn note_arrival(&mut self, node: NodeId, at_ns: u64) {
+        self.arrivals.insert(node, at_ns);
+    }
+
+    pub(crate) fn note_refusal(&mut self, index: usize) {
+        if let Some(entry) = self.entries.get_mut(index) {
+            entry.is_refused = true;
+        }
     }
 
     pub(crate) fn note_error(&mut self, index: usize, error: String) {
@@ -280,7 +319,18 @@ impl History {
     #[doc(hidden)]
     pub fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
         let process = self.process_of(node);
-        self.entries.push(Entry { process, node, kind, invoked, ended: None, op, ret: None });
+        let arrived = self.arrivals.remove(&node);
+        self.entries.push(Entry {
+            process,
+            node,
+            kind,
+            invoked,
+            ended: None,
+            arrived,
+            is_refused: false,
+            op,
+            ret: None,
+        });
         self.entries.len() - 1
     }
 
@@ -298,6 +348,7 @@ impl History {
     /// seen.
     pub(crate) fn retire_processes_of(&mut self, node: NodeId) {
         self.idle.retain(|(of, _)| *of != node);
+        self.arrivals.remove(&node);
     }
 
     /// An idle process of the node, or a new one: concurrent operations of a node have different processes.
@@ -340,13 +391,12 @@ impl History {
         self.entries.iter().filter(|entry| entry.ended.is_none()).count() as u64
     }
 
-    /// The operation that the node has invoked last, if it has not ended: its index, and when it was
-    /// invoked.
+    /// The operation that the node has invoked last, if it has not ended: its index, and when it began.
     #[doc(hidden)]
     pub fn pending(&self, node: NodeId) -> Option<(usize, u64)> {
         let last = self.entries.iter().rposition(|entry| entry.node == node)?;
         let entry = &self.entries[last];
-        entry.ended.is_none().then_some((last, entry.invoked))
+        entry.ended.is_none().then_some((last, entry.began()))
     }
 
     /// Whether the node has an operation with a result that was invoked at or after `since`.
@@ -400,6 +450,8 @@ mod tests {
             kind: "op",
             invoked,
             ended,
+            arrived: None,
+            is_refused: false,
             op: Rc::new(check::models::CounterOp::Read),
             ret: None,
         }

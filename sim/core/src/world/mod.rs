@@ -51,6 +51,7 @@ pub mod host;
 mod interception;
 mod invariants;
 mod lifecycle;
+mod load;
 pub mod log;
 mod mutation;
 mod network;
@@ -212,6 +213,8 @@ pub struct Faults {
     pub injected: u32,
     /// The system call whose entry is being announced.
     pub call: Option<EnteredCall>,
+    /// The factor of the fault `load`.
+    pub(crate) load: load::Load,
     /// Whether the current poll has had an event or an invocation.
     has_observed: bool,
 }

@@ -126,7 +126,9 @@ impl World {
         if self.mutations.is_on(Mutation::OldMessages) {
             self.mutations.remember(&message);
         }
-        match self.node(message.to.node).sockets.receive(message.from, message.to.port, message.payload, arrival) {
+        let sockets = &mut self.nodes[message.to.node.index()].sockets;
+        sockets.received.count(self.kernel.now);
+        match sockets.receive(message.from, message.to.port, message.payload, arrival) {
             Ok(Some(waker)) => self.kernel.wake_waker(waker),
             // The datagram is in the mailbox, but no task is waiting for it.
             Ok(None) => None,

@@ -326,7 +326,7 @@ impl World {
         }
         let arrival = self.record_delivery(&message);
         if message.packet == Packet::Tcp {
-            self.node(to.node).sockets.received += 1;
+            self.nodes[to.node.index()].sockets.received.count(self.kernel.now);
             let (header, data) = Header::decode(from.port, to.port, &message.payload);
             self.tcp(to.node, |stack, cx| {
                 cx.record = arrival;

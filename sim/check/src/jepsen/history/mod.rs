@@ -206,6 +206,7 @@ impl History {
             output: text("output"),
             invoked_ns: self.time(call.pair.invoked)?,
             ended_ns: completion.and_then(|completion| self.time(completion.event.position)),
+            ..Line::default()
         })
     }
 

@@ -91,6 +91,13 @@ pub enum FailureKind {
         /// The name of the counter.
         counter: String,
     },
+    /// `expect:FIGURE`: a bound on the performance in a window of time is broken.
+    BrokenBound {
+        /// The name of the figure, such as `p99`.
+        figure: String,
+        /// The bound with its window, as in `p99.max = 50ms during crash`.
+        bound: String,
+    },
     /// `vacuous:REQUIREMENT`: the run tested too little to count.
     Vacuous(Requirement),
     /// `unknown:CHECK`: a check could not reach a verdict.
@@ -240,6 +247,11 @@ impl FailureKind {
         matches!(self, Self::Unfinished { .. } | Self::NoProgress { .. })
     }
 
+    /// Whether the system was too slow or unavailable in a window of time.
+    pub fn is_broken_bound(&self) -> bool {
+        matches!(self, Self::BrokenBound { .. })
+    }
+
     /// Whether nothing can wake the clients, or the threads of a process.
     pub fn is_deadlock(&self) -> bool {
         matches!(self, Self::Deadlock { .. } | Self::ProgramDeadlock { .. })
@@ -292,6 +304,7 @@ impl Display for FailureKind {
             Self::Livelock { name } => write!(f, "livelock:{name}"),
             Self::Runaway => f.write_str("runaway"),
             Self::Guarantee { counter } | Self::BelowMinimum { counter } => write!(f, "expect:{counter}"),
+            Self::BrokenBound { figure, .. } => write!(f, "expect:{figure}"),
             Self::Vacuous(requirement) => write!(f, "{VACUOUS}:{requirement}"),
             Self::Undecided { check } => write!(f, "unknown:{check}"),
             Self::CheckError { check } => write!(f, "check-error:{check}"),

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::task::Waker;
 
 use super::udp::Udp;
-use crate::base::Addr;
 use crate::base::slab::Slab;
+use crate::base::{Addr, PerSecond};
 use crate::trace::RecordId;
 
 /// The port on which replies to this node's calls arrive; never bound by a socket.
@@ -55,7 +55,7 @@ pub struct Sockets {
     /// The receiver at the reply port, from the first call on.
     replies: Option<Box<dyn Port>>,
     /// Datagrams and segments received in this run: the node's share of the load.
-    pub received: u64,
+    pub received: PerSecond,
 }
 
 impl Sockets {
@@ -102,7 +102,6 @@ impl Sockets {
         payload: Vec<u8>,
         arrival: Option<RecordId>,
     ) -> Result<Option<Waker>, Vec<u8>> {
-        self.received += 1;
         if port == REPLY_PORT {
             return Ok(self.replies.as_mut().and_then(|port| port.receive(payload)));
         }
