@@ -3,20 +3,23 @@
 //! - *Consistency latency* is the time from the invocation of an operation until its effect is durable and visible on
 //!   all required nodes. Each operation has one value, in virtual nanoseconds. The system declares it with
 //!   [`Manifest::consistency`](crate::system::manifest::Manifest::consistency).
-//! - *Fault recovery time* is the time from a fault to the completion of the first operation that was invoked after the
-//!   fault and completed. Each fault has one value, in virtual nanoseconds, and the values are grouped by kind of
-//!   fault. It is computed from the history for every system. Other kinds, such as the time to move a shard, are
-//!   declared with [`Manifest::recovery`](crate::system::manifest::Manifest::recovery).
+//! - *Recovery time* is the length of the longest outage of a run, in virtual nanoseconds. An *outage* is a streak of
+//!   operations that fail or take more than ten times as long as usual, even if only one client, one
+//!   [key](seedbed_core::api::history::Op::object) or one kind of operation suffers. Idle time and
+//!   [refusals](seedbed_core::api::history::Call::refuse) are no outage. Each run with a fault has one value, which is
+//!   computed from the history for every system. Periods that only the system can see, such as the move of a shard,
+//!   are declared with [`Manifest::recovery`](crate::system::manifest::Manifest::recovery).
 //! - *Load balance* consists of two ratios for each run: the work of the busiest node divided by the mean over nodes,
-//!   and the coefficient of variation (standard deviation divided by mean). Work is counted in datagrams that reached a
-//!   node, or in events: see [`Manifest::work`](crate::system::manifest::Manifest::work).
+//!   and the coefficient of variation (standard deviation divided by mean). Both are taken in each second over the live
+//!   [members](set_members), and then averaged. Work is counted in datagrams that reached a node, or in events: see
+//!   [`Manifest::work`](crate::system::manifest::Manifest::work).
 //! - A *share* is the fraction of the events of two types that are of the first type, such as the fraction of input
 //!   that was read from a node's own disk. Each run has one value. The system declares it with
 //!   [`Manifest::share`](crate::system::manifest::Manifest::share).
 //!
 //! Each run produces [`Metrics`], and a sweep merges the metrics of its runs. The values are stored in [`Histogram`]s,
 //! whose percentiles are accurate to one percent and do not depend on the order of merging. A span that did not end
-//! within its run is counted separately.
+//! within its run counts with its age.
 //!
 //! Metrics do not affect a run, and are not part of the digest.
 //!
@@ -54,7 +57,9 @@
 //! |---|---|
 //! | `consistency` | spans, and the folds that begin and end them |
 //! | `visibility` | the usual definitions of "visible everywhere" |
-//! | `recovery`, `balance` | fault recovery time and load balance |
+//! | `samples`, `outage`, `recovery` | the latencies of operations, their streaks, and the recovery time |
+//! | `window` | latency, throughput and outages within a window of time |
+//! | `balance`, `members` | load balance, and the nodes that count for it |
 //! | `histogram` | mergeable distributions |
 //! | `measures` | the collectors of a run |
 
@@ -62,8 +67,14 @@ mod balance;
 mod consistency;
 mod histogram;
 mod measures;
+mod members;
+mod outage;
 mod recovery;
+pub(crate) mod samples;
+#[cfg(test)]
+mod tests;
 mod visibility;
+mod window;
 
 use std::collections::BTreeMap;
 
@@ -72,8 +83,13 @@ pub(crate) use consistency::{Outcomes, install};
 pub use histogram::Histogram;
 #[doc(hidden)]
 pub use measures::Measures;
+pub(crate) use measures::Unit;
+pub use members::set_members;
+pub(crate) use recovery::FaultSpan;
 use serde::{Deserialize, Serialize};
 pub use visibility::{InOrder, Keyed, OnEach};
+pub use window::WindowFigures;
+pub(crate) use window::{Figure, Window};
 
 /// Ratios are recorded as integers, in units of `1 / SCALE`.
 pub const SCALE: f64 = 1e6;
@@ -82,31 +98,28 @@ pub const SCALE: f64 = 1e6;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metrics {
     /// Consistency latency; `None` if the system does not declare it.
-    pub consistency: Option<Visibility>,
-    /// Fault recovery time, by kind of fault.
-    pub recovery: BTreeMap<String, Recovery>,
+    pub consistency: Option<Durations>,
+    /// Recovery time: the longest outage of each run that had a fault, or zero if it had no outage.
+    pub outage: Durations,
+    /// The same by kind of fault, for the outages that began while such a fault was active.
+    pub recovery: BTreeMap<String, Durations>,
+    /// The periods that the system [declares](crate::system::manifest::Manifest::recovery), by name.
+    pub periods: BTreeMap<String, Durations>,
     /// Load balance; `None` if there was no work.
     pub balance: Option<Balance>,
     /// The shares by name, multiplied by [`SCALE`]. Each run that has such events contributes one value.
     pub shares: BTreeMap<String, Histogram>,
 }
 
-/// The consistency latency of operations.
+/// The lengths of spans of time, some of which may not have ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Visibility {
-    /// The consistency latencies, in virtual nanoseconds.
-    pub latency_ns: Histogram,
-    /// The number of operations that had not become visible by the end of the run.
-    pub never: u64,
-}
-
-/// The recovery times after faults of one kind.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recovery {
-    /// The recovery times, in virtual nanoseconds.
+pub struct Durations {
+    /// The lengths in virtual nanoseconds. A span that was still open at the end of its run counts with its age.
     pub time_ns: Histogram,
-    /// The number of faults after which no operation completed.
-    pub unrecovered: u64,
+    /// How many of the spans were still open.
+    pub open: u64,
+    /// The greatest age of these.
+    pub oldest_open_ns: u64,
 }
 
 /// The distribution of work among nodes.
@@ -126,10 +139,10 @@ impl Metrics {
         if let Some(visibility) = &other.consistency {
             self.consistency.get_or_insert_default().add(visibility);
         }
-        for (kind, recovery) in &other.recovery {
-            match self.recovery.get_mut(kind) {
-                Some(sum) => sum.add(recovery),
-                None => drop(self.recovery.insert(kind.clone(), recovery.clone())),
+        self.outage.add(&other.outage);
+        for (sums, others) in [(&mut self.recovery, &other.recovery), (&mut self.periods, &other.periods)] {
+            for (name, durations) in others {
+                sums.entry(name.clone()).or_default().add(durations);
             }
         }
         if let Some(balance) = &other.balance {
@@ -143,24 +156,17 @@ impl Metrics {
     }
 }
 
-impl Visibility {
-    fn add(&mut self, other: &Visibility) {
-        self.latency_ns.add(&other.latency_ns);
-        self.never += other.never;
-    }
-}
-
-impl From<&Visibility> for Recovery {
-    /// Interprets the spans that a system declares as recovery times.
-    fn from(spans: &Visibility) -> Recovery {
-        Recovery { time_ns: spans.latency_ns.clone(), unrecovered: spans.never }
-    }
-}
-
-impl Recovery {
-    /// Merges the recovery times of other faults.
-    pub fn add(&mut self, other: &Recovery) {
+impl Durations {
+    /// Merges other spans.
+    pub fn add(&mut self, other: &Durations) {
         self.time_ns.add(&other.time_ns);
-        self.unrecovered += other.unrecovered;
+        self.open += other.open;
+        self.oldest_open_ns = self.oldest_open_ns.max(other.oldest_open_ns);
+    }
+
+    fn record_open(&mut self, age_ns: u64) {
+        self.time_ns.record(age_ns);
+        self.open += 1;
+        self.oldest_open_ns = self.oldest_open_ns.max(age_ns);
     }
 }

@@ -1,89 +1,73 @@
-//! Fault recovery time: from the injection of a fault to the first successful completion of an operation that was
-//! invoked after it.
+//! Recovery time: the length of the longest [outage](super::outage) of a run, from its first fault on.
 //!
-//! The metric needs no declaration: it uses the history and the list of faults. A fault without effect has a short
-//! recovery time: the time until the next operation is invoked and completed. Operators' operations do not count.
-//! Nor do the faults of single messages: a swarm injects so many that they would hide all others.
+//! One run cannot tell which of several faults caused an outage. So an outage counts for each kind of fault that was
+//! active when it began, or else for the fault that ended last.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use seedbed_core::api::history::{Ended, Entry};
-use seedbed_core::fault::{Fault, MessageFault};
+use super::outage;
+use super::samples::Sample;
+use super::{Durations, Metrics};
 
-use super::Recovery;
-
-/// By kind of fault. `faults` are kinds and injection times; `operations` are in order of invocation.
-pub(super) fn of<'a>(
-    faults: &[(&'static str, u64)],
-    operations: impl DoubleEndedIterator<Item = &'a Entry>,
-) -> BTreeMap<String, Recovery> {
-    // The invocation times of completed operations, latest first, each with the earliest completion among operations
-    // invoked from then on.
-    let mut ends: Vec<(u64, u64)> = Vec::new();
-    for entry in operations.rev() {
-        if let Some((ended, Ended::Ok)) = entry.ended {
-            let earliest = ends.last().map_or(ended, |(_, later)| ended.min(*later));
-            ends.push((entry.invoked, earliest));
-        }
-    }
-    let mut recovery: BTreeMap<String, Recovery> = BTreeMap::new();
-    let of_one_message = Fault::<()>::Message(MessageFault::Drop).name();
-    for &(kind, injected) in faults.iter().filter(|(kind, _)| *kind != of_one_message) {
-        let after = ends.partition_point(|(invoked, _)| *invoked > injected);
-        let of_kind = recovery.entry(kind.to_owned()).or_default();
-        match after.checked_sub(1) {
-            Some(first) => of_kind.time_ns.record(ends[first].1 - injected),
-            None => of_kind.unrecovered += 1,
-        }
-    }
-    recovery
+/// An injected fault.
+#[derive(Clone, Debug)]
+pub(crate) struct FaultSpan {
+    pub kind: &'static str,
+    /// When it was active, in virtual nanoseconds. The range is empty for a fault without a duration.
+    pub active: Range<u64>,
 }
 
-#[cfg(test)]
-mod tests {
-    use std::rc::Rc;
+/// The longest outage so far.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Longest {
+    ns: u64,
+    /// Of two equally long outages, the one that is known to have ended counts.
+    is_over: bool,
+}
 
-    use check::models::CounterOp;
-    use seedbed_core::base::NodeId;
-    use seedbed_core::observation::history::{Ended, History};
+impl Longest {
+    const NONE: Longest = Longest { ns: 0, is_over: true };
 
-    use super::*;
+    fn record_in(self, durations: &mut Durations) {
+        if self.is_over { durations.time_ns.record(self.ns) } else { durations.record_open(self.ns) }
+    }
+}
 
-    /// An arbitrary operation of a node.
-    fn entry(node: u16, invoked: u64, ended: Option<(u64, Ended)>) -> Entry {
-        let mut history = History::default();
-        let index = history.begin(NodeId::new(node), "op", invoked, Rc::new(CounterOp::Read));
-        let mut entry = history.entries()[index].clone();
-        entry.ended = ended;
-        entry
+/// Adds the recovery times of a run to its metrics. `faults` are in the order of their injection.
+pub(super) fn measure(faults: &[FaultSpan], samples: &[Sample<'_>], metrics: &mut Metrics) {
+    let Some(first_fault) = faults.first().map(|fault| fault.active.start) else { return };
+
+    // A fault is harmless only if an operation has put that to the test.
+    let last_answered = samples.iter().filter(|sample| sample.is_answered()).map(|sample| sample.began).max();
+    let mut by_kind = BTreeMap::new();
+    for fault in faults.iter().filter(|fault| Some(fault.active.start) <= last_answered) {
+        by_kind.insert(fault.kind, Longest::NONE);
     }
 
-    fn times(faults: &[(&'static str, u64)], operations: &[Entry]) -> Vec<(String, Option<u64>, u64)> {
-        let all = of(faults, operations.iter()).into_iter();
-        all.map(|(kind, recovery)| (kind, recovery.time_ns.max(), recovery.unrecovered)).collect()
+    // The wait for the first leader is no recovery.
+    for outage in outage::find(samples).iter().filter(|outage| outage.end > first_fault) {
+        let onset = outage.onset();
+        let onset = onset.start.max(first_fault)..onset.end.max(first_fault);
+        let length = Longest { ns: outage.end - onset.start, is_over: !outage.is_open };
+        for fault in suspects(faults, &onset) {
+            let longest = by_kind.entry(fault.kind).or_insert(length);
+            *longest = length.max(*longest);
+        }
     }
 
-    #[test]
-    fn it_ends_with_the_first_operation_that_began_later_and_completed() {
-        let operations = [
-            entry(0, 10, Some((500, Ended::Ok))),
-            entry(1, 120, Some((900, Ended::Ok))),
-            entry(2, 130, Some((200, Ended::Failed))),
-            entry(2, 210, None),
-            entry(0, 510, Some((600, Ended::Ok))),
-        ];
-        // Operations that were pending at the fault, failed or never ended do not count. The last to begin ends first.
-        assert_eq!(times(&[("crash", 100)], &operations), [("crash".to_owned(), Some(500), 0)]);
-        // An operation invoked at the moment of the fault was not invoked after it.
-        assert_eq!(times(&[("crash", 510)], &operations), [("crash".to_owned(), None, 1)]);
+    if let Some(longest) = by_kind.values().max() {
+        longest.record_in(&mut metrics.outage);
     }
+    for (kind, longest) in by_kind {
+        longest.record_in(metrics.recovery.entry(kind.to_owned()).or_default());
+    }
+}
 
-    #[test]
-    fn each_kind_has_its_own_and_what_does_not_end_is_counted() {
-        let operations = [entry(0, 10, Some((20, Ended::Ok))), entry(0, 30, Some((70, Ended::Ok)))];
-        let faults = [("pause", 5), ("crash", 25), ("pause", 40), ("pause", 90)];
-        let found = times(&faults, &operations);
-        assert_eq!(found, [("crash".to_owned(), Some(45), 0), ("pause".to_owned(), Some(15), 2)]);
-        assert!(times(&[], &operations).is_empty() && times(&[("message", 5)], &operations).is_empty());
-    }
+/// The faults that were active at some time of `onset`, or else those that ended last before it.
+fn suspects<'f>(faults: &'f [FaultSpan], onset: &Range<u64>) -> impl Iterator<Item = &'f FaultSpan> {
+    let begun = &faults[..faults.partition_point(|fault| fault.active.start <= onset.end)];
+    let last_end = begun.iter().map(|fault| fault.active.end).max().unwrap_or(0);
+    let since = last_end.min(onset.start);
+    begun.iter().filter(move |fault| fault.active.end >= since)
 }

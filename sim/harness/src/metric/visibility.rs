@@ -42,6 +42,7 @@ impl<B: Keyed, S: Keyed> Consistency for OnEach<B, S> {
             if !spans.is_open(key) {
                 return;
             }
+            spans.confirm(key);
             if this.required.is_empty() {
                 this.required = node::peers_of(moment.node);
             }
@@ -76,8 +77,9 @@ impl InOrder {
     }
 
     /// Records the position of an operation. If a retried operation has several positions, the first counts.
-    pub fn placed(&mut self, spans: &Spans, key: u64, position: u64) {
+    pub fn placed(&mut self, spans: &mut Spans, key: u64, position: u64) {
         if spans.is_open(key) && !self.positions.contains_key(&key) {
+            spans.confirm(key);
             self.positions.insert(key, position);
             self.waiting.insert((position, key));
         }
@@ -139,8 +141,8 @@ mod tests {
             spans.begin(&moment(3, 100), key);
         }
         log.require(&mut spans, &moment(0, 100), [NodeId(0), NodeId(1)]);
-        log.placed(&spans, 7, 1);
-        log.placed(&spans, 8, 2);
+        log.placed(&mut spans, 7, 1);
+        log.placed(&mut spans, 8, 2);
         log.reached(&mut spans, &moment(0, 110), 2);
         assert_eq!(open(&spans, &[7, 8, 9]), [7, 8, 9]);
         log.reached(&mut spans, &moment(1, 150), 1);
@@ -148,9 +150,9 @@ mod tests {
         // A snapshot takes the node to the end at once.
         log.reached(&mut spans, &moment(1, 300), 5);
         assert_eq!(open(&spans, &[7, 8, 9]), [9]);
-        let outcome = spans.outcome(&History::default());
-        assert_eq!((outcome.latency_ns.count(), outcome.never), (2, 1));
-        assert_eq!((outcome.latency_ns.percentile(50), outcome.latency_ns.max()), (Some(50), Some(200)));
+        let outcome = spans.outcome(&History::default(), 1000);
+        assert_eq!((outcome.time_ns.count(), outcome.open), (3, 1));
+        assert_eq!((outcome.time_ns.percentile(30), outcome.time_ns.max()), (Some(50), Some(900)));
     }
 
     #[test]
@@ -158,14 +160,14 @@ mod tests {
         let mut log = InOrder::default();
         let mut spans = Spans::default();
         spans.begin(&moment(3, 0), 7);
-        log.placed(&spans, 7, 1);
+        log.placed(&mut spans, 7, 1);
         log.reached(&mut spans, &moment(0, 10), 1);
         assert!(spans.is_open(7), "the nodes that must have it are not known yet");
         log.require(&mut spans, &moment(0, 20), [NodeId(0), NodeId(1), NodeId(2)]);
         log.reached(&mut spans, &moment(1, 30), 1);
         assert!(spans.is_open(7));
         log.require(&mut spans, &moment(0, 40), [NodeId(0), NodeId(1)]);
-        assert_eq!(spans.outcome(&History::default()).latency_ns.max(), Some(40));
+        assert_eq!(spans.outcome(&History::default(), 1000).time_ns.max(), Some(40));
     }
 
     #[test]
@@ -174,13 +176,13 @@ mod tests {
         let mut spans = Spans::default();
         spans.begin(&moment(3, 0), 7);
         log.require(&mut spans, &moment(0, 0), [NodeId(0), NodeId(1)]);
-        log.placed(&spans, 7, 1);
+        log.placed(&mut spans, 7, 1);
         log.reached(&mut spans, &moment(0, 10), 1);
         log.lost(NodeId(0));
         log.reached(&mut spans, &moment(1, 20), 1);
         assert!(spans.is_open(7));
         log.reached(&mut spans, &moment(0, 90), 1);
-        assert_eq!(spans.outcome(&History::default()).latency_ns.max(), Some(90));
+        assert_eq!(spans.outcome(&History::default(), 1000).time_ns.max(), Some(90));
     }
 
     #[test]
@@ -189,14 +191,14 @@ mod tests {
         let mut spans = Spans::default();
         spans.begin(&moment(3, 0), 7);
         log.require(&mut spans, &moment(0, 0), [NodeId(0)]);
-        log.placed(&spans, 7, 1);
-        log.placed(&spans, 7, 5);
+        log.placed(&mut spans, 7, 1);
+        log.placed(&mut spans, 7, 5);
         log.reached(&mut spans, &moment(0, 10), 1);
         assert!(!spans.is_open(7));
         // A later position of the same operation changes nothing.
-        log.placed(&spans, 7, 9);
+        log.placed(&mut spans, 7, 9);
         log.reached(&mut spans, &moment(0, 99), 9);
-        let outcome = spans.outcome(&History::default());
-        assert_eq!((outcome.latency_ns.count(), outcome.latency_ns.max(), outcome.never), (1, Some(10), 0));
+        let outcome = spans.outcome(&History::default(), 1000);
+        assert_eq!((outcome.time_ns.count(), outcome.time_ns.max(), outcome.open), (1, Some(10), 0));
     }
 }

@@ -111,7 +111,7 @@ pub struct Manifest<S: System> {
     pub(super) checks: Vec<NamedCheck>,
     pub(super) crash_state_checks: Vec<(&'static str, InstallCrashStateCheck<S::Params>)>,
     pub(super) recoveries: Vec<(&'static str, Install<Outcomes>)>,
-    pub(super) work: Vec<&'static str>,
+    pub(super) work: Vec<metric::Unit>,
     pub(super) shares: Vec<(&'static str, [&'static str; 2])>,
 }
 
@@ -410,7 +410,7 @@ impl<S: System> Manifest<S> {
     }
 
     /// Declares periods of unavailability that only the system can detect, such as the time for which a moving shard is
-    /// unavailable. They are reported as fault recovery times under the name `kind`. See [`metric`].
+    /// unavailable. They are reported beside the recovery time, under the name `kind`. See [`metric`].
     pub fn recovery<C: Consistency>(&mut self, kind: &'static str) -> &mut Self {
         self.recoveries.push((kind, Rc::new(|| metric::install(Scope::System, C::subscribe))));
         self
@@ -419,7 +419,13 @@ impl<S: System> Manifest<S> {
     /// Declares an event as a unit of work for the load balance metric. By default, each datagram that reaches a node
     /// is a unit of work. See [`metric`].
     pub fn work<E: Event>(&mut self) -> &mut Self {
-        self.work.push(E::kind().name);
+        self.work.push(metric::Unit::event(E::kind().name));
+        self
+    }
+
+    /// Like [`Manifest::work`], for a [note](seedbed_core::api::event::note), which reports call `name`.
+    pub fn work_note<N: 'static>(&mut self, name: &'static str) -> &mut Self {
+        self.work.push(metric::Unit::note::<N>(name));
         self
     }
 

@@ -5,7 +5,7 @@ use seedbed_core::base::{NodeId, intern};
 
 use super::description::EventInfo;
 use super::{Manifest, System};
-use crate::metric::Watch;
+use crate::metric::{Unit, Watch};
 
 /// Declarations whose names are known only at run time, for use in [`System::declare`]. These methods take closures
 /// instead of trait implementations, and `T` is the state of the fold.
@@ -55,7 +55,7 @@ impl<S: System> Manifest<S> {
 
     /// Like [`Manifest::work`], for the event with this name.
     pub fn named_work(&mut self, event: &str) -> &mut Self {
-        self.work.push(intern(event));
+        self.work.push(Unit::event(intern(event)));
         self
     }
 }

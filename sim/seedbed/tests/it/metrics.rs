@@ -173,43 +173,44 @@ const SLOW: &str = "[[fault]]\nat = \"0s\"\ndo = { link = { from = \"client-0\",
 fn a_write_is_visible_when_the_last_server_has_it() {
     let latency = |rules: &str| {
         let visibility = passed("", rules).consistency.expect("it is declared");
-        (ms(&visibility.latency_ns), visibility.never)
+        (ms(&visibility.time_ns), visibility.open)
     };
     // A hundred in the main phase, and one after it whose answer is the end of the run.
     assert_eq!(latency(""), ((101, 1, 1), 0));
     // The operations take as long as before; the last ones of the slow server do not arrive before the end.
     let ((count, median, max), never) = latency(SLOW);
-    assert_eq!((count + never, median, max), (101, 51, 51));
+    assert_eq!((count, median, max), (101, 51, 51));
     assert!((4..=6).contains(&never), "{never}");
 }
 
 #[test]
-fn writes_that_a_crashed_server_never_got_are_counted() {
+fn writes_that_a_crashed_server_never_got_count_with_their_age() {
     let visibility = passed("", "[[fault]]\nat = \"205ms\"\nfor = \"100ms\"\ndo = { crash = \"server-2\" }");
     let visibility = visibility.consistency.expect("it is declared");
-    assert_eq!((ms(&visibility.latency_ns), visibility.never), ((91, 1, 1), 10));
+    // The first of them began at 210ms, and the run ends at 1010ms.
+    assert_eq!((ms(&visibility.time_ns), visibility.open), ((101, 1, 800), 10));
 }
 
 #[test]
 fn a_refused_write_is_not_expected_to_become_visible() {
     let visibility = passed("refuse_every = 4", "").consistency.expect("it is declared");
-    assert_eq!((visibility.latency_ns.count(), visibility.never), (76, 0));
+    assert_eq!((visibility.time_ns.count(), visibility.open), (76, 0));
 }
 
 #[test]
-fn recovery_is_from_the_crash_to_the_first_write_that_is_done_again() {
+fn recovery_lasts_from_the_first_failed_write_to_the_end_of_the_last() {
     let crash = |lasts: &str| {
         let rules = format!("[[fault]]\nat = \"205ms\"\nfor = \"{lasts}\"\ndo = {{ crash = \"server-0\" }}");
         let recovery = passed("", &rules).recovery;
         assert_eq!(recovery.keys().collect::<Vec<_>>(), ["crash"]);
-        (recovery["crash"].time_ns.clone(), recovery["crash"].unrecovered)
+        (recovery["crash"].time_ns.clone(), recovery["crash"].open)
     };
     // The server is back at 310ms. A write is given up after 20ms, so they begin at 210, 240, 270, 300 (a millisecond
-    // in progress, too early), 330, which is done at 332.
+    // in progress, too early), which is given up at 320.
     let (times, unrecovered) = crash("105ms");
-    assert_eq!((times.count(), times.max(), unrecovered), (1, Some(127_000_000), 0));
+    assert_eq!((times.count(), times.max(), unrecovered), (1, Some(110_000_000), 0));
     let (longer, _) = crash("405ms");
-    assert_eq!(longer.max(), Some(427_000_000));
+    assert_eq!(longer.max(), Some(410_000_000));
 }
 
 #[test]
@@ -217,10 +218,9 @@ fn each_fault_counts_under_its_kind() {
     let rules = "[[fault]]\nname = \"cut\"\nat = \"205ms\"\nfor = \"45ms\"\ndo = { partition = { groups = [\"client\", \"server\"] } }\n\
                  [[fault]]\nname = \"gc\"\nevery = \"400ms\"\nfor = \"1ms\"\ndo = { pause = \"server-1\" }";
     let recovery = passed("", rules).recovery;
-    let found: Vec<_> = recovery.iter().map(|(kind, of)| (kind.as_str(), ms(&of.time_ns), of.unrecovered)).collect();
-    // Nobody waits for server-1. Strictly after the fault at 400ms and 800ms the next write begins ten milliseconds
-    // later.
-    assert_eq!(found, [("partition", (1, 67, 67), 0), ("pause", (2, 12, 12), 0)]);
+    let found: Vec<_> = recovery.iter().map(|(kind, of)| (kind.as_str(), ms(&of.time_ns), of.open)).collect();
+    // The writes at 210ms and 240ms time out. Nobody waits for server-1.
+    assert_eq!(found, [("partition", (1, 50, 50), 0), ("pause", (1, 0, 0), 0)]);
 }
 
 #[test]
@@ -230,8 +230,8 @@ fn a_fault_after_which_nothing_is_done_is_unrecovered() {
     let report = run_of(&Store, "fragile = true", rules, false);
     assert_eq!(report.failure.expect("nobody answers").signature, "liveness:no-progress");
     let recovery = report.metrics.recovery;
-    assert_eq!((recovery["crash"].time_ns.count(), recovery["crash"].unrecovered), (0, 1));
-    assert_eq!((recovery["pause"].time_ns.count(), recovery["pause"].unrecovered), (1, 0));
+    assert_eq!((recovery["crash"].time_ns.count(), recovery["crash"].open), (1, 1));
+    assert_eq!((recovery["pause"].time_ns.count(), recovery["pause"].open), (1, 0));
 }
 
 #[test]
@@ -244,6 +244,12 @@ fn the_imbalance_equals_the_number_of_servers_if_one_does_all_the_work() {
     // The idle node does not count: storing is not what its role does.
     assert_eq!(balance(""), (1_000_000, 0));
     assert_eq!(balance("servers = 4\nfirst_only = true"), (4_000_000, 1_732_051));
+}
+
+#[test]
+fn a_server_that_is_down_does_not_count_for_the_balance() {
+    let metrics = passed("", "[[fault]]\nat = '205ms'\nfor = 'forever'\ndo.crash = 'server-2'");
+    assert_eq!(metrics.balance.expect("there was work").max_over_mean.max(), Some(1_000_000));
 }
 
 #[test]
@@ -276,7 +282,7 @@ fn a_frozen_run_has_the_metrics_of_its_original() {
     let again = seedbed::run(&Store, &frozen, 0, RunOptions::default()).unwrap();
     assert_eq!(again.world, report.world);
     assert_eq!(again.metrics, report.metrics);
-    assert!(again.metrics.recovery["crash"].time_ns.count() > 1);
+    assert!(again.metrics.recovery.contains_key("crash"));
 }
 
 #[test]
@@ -285,8 +291,8 @@ fn metrics_of_several_runs_add_up() {
     let two = passed("", SLOW);
     let mut sum = one.clone();
     sum.add(&two);
-    let latency = sum.consistency.expect("both have it").latency_ns;
-    let parts = [&one, &two].map(|part| part.consistency.clone().unwrap().latency_ns.count());
+    let latency = sum.consistency.expect("both have it").time_ns;
+    let parts = [&one, &two].map(|part| part.consistency.clone().unwrap().time_ns.count());
     assert_eq!(latency.count(), parts[0] + parts[1]);
     // The median is within one percent, the greatest is exact.
     let median = latency.percentile(40).unwrap();
