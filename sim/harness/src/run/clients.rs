@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use seedbed_core::api::arrivals::Arrivals;
 use seedbed_core::base::{NodeId, Phase};
 use seedbed_core::world;
 
@@ -52,6 +53,7 @@ struct Work {
     index: usize,
     count: usize,
     running: Running,
+    arrivals: Option<Rc<Arrivals>>,
     /// The client's incarnation at the last start.
     incarnation: Cell<u32>,
 }
@@ -60,7 +62,8 @@ impl Work {
     /// Starts the workload, unless its client is down.
     fn start(&self) -> Result<(), crate::system::ReadError> {
         let Work { table, node, index, count, running, .. } = self;
-        let slot = ClientSlot { index: *index, count: *count, stop: running.stop.clone() };
+        let slot =
+            ClientSlot { index: *index, count: *count, stop: running.stop.clone(), arrivals: self.arrivals.clone() };
         self.incarnation.set(world::with(|world| world.kernel.incarnation(*node)));
         let future = self.instance.workload(table.name.get_ref(), slot, table.given_args())?;
         if let Some(future) = future
@@ -120,9 +123,10 @@ impl Clients {
     pub(super) fn start(&self, when: Phase, prepared: &Prepared<'_>) -> Result<Running, ScenarioError> {
         let Prepared { run: Run { scenario, plan, .. }, instance, nodes, .. } = prepared;
         let running = Running::default();
-        for table in plan.workloads.iter().filter(|workload| workload.phase == when) {
+        for (position, table) in plan.workloads.iter().enumerate().filter(|(_, workload)| workload.phase == when) {
             let on: Vec<NodeId> =
                 self.nodes.iter().copied().filter(|node| table.runs_on(&nodes[node.index()])).collect();
+            let arrivals = prepared.begin_arrivals(position, &on);
             for (index, &node) in on.iter().enumerate() {
                 let work = Work {
                     instance: instance.clone(),
@@ -131,6 +135,7 @@ impl Clients {
                     index,
                     count: on.len(),
                     running: running.clone(),
+                    arrivals: arrivals.clone(),
                     incarnation: Cell::new(0),
                 };
                 work.start().map_err(|error| scenario.workload_error(table, &error))?;

@@ -13,7 +13,7 @@ use seedbed_core::world::{self, Crash, Passthrough, RoleMain};
 
 use super::injector::Origin;
 use super::prepare::Prepared;
-use crate::scenario::{self, FaultRule, Scenario, ScenarioError};
+use crate::scenario::{self, FaultRule, Scenario, ScenarioError, WindowTable};
 use crate::system::{DynSystem, NodeSpec};
 
 type Request = Box<dyn FnOnce(&Control<'_>)>;
@@ -158,6 +158,26 @@ impl Control<'_> {
     /// restart by a supervisor is not a fault.
     pub fn healthy_since(&self, at_ns: u64) -> Option<u64> {
         self.prepared.injector.healthy_since(at_ns)
+    }
+
+    /// Checks the bounds of a window around the faults of `rules`, on the operations of these `kinds` so far. A bound
+    /// that is broken or cannot be decided ends the run.
+    ///
+    /// # Errors
+    ///
+    /// If the window is invalid.
+    pub fn check_window(&self, table: &WindowTable, rules: Option<&Rules>, kinds: &[&str]) -> Result<(), Diagnostic> {
+        if let Some((_, problem)) = table.problems().pop() {
+            return Err(problem);
+        }
+        let history = world::with(|world| world.history.clone());
+        let mut samples = self.prepared.samples(&history, &[]);
+        samples.retain(|sample| sample.kind().is_some_and(|kind| kinds.contains(&kind)));
+        let rules = Vec::from_iter(rules.into_iter().flat_map(|rules| rules.0.clone()));
+        for failure in self.prepared.check_window(table, &rules, &samples) {
+            world::with(|world| world.report_violation(failure));
+        }
+        Ok(())
     }
 
     /// Ends these rules, and undoes their faults.

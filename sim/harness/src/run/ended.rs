@@ -48,13 +48,6 @@ impl<'a> Prepared<'a> {
 
             self.count_faults(world, &mut counters);
             count_operations(&history, &mut counters);
-            // Availability needs a complete main phase, which the power loss for a crash state cuts short.
-            if let Some(healed) = healed_ns
-                && self.loss().is_none()
-            {
-                let main_phase = healed - self.run.plan.run.main.nanos()..healed;
-                self.count_availability(&history, &main_phase, &mut counters);
-            }
             let held_probes = world.probes.held();
             self.count_expected_probes(&held_probes, &mut counters);
 

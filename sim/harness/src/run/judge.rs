@@ -8,12 +8,14 @@ use std::collections::BTreeSet;
 use check::sort;
 use seedbed_core::api::history::History;
 use seedbed_core::base::failure::Requirement;
-use seedbed_core::base::{Failure, FailureKind};
+use seedbed_core::base::{Failure, FailureKind, Time};
 use seedbed_core::check::{Finished, Verdict, Violation};
 use seedbed_core::world::{self, panics};
 
 use super::ended::Ended;
 use crate::metric::Metrics;
+use crate::metric::samples::Sample;
+use crate::scenario::counters::Availability;
 use crate::scenario::plan::{DECLARED, KNOWN};
 use crate::scenario::{KnownBug, is_minimum_a_guarantee};
 use crate::system::NamedCheck;
@@ -41,18 +43,34 @@ impl<'a> Ended<'a> {
         let mut failures = take_failures();
         let mut vacuous = self.vacuous(!failures.is_empty());
         let client_role = prepared.instance.client_role();
-        let metrics = prepared.measures.of(&self.finished, &prepared.injector.injections(), client_role.as_deref());
+        let samples = prepared.samples(&self.finished.history, &prepared.take_backlog());
+        let faults = prepared.injector.injections();
+        let metrics = prepared.measures.of(&self.finished, &faults, &samples, client_role.as_deref());
 
-        // A check that had nothing to examine makes the run vacuous, and does not fail it.
-        self.apply_checks(&mut failures);
-        for unchecked in failures.extract_if(.., |failure| failure.kind.is_vacuous()) {
-            vacuous.get_or_insert(unchecked);
+        // Windows need a complete main phase, which the power loss for a crash state cuts short.
+        let mut of_windows = Vec::new();
+        if self.finished.healed_ns.is_some() && prepared.loss().is_none() {
+            prepared.count_availability(&samples, &mut self.counters);
+            of_windows = prepared.check_windows(&samples);
         }
+
+        self.apply_checks(&mut failures);
 
         // Expectations apply only to a complete run of the scenario's own faults and workloads. A failure or a restart
         // on a crash state cuts the run short, and an attempt replaces its faults and workloads.
-        if failures.is_empty() && prepared.loss().is_none() && prepared.attempt.is_none() {
-            failures = self.unmet_expectations();
+        let has_failed = failures.iter().any(|failure| !failure.kind.is_vacuous());
+        if !has_failed && prepared.loss().is_none() && prepared.attempt.is_none() {
+            failures.append(&mut of_windows);
+            failures.extend(self.unmet_expectations(&samples));
+            // The first failure decides the outcome, and a lack of samples must not hide a broken bound.
+            sort::by_key(&mut failures, |failure| failure.kind.is_inconclusive());
+        }
+        // A bound that was broken in the main phase stays broken whatever followed, also if that is a known failure.
+        failures.extend(of_windows.into_iter().filter(|failure| !failure.kind.is_inconclusive()));
+
+        // A check that had nothing to examine makes the run vacuous, and does not fail it.
+        for unchecked in failures.extract_if(.., |failure| failure.kind.is_vacuous()) {
+            vacuous.get_or_insert(unchecked);
         }
         for failure in &mut failures {
             complete_mentions(failure, &self.finished);
@@ -139,7 +157,7 @@ impl<'a> Ended<'a> {
     }
 
     /// Returns a failure for each bound of `[expect.run]` that its counter does not meet.
-    fn unmet_expectations(&self) -> Vec<Failure> {
+    fn unmet_expectations(&self, samples: &[Sample<'_>]) -> Vec<Failure> {
         let mut failures = Vec::new();
         for (name, bounds) in &self.prepared.run.plan.expect.run {
             let found = self.counters.get(name).copied().unwrap_or(0);
@@ -150,9 +168,15 @@ impl<'a> Ended<'a> {
             let is_exceeded = bounds.is_exceeded(found);
             // Skipped faults explain only a count that is too low.
             let why = if is_exceeded { String::new() } else { self.prepared.injector.explain() };
-            let text = format!("expected `{name}` {bounds}, found {}; {why}", bounds.unit.format(found));
-            let failure = |kind| Failure::new(kind, self.finished.end_ns, text.trim_end_matches("; "));
-            failures.push(if is_exceeded || is_minimum_a_guarantee(name) {
+            let period = Availability::parse(name).and_then(|it| self.prepared.period_of(it, bounds, samples));
+            let since = period
+                .as_ref()
+                .map_or(String::new(), |it| format!(" from {} on", Time::from_nanos(it.start).rounded()));
+            let text = format!("expected `{name}` {bounds}, found {}{since}; {why}", bounds.unit.format(found));
+            let at_ns = period.as_ref().map_or(self.finished.end_ns, |period| period.end);
+            let failure = |kind| Failure::new(kind, at_ns, text.trim_end_matches("; "));
+            // The system is not to blame if the fault during which it should answer has not happened.
+            failures.push(if is_exceeded || (is_minimum_a_guarantee(name) && period.is_some()) {
                 failure(FailureKind::Guarantee { counter: name.clone() })
             } else {
                 // A sweep reports one run for each identity. Refining it keeps this run apart from those whose count is

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
 //! | `phases` | `Ended` | runs workloads, faults and `interim` checks; drops all code; opens the `crash_states` |
-//! | `judge` | `Judged` | applies the checks and the scenario's expectations, and notices a `vacuous` run |
+//! | `judge` | `Judged` | applies the checks, the expectations and the bounds of `windows`, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds the digest, the `obligations` and `witnesses`, and what the `options` ask for |
 //!
 //! Most runs consist of one such execution. These modules handle the exceptions:
@@ -18,7 +18,6 @@
 //! - `attempt` replaces the phases after the setup by a test suite with one fault.
 
 pub mod attempt;
-mod availability;
 pub(crate) mod branch;
 mod clients;
 pub mod control;
@@ -30,6 +29,7 @@ mod judge;
 mod known;
 mod liveness;
 pub(crate) mod obligations;
+mod open_loop;
 pub(crate) mod options;
 mod phases;
 mod prepare;
@@ -40,6 +40,7 @@ mod start;
 pub(crate) mod timeline;
 pub(crate) mod vacuous;
 mod warnings;
+mod windows;
 mod witnesses;
 
 use crash_states::restart::{Noted, Restart};

@@ -33,6 +33,7 @@ impl<'a> Prepared<'a> {
         self.check_reconfigurations()?;
         if healed_ns.is_some() {
             self.check_functions()?;
+            self.check_arrivals()?;
         }
         Ok(self.end(healed_ns))
     }

@@ -1,6 +1,7 @@
 //! The first stage of a run: from scenario and seed to a world whose nodes are ready to boot.
 
 use std::any::Any;
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -16,10 +17,11 @@ use seedbed_core::world::{self, Config, Passthrough, World};
 use super::crash_states::{Points, PowerLoss};
 use super::injector::{Injector, watch_of};
 use super::interim::Interim;
+use super::open_loop::OpenLoop;
 use super::options::{Variant, Worker};
 use super::snapshots::Assignment;
 use super::{Execution, Scope, attempt, snapshots};
-use crate::metric::Measures;
+use crate::metric::{Measures, WindowFigures};
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::{self, Draft, Plan, Scenario, ScenarioError};
 use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_replaced, setup};
@@ -44,6 +46,9 @@ pub(super) struct Prepared<'a> {
     pub measures: Measures,
     pub injector: Rc<Injector>,
     pub interim: Interim,
+    pub open_loops: RefCell<Vec<OpenLoop>>,
+    /// The figures of the windows that have been checked so far.
+    pub windows: RefCell<Vec<WindowFigures>>,
     /// Present if the run takes crash states.
     pub points: Option<Rc<Points>>,
     /// See [`Measured::setup_cpu`](super::report::Measured::setup_cpu).
@@ -188,7 +193,19 @@ impl<'a> Run<'a> {
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
         let interim = Interim::new();
         let setup_cpu = Duration::ZERO;
-        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, setup_cpu, attempt: None })
+        Ok(Prepared {
+            run: self,
+            instance,
+            nodes,
+            measures,
+            injector,
+            interim,
+            open_loops: RefCell::default(),
+            windows: RefCell::default(),
+            points,
+            setup_cpu,
+            attempt: None,
+        })
     }
 
     /// Adds the nodes to the world, and applies the settings that are not a part of its [`Config`].

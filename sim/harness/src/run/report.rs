@@ -20,7 +20,7 @@ use super::obligations::{Obligation, failed_actions};
 use super::options::Capture;
 use super::prepare::{Prepared, Run};
 use super::{Executed, Execution};
-use crate::metric::Metrics;
+use crate::metric::{Metrics, WindowFigures};
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::Replay;
 use crate::scenario::{self, Bounds, KnownBug};
@@ -94,6 +94,8 @@ pub struct Report {
     pub counters: Counters,
     /// Consistency latency, recovery time and load balance.
     pub metrics: Metrics,
+    /// The figures of each `[[expect.window]]`, and of the time before its fault.
+    pub windows: Vec<WindowFigures>,
     /// The names of the `sometimes!` and `reachable!` probes that held, including the corresponding assertions of
     /// programs.
     pub held_probes: Vec<String>,
@@ -253,7 +255,7 @@ impl Judged<'_> {
         let programs = self.take_programs_report();
 
         let Ended { prepared, finished, world, events, counters, held_probes, warnings, .. } = self.ended;
-        let Prepared { run, injector, setup_cpu, .. } = prepared;
+        let Prepared { run, injector, setup_cpu, windows, .. } = prepared;
         let faults = injector.lines();
         let mut failures = self.failures.into_iter();
         let failure = failures.next();
@@ -275,6 +277,7 @@ impl Judged<'_> {
             events,
             counters,
             metrics: self.metrics,
+            windows: windows.into_inner(),
             held_probes,
             warnings,
             draws: run.plan.draws.clone(),

@@ -58,6 +58,7 @@ fn workload_entry(workload: &WorkloadTable) -> WorkloadEntry {
         phase: workload.phase,
         on: workload.on.as_ref().map(|on| on.get_ref().clone()),
         args: workload.given_args(),
+        rate: workload.rate,
         restart: workload.restart,
         enabled: None,
     }

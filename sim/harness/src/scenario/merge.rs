@@ -64,8 +64,8 @@ fn inherit(inherited: Value, own: &mut Value, parent: &str, key: &str) {
             // The lists at the top level are `[[fault]]` and `[[workload]]`.
             if parent == TOP_LEVEL {
                 *own = overlay_entries(inherited, mem::take(own), key);
-            } else if parent == "expect" && key == "known" {
-                // A user's own entry must not bring back the failures that a preset knows.
+            } else if parent == "expect" && matches!(key, "known" | "window") {
+                // A user's own entry must not bring back the failures that a base knows, or lift its bounds.
                 own.extend(inherited);
             }
         }

@@ -36,6 +36,7 @@ pub(crate) mod target;
 mod translate;
 mod warnings;
 pub(crate) mod when;
+pub(crate) mod window;
 
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions, unknown_function};
@@ -68,6 +69,8 @@ pub use source::Source;
 pub use swarm::declared_draw;
 pub use target::Targets;
 pub use when::{MessagePattern, Until, When};
+pub(crate) use window::is_occurrence_of;
+pub use window::{Limits, Patterns, Threshold, WindowTable};
 
 #[cfg(test)]
 mod tests;

@@ -19,12 +19,14 @@ use serde::{Deserialize, Deserializer, Serialize};
 use toml::Spanned;
 
 use super::bounds::Bounds;
+use super::counters::Availability;
 use super::known::Known;
 use super::max_down::MaxDown;
 use super::point::PointTable;
 use super::schema;
 use super::target::Targets;
 use super::when::{Edge, Trigger, Until, When};
+use super::window::{WindowTable, is_occurrence_of};
 use crate::system::Witness;
 use crate::system::{Description, Instance, NodeSpec, Swarm};
 
@@ -137,6 +139,7 @@ impl Plan {
                     phase: suggested.phase,
                     on: suggested.on.as_deref().map(|on| Spanned::new(place.clone(), target(on))),
                     args: None,
+                    rate: None,
                     restart: false,
                     optional: false,
                 });
@@ -373,6 +376,10 @@ pub struct WorkloadTable {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<schema::Table>")]
     pub args: Option<Spanned<toml::Table>>,
+    /// Makes the workload an open loop: this many requests per second arrive at random times, whatever the replies, and
+    /// wait for an idle client. Their latency counts from the arrival.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<f64>,
     /// Whether a client that restarts during the phase runs the workload again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart: bool,
@@ -617,7 +624,7 @@ impl Replay {
     }
 }
 
-/// `[expect]`: bounds on the counters of runs, and expected failures.
+/// `[expect]`: bounds on the counters and the performance of runs, and expected failures.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Expect {
@@ -625,6 +632,9 @@ pub struct Expect {
     pub run: BTreeMap<String, Bounds>,
     /// Bounds on counters that apply to the totals of a whole sweep.
     pub sweep: BTreeMap<String, Bounds>,
+    /// Bounds on latency, throughput and outages before, during or after a fault, which every run must meet.
+    #[serde(rename = "window", skip_serializing_if = "Vec::is_empty")]
+    pub windows: Vec<WindowTable>,
     /// The number of seeds that is enough to reach the minimums in `sweep`. A shorter sweep does not fail if it misses
     /// them. The default is 200.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -656,6 +666,16 @@ impl Expect {
     /// The signatures of the known failures after which a run goes on.
     pub(crate) fn harmless_signatures(&self) -> Vec<String> {
         self.known.iter().filter(|known| !known.ends_run).map(|known| known.signature.clone()).collect()
+    }
+
+    /// Whether a window or a counter of availability refers to the rule with this name, which may have the number that
+    /// a frozen run appends.
+    pub fn measures_around(&self, rule: &str) -> bool {
+        let of_counters = self.run.keys().filter_map(|counter| match Availability::parse(counter)? {
+            Availability::During { rule, .. } => Some(rule),
+            Availability::Unavailable => None,
+        });
+        self.windows.iter().filter_map(WindowTable::fault).chain(of_counters).any(|fault| is_occurrence_of(rule, fault))
     }
 
     /// Whether the scenario declares that it cannot reach a probe.

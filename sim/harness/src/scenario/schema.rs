@@ -19,6 +19,7 @@ use super::bounds::Bounds;
 use super::max_down::MaxDown;
 use super::plan::{Action, Every, Plan};
 use super::target::Targets;
+use super::window::Threshold;
 use crate::system::{DynSystem, Schemas};
 
 /// A table whose keys only the system knows.
@@ -183,6 +184,9 @@ schemas! {
         let keys = json!({ "min": bound, "max": bound });
         let table = json!({ "type": "object", "properties": keys, "additionalProperties": false });
         json_schema!({ "anyOf": [bound, table] })
+    };
+    Threshold, "Threshold", "A duration, a number, or a multiple of the value before the fault, such as \"2x\"", |_generator| {
+        json_schema!({ "type": ["string", "number"] })
     };
     MaxDown, "MaxDown", "`minority`, `all`, a number of nodes, or a table of these by group or role", |_generator| {
         let limit = json!({ "anyOf": [{ "type": "integer", "minimum": 0 }, { "enum": ["minority", "all"] }] });

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use seedbed_core::api::arrivals::Arrivals;
 use seedbed_core::api::history::{self, Call, Op};
 use seedbed_core::observation::history::OpError;
 
@@ -14,12 +15,38 @@ pub struct Client<P> {
     /// The number of clients that run the workload.
     pub count: usize,
     pub(crate) stop: Rc<std::cell::Cell<bool>>,
+    /// Present if the workload has a `rate`.
+    pub(crate) arrivals: Option<Rc<Arrivals>>,
 }
 
 impl<P> Client<P> {
     /// Whether the workload should continue. It returns `false` once the workload's phase is over.
     pub fn running(&self) -> bool {
         !self.stop.get()
+    }
+
+    /// Waits for the next request of an open-loop workload, which is one with a `rate` in its scenario. The latency of
+    /// this client's next operation then counts from the arrival of that request, which may be long past.
+    ///
+    /// Returns `false` without a `rate`, and from the end of the main phase on. The client then sets its own pace.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # async fn operation(cx: &seedbed::Client<()>) {}
+    /// async fn workload(cx: seedbed::Client<()>, _: seedbed::NoArgs) {
+    ///     while cx.running() {
+    ///         if !cx.await_arrival().await {
+    ///             seedbed::time::sleep(Duration::from_millis(10)).await;
+    ///         }
+    ///         operation(&cx).await;
+    ///     }
+    /// }
+    /// ```
+    pub async fn await_arrival(&self) -> bool {
+        match &self.arrivals {
+            Some(arrivals) => arrivals.take().await,
+            None => false,
+        }
     }
 
     /// Runs `work` and records it in the history as the operation `op`. If the client crashes first, the outcome is

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::rc::Rc;
 
 use schemars::{Schema, SchemaGenerator};
+use seedbed_core::api::arrivals::Arrivals;
 use seedbed_core::base::{Date, Diagnostic};
 use seedbed_core::kernel::BoxFuture;
 use seedbed_core::world::RoleMain;
@@ -113,6 +114,7 @@ pub struct ClientSlot {
     pub(crate) index: usize,
     pub(crate) count: usize,
     pub(crate) stop: Rc<std::cell::Cell<bool>>,
+    pub(crate) arrivals: Option<Rc<Arrivals>>,
 }
 
 impl<S: System> DynSystem for S {
@@ -208,8 +210,8 @@ impl<S: System> Instance for Typed<S> {
     }
 
     fn workload(&self, name: &str, client: ClientSlot, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
-        let ClientSlot { index, count, stop } = client;
-        let client = Client { params: self.typed.clone(), index, count, stop };
+        let ClientSlot { index, count, stop, arrivals } = client;
+        let client = Client { params: self.typed.clone(), index, count, stop, arrivals };
         start(&self.manifest.workloads, name, client, args)
     }
 
@@ -222,14 +224,17 @@ impl<S: System> Instance for Typed<S> {
     }
 
     fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
-        let client = Client { params: self.typed.clone(), index: 0, count: 1, stop: Rc::default() };
+        let client = Client { params: self.typed.clone(), index: 0, count: 1, stop: Rc::default(), arrivals: None };
         start(&self.manifest.actions, name, client, args)
     }
 
     fn admits(&self, name: &str, clients: usize, args: &toml::Table) -> Result<(), ReadError> {
         let mut of_task = self.manifest.preconditions.iter().filter(|(task, _)| task == name);
         of_task.try_for_each(|(_, holds)| {
-            holds(&Client { params: self.typed.clone(), index: 0, count: clients, stop: Rc::default() }, args.clone())
+            holds(
+                &Client { params: self.typed.clone(), index: 0, count: clients, stop: Rc::default(), arrivals: None },
+                args.clone(),
+            )
         })
     }
 

@@ -7,7 +7,7 @@
 //! | [`fs`] | files, their faults, and what a crash leaves |
 //! | [`programs`] | unmodified executables: `sim/testing/programs` has their sources |
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
-//! | [`metrics`] | what a run measures |
+//! | [`metrics`], [`windows`] | what a run measures, its bounds, and open-loop workloads |
 //! | [`mutations`] | mutations of the simulated environment |
 //! | [`layers`] | the imports between the directories of the crate |
 
@@ -29,3 +29,4 @@ mod sync;
 mod tcp;
 mod time;
 mod vendor;
+mod windows;

@@ -63,6 +63,8 @@ pub(super) struct RunningNemesis {
 
 /// The record of a fault, for the report and the frozen run.
 pub(super) struct InjectedFault {
+    /// The index of its rule.
+    pub rule: usize,
     pub origin: Origin,
     /// The name of the rule.
     pub name: String,

@@ -176,6 +176,7 @@ impl Injector {
         let mut state = self.state.borrow_mut();
         let rule = &state.rules[cause.alternative.rule];
         let record = InjectedFault {
+            rule: cause.alternative.rule,
             origin: rule.origin,
             name: rule.name.clone(),
             fault: fault.clone(),

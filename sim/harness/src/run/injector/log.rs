@@ -11,13 +11,16 @@ use seedbed_core::base::collections::Set;
 use seedbed_core::base::message_type::MessageType;
 use seedbed_core::base::{Counters, NodeId, Stamp, Time};
 use seedbed_core::fault::Fault;
+use seedbed_core::world;
 
 use super::agenda::InjectedFault;
 use super::occurrences::Matcher;
 use super::{Injector, Origin, Rule};
+use crate::metric::FaultSpan;
 use crate::run::obligations::Obligation;
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
+use crate::scenario::is_occurrence_of;
 use crate::scenario::plan::{Action, Every, FOREVER_NS};
 use crate::scenario::when::{Edge, Until};
 use crate::system::ObligationKind;
@@ -73,22 +76,44 @@ impl Injector {
         self.state.borrow().main_begins
     }
 
-    /// The kind and the time of each injected fault.
-    pub(crate) fn injections(&self) -> Vec<(&'static str, u64)> {
-        self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.at_ns)).collect()
+    /// The part of the main phase that has passed, in virtual nanoseconds.
+    pub(crate) fn main_phase(&self) -> Range<u64> {
+        let state = self.state.borrow();
+        state.main_begins..state.main_ends.min(world::now())
     }
 
-    /// The times at which the faults of a rule were active.
-    pub(crate) fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
-        let state = self.state.borrow();
-        let mut spans = Vec::new();
-        for injected in &state.injected {
-            if self.original_name(&injected.name) == rule && !injected.fault.is_momentary() {
-                let planned_end = injected.at_ns.saturating_add(injected.lasts.unwrap_or(u64::MAX));
-                spans.push(injected.at_ns..planned_end.min(state.main_ends));
+    /// The faults that were injected so far, in order.
+    pub(crate) fn injections(&self) -> Vec<FaultSpan> {
+        let span = |injected: &InjectedFault| FaultSpan { kind: injected.fault.name(), active: self.span_of(injected) };
+        self.state.borrow().injected.iter().map(span).collect()
+    }
+
+    /// The indices of the rules with this name. In a frozen or shrunk run, each occurrence has a numbered rule.
+    pub(crate) fn rules_named(&self, name: &str) -> Vec<usize> {
+        let rules = &self.state.borrow().rules;
+        let select =
+            |is_named: &dyn Fn(&str) -> bool| Vec::from_iter((0..rules.len()).filter(|&i| is_named(&rules[i].name)));
+        let exact = select(&|rule| self.original_name(rule) == name);
+        if exact.is_empty() { select(&|rule| is_occurrence_of(rule, name)) } else { exact }
+    }
+
+    /// The times at which any fault of these rules was active, in ascending order and without overlaps.
+    pub(crate) fn spans_of(&self, rules: &[usize]) -> Vec<Range<u64>> {
+        let mut spans: Vec<Range<u64>> = Vec::new();
+        for injected in self.state.borrow().injected.iter().filter(|injected| rules.contains(&injected.rule)) {
+            let span = self.span_of(injected);
+            match spans.last_mut() {
+                Some(last) if span.start < last.end => last.end = last.end.max(span.end),
+                _ => spans.push(span),
             }
         }
         spans
+    }
+
+    fn span_of(&self, injected: &InjectedFault) -> Range<u64> {
+        let planned = if injected.fault.is_momentary() { 0 } else { injected.lasts.unwrap_or(u64::MAX) };
+        let limit = if injected.lasts == Some(FOREVER_NS) { world::now() } else { self.main_phase().end };
+        injected.at_ns..injected.at_ns.saturating_add(planned).min(limit)
     }
 
     /// Returns the injected faults as the rules of a frozen run.

@@ -137,6 +137,8 @@ pub struct WorkloadEntry {
     pub on: Option<Targets>,
     /// `args`.
     pub args: Table,
+    /// `rate`.
+    pub rate: Option<f64>,
     /// `restart`.
     pub restart: bool,
     /// `enabled`: a boolean or a draw.

@@ -131,6 +131,7 @@ impl Display for WorkloadEntry {
         if !self.args.is_empty() {
             f.write_str(&line("args", &self.args))?;
         }
+        write_optional(f, "rate", self.rate)?;
         if self.restart {
             f.write_str(&line("restart", &true))?;
         }
@@ -180,9 +181,15 @@ fn add_expectations(blocks: &mut Vec<String>, expect: &Expect) {
     let mut take_bounds = |key| table.remove(key).and_then(|bounds| bounds.as_table().map(lines)).unwrap_or_default();
     let of_runs = take_bounds("run");
     let of_sweeps = take_bounds("sweep");
+    let windows = table.remove("window");
     add_block(blocks, "[expect]", lines(&table));
     add_block(blocks, "[expect.run]", of_runs);
     add_block(blocks, "[expect.sweep]", of_sweeps);
+    for window in windows.iter().filter_map(Value::as_array).flatten().filter_map(Value::as_table) {
+        // The keys that select the window precede its bounds.
+        let (bounds, selection): (Table, Table) = window.clone().into_iter().partition(|(_, value)| value.is_table());
+        blocks.push(format!("[[expect.window]]\n{}{}", lines(&selection), lines(&bounds)));
+    }
 }
 
 /// Adds `[system]`, or the table below it at `path`. The tables directly in `[system]` get headers of their own, and so

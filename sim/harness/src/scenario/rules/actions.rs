@@ -169,6 +169,15 @@ impl Validator<'_> {
                 let help = "name a failpoint, or use * to match any characters: \"kv.*\"";
                 self.report("no failpoint is specified", key("failpoints"), "expected a name", help);
             }
+            Fault::Load(factor) if !(0.001..=1000.0).contains(factor) || *factor == 1.0 => {
+                let label = "expected a factor from 0.001 to 1000, other than 1";
+                self.report(
+                    format!("`load` is {factor}"),
+                    key("load"),
+                    label,
+                    "5 makes requests arrive five times as often",
+                );
+            }
             Fault::SlowCpu { poll, .. } => self.check_within_a_year("poll", *poll, key("poll")),
             _ => {}
         }

@@ -9,10 +9,10 @@ mod references;
 mod times;
 mod triggers;
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use seedbed_core::api::net::LinkConfig;
-use seedbed_core::base::{Problem, Time};
+use seedbed_core::base::{Phase, Problem, Time};
 use toml::Spanned;
 
 use super::counters::{counted, wrong_unit};
@@ -48,6 +48,7 @@ fn check_all(mut validator: Validator<'_>) -> Vec<Diagnostic> {
     validator.check_workloads();
     validator.check_references();
     validator.check_expectations();
+    validator.check_windows();
     for (index, rule) in validator.plan.faults.iter().enumerate() {
         validator.check_trigger(index, rule);
         validator.check_times(index, rule);
@@ -73,6 +74,9 @@ const MAX_DRAWN_STATES: u64 = 1000;
 
 /// The largest number of enumerated crash states in one run.
 const MAX_ENUMERATED_STATES: u64 = 100_000;
+
+/// The rates of an open-loop workload, in requests per second.
+const RATES: RangeInclusive<f64> = 0.001..=100_000.0;
 
 const HOUR_NS: u64 = 3600 * 1_000_000_000;
 
@@ -248,14 +252,38 @@ impl Validator<'_> {
     }
 
     fn check_workloads(&mut self) {
-        for workload in &self.plan.workloads {
+        for (index, workload) in self.plan.workloads.iter().enumerate() {
             if let Some(on) = &workload.on {
-                let is_fixed =
-                    |part: &Target| matches!(part, Target::All | Target::Name(_) | Target::Not(_) | Target::And(_));
-                self.check_restricted_targets(on.get_ref(), on.span(), is_fixed);
-                self.check_not_empty(on.get_ref(), on.span());
+                self.check_clients(on.get_ref(), on.span());
+            }
+            let Some(rate) = workload.rate else { continue };
+            let span = self.span(&["workload", &index.to_string(), "rate"]);
+            if workload.phase != Phase::Main {
+                self.report("`rate` applies only to the main phase", span, "found another `phase`", "remove `rate`");
+            } else if !RATES.contains(&rate) {
+                let label = format!("expected {} to {} requests per second", RATES.start(), RATES.end());
+                self.report(format!("`rate` is {rate}"), span, label, "omit it for a closed loop");
             }
         }
+    }
+
+    fn check_windows(&mut self) {
+        for (index, window) in self.plan.expect.windows.iter().enumerate() {
+            let index = index.to_string();
+            for (key, problem) in window.problems() {
+                self.problems.push(problem.at(self.span(&["expect", "window", &index, &key])));
+            }
+            if let Some(on) = &window.on {
+                self.check_clients(on, self.span(&["expect", "window", &index, "on"]));
+            }
+        }
+    }
+
+    /// Checks a set of clients, which must not change during the run.
+    fn check_clients(&mut self, clients: &Targets, span: Range<usize>) {
+        let is_fixed = |part: &Target| matches!(part, Target::All | Target::Name(_) | Target::Not(_) | Target::And(_));
+        self.check_restricted_targets(clients, span.clone(), is_fixed);
+        self.check_not_empty(clients, span);
     }
 
     /// Checks targets that cannot have every form: the clients of a workload, and the nodes of a trigger.

@@ -12,7 +12,7 @@ use crate::scenario::counters::{Availability, counted, counted_as, wrong_unit};
 use crate::scenario::error::{Diagnostic, suggest};
 use crate::scenario::locate::{Item, key_at, value_at};
 use crate::scenario::plan::{Action, DECLARED, KNOWN};
-use crate::scenario::swarm;
+use crate::scenario::{is_occurrence_of, swarm};
 
 /// The tables that bound counters.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -92,7 +92,7 @@ impl Linter<'_, '_> {
     }
 
     /// The counters that the simulator, the system and the scenario declare.
-    fn counters(&self) -> Vec<String> {
+    pub(super) fn counters(&self) -> Vec<String> {
         let mut names = counted(&self.description.ops);
         names.push(DECLARED.to_owned());
         names.extend(self.description.events.iter().map(|event| event.name.clone()));
@@ -124,14 +124,17 @@ impl Linter<'_, '_> {
         // An event that the system did not declare is counted too.
         let exists = counters.iter().any(|counter| counter == name)
             || EVENTS.iter().any(|event| event.name == name)
-            || name.strip_prefix("rule.").is_some_and(|rule| self.has_rule(rule, counters));
+            || name.strip_prefix("rule.").is_some_and(|rule| self.is_generated(rule));
         if exists { Counted::Always } else { Counted::Never }
     }
 
-    fn has_rule(&self, rule: &str, counters: &[String]) -> bool {
-        let has_swarm = self.warnings.tree.get("swarm").is_some();
-        counted_as(rule).is_some_and(|counter| counters.contains(&counter))
-            || (has_swarm && swarm::may_generate(rule, self.description))
+    pub(super) fn has_rule(&self, rule: &str, counters: &[String]) -> bool {
+        counted_as(rule).is_some_and(|counter| counters.iter().any(|known| is_occurrence_of(known, &counter)))
+            || self.is_generated(rule)
+    }
+
+    fn is_generated(&self, rule: &str) -> bool {
+        self.warnings.tree.get("swarm").is_some() && swarm::may_generate(rule, self.description)
     }
 }
 

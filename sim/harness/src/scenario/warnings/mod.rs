@@ -7,6 +7,7 @@
 
 mod counters;
 mod faults;
+mod windows;
 
 use std::ops::Range;
 
@@ -79,6 +80,8 @@ impl<'a> Warnings<'a> {
         linter.lint_keys_for_programs();
         linter.lint_known(instance);
         linter.check_counters();
+        linter.check_windows();
+        linter.check_load();
         for rule in &plan.faults {
             linter.lint_rule(rule);
         }

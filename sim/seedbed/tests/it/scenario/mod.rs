@@ -20,8 +20,8 @@ mod triggers;
 mod vacuous;
 mod writes;
 
-/// The names of the faults that act on native nodes. The tests of programs have the others.
+/// The names of the faults that act on native nodes. The tests of programs and of windows have the others.
 fn native_faults() -> std::collections::BTreeSet<&'static str> {
-    let of_programs = ["kill_process", "preempt", "readdress", "reset", "dns", "errno"];
-    seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| !of_programs.contains(name)).collect()
+    let others = ["kill_process", "preempt", "readdress", "reset", "dns", "errno", "load"];
+    seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| !others.contains(name)).collect()
 }

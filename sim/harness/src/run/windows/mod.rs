@@ -1,0 +1,156 @@
+//! Places the windows of a scenario in the time of a run, and checks their `bounds`.
+//!
+//! The counters `unavailable` and `during.FAULT` are figures of such windows too.
+
+mod bounds;
+
+use std::ops::Range;
+
+use seedbed_core::api::history::History;
+use seedbed_core::base::failure::Requirement;
+use seedbed_core::base::{Counters, Failure, FailureKind, NodeId, OPERATOR, glob_matches, of_role};
+use seedbed_core::world;
+
+use super::prepare::Prepared;
+use crate::metric::Window;
+use crate::metric::samples::{self, Sample, Status};
+use crate::scenario::counters::Availability;
+use crate::scenario::window::Relation;
+use crate::scenario::{Bounds, WindowTable};
+
+const MILLISECOND: u64 = 1_000_000;
+
+impl Prepared<'_> {
+    /// The operations of the clients since the setup, and the requests in `backlog` that wait for a client.
+    pub(super) fn samples<'h>(&self, history: &'h History, backlog: &[(NodeId, u64)]) -> Vec<Sample<'h>> {
+        let operators = of_role(&self.nodes, Some(OPERATOR));
+        let entries = history.after_setup().map(|(_, entry)| entry).filter(|entry| !operators.contains(&entry.node));
+        let first_fault = self.injector.injections().first().map(|fault| fault.active.start);
+        samples::collect(entries, backlog, first_fault, world::now())
+    }
+
+    /// Checks the windows of the scenario. Returns the broken bounds, and those that cannot be decided.
+    pub(super) fn check_windows(&self, samples: &[Sample<'_>]) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        for table in &self.run.plan.expect.windows {
+            let rules = table.fault().map(|fault| self.injector.rules_named(fault));
+            // A draw may have disabled the rule, and then the window does not apply.
+            if rules.as_ref().is_none_or(|rules| !rules.is_empty()) {
+                failures.extend(self.check_window(table, &rules.unwrap_or_default(), samples));
+            }
+        }
+        failures
+    }
+
+    /// Records the figures of a window around the faults of these rules, and checks its bounds.
+    pub(super) fn check_window(&self, table: &WindowTable, rules: &[usize], samples: &[Sample<'_>]) -> Vec<Failure> {
+        let faults = self.injector.spans_of(rules);
+        if faults.is_empty() && table.fault().is_some() {
+            let kind = FailureKind::Vacuous(Requirement::OfCheck("window".to_owned()));
+            let explanation = format!("there is no time {table}: {}", self.injector.explain());
+            return Vec::from_iter(table.bounds().next().map(|_| Failure::new(kind, world::now(), explanation)));
+        }
+
+        let measure = |table: &WindowTable| {
+            let window = self.place(table, &faults, samples);
+            let figures = window.figures(table.to_string());
+            let mut all = self.windows.borrow_mut();
+            // Windows share their baseline, and a cluster test measures one anew for each of its bounds.
+            let start = |spans: &[Range<u64>]| spans.first().map(|span| span.start);
+            match all.iter_mut().find(|it| it.name == figures.name && start(&it.spans_ns) == start(&window.spans)) {
+                Some(earlier) => *earlier = figures,
+                None => all.push(figures),
+            }
+            window
+        };
+        let baseline = table.baseline().map(|baseline| measure(&baseline));
+        let window = measure(table);
+        table.bounds().filter_map(|bound| bounds::check(table, bound, &window, baseline.as_ref())).collect()
+    }
+
+    /// Selects the times and the operations of a window, whose fault was active at the times `faults`.
+    fn place<'h>(&self, table: &WindowTable, faults: &[Range<u64>], samples: &[Sample<'h>]) -> Window<'h> {
+        let nodes = self.injector.nodes();
+        let mut samples = samples.to_vec();
+        if let Some(clients) = &table.on {
+            samples.retain(|sample| clients.names(&nodes[sample.client.index()]));
+        }
+        if let Some(patterns) = &table.op {
+            // A request that still waits for a client may be of any kind.
+            samples.retain(|it| it.kind().is_none_or(|kind| patterns.all().iter().any(|op| glob_matches(op, kind))));
+        }
+
+        let main = self.injector.main_phase();
+        let fault_starts = Vec::from_iter(faults.iter().map(|fault| fault.start));
+        let mut spans = match table.anchor() {
+            None => vec![main.clone()],
+            Some((Relation::Before, _)) => {
+                // The wait for the first leader would make a baseline look worse than the healthy system is.
+                let successes = samples.iter().filter(|sample| sample.status == Status::Succeeded);
+                let first_success = successes.map(|sample| sample.ended).min().unwrap_or(u64::MAX);
+                Vec::from_iter(
+                    fault_starts
+                        .first()
+                        .map(|&end| if first_success < end { first_success..end } else { main.start..end }),
+                )
+            }
+            Some((Relation::During, _)) => faults.to_vec(),
+            Some((Relation::After, _)) => {
+                let ends = fault_starts.iter().skip(1).chain([&main.end]);
+                faults.iter().zip(ends).map(|(fault, end)| fault.end..*end).collect()
+            }
+        };
+        for span in &mut spans {
+            span.start = span.start.saturating_add(table.skip.unwrap_or_default().nanos());
+            let limit = table.lasts.map_or(u64::MAX, |lasts| span.start.saturating_add(lasts.nanos()));
+            span.end = span.end.min(limit).min(main.end);
+        }
+        spans.retain(|span| !span.is_empty());
+        Window { spans, fault_starts, samples }
+    }
+
+    /// Adds the counters of availability that the scenario expects.
+    pub(super) fn count_availability(&self, samples: &[Sample<'_>], counters: &mut Counters) {
+        let expect = &self.run.plan.expect;
+        for name in expect.run.keys().chain(expect.sweep.keys()) {
+            let Some(counter) = Availability::parse(name) else { continue };
+            let window = self.window_of(counter, samples);
+            let count = match counter {
+                Availability::Unavailable => {
+                    let gap = window.longest_gap();
+                    (gap.end - gap.start).div_ceil(MILLISECOND)
+                }
+                Availability::During { .. } => window.enclosed_successes() as u64,
+            };
+            counters.insert(name.clone(), count);
+        }
+    }
+
+    /// The time that a counter of availability has measured until it left its bounds. `None` if its fault never
+    /// happened.
+    pub(super) fn period_of(
+        &self,
+        counter: Availability<'_>,
+        bounds: &Bounds,
+        samples: &[Sample<'_>],
+    ) -> Option<Range<u64>> {
+        let window = self.window_of(counter, samples);
+        match counter {
+            Availability::Unavailable => {
+                let gap = window.longest_gap();
+                Some(gap.start..bounds.max.map_or(gap.end, |max| gap.end.min(gap.start + max * MILLISECOND)))
+            }
+            Availability::During { .. } => Some(window.spans.first()?.start..window.spans.last()?.end),
+        }
+    }
+
+    fn window_of<'h>(&self, counter: Availability<'_>, samples: &[Sample<'h>]) -> Window<'h> {
+        let Availability::During { rule, clients } = counter else {
+            return self.place(&WindowTable::default(), &[], samples);
+        };
+        let table = WindowTable { during: Some(rule.to_owned()), ..WindowTable::default() };
+        let mut window = self.place(&table, &self.injector.spans_of(&self.injector.rules_named(rule)), samples);
+        window.samples.retain(|sample| glob_matches(clients, &self.nodes[sample.client.index()].name));
+        window
+    }
+}

@@ -1,0 +1,79 @@
+//! Rejects windows that are empty in every run, and a load that multiplies nothing.
+
+use seedbed_core::base::glob_matches;
+use seedbed_core::fault::Fault;
+
+use super::Linter;
+use crate::scenario::error::{Diagnostic, suggest};
+use crate::scenario::locate::{key_at, value_at};
+use crate::scenario::plan::{Action, Every, FaultRule, What};
+use crate::scenario::window::{Relation, WindowTable};
+
+impl Linter<'_, '_> {
+    pub(super) fn check_windows(&mut self) {
+        let tree = self.warnings.tree;
+        let Some(whole) = key_at(tree, &["expect"]) else { return };
+        for (index, window) in self.plan.expect.windows.iter().enumerate() {
+            let mut errors = vec![("op", self.error_in_operations(window)), ("on", self.error_in_clients(window))];
+            errors.extend(
+                window.anchor().map(|(relation, fault)| (relation.key(), self.error_in_fault(relation, fault))),
+            );
+            for (key, error) in errors {
+                let value = value_at(tree, &["expect", "window", &index.to_string(), key]);
+                self.warnings.record(value.map_or(whole.clone(), |value| value.span()), key, error);
+            }
+        }
+    }
+
+    fn error_in_operations(&self, window: &WindowTable) -> Option<Diagnostic> {
+        let kinds = self.description.ops.iter().map(String::as_str);
+        let is_unknown = |pattern: &&String| !kinds.clone().any(|kind| glob_matches(pattern, kind));
+        let unknown = window.op.as_ref()?.all().iter().find(is_unknown)?;
+        Some(Diagnostic::error(format!("unknown operation `{unknown}`")).help(suggest(unknown, "operations", kinds)))
+    }
+
+    fn error_in_clients(&self, window: &WindowTable) -> Option<Diagnostic> {
+        let on = window.on.as_ref().filter(|on| !self.cluster.clients().any(|client| on.names(client)))?;
+        let help = suggest("", "clients", self.cluster.clients().map(|client| client.name.as_str()));
+        Some(Diagnostic::error(format!("`{on}` selects no client")).help(help))
+    }
+
+    fn error_in_fault(&self, relation: Relation, fault: &str) -> Option<Diagnostic> {
+        let is_named = |rule: &&FaultRule| rule.name.as_ref().is_some_and(|name| name.get_ref() == fault);
+        if let Some(rule) = self.plan.faults.iter().find(is_named) {
+            return error_in_rule(relation, fault, rule);
+        }
+        let counters = self.counters();
+        let help = suggest(fault, "named faults", counters.iter().filter_map(|counter| counter.strip_prefix("rule.")));
+        (!self.has_rule(fault, &counters)).then(|| Diagnostic::error(format!("unknown fault `{fault}`")).help(help))
+    }
+
+    pub(super) fn check_load(&mut self) {
+        let has_rate = self.plan.workloads.iter().any(|workload| workload.rate.is_some());
+        for rule in &self.plan.faults {
+            if rule.what.get_ref().all().iter().any(|what| matches!(what, What::Fault(Fault::Load(_)))) {
+                let error = Diagnostic::error("`load` has no effect")
+                    .label("no workload has a `rate` to multiply")
+                    .help("give a [[workload]] its requests per second, as in: rate = 100");
+                self.warnings.record(rule.what.span(), "load", (!has_rate).then_some(error));
+            }
+        }
+    }
+}
+
+fn error_in_rule(relation: Relation, name: &str, rule: &FaultRule) -> Option<Diagnostic> {
+    let alternatives = rule.what.get_ref().all();
+    let is_lasting = |what: &&What| matches!(what, What::Fault(fault) if !fault.is_momentary());
+    let has_end = rule.until.is_some() || rule.lasts.is_some_and(|lasts| lasts != Every::Forever);
+    let (reason, help) = match relation {
+        _ if *rule.what.get_ref() == Action::Nothing => {
+            ("injects no fault", "select a part of the main phase with `skip` and `for`")
+        }
+        Relation::During if alternatives.iter().all(|what| what.is_momentary()) => ("has no duration", "use `after`"),
+        Relation::After if !has_end && alternatives.iter().all(is_lasting) => {
+            ("does not end within the main phase", "use `during`, or end the fault with `for`")
+        }
+        _ => return None,
+    };
+    Some(Diagnostic::error(format!("the window is empty, since `{name}` {reason}")).help(help))
+}
