@@ -20,7 +20,7 @@ use seedbed::{
 use storage::StorageError;
 
 use crate::chunk::Origin;
-use crate::events::{CloneFailed, Cloning, Confirmed, HoldsLease};
+use crate::events::{CloneFailed, Cloning, Confirmed, HoldsLease, ReadServed};
 use crate::master::{Command, Instructions, Located, Master, Reply as Answer, Report};
 use crate::messages::{ChunkService, Content, PORT, Reply, Request};
 use crate::primary::Primary;
@@ -221,6 +221,7 @@ impl ChunkServer {
     }
 
     async fn read(&self, handle: Handle, offset: u32, len: u32) -> Reply {
+        seedbed::event::note(ReadServed);
         match self.store.read(handle, offset, len).await {
             Ok(bytes) => Reply::Data(bytes, self.store.len_of(handle).unwrap_or(0)),
             Err(error) => self.reply(Err(error)),

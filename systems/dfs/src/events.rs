@@ -172,3 +172,6 @@ impl Members {
         observe!(Members { index: at.index, handle, members: chunk.members.keys().copied().collect() });
     }
 }
+
+/// A chunkserver serves a read. This is a [note](seedbed::event::note), so it is in no trace.
+pub(crate) struct ReadServed;

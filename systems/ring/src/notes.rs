@@ -22,6 +22,9 @@ pub(crate) struct Appended(pub Rc<[Record]>);
 /// A node applies these records, and relies on them from now on.
 pub(crate) struct Applied(pub Rc<[Record]>);
 
+/// A node reads its copy of a key for a coordinator.
+pub(crate) struct Read;
+
 /// A node has a new view.
 pub(crate) struct Viewed(pub Rc<Rings>);
 

@@ -118,7 +118,10 @@ impl Node {
             Request::Put { key, id, write, as_hint } => self.put(key, *id, write, *as_hint).await?,
             // The sender's ring is out of date.
             Request::Read(key) if !self.owns(self.view.rings().layout.partition_of(key)) => Reply::Failed,
-            Request::Read(key) => Reply::Versions(self.store.get(key)),
+            Request::Read(key) => {
+                seedbed::event::note(crate::notes::Read);
+                Reply::Versions(self.store.get(key))
+            }
             // A removed node may have values whose tombstones are purged.
             Request::Merge(_) if self.status_of(from) == Status::Left => Reply::Failed,
             Request::Merge(entries) => self.merge(entries).await,

@@ -23,7 +23,7 @@ fn the_oracles_see_what_no_software_can_prevent() {
 fn journal_records_are_visible_when_they_are_on_disk() {
     let of = |rules: &str| measured(journal::system, rules);
     let calm = of("");
-    assert!(calm.latency_ns.count() > 100 && calm.never == 0, "{calm:?}");
+    assert!(calm.time_ns.count() > 100 && calm.open == 0, "{calm:?}");
     let with_slow = of(&fault("disk = { nodes = \"journal\", set = { sync = { constant = \"80ms\" } } }"));
-    assert!(p50_ms(&calm.latency_ns) < 40 && p50_ms(&with_slow.latency_ns) >= 80, "{calm:?} {with_slow:?}");
+    assert!(p50_ms(&calm.time_ns) < 40 && p50_ms(&with_slow.time_ns) >= 80, "{calm:?} {with_slow:?}");
 }

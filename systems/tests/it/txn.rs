@@ -13,7 +13,7 @@ fn longest_doubt(scenario: &str) -> u64 {
         seedbed::run(&*txn::system(), &scenario, seed, RunOptions::default()).expect("the scenario is right")
     });
     let doubts =
-        runs.filter_map(|report| report.metrics.recovery.get("in-doubt").and_then(|of| of.time_ns.percentile(100)));
+        runs.filter_map(|report| report.metrics.periods.get("in-doubt").and_then(|of| of.time_ns.percentile(100)));
     doubts.max().expect("a participant was in doubt") / 1_000_000
 }
 

@@ -50,6 +50,11 @@ impl Op for CacheOp {
             CacheOp::Write(..) => "write",
         }
     }
+
+    fn object(&self) -> Option<String> {
+        let (CacheOp::Read(line, _) | CacheOp::Write(line, _)) = self;
+        Some(line.to_string())
+    }
 }
 
 kit::args! {

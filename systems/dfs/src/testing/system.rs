@@ -59,7 +59,8 @@ impl System for Dfs {
             .protected::<LastReplica>()
             .consistency::<Acknowledged>()
             .recovery::<TooFewReplicas>("replicas")
-            .work::<Applied>();
+            .work::<Applied>()
+            .work_note::<crate::events::ReadServed>("dfs.read");
         bugs::declare(m);
     }
 

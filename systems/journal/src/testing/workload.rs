@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kit::workload::record_retried;
 use seedbed::history::Op;
 use seedbed::{OpError, Time, always, observe, rand, time};
 use serde::Serialize;
@@ -105,7 +106,7 @@ async fn write(cx: &seedbed::Client<Params>, client: &mut Client, len: u64, with
         observe!(Answered { record: id, index });
         Ok(JournalRet::Appended(index))
     };
-    let _ = cx.record(JournalOp::Append { record: id }, work).await;
+    let _ = record_retried(cx, JournalOp::Append { record: id }, within, work).await;
 }
 
 /// Asserts that the client retries until its deadline.

@@ -3,8 +3,9 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use seedbed::history::Op;
 use seedbed::scenario::Diagnostic;
-use seedbed::{Client, Time, node, rand, time};
+use seedbed::{Client, OpError, Time, node, rand, time};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
@@ -27,17 +28,44 @@ impl Pace {
 
     /// Performs one operation after another, with a pause after each. `operation` gets a number, from 1 in a client's
     /// first incarnation. Ends after [`Pace::ops`] operations, or with the phase of the workload.
+    ///
+    /// If the workload has a `rate`, the wait for the next arrival replaces the pause.
     pub async fn run<P>(&self, cx: &Client<P>, mut operation: impl AsyncFnMut(u64)) {
         // Values are unique by these numbers, so a restarted client continues far above the numbers of earlier
         // incarnations. They stay below 2^32, since some workloads put the number of the client above that.
         let before = u64::from(node::incarnation() - 1) << 20;
         let mut number = 0;
+        cx.await_arrival().await;
         while cx.running() && (self.ops == 0 || number < self.ops) {
             number += 1;
             operation(before + number).await;
-            time::sleep(draw_duration(self.think)).await;
+            if !cx.await_arrival().await {
+                time::sleep(draw_duration(self.think)).await;
+            }
         }
     }
+}
+
+/// As [`Client::record`], for `work` that retries until `within` has passed. An earlier failure is therefore an answer
+/// of the servers, such as "too large", and is recorded as a [refusal](seedbed::history::Call::refuse).
+///
+/// # Errors
+///
+/// Returns the error of `work`.
+pub async fn record_retried<P, O: Op>(
+    cx: &Client<P>,
+    op: O,
+    within: Duration,
+    work: impl Future<Output = Result<O::Ret, OpError>>,
+) -> Result<O::Ret, OpError> {
+    let began = time::now();
+    let call = cx.invoke(op);
+    let outcome = work.await;
+    match outcome.clone() {
+        Err(OpError::Failed) if began.elapsed() < within => call.refuse(),
+        outcome => call.end_with(outcome),
+    }
+    outcome
 }
 
 /// Draws a duration between a minimum and a maximum, both included. If both are whole milliseconds, so is the result.

@@ -1,6 +1,6 @@
 //! For the tests that a system measures consistency latency, and that the latency grows when it should.
 
-use seedbed::metric::{Histogram, Metrics, Visibility};
+use seedbed::metric::{Durations, Histogram, Metrics};
 use seedbed::{DynSystem, Scenario};
 
 use crate::Scenarios;
@@ -16,7 +16,7 @@ pub fn metrics(system: fn() -> Box<dyn DynSystem>, faults: &str) -> Metrics {
 }
 
 /// The consistency latency among the [`metrics`].
-pub fn measured(system: fn() -> Box<dyn DynSystem>, faults: &str) -> Visibility {
+pub fn measured(system: fn() -> Box<dyn DynSystem>, faults: &str) -> Durations {
     metrics(system, faults).consistency.expect("it is declared")
 }
 

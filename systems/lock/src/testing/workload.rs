@@ -17,6 +17,10 @@ impl Op for Acquire {
     /// The grant, if there was one.
     type Ret = Option<Held>;
     const KINDS: &'static [&'static str] = &["acquire"];
+
+    fn object(&self) -> Option<String> {
+        Some(self.0.clone())
+    }
 }
 
 kit::args! {

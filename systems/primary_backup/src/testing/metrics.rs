@@ -4,7 +4,8 @@
 
 use kit::session::RequestId;
 use seedbed::event::Crashed;
-use seedbed::metric::{Consistency, InOrder, Watch};
+use seedbed::metric::{self, Consistency, InOrder, Watch};
+use seedbed::node;
 
 use crate::events::ViewDecided;
 use crate::notes::{Begun, Has};
@@ -32,7 +33,9 @@ impl Consistency for OnBoth {
             this.0.reached(spans, moment, note.index);
         });
         on.event::<ViewDecided>(|this, spans, moment, view| {
-            this.0.require(spans, moment, [Some(view.primary), view.backup].into_iter().flatten());
+            let members = Vec::from_iter([Some(view.primary), view.backup].into_iter().flatten());
+            metric::set_members(&node::peers_of(view.primary), &members);
+            this.0.require(spans, moment, members);
         });
         on.event::<Crashed>(|this, _, moment, _| this.0.lost(moment.node));
     }

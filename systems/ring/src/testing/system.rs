@@ -56,7 +56,8 @@ impl System for RingStore {
             .invariant::<AntiEntropy>()
             .invariant::<OnQuorum>()
             .consistency::<OnOwners>()
-            .work::<Stored>();
+            .work::<Stored>()
+            .work_note::<crate::notes::Read>("ring.read");
         m.service::<crate::messages::Ring>();
         bugs::declare(m);
     }

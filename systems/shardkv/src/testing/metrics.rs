@@ -5,20 +5,33 @@
 //! ([`NotSeen`]).
 
 use raft::testing::metrics::{ByMembers, Groups};
-use seedbed::GroupId;
 use seedbed::collections::{Map, Set};
 use seedbed::event::Moment;
-use seedbed::metric::{Consistency, Spans, Watch};
+use seedbed::metric::{self, Consistency, Spans, Watch};
+use seedbed::{GroupId, node};
 
-use crate::ShardId;
-use crate::events::{Installed, ReadServed, Released, Served};
+use crate::events::{Configured, Installed, ReadServed, Released, Served};
 use crate::notes::{Begun, Executes};
+use crate::{ShardId, groups};
 
 /// The consistency latency of commands.
 #[derive(Default)]
 pub(super) struct ExecutedByOwners {
     groups: Map<GroupId, ByMembers>,
     executing: Option<u64>,
+    newest_configuration: Option<u64>,
+}
+
+impl ExecutedByOwners {
+    /// Leaves the groups that have not joined out of the load balance.
+    fn note_configuration(&mut self, event: &Configured) {
+        // Each replica of the controller reports it, and again after a restart.
+        if Some(event.number) > self.newest_configuration {
+            self.newest_configuration = Some(event.number);
+            let members = event.gids.iter().filter_map(|gid| groups::nodes_of(*gid)).flat_map(GroupId::nodes);
+            metric::set_members(&node::of_role(groups::SHARD), &Vec::from_iter(members));
+        }
+    }
 }
 
 impl Groups for ExecutedByOwners {
@@ -29,7 +42,8 @@ impl Groups for ExecutedByOwners {
 
 impl Consistency for ExecutedByOwners {
     fn subscribe(on: &mut Watch<Self>) {
-        on.note::<Begun>(|_, spans, moment, note| spans.begin(moment, note.0));
+        on.note::<Begun>(|_, spans, moment, note| spans.begin_unconfirmed(moment, note.0));
+        on.event::<Configured>(|this, _, _, event| this.note_configuration(event));
         ByMembers::follow(on);
         on.note::<Executes>(|this, _, _, note| this.executing = Some(note.0));
         on.note::<rsm::Executed>(|this, spans, moment, note| {

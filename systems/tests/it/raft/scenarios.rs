@@ -46,15 +46,15 @@ fn a_server_that_comes_back_deposes_the_leader_without_pre_votes() {
 fn raft_entries_are_visible_when_the_slowest_member_has_applied_them() {
     let of = |rules: &str| measured(raft_log::system, rules);
     let calm = of("");
-    assert!(calm.latency_ns.count() > 200 && calm.never == 0, "{calm:?}");
-    assert!(p50_ms(&calm.latency_ns) < 40, "{calm:?}");
+    assert!(calm.time_ns.count() > 200 && calm.open == 0, "{calm:?}");
+    assert!(p50_ms(&calm.time_ns) < 40, "{calm:?}");
     // Whether it leads or follows: from there to the others, or from them.
     let with_slow = of(&[slow("server-1", "server"), slow("server", "server-1")].join("\n"));
-    assert!(p50_ms(&with_slow.latency_ns) >= 60, "{with_slow:?}");
+    assert!(p50_ms(&with_slow.time_ns) >= 60, "{with_slow:?}");
     // The others go on without the one that is down, and it must have the entries too.
     let crash = "[[fault]]\nat = \"1s\"\nfor = \"3s\"\ndo = { crash = \"server-1\" }";
     let crashed = of(crash);
-    assert!(crashed.latency_ns.max() > Some(2_500_000_000) && crashed.never == 0, "{crashed:?}");
+    assert!(crashed.time_ns.max() > Some(2_500_000_000) && crashed.open == 0, "{crashed:?}");
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn raft_visibility_counts_new_members_but_not_former_ones() {
     };
     let without = scenario("[0, 1]");
     let with = scenario("[0, 1, 2]");
-    assert!(p50_ms(&without.latency_ns) < 40, "{without:?}");
-    assert!(without.latency_ns.percentile(90) < Some(1_000_000_000), "{without:?}");
-    assert!(with.latency_ns.percentile(90) > Some(2_000_000_000), "{with:?}");
+    assert!(p50_ms(&without.time_ns) < 40, "{without:?}");
+    assert!(without.time_ns.percentile(90) < Some(1_000_000_000), "{without:?}");
+    assert!(with.time_ns.percentile(90) > Some(2_000_000_000), "{with:?}");
 }

@@ -154,7 +154,7 @@ fn two_groups_that_share_a_node_keep_every_invariant_of_raft() {
         // Both groups elect leaders, in terms of their own.
         assert!(report.counters["raft.became_leader"] >= 2, "{:?}", report.counters);
     }
-    let measured = |report: &Report| report.metrics.consistency.as_ref().map_or(0, |of| of.latency_ns.count());
+    let measured = |report: &Report| report.metrics.consistency.as_ref().map_or(0, |of| of.time_ns.count());
     assert_busy(&Vec::from_iter(reports.iter().map(measured)), |&commands| commands > 50);
     assert_busy(&Vec::from_iter(reports.iter().map(|report| report.counters.contains_key("crash"))), |&has| has);
 }

@@ -84,12 +84,12 @@ fn commands_on_rsm_are_visible_when_all_replicas_have_executed_them() {
     let of = |rules: &str| measured(|| Box::new(Counters), rules);
     let calm = of("");
     // What was in progress when the run ended may not be visible.
-    assert!(calm.latency_ns.count() > 200 && calm.never <= 4, "{calm:?}");
-    assert!(p50_ms(&calm.latency_ns) < 40, "{calm:?}");
+    assert!(calm.time_ns.count() > 200 && calm.open <= 4, "{calm:?}");
+    assert!(p50_ms(&calm.time_ns) < 40, "{calm:?}");
     let with_slow = of(&[slow("server-1", "server"), slow("server", "server-1")].join("\n"));
-    assert!(p50_ms(&with_slow.latency_ns) >= 60, "{with_slow:?}");
+    assert!(p50_ms(&with_slow.time_ns) >= 60, "{with_slow:?}");
     // The one that was away gets a snapshot: then it has all that is in it.
     let away = of("[[fault]]\nat = \"1s\"\nfor = \"3s\"\ndo = { isolate = \"server-1\" }");
-    assert!(away.latency_ns.max() > Some(2_500_000_000) && away.never <= 4, "{away:?}");
-    assert!(away.latency_ns.percentile(25) < Some(100_000_000), "{away:?}");
+    assert!(away.time_ns.max() > Some(2_500_000_000) && away.open <= 4, "{away:?}");
+    assert!(away.time_ns.percentile(25) < Some(100_000_000), "{away:?}");
 }

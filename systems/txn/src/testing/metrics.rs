@@ -41,8 +41,11 @@ impl Consistency for Installed {
         });
         on.event::<Committed>(|this, spans, _, event| {
             // An aborted attempt does not count, so the span begins with the commit, and from when the client asked.
-            if let Some(asked) = this.asked.remove(&event.txn) {
+            if let Some(asked) = this.asked.remove(&event.txn)
+                && this.left.contains_key(&event.txn)
+            {
                 spans.begin(&asked, this.numbers.of(event.txn));
+                spans.confirm(this.numbers.of(event.txn));
             }
         });
         on.event::<Prepared>(|this, _, _, event| {

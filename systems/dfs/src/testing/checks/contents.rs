@@ -75,6 +75,16 @@ impl Op for FileOp {
         }
     }
 
+    fn object(&self) -> Option<String> {
+        match self {
+            FileOp::Write { file, .. }
+            | FileOp::Read { file, .. }
+            | FileOp::Append { file, .. }
+            | FileOp::Records { file } => Some(file.clone()),
+            FileOp::Snapshot { .. } => None,
+        }
+    }
+
     fn class(&self) -> OpClass {
         if matches!(self, FileOp::Read { .. } | FileOp::Records { .. }) { OpClass::Read } else { OpClass::Write }
     }

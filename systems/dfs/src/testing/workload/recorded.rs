@@ -86,5 +86,14 @@ async fn record(
     op: FileOp,
     work: impl Future<Output = Result<FileRet, Error>>,
 ) -> Result<FileRet, OpError> {
-    cx.record(op, async { work.await.map_err(OpError::from) }).await
+    let call = cx.invoke(op);
+    let result = work.await;
+    let is_refused = matches!(result, Err(Error::Name(_) | Error::TooLong(_)));
+    let outcome = result.map_err(OpError::from);
+    if is_refused {
+        call.refuse()
+    } else {
+        call.end_with(outcome.clone())
+    }
+    outcome
 }

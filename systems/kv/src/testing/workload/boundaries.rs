@@ -4,6 +4,7 @@
 //! To linearizability a refusal is only an operation without effect. Whether the refusal was correct depends on all
 //! keys, so this client must be the only writer.
 
+use kit::workload::record_retried;
 use seedbed::collections::Map;
 use seedbed::models::{StoreOp, StoreRet};
 use seedbed::scenario::Diagnostic;
@@ -126,7 +127,13 @@ pub async fn boundaries(cx: seedbed::Client<Params>, args: Boundaries) {
     let one = async |_| {
         let op = model.draw();
         let began = time::now();
-        let found = cx.record(op.clone(), client.perform(op.clone(), rand::chance(0.2), pace.deadline())).await;
+        let found = record_retried(
+            &cx,
+            op.clone(),
+            pace.deadline(),
+            client.perform(op.clone(), rand::chance(0.2), pace.deadline()),
+        )
+        .await;
         is_exact &= found != Err(OpError::Unknown) && began.elapsed() < pace.deadline();
         let expected = model.perform(op.clone());
         always!(!is_exact || found == expected, "kv.as-the-model", "{op:?} gives {found:?} instead of {expected:?}");

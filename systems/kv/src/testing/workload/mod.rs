@@ -5,7 +5,7 @@ pub mod boundaries;
 use std::pin::pin;
 use std::time::Duration;
 
-use kit::workload::{ReadAll, Registers};
+use kit::workload::{ReadAll, Registers, record_retried};
 use rsm::testing::operator;
 use seedbed::models::{StoreOp, StoreRet};
 use seedbed::{Time, rand, time};
@@ -77,7 +77,8 @@ pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
             StoreOp::Put { key, value }
         };
         let anywhere = rand::chance(args.anywhere);
-        let done = cx.record(op.clone(), client.perform(op, anywhere, pace.deadline())).await;
+        let done =
+            record_retried(&cx, op.clone(), pace.deadline(), client.perform(op, anywhere, pace.deadline())).await;
         if let Ok(StoreRet::Value(value)) = done {
             seen = value;
         }
@@ -95,7 +96,7 @@ pub async fn registers(cx: seedbed::Client<Params>, args: Registers) {
             true => StoreOp::Get { key },
             false => StoreOp::Put { key, value: format!("{}.{number}", cx.index) },
         };
-        let _ = cx.record(op.clone(), client.perform(op, false, pace.deadline())).await;
+        let _ = record_retried(&cx, op.clone(), pace.deadline(), client.perform(op, false, pace.deadline())).await;
     };
     pace.run(&cx, once).await;
 }

@@ -7,7 +7,7 @@
 
 use seedbed::collections::Set;
 use seedbed::event::{Crashed, Moment};
-use seedbed::metric::{Consistency, InOrder, Spans, Watch};
+use seedbed::metric::{self, Consistency, InOrder, Spans, Watch};
 use seedbed::{GroupId, NodeId};
 
 use crate::events::{Applied, Installed, Members, MembersApplied};
@@ -69,7 +69,9 @@ impl ByMembers {
         }
         self.membership = Some(index);
         let members: Set<u64> = all.into_iter().flatten().copied().collect();
-        self.log.require(spans, moment, members.into_iter().map(|id| node_of(Id(id))));
+        let members = Vec::from_iter(members.into_iter().map(|id| node_of(Id(id))));
+        metric::set_members(&moment.group.nodes(), &members);
+        self.log.require(spans, moment, members);
     }
 }
 

@@ -24,7 +24,8 @@ impl Groups for ExecutedByAll {
 
 impl Consistency for ExecutedByAll {
     fn subscribe(on: &mut Watch<Self>) {
-        on.note::<Begun>(|_, spans, moment, note| spans.begin(moment, note.key));
+        // Servers send commands too, and an operation may take several.
+        on.note::<Begun>(|_, spans, moment, note| spans.begin_unconfirmed(moment, note.key));
         ByMembers::follow(on);
         on.note::<Executed>(|this, spans, moment, note| this.0.applied(spans, moment, note.index, note.key));
     }

@@ -4,7 +4,7 @@ pub mod skewed;
 
 use std::time::Duration;
 
-use kit::workload::Zipf;
+use kit::workload::{Zipf, record_retried};
 use rsm::testing::operator;
 use seedbed::collections::Map;
 use seedbed::event::note;
@@ -158,7 +158,7 @@ pub(super) async fn perform(
 ) -> Result<StoreRet, OpError> {
     let id = client.id();
     let began = time::now();
-    let result = cx.record(op.clone(), client.perform(op, anywhere, within)).await;
+    let result = record_retried(cx, op.clone(), within, client.perform(op, anywhere, within)).await;
     note(ClientStep::Returned { client: id, result: result.clone(), is_early: began.elapsed() < within });
     result
 }
