@@ -18,7 +18,7 @@ static DEFERRED: Mutex<Vec<(Fault, &Location<'_>)>> = Mutex::new(Vec::new());
 
 /// Faults that a test has asked for. They last until they are healed, also if this value is dropped.
 #[derive(Clone, Copy, Debug)]
-pub struct Fault(u64);
+pub struct Fault(pub(crate) u64);
 
 impl Fault {
     #[track_caller]

@@ -156,6 +156,13 @@ impl Operation {
         self.event["type"] = "fail".into();
     }
 
+    /// Like [`Operation::fail`], for an answer that a healthy system may give, such as the abort of a transaction. It
+    /// does not count against the bounds of a [`Window`](crate::Window).
+    pub fn refuse(mut self) {
+        self.event["refused"] = true.into();
+        self.fail();
+    }
+
     /// Ends the operation with the result of its request. An error counts as an unknown outcome, since most errors
     /// leave open whether the request has arrived.
     pub fn end(mut self, result: Result<impl Serialize, impl Display>) {

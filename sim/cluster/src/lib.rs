@@ -29,6 +29,7 @@
 //! | [`Cluster`] | adds nodes, runs swarms, waits for events, and checks invariants |
 //! | [`Injector`], [`Trigger`] | the faults, and the moments at which they strike |
 //! | [`History`] | records operations for the checkers |
+//! | [`Window`] | bounds latency, throughput and outages around a fault |
 //! | [`emit`] | reports an event of a node |
 //!
 //! A misuse, such as booting a running node, panics at the caller's line. See "Writing cluster tests" in the Seedbed
@@ -45,6 +46,7 @@ mod node;
 mod panics;
 mod settings;
 mod trigger;
+mod window;
 
 pub use cluster::Cluster;
 pub use entry::Outcome;
@@ -62,3 +64,4 @@ pub use node::{Node, Nodes};
 pub use seedbed_test_macros::cluster;
 pub use settings::{Disk, DnsAnswer, Link, MessageFault, Swarm};
 pub use trigger::Trigger;
+pub use window::{Limit, Times, Window};

@@ -8,3 +8,4 @@ mod reports;
 mod server;
 mod swarms;
 mod transports;
+mod windows;

@@ -15,6 +15,9 @@ use crate::violations::report_violation;
 /// The codes of errors after which an operation has certainly not happened. All others are indefinite.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
+/// Those of them with which a healthy node answers: a missing or existing key, a failed precondition, and a conflict.
+const CONFLICTS: [i64; 4] = [20, 21, 22, 30];
+
 /// The pause between two attempts in the final phase.
 pub(super) const RETRY: Duration = Duration::from_millis(100);
 
@@ -67,7 +70,11 @@ impl Connection {
         if outcome.is_err() {
             self.last_error = format!("n{node} answered {request} with {}", found());
         }
-        call.end_with(outcome.clone());
+        let is_conflict = reply.as_ref().is_some_and(|reply| CONFLICTS.iter().any(|code| reply["code"] == *code));
+        match outcome.clone() {
+            Err(OpError::Failed) if is_conflict => call.refuse(),
+            outcome => call.end_with(outcome),
+        }
 
         if reply.is_some_and(|reply| is_ok(&request, &reply)) && !op.is_read() {
             self.params.shared.borrow_mut().has_changed = true;

@@ -99,6 +99,10 @@ impl Op for Printed {
         self.class
     }
 
+    fn object(&self) -> Option<String> {
+        self.fields.iter().find(|(name, _)| *name == "key").map(|(_, key)| key.to_string())
+    }
+
     fn model(&self) -> Option<&'static str> {
         record::with(|recording| recording.options.model).map(|model| model.names()[0])
     }

@@ -107,6 +107,11 @@ impl<'a> Invoker<'a> {
 
     /// Records the completion of what the driver has just done.
     pub(super) fn complete(&self, pending: Pending, result: Result<&Answer, &Unsuccessful>) {
+        if let Err(unsuccessful) = result
+            && unsuccessful.is_refusal()
+        {
+            return pending.refuse(self.driver.session.entry(), unsuccessful.failure());
+        }
         let reply = result.map(|answer| Reply { value: answer.value.clone(), numbers: answer.numbers });
         pending.end(self.driver.session.entry(), reply.map_err(Unsuccessful::failure));
     }

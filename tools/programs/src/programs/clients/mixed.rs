@@ -219,9 +219,13 @@ async fn run_session(cx: &Client<Params>, args: &Mixed) {
     let mut seen = BTreeMap::new();
     let mut broken_connections = 0;
     let mut performed = 0;
+    cx.await_arrival().await;
     while cx.running() && (args.ops == 0 || performed < args.ops) {
         performed += 1;
         perform_random_operation(&mut client, &mut seen, args).await;
+        if cx.await_arrival().await {
+            continue;
+        }
 
         // Without a pause, a burst would be used up on a server that is down.
         broken_connections = if client.driver.session.is_open() { 0 } else { broken_connections + 1 };

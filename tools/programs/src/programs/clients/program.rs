@@ -193,6 +193,7 @@ impl Session {
         }
         match event_type {
             "ok" => call.ok(Answer(event.field("value").cloned())),
+            "fail" if event.field("refused") == Some(&Value::Bool(true)) => call.refuse(),
             "fail" => call.fail(),
             _ => call.unknown(),
         }

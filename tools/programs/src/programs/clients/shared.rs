@@ -6,6 +6,7 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
+use check::jepsen::Value;
 use check::recording::{Failure, Reply, Request};
 use seedbed::OpError;
 use seedbed::history::{self, Call};
@@ -135,17 +136,28 @@ impl Pending {
             Err(failure) if failure.may_take_effect => Err(OpError::Unknown),
             Err(_) => Err(OpError::Failed),
         };
+        let value = self.record(server, result);
+        self.call.end_with(outcome.map(|()| Answer(value)));
+    }
+
+    /// As [`Pending::end`], for a failure with which a healthy server may answer.
+    pub(super) fn refuse(self, server: Option<&Node>, failure: Failure) {
+        self.record(server, Err(failure));
+        self.call.refuse();
+    }
+
+    /// Completes the entry in the recording, and returns its result.
+    fn record(&self, server: Option<&Node>, result: Result<Reply, Failure>) -> Option<Value> {
         if let Err(failure) = &result {
             self.call.note_error(&failure.text);
         }
 
         let completion = record::completion(result);
-        let value = record::with(|recording| {
+        record::with(|recording| {
             let request = &mut recording.requests[self.index];
             request.server = server.map(|server| server.name.clone());
             request.completion = completion;
             request.result(recording.options.model)
-        });
-        self.call.end_with(outcome.map(|()| Answer(value)));
+        })
     }
 }

@@ -3,7 +3,7 @@
 //! A fault scenario is never run by itself. The harness validates and plans it like any other scenario, and then
 //! injects its faults into the running test.
 
-use seedbed::scenario::ScenarioError;
+use seedbed::scenario::Diagnostic;
 use seedbed::system::Swarm;
 use seedbed::{Cluster, Manifest, NoArgs, System};
 use seedbed_linux::program::Executable;
@@ -84,9 +84,8 @@ fn read_file(text: &str, run: &mut Table) -> Result<Table, String> {
     Ok(file)
 }
 
-/// Describes the first problem of a fault scenario. It quotes no source line, since the user has never seen that text.
-pub(super) fn describe(error: &ScenarioError) -> String {
-    let first = &error.diagnostics()[0];
-    let parts = [first.title.clone(), first.label.clone(), first.help.clone().unwrap_or_default()];
+/// Describes a problem of a request. It quotes no source line, since the user has never seen that text.
+pub(super) fn describe(problem: &Diagnostic) -> String {
+    let parts = [problem.title.clone(), problem.label.clone(), problem.help.clone().unwrap_or_default()];
     Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("; ")
 }

@@ -77,6 +77,6 @@ fn find_outage(history: &History, control: &Control<'_>, timeout: Time) -> Optio
 /// When an operation ended with a result that shows a working system.
 fn answered_at(entry: &Entry) -> Option<u64> {
     let (at, how) = entry.ended?;
-    let is_refusal = how == Ended::Failed && CONDITIONAL.contains(&entry.kind);
+    let is_refusal = how == Ended::Failed && (entry.is_refused || CONDITIONAL.contains(&entry.kind));
     (how == Ended::Ok || is_refusal).then_some(at)
 }

@@ -13,6 +13,7 @@ use std::rc::Rc;
 
 use seedbed::check::{Check, Finished, Verdict};
 use seedbed::control::{Choice, Rules, between_steps};
+use seedbed::history::Op;
 use seedbed::sync::Notify;
 use seedbed::system::{
     INVARIANT, ObligationKind, Witness, note_attempts, note_effects, note_required, with_evidence, with_recording,
@@ -147,6 +148,13 @@ impl TestCluster {
                 self.apply_and_wait(move |control| control.heal(&rules)).await;
             }
             Call::CheckHistory(settings) => check_history(&settings)?,
+            Call::CheckWindow { fault, window } => {
+                let rules = fault.map(|number| self.rules(number)).transpose()?;
+                // The history also has the test itself as an operation.
+                let checked =
+                    between_steps(move |control| control.check_window(&window, rules.as_ref(), Printed::KINDS));
+                checked.await.map_err(|problem| faults::describe(&problem))?;
+            }
             Call::RecoveryTimeout { ns } => self.recovery_timeout.set(Time::from_nanos(ns)),
 
             // These calls return a value.
@@ -206,7 +214,9 @@ impl TestCluster {
         let cluster = self.clone();
         self.apply_and_wait(move |control| {
             let number = cluster.injected.borrow().len();
-            let rules = control.inject(&targets, &text, number, choice).map_err(|error| faults::describe(&error))?;
+            let rules = control
+                .inject(&targets, &text, number, choice)
+                .map_err(|error| faults::describe(&error.diagnostics()[0]))?;
             cluster.injected.borrow_mut().push(rules);
             Ok(number)
         })

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use seedbed::scenario::WindowTable;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -50,6 +51,11 @@ pub(super) enum Call {
     },
     /// Chooses the model against which the operations are checked.
     CheckHistory(CheckSettings),
+    /// Checks the bounds of a window on the operations so far. `fault` is a number that `Inject` has returned.
+    CheckWindow {
+        fault: Option<usize>,
+        window: Box<WindowTable>,
+    },
     /// Sets for how long the last operations may be tried in vain.
     RecoveryTimeout {
         ns: u64,

@@ -68,6 +68,16 @@ impl Unsuccessful {
         Unsuccessful { kind, problem, outcome: OpError::Unknown }
     }
 
+    /// Whether a healthy server may answer so, because a condition does not hold or a transaction conflicts.
+    pub(super) fn is_refusal(&self) -> bool {
+        let is_conflict = match self.problem {
+            Problem::Mismatch | Problem::Aborted => true,
+            Problem::Failed(_) => matches!(self.kind, Kind::Cas | Kind::Acquire | Kind::Txn),
+            _ => false,
+        };
+        is_conflict && self.outcome == OpError::Failed
+    }
+
     pub(super) fn failure(&self) -> Failure {
         self.problem.failure(self.outcome)
     }

@@ -1,0 +1,169 @@
+//! Bounds on the performance that clients see around a fault. Each becomes an entry of `[[expect.window]]`.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::channel::call;
+use crate::settings::time;
+use crate::{Fault, History, Nodes};
+
+/// A window of virtual time, with the operations of the [`History`] that began in it.
+///
+/// Each `assert_` method checks one bound on the operations so far, so call it after the workload. A broken bound ends
+/// the test as a failure, such as `expect:p99`. Too few operations end it without a verdict. An operation that fails
+/// is infinitely slow. See "Windows" in the Seedbed book.
+///
+/// ```
+/// # use std::time::Duration;
+/// # use seedbed_test::{Cluster, History, Node, Times};
+/// # fn work(history: History) {}
+/// # fn test(cluster: Cluster, history: History, leader: Node) {
+/// work(history);
+/// let crash = cluster.crash(leader);
+/// work(history);
+/// history.during(crash).assert_outage_at_most(Duration::from_secs(2));
+/// history.during(crash).skip(Duration::from_secs(2)).of("read").assert_p90_at_most(Times(2.0));
+/// # }
+/// ```
+///
+/// # Panics
+///
+/// An assertion panics if its bound makes no sense, such as a multiple in a window before the fault.
+#[derive(Clone, Debug)]
+#[must_use = "it checks nothing until a bound is asserted"]
+pub struct Window {
+    fault: Option<Fault>,
+    keys: Value,
+}
+
+/// A multiple of the value before the fault.
+#[derive(Clone, Copy, Debug)]
+pub struct Times(pub f64);
+
+/// A bound that is either an absolute value of the type `T`, or [`Times`] the value before the fault.
+pub trait Limit<T> {
+    #[doc(hidden)]
+    fn to_json(&self) -> Value;
+}
+
+impl<T> Limit<T> for Times {
+    fn to_json(&self) -> Value {
+        json!(format!("{}x", self.0))
+    }
+}
+
+impl Limit<Duration> for Duration {
+    fn to_json(&self) -> Value {
+        json!(time(*self))
+    }
+}
+
+impl Limit<f64> for f64 {
+    fn to_json(&self) -> Value {
+        json!(self)
+    }
+}
+
+impl History {
+    /// Returns the window of the whole test so far.
+    pub fn so_far(self) -> Window {
+        Window { fault: None, keys: json!({}) }
+    }
+
+    /// Returns the window from the first success until a fault began.
+    pub fn before(self, fault: Fault) -> Window {
+        Window::around(fault, "before")
+    }
+
+    /// Returns the window in which a fault was active.
+    pub fn during(self, fault: Fault) -> Window {
+        Window::around(fault, "during")
+    }
+
+    /// Returns the window from the end of a fault until now.
+    pub fn after(self, fault: Fault) -> Window {
+        Window::around(fault, "after")
+    }
+}
+
+impl Window {
+    fn around(fault: Fault, relation: &str) -> Window {
+        // A saved failure refers to its bound by this name, so it must not depend on the lines of the test.
+        Window { fault: Some(fault), keys: json!({ relation: format!("fault-{}", fault.0 + 1) }) }
+    }
+
+    fn with(&self, key: &str, value: Value) -> Window {
+        let mut window = self.clone();
+        window.keys[key] = value;
+        window
+    }
+
+    /// Leaves out this much time at the start.
+    pub fn skip(&self, duration: Duration) -> Window {
+        self.with("skip", json!(time(duration)))
+    }
+
+    /// Limits the length, after what is [skipped](Window::skip).
+    pub fn lasting(&self, duration: Duration) -> Window {
+        self.with("for", json!(time(duration)))
+    }
+
+    /// Selects the operations of one function, such as `read`.
+    pub fn of(&self, function: &str) -> Window {
+        self.with("op", json!(function))
+    }
+
+    /// Selects the operations that these nodes have recorded.
+    pub fn on(&self, nodes: impl Nodes) -> Window {
+        self.with("on", json!(nodes.names()))
+    }
+
+    /// Bounds the median latency. It needs 20 operations.
+    #[track_caller]
+    pub fn assert_p50_at_most(&self, limit: impl Limit<Duration>) {
+        self.check("p50", json!({ "max": limit.to_json() }));
+    }
+
+    /// Bounds the 90th percentile of the latency. It needs 20 operations.
+    #[track_caller]
+    pub fn assert_p90_at_most(&self, limit: impl Limit<Duration>) {
+        self.check("p90", json!({ "max": limit.to_json() }));
+    }
+
+    /// Bounds the 99th percentile of the latency. It needs 100 operations.
+    #[track_caller]
+    pub fn assert_p99_at_most(&self, limit: impl Limit<Duration>) {
+        self.check("p99", json!({ "max": limit.to_json() }));
+    }
+
+    /// Bounds the latency of every operation.
+    #[track_caller]
+    pub fn assert_latency_at_most(&self, limit: impl Limit<Duration>) {
+        self.check("latency", json!({ "max": limit.to_json() }));
+    }
+
+    /// Bounds the longest streak of failed or very slow operations of one node, key or function.
+    #[track_caller]
+    pub fn assert_outage_at_most(&self, limit: Duration) {
+        self.check("outage", json!({ "max": limit.to_json() }));
+    }
+
+    /// Bounds the number of successes per virtual second.
+    #[track_caller]
+    pub fn assert_throughput_at_least(&self, limit: impl Limit<f64>) {
+        self.check("throughput", json!({ "min": limit.to_json() }));
+    }
+
+    /// Bounds the share of successes, from 0 to 1. It needs 20 operations.
+    #[track_caller]
+    pub fn assert_ok_at_least(&self, limit: impl Limit<f64>) {
+        self.check("ok", json!({ "min": limit.to_json() }));
+    }
+
+    #[track_caller]
+    fn check(&self, figure: &str, limits: Value) {
+        let Window { fault, keys } = self.with(figure, limits);
+        call(json!({ "check_window": { "fault": fault.map(|fault| fault.0), "window": keys } }));
+    }
+}
