@@ -46,7 +46,8 @@ impl Suspect {
     /// Returns the run as a suspect, if its failure is a bug and lost data may be the cause.
     pub(crate) fn of(scenario: usize, report: &Report) -> Option<Suspect> {
         let failure = report.failure.as_ref()?;
-        let is_bug = !failure.kind.is_inconclusive() && failure.kind.counter().is_none();
+        let is_bug =
+            !failure.kind.is_inconclusive() && failure.kind.counter().is_none() && !failure.kind.is_broken_bound();
         if !is_bug {
             return None;
         }

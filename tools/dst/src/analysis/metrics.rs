@@ -1,11 +1,11 @@
 //! The percentiles of metrics, in the form that the JSON output has.
 //!
-//! [`seedbed::metric`] defines the metrics. Percentiles cover all operations or faults of all runs; a balance has one
-//! value per run.
+//! [`seedbed::metric`] defines the metrics. Percentiles cover all operations of all runs; a recovery time and a balance
+//! have one value per run.
 
 use std::collections::BTreeMap;
 
-use seedbed::metric::{Histogram, Metrics, Recovery, SCALE};
+use seedbed::metric::{Durations, Histogram, Metrics, SCALE};
 use serde::{Deserialize, Serialize};
 
 /// Percentiles within one percent, and the exact maximum. All are zero without samples.
@@ -36,10 +36,13 @@ impl<T> Percentiles<T> {
 pub(crate) struct Figures {
     /// Consistency latency, or `None` if the system does not define it.
     pub consistency: Option<Consistency>,
-    /// Fault recovery time, by kind of fault.
+    /// Recovery time, by the kinds of fault that were active when an outage began.
     pub recovery: BTreeMap<String, Recovered>,
-    /// Fault recovery time, over all kinds of fault.
+    /// Recovery time: the longest outage of each run.
     pub recovery_of_all: Recovered,
+    /// The periods that the system declares, by name.
+    #[serde(default)]
+    pub periods: BTreeMap<String, Recovered>,
     /// Load balance, or `None` if there was no work.
     pub balance: Option<Balance>,
     /// Shares that the system declares, by name, from 0 to 1.
@@ -50,19 +53,25 @@ pub(crate) struct Figures {
 /// Consistency latency.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Consistency {
-    /// The latency of the operations that became visible everywhere, in virtual nanoseconds.
+    /// The latencies in virtual nanoseconds. An operation that never became visible everywhere counts with its age.
     pub latency_ns: Percentiles<u64>,
     /// The number of operations that were not visible everywhere by the end of their run.
     pub never_visible: u64,
+    /// The greatest age of these.
+    #[serde(default)]
+    pub oldest_open_ns: u64,
 }
 
-/// Fault recovery time.
+/// Recovery time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Recovered {
-    /// The recovery time of the faults after which operations completed again, in virtual nanoseconds.
+    /// The lengths of the outages in virtual nanoseconds. One that did not end counts with its age.
     pub time_ns: Percentiles<u64>,
-    /// The number of faults after which no operation completed by the end of their run.
+    /// The number of outages that had not ended by the end of their run.
     pub unrecovered: u64,
+    /// The greatest age of these.
+    #[serde(default)]
+    pub oldest_open_ns: u64,
 }
 
 /// Load balance.
@@ -76,27 +85,28 @@ pub(crate) struct Balance {
     pub variation: Percentiles<f64>,
 }
 
-impl From<&Recovery> for Recovered {
-    fn from(recovery: &Recovery) -> Recovered {
-        Recovered { time_ns: Percentiles::of(&recovery.time_ns, |ns| ns), unrecovered: recovery.unrecovered }
+impl From<&Durations> for Recovered {
+    fn from(&Durations { ref time_ns, open, oldest_open_ns }: &Durations) -> Recovered {
+        Recovered { time_ns: Percentiles::of(time_ns, |ns| ns), unrecovered: open, oldest_open_ns }
+    }
+}
+
+impl From<&Durations> for Consistency {
+    fn from(&Durations { ref time_ns, open, oldest_open_ns }: &Durations) -> Consistency {
+        Consistency { latency_ns: Percentiles::of(time_ns, |ns| ns), never_visible: open, oldest_open_ns }
     }
 }
 
 impl From<&Metrics> for Figures {
     fn from(metrics: &Metrics) -> Figures {
-        let ns = |histogram: &Histogram| Percentiles::of(histogram, |ns| ns);
         let ratio = |histogram: &Histogram| Percentiles::of(histogram, |value| value as f64 / SCALE);
-        let mut all = Recovery::default();
-        for recovery in metrics.recovery.values() {
-            all.add(recovery);
-        }
+        let by_name =
+            |all: &BTreeMap<String, Durations>| all.iter().map(|(name, it)| (name.clone(), it.into())).collect();
         Figures {
-            consistency: metrics
-                .consistency
-                .as_ref()
-                .map(|seen| Consistency { latency_ns: ns(&seen.latency_ns), never_visible: seen.never }),
-            recovery: metrics.recovery.iter().map(|(kind, recovery)| (kind.clone(), recovery.into())).collect(),
-            recovery_of_all: (&all).into(),
+            consistency: metrics.consistency.as_ref().map(Consistency::from),
+            recovery: by_name(&metrics.recovery),
+            recovery_of_all: (&metrics.outage).into(),
+            periods: by_name(&metrics.periods),
             balance: metrics.balance.as_ref().map(|balance| Balance {
                 work: balance.work.clone(),
                 max_over_mean: ratio(&balance.max_over_mean),

@@ -9,7 +9,7 @@ impl<T> Percentiles<T> {
     /// The four percentiles as text, or `-` for each if there are no samples.
     fn cells(&self, text: impl Fn(&T) -> String) -> [String; 4] {
         if self.count == 0 {
-            return std::array::from_fn(|_| "-".to_owned());
+            return unmeasured();
         }
         [&self.p50, &self.p90, &self.p99, &self.max].map(text)
     }
@@ -31,24 +31,55 @@ pub(crate) struct Line {
 /// The number of fault kinds shown: the kinds with the longest recovery.
 const SLOWEST: usize = 3;
 
+/// The heads of the columns of [`Figures::headlines`].
+pub(crate) const HEADLINE_TITLES: [&str; 4] = ["consistency", "(p99)", "recovery", "balance"];
+
 /// The legend of [`Figures::headlines`].
-pub(crate) const HEADLINES: &str = "consistency latency, recovery time: p99; load balance: median of max/mean";
+pub(crate) const HEADLINES: &str = "slowest write and longest outage in virtual time (≥: at least); load max/mean";
+
+/// Formats a time. That of a span which has not ended is only a lower bound.
+pub(super) fn time(ns: u64, is_open: bool) -> String {
+    match ns {
+        0 => "0s".to_owned(),
+        _ if is_open => format!("≥{}", short(ns)),
+        _ => short(ns),
+    }
+}
+
+/// Formats the percentiles of spans, of which some are `open`. A percentile is marked if these could have caused it:
+/// they are old enough, and numerous enough.
+fn time_cells(times: &Percentiles<u64>, open: u64, oldest_open_ns: u64) -> [String; 4] {
+    if times.count == 0 {
+        return unmeasured();
+    }
+    [(times.p50, 50), (times.p90, 10), (times.p99, 1), (times.max, 0)].map(|(ns, percent_above)| {
+        // A percentile may exceed an exact age by one percent.
+        let are_old = oldest_open_ns >= ns - ns / 100;
+        time(ns, are_old && open * 100 > times.count * percent_above)
+    })
+}
+
+fn unmeasured() -> [String; 4] {
+    ["-"; 4].map(str::to_owned)
+}
 
 impl Figures {
-    /// One number for each of consistency, recovery and balance; `-` where nothing was measured.
-    pub(crate) fn headlines(&self) -> [String; 3] {
-        let p99 = |ns: &Percentiles<u64>| (ns.count > 0).then(|| short(ns.p99));
-        let consistency = self.consistency.as_ref().and_then(|consistency| p99(&consistency.latency_ns));
-        let balance = self.balance.as_ref().map(|balance| format!("{:.2}", balance.max_over_mean.p50));
-        [consistency, p99(&self.recovery_of_all.time_ns), balance].map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
+    /// The maximum and the 99th percentile of the consistency latency, the longest outage, and the median balance. A
+    /// cell is `-` if nothing was measured.
+    pub(crate) fn headlines(&self) -> [String; 4] {
+        let cells = |line: Option<Line>| line.map_or_else(unmeasured, |line| line.cells);
+        let [.., p99, slowest] = cells(self.consistency_line());
+        let [.., outage] = recovered("recovery", "run", &self.recovery_of_all).cells;
+        let [balance, ..] = cells(self.balance_lines().map(|[max_over_mean, _]| max_over_mean));
+        [slowest, p99, outage, balance]
     }
 
     /// A line for each measured metric.
     pub(crate) fn lines(&self) -> Vec<Line> {
         let mut lines: Vec<Line> = self.consistency_line().into_iter().collect();
         if !self.recovery.is_empty() {
-            let mut line = recovered("recovery", &self.recovery_of_all);
-            let measured = self.recovery.iter().filter(|(_, recovered)| recovered.time_ns.count > 0);
+            let mut line = recovered("recovery", "run", &self.recovery_of_all);
+            let measured = self.recovery.iter().filter(|(_, recovered)| recovered.time_ns.p99 > 0);
             let mut kinds: Vec<(&String, u64)> =
                 measured.map(|(kind, recovered)| (kind, recovered.time_ns.p99)).collect();
             sort::by_key(&mut kinds, |(_, p99)| std::cmp::Reverse(*p99));
@@ -58,6 +89,7 @@ impl Figures {
             }
             lines.push(line);
         }
+        lines.extend(self.period_lines());
         if let Some([mut spread, variation]) = self.balance_lines() {
             let [_, _, p99, _] = variation.cells;
             spread.of += &format!("; variation p99 {p99}");
@@ -71,12 +103,18 @@ impl Figures {
     pub(crate) fn all_lines(&self) -> Vec<Line> {
         let mut lines: Vec<Line> = self.consistency_line().into_iter().collect();
         if !self.recovery.is_empty() {
-            lines.push(recovered("recovery", &self.recovery_of_all));
+            lines.push(recovered("recovery", "run", &self.recovery_of_all));
         }
-        lines.extend(self.recovery.iter().map(|(kind, of)| recovered(&format!("recovery from {kind}"), of)));
+        lines.extend(self.recovery.iter().map(|(kind, of)| recovered(&format!("recovery from {kind}"), "run", of)));
+        lines.extend(self.period_lines());
         lines.extend(self.balance_lines().into_iter().flatten());
         lines.extend(self.share_lines());
         lines
+    }
+
+    fn period_lines(&self) -> impl Iterator<Item = Line> {
+        let measured = self.periods.iter().filter(|(_, periods)| periods.time_ns.count > 0);
+        measured.map(|(name, periods)| recovered(name, "period", periods))
     }
 
     fn share_lines(&self) -> impl Iterator<Item = Line> {
@@ -85,12 +123,12 @@ impl Figures {
     }
 
     fn consistency_line(&self) -> Option<Line> {
-        let Consistency { latency_ns, never_visible } = self.consistency.as_ref()?;
+        let Consistency { latency_ns, never_visible, oldest_open_ns } = self.consistency.as_ref()?;
         let mut of = count(latency_ns.count, "operation");
         if *never_visible > 0 {
-            of += &format!(", {never_visible} more never visible");
+            of += &format!(", {never_visible} never visible");
         }
-        Some(line("consistency", latency_ns.cells(|ns| short(*ns)), of))
+        Some(line("consistency", time_cells(latency_ns, *never_visible, *oldest_open_ns), of))
     }
 
     fn balance_lines(&self) -> Option<[Line; 2]> {
@@ -101,12 +139,12 @@ impl Figures {
     }
 }
 
-fn recovered(name: &str, Recovered { time_ns, unrecovered }: &Recovered) -> Line {
-    let mut of = count(time_ns.count, "fault");
+fn recovered(name: &str, noun: &str, Recovered { time_ns, unrecovered, oldest_open_ns }: &Recovered) -> Line {
+    let mut of = count(time_ns.count, noun);
     if *unrecovered > 0 {
-        of += &format!(", {unrecovered} more unrecovered");
+        of += &format!(", {unrecovered} unrecovered");
     }
-    line(name, time_ns.cells(|ns| short(*ns)), of)
+    line(name, time_cells(time_ns, *unrecovered, *oldest_open_ns), of)
 }
 
 fn line(name: &str, cells: [String; 4], of: String) -> Line {
@@ -140,7 +178,7 @@ pub(crate) fn head(title: &str) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use seedbed::metric::{Histogram, Metrics, Recovery};
+    use seedbed::metric::{Durations, Histogram, Metrics};
 
     use super::*;
 
@@ -151,16 +189,19 @@ mod tests {
     }
 
     fn metrics() -> Metrics {
-        let recovery = |ns, unrecovered| Recovery { time_ns: histogram([ns]), unrecovered };
+        let closed = |ns| Durations { time_ns: histogram([ns]), ..Durations::default() };
+        let crash = Durations { open: 1, oldest_open_ns: 70_000_000, ..closed(70_000_000) };
+        let mut outage = closed(2_500);
+        outage.add(&crash);
         Metrics {
-            consistency: Some(seedbed::metric::Visibility {
-                latency_ns: histogram((1..=100).map(|ms| ms * 1_000_000)),
-                never: 2,
+            consistency: Some(Durations {
+                time_ns: histogram((1..=100).map(|ms| ms * 1_000_000)),
+                open: 2,
+                oldest_open_ns: 2_000_000,
             }),
-            recovery: BTreeMap::from([
-                ("crash".to_owned(), recovery(70_000_000, 1)),
-                ("pause".to_owned(), recovery(2_500, 0)),
-            ]),
+            outage,
+            recovery: BTreeMap::from([("crash".to_owned(), crash), ("pause".to_owned(), closed(2_500))]),
+            periods: BTreeMap::from([("move".to_owned(), closed(9_000)), ("unused".to_owned(), Durations::default())]),
             balance: Some(seedbed::metric::Balance {
                 work: "messages".to_owned(),
                 max_over_mean: histogram([1_500_000]),
@@ -174,13 +215,14 @@ mod tests {
     fn a_reader_gets_a_few_lines() {
         let figures = Figures::from(&metrics());
         insta::assert_snapshot!(format!("{}\n{}", head("metrics"), table([("kv", figures.lines())])));
-        assert_eq!(figures.headlines(), ["99.1ms", "69.7ms", "1.50"]);
+        assert_eq!(figures.headlines(), ["100ms", "99.1ms", "≥70.0ms", "1.50"]);
         let names: Vec<String> = figures.all_lines().into_iter().map(|line| line.name).collect();
         let expected = [
             "consistency",
             "recovery",
             "recovery from crash",
             "recovery from pause",
+            "move",
             "max/mean",
             "variation",
             "locality",
@@ -189,23 +231,15 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_recovered_there_is_no_time() {
-        let never = Recovery { time_ns: Histogram::default(), unrecovered: 3 };
-        let mut metrics = metrics();
-        metrics.recovery.insert("wipe".to_owned(), never.clone());
-        let lines = Figures::from(&metrics).all_lines();
-        let of_wipe = lines.iter().find(|line| line.name == "recovery from wipe").unwrap();
-        assert_eq!(of_wipe.cells, ["-"; 4]);
-        assert_eq!(of_wipe.of, "0 faults, 3 more unrecovered");
-        assert!(!Figures::from(&metrics).lines()[1].of.contains("wipe"), "it has no p99");
-        let only = Metrics { recovery: BTreeMap::from([("wipe".to_owned(), never)]), ..Metrics::default() };
-        assert_eq!(Figures::from(&only).lines()[0].cells, ["-"; 4]);
+    fn only_the_percentiles_that_open_spans_reach_are_lower_bounds() {
+        let durations = Durations { time_ns: histogram(1..=100), open: 5, oldest_open_ns: 100 };
+        assert_eq!(recovered("", "run", &(&durations).into()).cells, ["50ns", "90ns", "≥99ns", "≥100ns"]);
     }
 
     #[test]
     fn what_was_not_measured_has_no_line() {
         let figures = Figures::from(&Metrics::default());
-        assert_eq!(figures.headlines(), ["-"; 3]);
+        assert_eq!(figures.headlines(), ["-"; 4]);
         assert!(figures.lines().is_empty() && figures.all_lines().is_empty());
         assert_eq!(table([("kv", figures.lines())]), "");
     }

@@ -30,3 +30,4 @@ pub(crate) mod table;
 pub(crate) mod test;
 pub(crate) mod trends;
 pub(crate) mod unmatched;
+mod windows;

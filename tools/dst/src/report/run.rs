@@ -10,7 +10,7 @@ use crate::analysis::crash_states::CrashStates;
 use crate::analysis::metrics::Figures;
 use crate::base::text::{indented, short};
 use crate::catalog::scenarios::Loaded;
-use crate::report::{metrics, unmatched};
+use crate::report::{metrics, unmatched, windows};
 
 /// The scenario and the seed.
 pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String]) -> String {
@@ -105,6 +105,11 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
         }
     }
 
+    if let Some((titles, rows)) = windows::text(&report.windows).split_once('\n')
+        && !rows.is_empty()
+    {
+        text += &format!("\n{}\n{rows}", titles.bold());
+    }
     let measured = metrics::table([("", Figures::from(&report.metrics).lines())]);
     if !measured.is_empty() {
         text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
@@ -198,6 +203,9 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "metrics": Figures::from(&report.metrics),
         "sometimes": report.held_probes,
     });
+    if !report.windows.is_empty() {
+        object["windows"] = json!(report.windows);
+    }
     if report.has_programs() {
         object["host_files"] = json!(report.programs.files.read);
     }

@@ -103,7 +103,8 @@ impl Output<'_> {
         let disabled = self.original.case.planted.iter().filter(|bug| !case.planted.contains(bug));
         let mut notes: Vec<String> = disabled.map(note).collect();
         let (before, after) = self.sizes();
-        if !after.is_within(&before) {
+        // Without its other faults, the run of a broken bound is expected to complete more operations.
+        if !after.is_within(&before) && case.file.expect.windows.is_empty() {
             let larger = "the run is larger without the exact timing of its faults, and no smaller one was found";
             notes.push(larger.to_owned());
         }

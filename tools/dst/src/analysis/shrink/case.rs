@@ -65,15 +65,18 @@ impl Case {
     ) -> Case {
         let planted = file.replay.take().map(|replay| replay.planted).unwrap_or_default();
         file.description.clear();
-        for fault in &mut file.faults {
-            thaw(fault, observations);
-        }
 
         // An expectation stays only if missing it is the failure, since a smaller run would miss the others. The known
         // failures stay too, since one of them might otherwise end the run first.
-        let Expect { mut run, known, .. } = file.expect;
+        let Expect { mut run, mut windows, known, .. } = file.expect;
         run.retain(|counter, _| Some(counter.as_str()) == failure.counter());
-        file.expect = Expect { run, known, ..Expect::default() };
+        windows.retain(|window| matches!(failure, FailureKind::BrokenBound { bound, .. } if window.has_bound(bound)));
+        file.expect = Expect { run, windows, known, ..Expect::default() };
+
+        for fault in &mut file.faults {
+            thaw(fault, observations);
+            fault.name.take_if(|name| !file.expect.measures_around(name));
+        }
 
         let mut case = Case { seed, planted, file };
         for section in Section::ALL {
@@ -209,7 +212,6 @@ fn thaw(fault: &mut FaultEntry, observations: &Observations) {
         fault.at = None;
         fault.when = Some(when);
     }
-    fault.name = None;
     unwrap_singletons(&mut fault.what);
 
     // `in_flight` has this value by default.

@@ -71,27 +71,15 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
     let fallback = (case.clone(), report.clone());
     let mut search = Search { case, report, judge, original: size, fallback, patience: limit / 4, withheld: 0 };
 
-    // The reserve is for making the result 1-minimal even if the exploration uses up its budget.
-    let reserve = (limit / 5).min(search.judge.left);
-    search.judge.left -= reserve;
-    // The way to a small run may lead through larger ones, so the bound applies only afterwards.
-    search.explore()?;
-    search.judge.bound = Some(size);
-    search.judge.left += std::mem::take(&mut search.withheld);
-    if !search.fits() {
-        (search.case, search.report) = search.fallback.clone();
-        search.explore()?;
-    }
-    let exploration_cutoff = search.judge.cutoff();
-
-    search.judge.left += reserve;
-    search.finish()?;
-    // With fewer planted bugs, the run may have grown. The original case is then the better result.
-    if !search.fits()
-        && let Some(report) = search.judge.reproduce(&original.case)?
-    {
-        search.take(original.case.clone(), report);
-    }
+    let exploration_cutoff = if search.report.violations().next().is_some_and(|it| it.kind.is_broken_bound()) {
+        // Each removed fault lets more operations complete, so the size of the run is no limit here.
+        search.patience = limit;
+        search.reduce(&passes::for_bound())?;
+        search.name_by_role()?;
+        None
+    } else {
+        search.minimize(original, limit)?
+    };
 
     let Search { case, report, mut judge, .. } = search;
     // Failure rates are not worth their runs for an unfinished result.
@@ -129,6 +117,32 @@ fn first_case(original: &Original, judge: &mut Judge<'_>) -> Result<(Case, Repor
 }
 
 impl Search<'_> {
+    /// Reduces everything in the case within `limit` runs. Returns why the exploration ended early, if it did.
+    fn minimize(&mut self, original: &Original, limit: u64) -> Result<Option<Cutoff>> {
+        // The reserve is for making the result 1-minimal even if the exploration uses up its budget.
+        let reserve = (limit / 5).min(self.judge.left);
+        self.judge.left -= reserve;
+        // The way to a small run may lead through larger ones, so the bound applies only afterwards.
+        self.explore()?;
+        self.judge.bound = Some(self.original);
+        self.judge.left += std::mem::take(&mut self.withheld);
+        if !self.fits() {
+            (self.case, self.report) = self.fallback.clone();
+            self.explore()?;
+        }
+        let exploration_cutoff = self.judge.cutoff();
+
+        self.judge.left += reserve;
+        self.finish()?;
+        // With fewer planted bugs, the run may have grown. The original case is then the better result.
+        if !self.fits()
+            && let Some(report) = self.judge.reproduce(&original.case)?
+        {
+            self.take(original.case.clone(), report);
+        }
+        Ok(exploration_cutoff)
+    }
+
     /// Tries all passes, other seeds and event triggers. Rounding costs many runs per fault, so it waits until few
     /// faults remain.
     fn explore(&mut self) -> Result<()> {

@@ -18,6 +18,7 @@ mod cycle;
 mod damage;
 mod exchange;
 mod labels;
+mod latency;
 pub(crate) mod linearization;
 mod losses;
 pub(crate) mod narrative;

@@ -8,7 +8,7 @@ use super::cycle;
 use super::linearization::{self, Clock, escaped, virtual_time};
 use super::narrative::Narrative;
 use super::pack::pack;
-use super::{losses, output};
+use super::{latency, losses, output};
 use crate::base::text;
 use crate::exec::recording::Recording;
 
@@ -123,6 +123,9 @@ fn tabs(run: &Recording, narrative: &Narrative, likelihood: Option<String>) -> V
     tabs.push(Tab { title: "Lost data", content: losses::html(run) });
     tabs.push(Tab { title: "Output", content: output::html(run) });
     tabs.push(Tab { title: "Faults and draws", content: render_faults_and_draws(run) });
+    let is_about_latency = run.failure().map_or(!report.windows.is_empty(), |failure| failure.kind.is_broken_bound());
+    let position = if is_about_latency { 0 } else { tabs.len() };
+    tabs.insert(position, Tab { title: "Latency", content: latency::html(run) });
 
     tabs.retain(|tab| !tab.content.is_empty());
     tabs

@@ -46,10 +46,11 @@ impl TestExpectations {
         let mut union = Expect::default();
         for (pattern, table) in &self.expect {
             if tests.iter().any(|test| glob_matches(pattern, test)) {
-                let Expect { run, sweep, sweep_seeds, fails, known, unreachable } = table.clone();
+                let Expect { run, sweep, windows, sweep_seeds, fails, known, unreachable } = table.clone();
                 union.run.extend(run);
                 union.sweep.extend(sweep);
                 union.sweep_seeds = union.sweep_seeds.max(sweep_seeds);
+                union.windows.extend(windows);
                 union.fails.extend(fails);
                 union.known.extend(known);
                 union.unreachable.extend(unreachable);

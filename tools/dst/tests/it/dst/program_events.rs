@@ -218,5 +218,5 @@ fn events_feed_the_metrics() {
     let Value::Object(metrics) = &run["metrics"] else { panic!("{run}") };
     assert_eq!(metrics["balance"]["work"], "program.first", "{run}");
     assert_eq!(metrics["consistency"]["never_visible"], 3, "{run}");
-    assert_eq!(metrics["consistency"]["latency_ns"]["count"], 1, "{run}");
+    assert_eq!(metrics["consistency"]["latency_ns"]["count"], 4, "{run}");
 }

@@ -88,6 +88,17 @@ pub(crate) fn structural() -> Vec<Pass> {
     all
 }
 
+/// The passes for a broken bound. Fewer nodes, less work or other settings would break most bounds by themselves, so
+/// these passes change only the faults.
+pub(crate) fn for_bound() -> Vec<Pass> {
+    let mut all: Vec<Pass> = vec![Box::new(planted::switch_off)];
+    all.extend(faults::passes());
+    all.extend(firings::passes());
+    all.push(Box::new(faults::targets));
+    all.push(Box::new(|case, _| times::round_together(case)));
+    all
+}
+
 /// The structural passes, then the passes that round and shorten the remaining values.
 pub(crate) fn all() -> Vec<Pass> {
     let mut all = structural();

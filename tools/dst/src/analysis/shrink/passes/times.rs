@@ -65,7 +65,7 @@ pub(super) fn round(case: &Case, _: &Context<'_>) -> Vec<Case> {
 }
 
 /// Returns a candidate for each unit, in which all times are rounded to that unit.
-fn round_together(case: &Case) -> Vec<Case> {
+pub(super) fn round_together(case: &Case) -> Vec<Case> {
     let mut all = Vec::new();
     for unit in UNITS {
         let mut whole = case.clone();

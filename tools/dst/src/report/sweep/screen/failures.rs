@@ -114,12 +114,12 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
 /// a panic are at the end, so these and a few other kinds get more room.
 fn abridge_explanation(failure: &Failure, summary: &Summary, width: usize) -> String {
     let explanation = &failure.explanation;
-    let is_unmet_expectation = failure.kind.counter().is_some();
+    let is_unmet_expectation = failure.kind.counter().is_some() || failure.kind.is_broken_bound();
     let is_from_attempt = failure.record.request.is_some();
     let tests_a_release = summary.scenarios.iter().any(|row| row.path == failure.scenario && row.tests_a_release());
 
     if is_unmet_expectation {
-        paragraph(explanation, width)
+        explanation.lines().map(|line| paragraph(line, width)).collect()
     } else if matches!(failure.kind, FailureKind::Limit(_)) {
         explanation.lines().take(LIMIT_LINES).map(|line| wrap(line, WRAPPED_ROWS, width)).collect()
     } else if is_from_attempt {

@@ -67,7 +67,8 @@ fn systems_table(summary: &Summary, width: usize) -> String {
     if has_failed {
         titles.push("failed");
     }
-    titles.extend(["faults", "operations", "consistency", "recovery", "balance"]);
+    titles.extend(["faults", "operations"]);
+    titles.extend(metrics::HEADLINE_TITLES);
 
     let mut rows = Vec::new();
     for (name, system) in &summary.systems {
