@@ -288,6 +288,7 @@ fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
         "rust" if body.contains("Program::") => "tools/dst/examples/ticking.rs",
         "rust" if body.contains("#[cluster]") => "tools/book/tutorial/rust-service.md",
         "rust" if body.contains("Trigger::") => "sim/cluster/tests/it/faults.rs",
+        "rust" if body.contains("Times(") => "sim/cluster/tests/it/windows.rs",
         "rust" if page.starts_with("# Writing cluster tests") => "sim/cluster/tests/it/nodes.rs",
         "rust" => "tools/dst/template/main.rs",
         _ => "tools/dst/template/nightly.yml",
