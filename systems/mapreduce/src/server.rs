@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use kit::tasks::Tasks;
 use rsm::{PORT, Replica, service};
-use seedbed::{GroupId, group, node, task};
+use seedbed::{GroupId, group, metric, node, task};
 
 use crate::scheduler::Scheduler;
 use crate::{Params, commit, worker};
@@ -40,7 +40,10 @@ pub async fn boot_scheduler(params: Rc<Params>) {
 
 /// Runs a machine: a chunkserver, a worker, or both.
 pub async fn boot_machine(params: Rc<Params>) {
-    let nth = group::home().nodes().iter().position(|machine| *machine == node::this()).unwrap_or(0);
+    let machines = group::home().nodes();
+    let nth = machines.iter().position(|machine| *machine == node::this()).unwrap_or(0);
+    // A machine that is only a chunkserver is not expected to run tasks.
+    metric::set_members(&machines, &machines[params.machines.saturating_sub(params.workers)..]);
     let mut services = Tasks::default();
     if nth < params.dfs.chunkservers {
         services.spawn(dfs::chunkserver::boot(Rc::new(params.dfs.clone())));

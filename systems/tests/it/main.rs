@@ -6,6 +6,7 @@ mod dfs;
 mod journal;
 mod kv;
 mod mapreduce;
+mod metrics;
 mod primary_backup;
 mod raft;
 mod ring;
