@@ -109,7 +109,7 @@ impl Window {
         self.with("for", json!(time(duration)))
     }
 
-    /// Selects the operations of one function, such as `read`.
+    /// Selects the operations of one function, such as `read`. All functions of your own have the name `other`.
     pub fn of(&self, function: &str) -> Window {
         self.with("op", json!(function))
     }

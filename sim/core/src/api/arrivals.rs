@@ -28,6 +28,8 @@ pub struct Arrivals {
     claimed: Cell<u64>,
     /// The sum of the gaps up to the last claimed arrival, in nanoseconds.
     unloaded_ns: Cell<u64>,
+    /// Whether a client was still working at the end of the period.
+    has_lasted: Cell<bool>,
 }
 
 impl Arrivals {
@@ -40,6 +42,7 @@ impl Arrivals {
             period,
             claimed: Cell::new(0),
             unloaded_ns: Cell::new(0),
+            has_lasted: Cell::new(false),
         }
     }
 
@@ -52,6 +55,7 @@ impl Arrivals {
     /// soon as the period is over.
     pub async fn take(&self) -> bool {
         if world::now() >= self.period.end {
+            self.has_lasted.set(true);
             return false;
         }
         let unloaded_ns = self.claim();
@@ -59,6 +63,7 @@ impl Arrivals {
             let due = self.time_of(unloaded_ns);
             let now = world::now();
             if now >= self.period.end {
+                self.has_lasted.set(true);
                 return false;
             }
             if due <= now {
@@ -77,9 +82,10 @@ impl Arrivals {
         }
     }
 
-    /// Removes the arrivals that no client has taken, and returns their times in ascending order.
+    /// Removes the arrivals that no client has taken, and returns their times in ascending order. There are none if the
+    /// workload has ended early, as it does with a limit on its operations.
     pub fn drain(&self) -> impl Iterator<Item = u64> {
-        let end = self.period.end.min(world::now());
+        let end = if self.has_lasted.get() { self.period.end } else { 0 };
         std::iter::repeat_with(|| self.time_of(self.claim())).take_while(move |at| *at < end)
     }
 

@@ -273,6 +273,11 @@ impl History {
         self.arrivals.insert(node, at_ns);
     }
 
+    /// Forgets the arrivals for which no operation was invoked, so that the next phase does not inherit them.
+    pub(crate) fn forget_arrivals(&mut self) {
+        self.arrivals.clear();
+    }
+
     pub(crate) fn note_refusal(&mut self, index: usize) {
         if let Some(entry) = self.entries.get_mut(index) {
             entry.is_refused = true;

@@ -174,6 +174,7 @@ pub fn begin_phase(phase: Phase) {
     let foreign = with(|world| {
         let now = world.kernel.now;
         let config = world.disks.config.during(phase);
+        world.history.forget_arrivals();
         world.net.begin_phase(now, phase);
         let mut wakers = Vec::new();
         for disk in &mut world.disks.by_node {

@@ -6,7 +6,8 @@
 //!
 //! A pause in which the lane has no operation counts, since clients think and back off. But a pause that makes up more
 //! than a third of a streak is idle time, and splits it. Otherwise two unrelated failures on a seldom used key would
-//! look like one long outage.
+//! look like one long outage. Several failures in a row without a new fault are no coincidence, however, so their pauses
+//! always count. That covers exponential backoff, whose last pause is half of the streak.
 
 use std::fmt::{self, Display};
 use std::ops::Range;
@@ -19,6 +20,9 @@ use super::samples::{Sample, Status};
 
 /// A pause splits a streak that is less than this many times as long.
 const IDLE_RATIO: u64 = 3;
+
+/// This many failures in a row are no coincidence.
+const RELATED_FAILURES: usize = 4;
 
 /// A part of the history that can suffer alone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,13 +108,20 @@ fn split_at_idle_time<'h>(lane: &Lane, streak: &[Sample<'h>], outages: &mut Vec<
     let mut end = first.ended;
     let mut longest_pause = 0;
     let mut after_pause = 0;
-    for (index, sample) in streak.iter().enumerate() {
-        let pause = sample.began.saturating_sub(end);
-        if pause > longest_pause {
-            longest_pause = pause;
-            after_pause = index;
+    let mut index = 0;
+    let have_one_cause = |one: &Sample<'_>, next: &Sample<'_>| {
+        one.status == Status::Failed && next.status == Status::Failed && one.faults_before == next.faults_before
+    };
+    for series in streak.chunk_by(have_one_cause) {
+        for (position, sample) in series.iter().enumerate() {
+            let pause = sample.began.saturating_sub(end);
+            if pause > longest_pause && (position == 0 || series.len() < RELATED_FAILURES) {
+                longest_pause = pause;
+                after_pause = index + position;
+            }
+            end = end.max(sample.ended);
         }
-        end = end.max(sample.ended);
+        index += series.len();
     }
 
     if longest_pause > (end - first.began) / IDLE_RATIO {

@@ -4,6 +4,8 @@ use seedbed_core::api::history::{Ended, Entry};
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 
+use super::FaultSpan;
+
 /// An operation is slow if it takes more than this many times the median of its kind.
 const SLOW_FACTOR: u64 = 10;
 
@@ -37,6 +39,8 @@ pub(crate) struct Sample<'h> {
     pub status: Status,
     /// The latency above which it is slow.
     pub slow_ns: u64,
+    /// The number of faults that were injected before it ended.
+    pub faults_before: usize,
 }
 
 impl Sample<'_> {
@@ -63,7 +67,7 @@ impl Sample<'_> {
 pub(crate) fn collect<'h>(
     entries: impl Iterator<Item = &'h Entry>,
     backlog: &[(NodeId, u64)],
-    first_fault: Option<u64>,
+    faults: &[FaultSpan],
     now: u64,
 ) -> Vec<Sample<'h>> {
     let mut samples = Vec::new();
@@ -75,10 +79,19 @@ pub(crate) fn collect<'h>(
             None => (now, Status::Pending),
         };
         let began = entry.began();
-        samples.push(Sample { entry: Some(entry), client: entry.node, began, ended, status, slow_ns: u64::MAX });
+        let faults_before = faults.partition_point(|fault| fault.active.start <= ended);
+        samples.push(Sample {
+            entry: Some(entry),
+            client: entry.node,
+            began,
+            ended,
+            status,
+            slow_ns: u64::MAX,
+            faults_before,
+        });
     }
 
-    let thresholds = thresholds(&samples, first_fault.unwrap_or(0));
+    let thresholds = thresholds(&samples, faults.first().map_or(0, |fault| fault.active.start));
     for sample in &mut samples {
         // Without any answer, nothing says how long an operation of this kind may take.
         sample.slow_ns = thresholds.get(&sample.kind()).copied().unwrap_or(u64::MAX);
@@ -88,7 +101,15 @@ pub(crate) fn collect<'h>(
     // The queue was last known to hold them when the last one arrived.
     let ended = backlog.iter().map(|(_, at)| *at).max().unwrap_or(now);
     for &(client, began) in backlog {
-        samples.push(Sample { entry: None, client, began, ended, status: Status::Pending, slow_ns });
+        samples.push(Sample {
+            entry: None,
+            client,
+            began,
+            ended,
+            status: Status::Pending,
+            slow_ns,
+            faults_before: faults.len(),
+        });
     }
     if !samples.is_sorted_by_key(|sample| sample.began) {
         check::sort::by_key(&mut samples, |sample| sample.began);
@@ -106,9 +127,11 @@ fn thresholds(samples: &[Sample<'_>], first_fault: u64) -> Map<Option<&'static s
     let mut kinds = Map::<_, Latencies>::new();
     for sample in samples.iter().filter(|sample| sample.is_answered()) {
         let latencies = kinds.entry(sample.kind()).or_default();
-        latencies.all.push(sample.latency());
+        // The queue of an open loop can delay most requests of a run, so the time in it is left out.
+        let service_time = sample.ended - sample.entry.map_or(sample.began, |entry| entry.invoked);
+        latencies.all.push(service_time);
         if sample.ended < first_fault {
-            latencies.before_fault.push(sample.latency());
+            latencies.before_fault.push(service_time);
         }
     }
 

@@ -63,7 +63,7 @@ fn ending_as(status: Status, is_hit: impl Fn(&Step) -> bool) -> Vec<Entry> {
 
 fn measure(entries: &[Entry], faults: &[(&'static str, Range<u64>)]) -> Metrics {
     let faults = Vec::from_iter(faults.iter().map(|(kind, ms)| FaultSpan { kind, active: ms.start * MS..ms.end * MS }));
-    let samples = samples::collect(entries.iter(), &[], faults.first().map(|fault| fault.active.start), END * MS);
+    let samples = samples::collect(entries.iter(), &[], &faults, END * MS);
     let mut metrics = Metrics::default();
     recovery::measure(&faults, &samples, &mut metrics);
     metrics
@@ -95,6 +95,15 @@ fn refusals_and_idle_time_are_no_outage() {
     let mut idle = ending_as(Status::Failed, |step| (3000..=6000).contains(&step.at));
     idle.retain(|entry| !(3001 * MS..6000 * MS).contains(&entry.invoked));
     assert_eq!(recovery_ms(&idle), 2);
+}
+
+#[test]
+fn exponential_backoff_hides_no_outage_but_a_second_fault_begins_another() {
+    let mut entries = ending_as(Status::Failed, |step| CRASH.contains(&step.at));
+    entries.retain(|entry| entry.is_ok() || [3000, 3100, 3300, 3700, 4500].contains(&(entry.invoked / MS)));
+    assert_eq!(recovery_ms(&entries), 1502);
+    let twice = measure(&entries, &[("crash", 3000..3800), ("crash", 4400..4600)]);
+    assert_eq!(twice.outage.time_ns.max(), Some(702 * MS));
 }
 
 #[test]
@@ -144,8 +153,10 @@ fn longest_outage_by_brute_force(samples: &[Sample<'_>]) -> u64 {
         let parts = (1..=members.len()).flat_map(|length| members.windows(length));
         for part in parts.filter(|part| part.iter().all(|sample| sample.is_bad())) {
             let span = part[0].began / MS..part.iter().map(|sample| sample.ended / MS).max().unwrap();
-            let is_busy =
-                Vec::from_iter(span.map(|ms| part.iter().any(|it| (it.began..it.ended).contains(&(ms * MS)))));
+            let mut busy = Vec::from_iter(part.iter().map(|sample| sample.began..sample.ended));
+            let failures = part.windows(4).filter(|four| four.iter().all(|sample| sample.status == Status::Failed));
+            busy.extend(failures.map(|four| four[0].began..four[3].began));
+            let is_busy = Vec::from_iter(span.map(|ms| busy.iter().any(|time| time.contains(&(ms * MS)))));
             if is_busy.split(|is_busy| *is_busy).all(|pause| 3 * pause.len() <= is_busy.len()) {
                 longest = longest.max(is_busy.len() as u64 * MS);
             }
@@ -159,7 +170,7 @@ proptest! {
 
     #[test]
     fn the_figures_of_a_window_are_those_of_brute_force(entries in random_history(), end in 1..300_u64) {
-        let samples = samples::collect(entries.iter(), &[], None, END * MS);
+        let samples = samples::collect(entries.iter(), &[], &[], END * MS);
         let window = |span: Range<u64>| Window { spans: vec![span], fault_starts: Vec::new(), samples: samples.clone() };
         prop_assert_eq!(window(0..END * MS).value(Figure::Outage, 0) as u64, longest_outage_by_brute_force(&samples));
 

@@ -145,6 +145,12 @@ impl<'h> Window<'h> {
         within.max_by_key(|(start, outage)| (outage.end - start, outage.lane.clone()))
     }
 
+    /// Whether an outage lasts until the window ends, or has not been seen to end.
+    pub(crate) fn ends_in_outage(&self) -> bool {
+        let end = self.spans.last().map_or(0, |span| span.end);
+        self.longest_outage().is_some_and(|(_, outage)| outage.is_open || outage.end >= end)
+    }
+
     /// The longest part of the window in which no operation succeeded, whether or not any was tried.
     pub(crate) fn longest_gap(&self) -> Range<u64> {
         let mut times = Vec::from_iter(self.completions().map(|sample| sample.ended));

@@ -170,6 +170,9 @@ impl Control<'_> {
         if let Some((_, problem)) = table.problems().pop() {
             return Err(problem);
         }
+        if let Some(problem) = table.unknown_operation(kinds) {
+            return Err(problem);
+        }
         let history = world::with(|world| world.history.clone());
         let mut samples = self.prepared.samples(&history, &[]);
         samples.retain(|sample| sample.kind().is_some_and(|kind| kinds.contains(&kind)));

@@ -62,10 +62,8 @@ impl<'a> Ended<'a> {
         if !has_failed && prepared.loss().is_none() && prepared.attempt.is_none() {
             failures.append(&mut of_windows);
             failures.extend(self.unmet_expectations(&samples));
-            // The first failure decides the outcome, and a lack of samples must not hide a broken bound.
-            sort::by_key(&mut failures, |failure| failure.kind.is_inconclusive());
         }
-        // A bound that was broken in the main phase stays broken whatever followed, also if that is a known failure.
+        // A bound that was broken in the main phase stays broken whatever followed.
         failures.extend(of_windows.into_iter().filter(|failure| !failure.kind.is_inconclusive()));
 
         // A check that had nothing to examine makes the run vacuous, and does not fail it.

@@ -27,10 +27,13 @@ impl Ended<'_> {
         let mut known = list.review_tolerated(failures);
 
         // The earliest violation gives the run its signature. An inconclusive check is no violation, so it sorts last.
-        sort::by_key(failures, |failure| (failure.kind.is_inconclusive(), failure.at_ns));
+        // A missed bound causes no other failure, and matters less than a wrong result.
+        let is_bound = |failure: &Failure| failure.kind.is_broken_bound() || failure.kind.counter().is_some();
+        sort::by_key(failures, |failure| (failure.kind.is_inconclusive(), is_bound(failure), failure.at_ns));
         if let Some(first) = failures.first()
             && list.excusing_entry(first).is_some()
             && !list.is_harmless(first)
+            && !is_bound(first)
         {
             self.drop_consequences(failures);
         }
@@ -59,9 +62,11 @@ impl Ended<'_> {
     }
 
     /// Drops the failures after the first, which may be its consequences. Further violations of the same check stay,
-    /// because a check tells its own violations apart.
+    /// because a check tells its own violations apart. So do the bounds that were broken earlier.
     fn drop_consequences(&self, failures: &mut Vec<Failure>) {
-        let later = failures.split_off(1);
+        let mut later = failures.split_off(1);
+        let first_ns = failures[0].at_ns;
+        failures.extend(later.extract_if(.., |failure| failure.kind.is_broken_bound() && failure.at_ns < first_ns));
         if let Some(check) = self.check_that_found(&failures[0]) {
             failures.extend(later.into_iter().filter(|failure| self.check_that_found(failure) == Some(check)));
         }

@@ -353,6 +353,8 @@ impl Judged<'_> {
         }
         plan.expect.run.retain(|_, bounds| !bounds.always_hold());
 
+        plan.expect.windows.retain(|window| self.ended.prepared.applies(window));
+
         // A rate belongs to the faults that the original scenario draws.
         for known in &mut plan.expect.known {
             known.rate = None;

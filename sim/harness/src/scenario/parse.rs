@@ -53,6 +53,13 @@ pub(super) const MAX_PASSES: usize = 64;
 const SWARM_PASSES: usize = 4;
 
 impl Draft {
+    /// Whether some seeds may have a rule with this name: the file has such an entry, or a swarm.
+    pub(crate) fn may_have_rule(&self, name: &str) -> bool {
+        let entries = self.tree().get("fault").and_then(|list| list.get_ref().as_array()).unwrap_or_default();
+        let mut names = entries.iter().filter_map(|entry| entry.get_ref().get("name")?.get_ref().as_str());
+        names.any(|other| other == name) || self.tree().contains_key("swarm")
+    }
+
     /// Parses a text, and reads the files that it extends or includes. Errors are reported later, by
     /// [`super::examine()`].
     pub fn new(source: Source) -> Draft {

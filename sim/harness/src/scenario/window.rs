@@ -3,12 +3,12 @@
 use std::fmt::{self, Display};
 
 use schemars::JsonSchema;
-use seedbed_core::base::Time;
+use seedbed_core::base::{Time, glob_matches};
 use serde::de::value::Error as ValueError;
 use serde::de::{Error, IntoDeserializer, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::error::Diagnostic;
+use super::error::{Diagnostic, suggest};
 use super::target::Targets;
 use crate::metric::Figure;
 
@@ -180,6 +180,14 @@ impl WindowTable {
     /// Returns whether it has the bound that a [`FailureKind::BrokenBound`](seedbed_core::base::FailureKind) names.
     pub fn has_bound(&self, name: &str) -> bool {
         self.bounds().any(|bound| self.name_of(bound) == name)
+    }
+
+    /// The error for a pattern in `op` that matches none of these kinds.
+    pub(crate) fn unknown_operation(&self, kinds: &[&str]) -> Option<Diagnostic> {
+        let is_unknown = |pattern: &&String| !kinds.iter().any(|kind| glob_matches(pattern, kind));
+        let unknown = self.op.as_ref()?.all().iter().find(is_unknown)?;
+        let help = suggest(unknown, "operations", kinds.iter().copied());
+        Some(Diagnostic::error(format!("unknown operation `{unknown}`")).help(help))
     }
 
     /// The errors that show without the rest of the scenario, each with the key that it concerns.

@@ -142,6 +142,34 @@ fn too_few_operations_are_inconclusive_unless_they_settle_the_matter() {
 }
 
 #[test]
+fn an_outage_that_only_the_heal_ends_is_inconclusive() {
+    let window = "during = 'it', outage.max = '1s'";
+    assert_eq!(signature("at = '2555ms', do.crash = 'server'", window), "unknown:outage");
+    assert_eq!(signature("at = '2555ms', for = '100ms', do.crash = 'server'", window), "");
+}
+
+#[test]
+fn a_known_broken_bound_hides_no_other() {
+    let both = text(PLAIN, CRASH, "during = 'it', outage.max = '300ms', throughput.min = 1");
+    let report = run_text(&(both + "expect.known = ['expect:outage']"));
+    assert_eq!(report.failure.unwrap().signature, "expect:throughput");
+}
+
+#[test]
+fn a_frozen_run_tells_a_disabled_fault_from_one_that_never_fired() {
+    for (fault, outcome) in [("enabled = false, at = '1s'", Outcome::Pass), ("when.op = 'append'", Outcome::Unknown)] {
+        let report = run(PLAIN, &format!("{fault}, do.crash = 'server'"), "during = 'it', outage.max = '1s'");
+        assert_eq!([report.outcome, run_text(&report.frozen.unwrap()).outcome], [outcome; 2]);
+    }
+}
+
+#[test]
+fn an_early_stall_does_not_become_the_norm() {
+    let stall = "at = '1ms', for = '2500ms', do.pause = 'client'";
+    assert!(figures("name = 'plain', rate = 50", stall, "during = 'it'").outage_ns > 2400 * MS);
+}
+
+#[test]
 fn a_refusal_lowers_only_the_throughput() {
     let window = "skip = '5ms', ok.min = 1, outage.max = '0s', latency.max = '2ms'";
     let report = run("name = 'conflicts'", "at = '1s', do.clock = { nodes = 'server', offset = '1s' }", window);

@@ -39,7 +39,7 @@ impl Pace {
         while cx.running() && (self.ops == 0 || number < self.ops) {
             number += 1;
             operation(before + number).await;
-            if !cx.await_arrival().await {
+            if number == self.ops || !cx.await_arrival().await {
                 time::sleep(draw_duration(self.think)).await;
             }
         }

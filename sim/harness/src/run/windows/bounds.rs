@@ -18,6 +18,7 @@ pub(super) fn check(
     bound: Bound,
     window: &Window<'_>,
     baseline: Option<&Window<'_>>,
+    main_ends: u64,
 ) -> Option<Failure> {
     let Bound { figure, side, threshold } = bound;
     let name = table.name_of(bound);
@@ -54,6 +55,14 @@ pub(super) fn check(
         return undecided(format!(
             "expected at least {needed} operations, found {found}; lengthen the window, or add load"
         ));
+    }
+
+    // The heal ends any outage, so it must leave the outage enough time to become too long.
+    let is_cut_short =
+        matches!(&window.spans[..], [only] if only.end == main_ends && (only.end - only.start) as f64 <= limit);
+    let limits_waiting = side == Side::Max && matches!(figure, Figure::Outage | Figure::LATENCY);
+    if !is_broken && limits_waiting && is_cut_short && window.ends_in_outage() {
+        return undecided("the window ended before the system had recovered; let the run go on for longer".to_owned());
     }
 
     with_evidence(|evidence| evidence.given.insert(Witness::Check(name.clone())));

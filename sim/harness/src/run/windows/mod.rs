@@ -25,21 +25,24 @@ impl Prepared<'_> {
     pub(super) fn samples<'h>(&self, history: &'h History, backlog: &[(NodeId, u64)]) -> Vec<Sample<'h>> {
         let operators = of_role(&self.nodes, Some(OPERATOR));
         let entries = history.after_setup().map(|(_, entry)| entry).filter(|entry| !operators.contains(&entry.node));
-        let first_fault = self.injector.injections().first().map(|fault| fault.active.start);
-        samples::collect(entries, backlog, first_fault, world::now())
+        samples::collect(entries, backlog, &self.injector.injections(), world::now())
     }
 
     /// Checks the windows of the scenario. Returns the broken bounds, and those that cannot be decided.
     pub(super) fn check_windows(&self, samples: &[Sample<'_>]) -> Vec<Failure> {
         let mut failures = Vec::new();
-        for table in &self.run.plan.expect.windows {
+        for table in self.run.plan.expect.windows.iter().filter(|table| self.applies(table)) {
             let rules = table.fault().map(|fault| self.injector.rules_named(fault));
-            // A draw may have disabled the rule, and then the window does not apply.
-            if rules.as_ref().is_none_or(|rules| !rules.is_empty()) {
-                failures.extend(self.check_window(table, &rules.unwrap_or_default(), samples));
-            }
+            failures.extend(self.check_window(table, &rules.unwrap_or_default(), samples));
         }
         failures
+    }
+
+    /// Whether a window applies to this run. It does not if a draw has left out its fault.
+    pub(super) fn applies(&self, table: &WindowTable) -> bool {
+        let Some(fault) = table.fault() else { return true };
+        let mut planned = self.run.plan.faults.iter().filter_map(|rule| rule.name.as_ref());
+        planned.any(|name| name.get_ref() == fault) || !self.run.scenario.draft().may_have_rule(fault)
     }
 
     /// Records the figures of a window around the faults of these rules, and checks its bounds.
@@ -65,7 +68,8 @@ impl Prepared<'_> {
         };
         let baseline = table.baseline().map(|baseline| measure(&baseline));
         let window = measure(table);
-        table.bounds().filter_map(|bound| bounds::check(table, bound, &window, baseline.as_ref())).collect()
+        let main_ends = self.injector.main_phase().end;
+        table.bounds().filter_map(|bound| bounds::check(table, bound, &window, baseline.as_ref(), main_ends)).collect()
     }
 
     /// Selects the times and the operations of a window, whose fault was active at the times `faults`.
@@ -85,14 +89,12 @@ impl Prepared<'_> {
         let mut spans = match table.anchor() {
             None => vec![main.clone()],
             Some((Relation::Before, _)) => {
+                let end = fault_starts[0];
+                cut_off(&mut samples, end);
                 // The wait for the first leader would make a baseline look worse than the healthy system is.
                 let successes = samples.iter().filter(|sample| sample.status == Status::Succeeded);
-                let first_success = successes.map(|sample| sample.ended).min().unwrap_or(u64::MAX);
-                Vec::from_iter(
-                    fault_starts
-                        .first()
-                        .map(|&end| if first_success < end { first_success..end } else { main.start..end }),
-                )
+                let healthy = successes.map(|sample| sample.ended).min().unwrap_or(main.start)..end;
+                vec![healthy]
             }
             Some((Relation::During, _)) => faults.to_vec(),
             Some((Relation::After, _)) => {
@@ -153,4 +155,14 @@ impl Prepared<'_> {
         window.samples.retain(|sample| glob_matches(clients, &self.nodes[sample.client.index()].name));
         window
     }
+}
+
+/// Reduces the samples to what was known at a time, so that a fault cannot affect its own baseline.
+fn cut_off(samples: &mut Vec<Sample<'_>>, at_ns: u64) {
+    samples.retain(|sample| sample.began < at_ns);
+    for sample in samples.iter_mut().filter(|sample| sample.ended >= at_ns) {
+        sample.ended = at_ns;
+        sample.status = Status::Pending;
+    }
+    samples.retain(|sample| sample.status != Status::Pending || sample.is_bad());
 }

@@ -1,6 +1,5 @@
 //! Rejects windows that are empty in every run, and a load that multiplies nothing.
 
-use seedbed_core::base::glob_matches;
 use seedbed_core::fault::Fault;
 
 use super::Linter;
@@ -13,8 +12,9 @@ impl Linter<'_, '_> {
     pub(super) fn check_windows(&mut self) {
         let tree = self.warnings.tree;
         let Some(whole) = key_at(tree, &["expect"]) else { return };
+        let kinds = Vec::from_iter(self.description.ops.iter().map(String::as_str));
         for (index, window) in self.plan.expect.windows.iter().enumerate() {
-            let mut errors = vec![("op", self.error_in_operations(window)), ("on", self.error_in_clients(window))];
+            let mut errors = vec![("op", window.unknown_operation(&kinds)), ("on", self.error_in_clients(window))];
             errors.extend(
                 window.anchor().map(|(relation, fault)| (relation.key(), self.error_in_fault(relation, fault))),
             );
@@ -23,13 +23,6 @@ impl Linter<'_, '_> {
                 self.warnings.record(value.map_or(whole.clone(), |value| value.span()), key, error);
             }
         }
-    }
-
-    fn error_in_operations(&self, window: &WindowTable) -> Option<Diagnostic> {
-        let kinds = self.description.ops.iter().map(String::as_str);
-        let is_unknown = |pattern: &&String| !kinds.clone().any(|kind| glob_matches(pattern, kind));
-        let unknown = window.op.as_ref()?.all().iter().find(is_unknown)?;
-        Some(Diagnostic::error(format!("unknown operation `{unknown}`")).help(suggest(unknown, "operations", kinds)))
     }
 
     fn error_in_clients(&self, window: &WindowTable) -> Option<Diagnostic> {

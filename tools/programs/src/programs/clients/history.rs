@@ -25,6 +25,9 @@ pub(crate) struct Printed {
 }
 
 impl Printed {
+    /// The operations that a working system may refuse, or block, for as long as its data stays the same.
+    pub(crate) const CONDITIONAL: [&str; 7] = ["cas", "remove", "pop", "dequeue", "acquire", "try-acquire", "release"];
+
     /// The operation for an invocation in Jepsen's format, whose field `f` names the function.
     pub(crate) fn from_invocation(invocation: &Value) -> Printed {
         let function = invocation.field("f").and_then(Value::name).unwrap_or("txn");

@@ -223,7 +223,7 @@ async fn run_session(cx: &Client<Params>, args: &Mixed) {
     while cx.running() && (args.ops == 0 || performed < args.ops) {
         performed += 1;
         perform_random_operation(&mut client, &mut seen, args).await;
-        if cx.await_arrival().await {
+        if performed != args.ops && cx.await_arrival().await {
             continue;
         }
 

@@ -193,10 +193,17 @@ impl Session {
         }
         match event_type {
             "ok" => call.ok(Answer(event.field("value").cloned())),
-            "fail" if event.field("refused") == Some(&Value::Bool(true)) => call.refuse(),
+            "fail" if is_refusal(&event) => call.refuse(),
             "fail" => call.fail(),
             _ => call.unknown(),
         }
         Ok(())
     }
+}
+
+/// Whether a completion of the type `fail` is an answer that a healthy system may give.
+fn is_refusal(event: &Value) -> bool {
+    let is_conditional =
+        event.field("f").and_then(Value::name).is_some_and(|name| Printed::CONDITIONAL.contains(&name));
+    event.field("refused") == Some(&Value::Bool(true)) || (is_conditional && event.field("error").is_none())
 }

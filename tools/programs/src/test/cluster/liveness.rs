@@ -19,9 +19,6 @@ pub(super) const DEFAULT_RECOVERY_TIMEOUT: Time = Time::from_secs(30);
 /// Fewer attempts may all have met a stale connection, however far apart they were.
 const MIN_ATTEMPTS: usize = 3;
 
-/// The operations that a working system may refuse, or block, for as long as its data stays the same.
-const CONDITIONAL: [&str; 7] = ["cas", "remove", "pop", "dequeue", "acquire", "try-acquire", "release"];
-
 impl TestCluster {
     /// Checks the history of a test that has passed otherwise.
     pub(in crate::test) async fn check_liveness(&self) {
@@ -52,7 +49,7 @@ fn find_outage(history: &History, control: &Control<'_>, timeout: Time) -> Optio
 
         let is_in_vain = |entry: &Entry| match answered {
             // The system did recover, so an operation may just be waiting, for example on an empty queue.
-            Some(answered) => entry.invoked > answered && !CONDITIONAL.contains(&entry.kind),
+            Some(answered) => entry.invoked > answered && !Printed::CONDITIONAL.contains(&entry.kind),
             None => entry.invoked >= healed,
         };
         let attempts =
@@ -77,6 +74,5 @@ fn find_outage(history: &History, control: &Control<'_>, timeout: Time) -> Optio
 /// When an operation ended with a result that shows a working system.
 fn answered_at(entry: &Entry) -> Option<u64> {
     let (at, how) = entry.ended?;
-    let is_refusal = how == Ended::Failed && (entry.is_refused || CONDITIONAL.contains(&entry.kind));
-    (how == Ended::Ok || is_refusal).then_some(at)
+    (how == Ended::Ok || entry.is_refused).then_some(at)
 }

@@ -39,7 +39,9 @@ impl Sentence {
     ) -> Sentence {
         let event = group[0];
         let record = &facts.run.records[event];
-        let time = precision.format(record.at_ns);
+        // A bound can be broken at a moment at which nothing happens.
+        let is_broken_bound = event == facts.failure_event && facts.failure.kind.is_broken_bound();
+        let time = precision.format(if is_broken_bound { facts.failure.at_ns } else { record.at_ns });
 
         if let Some(application) = application
             && let Some(call) = application.calls.iter().find(|call| call.request.event == event || call.end() == event)
