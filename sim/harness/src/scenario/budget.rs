@@ -56,6 +56,10 @@ impl Nodes {
                 Some(self.roster.zones().into_iter().flat_map(|zone| self.roster.in_zone(zone)).collect())
             }
             Target::Random { of, .. } => self.pool(of),
+            Target::Zone(of) => {
+                let members = self.pool(of).unwrap_or_else(|| (0..self.len()).collect());
+                Some(self.roster.zones_of(members).into_iter().collect())
+            }
             Target::And(terms) => intersection(terms.iter().map(|term| self.pool(term))),
             plain => self.nodes_of(plain),
         }
@@ -103,6 +107,7 @@ impl Nodes {
             Target::Name(name) if self.selectors.contains(name) || name == ZONES => None,
             Target::Name(name) => Some(self.roster.named(name).into_iter().collect()),
             Target::Group(of) => Some(self.roster.groups_of(self.nodes_of(of)?).into_iter().collect()),
+            Target::Zone(of) => Some(self.roster.zones_of(self.nodes_of(of)?).into_iter().collect()),
             Target::Not(of) => {
                 let not = self.nodes_of(of)?;
                 Some((0..self.len()).filter(|node| !not.contains(node)).collect())

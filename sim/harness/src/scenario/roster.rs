@@ -53,6 +53,17 @@ impl Roster {
         self.matching(|node| groups.contains(&&node.group))
     }
 
+    /// All nodes of the zones that these nodes are in.
+    pub(crate) fn zones_of(&self, nodes: impl IntoIterator<Item = usize>) -> Vec<usize> {
+        let zones: Set<u16> = nodes.into_iter().filter_map(|node| self.zone_of(node)).collect();
+        (0..self.nodes.len()).filter(|&node| self.zone_of(node).is_some_and(|zone| zones.contains(&zone))).collect()
+    }
+
+    /// The zone of a node, or `None` for an operator.
+    pub(crate) fn zone_of(&self, node: usize) -> Option<u16> {
+        self.zones[node]
+    }
+
     /// The nodes of a zone.
     pub(crate) fn in_zone(&self, zone: u16) -> Vec<usize> {
         (0..self.nodes.len()).filter(|&index| self.zones[index] == Some(zone)).collect()

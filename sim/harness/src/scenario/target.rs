@@ -22,7 +22,7 @@ pub struct Targets(pub(crate) Vec<Target>);
 /// target = term { "&" term }                     the nodes that all terms stand for
 /// term   = ["!"] (name | groups | past | draw)   with `!`, all nodes but these
 /// name   = "all" | "rest" | "self" | node | group | role | zone | selector | glob
-/// groups = "group" "(" target ")"
+/// groups = ("group" | "zone") "(" target ")"
 /// past   = ("node" | "peer" | "victims") "(" fault ")"
 /// draw   = "random" "(" [number ","] target ")" | ("minority" | "majority") "(" target ")"
 /// ```
@@ -41,6 +41,8 @@ pub(crate) enum Target {
     Reference(Party, String),
     /// All nodes of the groups that these nodes belong to.
     Group(Box<Target>),
+    /// All nodes of the zones that these nodes are in.
+    Zone(Box<Target>),
     /// Every node that is not among these.
     Not(Box<Target>),
     /// The intersection, in the order of the first target.
@@ -118,7 +120,9 @@ impl Target {
     pub(crate) fn parts(&self) -> Vec<&Target> {
         let mut parts = vec![self];
         match self {
-            Target::Group(of) | Target::Not(of) | Target::Random { of, .. } => parts.extend(of.parts()),
+            Target::Group(of) | Target::Zone(of) | Target::Not(of) | Target::Random { of, .. } => {
+                parts.extend(of.parts())
+            }
             Target::And(terms) => parts.extend(terms.iter().flat_map(Target::parts)),
             Target::All | Target::Rest | Target::This | Target::Name(_) | Target::Reference(..) => {}
         }
@@ -137,7 +141,7 @@ impl Target {
     pub(crate) fn names(&self) -> Vec<(&str, bool)> {
         match self {
             Target::Name(name) => vec![(name, false)],
-            Target::Group(of) | Target::Not(of) => of.names(),
+            Target::Group(of) | Target::Zone(of) | Target::Not(of) => of.names(),
             Target::And(terms) => terms.iter().flat_map(Target::names).collect(),
             Target::Random { of, .. } => of.names().into_iter().map(|(name, _)| (name, true)).collect(),
             Target::All | Target::Rest | Target::This | Target::Reference(..) => Vec::new(),
@@ -159,7 +163,12 @@ impl Target {
                 }
                 Some(is_in_all)
             }
-            Target::Rest | Target::This | Target::Reference(..) | Target::Group(_) | Target::Random { .. } => None,
+            Target::Rest
+            | Target::This
+            | Target::Reference(..)
+            | Target::Group(_)
+            | Target::Zone(_)
+            | Target::Random { .. } => None,
         }
     }
 }
@@ -217,7 +226,7 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, Diagnostic> {
     let Some((function, rest)) = term.split_once('(') else { return parse_name(term) };
 
     let function = function.trim();
-    let functions = || DRAWS.into_iter().chain([GROUP]).chain(Party::ALL.map(Party::name));
+    let functions = || DRAWS.into_iter().chain([GROUP, ZONES]).chain(Party::ALL.map(Party::name));
     if functions().all(|known| known != function) {
         let help = suggest(function, "target functions", functions());
         return Err(Diagnostic::error(format!("unknown target `{whole}`")).help(help));
@@ -233,6 +242,10 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, Diagnostic> {
         (GROUP, [members]) => {
             let members = members.parse()?;
             Ok(Target::Group(Box::new(members)))
+        }
+        (ZONES, [members]) => {
+            let members = members.parse()?;
+            Ok(Target::Zone(Box::new(members)))
         }
         ("random", [pool]) => parse_draw(function, Count::Nodes(1), pool),
         ("random", [count, pool]) => {
@@ -303,6 +316,7 @@ impl fmt::Display for Target {
             Target::Name(name) => f.write_str(name),
             Target::Reference(party, rule) => write!(f, "{}({rule})", party.name()),
             Target::Group(of) => write!(f, "{GROUP}({of})"),
+            Target::Zone(of) => write!(f, "{ZONES}({of})"),
             Target::Not(of) => write!(f, "!{of}"),
             Target::And(terms) => {
                 let terms: Vec<String> = terms.iter().map(Target::to_string).collect();
@@ -401,6 +415,7 @@ mod tests {
             "!self & server",
             "!rest",
             "group(self)",
+            "zone(leader) & server",
             "random(group(self) & !self)",
             "group(random(shard))",
             "peer(snapshot)",
@@ -438,6 +453,8 @@ mod tests {
             "some(a) & b",
             "group()",
             "group(a, b)",
+            "zone()",
+            "zone(a, b)",
             "random(group(random(a)))",
         ] {
             assert!(text.parse::<Target>().is_err(), "{text:?}");

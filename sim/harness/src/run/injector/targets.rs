@@ -116,6 +116,11 @@ impl Injector {
                 let indices = self.roster.borrow().groups_of(members.iter().map(|node| node.index()));
                 indices.into_iter().map(node_id).collect()
             }
+            Target::Zone(of) => {
+                let members = self.resolve_one(of, taken, involved, draw);
+                let indices = self.roster.borrow().zones_of(members.iter().map(|node| node.index()));
+                indices.into_iter().map(node_id).collect()
+            }
             Target::Not(of) => {
                 let excluded = self.resolve_one(of, taken, involved, draw);
                 all_nodes().filter(|node| !excluded.contains(node)).collect()

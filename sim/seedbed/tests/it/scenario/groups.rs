@@ -165,6 +165,16 @@ fn a_target_can_name_the_group_of_a_node() {
 }
 
 #[test]
+fn a_target_can_name_the_zone_of_a_node() {
+    assert_eq!(fault("", "pause = 'zone(b-1)'"), "pause a-1 b-1");
+    assert_eq!(fault("", "pause = 'zone(a & !a-1) & b'"), "pause b-0 b-2");
+    assert!(fault("", "pause = 'zone(operator)'").contains("matched no node"));
+
+    let report = cells("", "[[fault]]\nwhen = { event = 'cells.counted', node = 'b-2' }\ndo.pause = 'zone(self)'");
+    assert!(report.faults[0].ends_with(": pause a-2 b-2"), "{:?}", report.faults);
+}
+
+#[test]
 fn a_bridge_names_the_node_between_its_sides() {
     let drawn = fault("", "bridge = \"a\"");
     let (sides, via) = drawn.split_once(" via ").expect("the node is named");
