@@ -23,6 +23,7 @@ use super::snapshots::Assignment;
 use super::{Execution, Scope, attempt, snapshots};
 use crate::metric::{Measures, WindowFigures};
 use crate::scenario::plan::{Panics, What};
+use crate::scenario::roster::Roster;
 use crate::scenario::{self, Draft, Plan, Scenario, ScenarioError};
 use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_replaced, setup};
 
@@ -222,6 +223,12 @@ impl<'a> Run<'a> {
             let is_server = !is_client && node.role != OPERATOR;
             world.node(id).is_supervised = is_server && panics == Panics::Restart;
             world.node(id).allows_panics = panics == Panics::Allow;
+        }
+        if self.plan.network.get_ref().cross_zone_latency.is_some() {
+            let roster = Roster::new(nodes.to_vec(), self.plan.run.zones);
+            for node in &world.nodes {
+                world.net.set_zone(node.id, roster.zone_of(node.id.index()));
+            }
         }
 
         world.host.code_meter.clone_from(&self.worker.code_meter);

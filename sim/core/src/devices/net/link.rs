@@ -15,6 +15,11 @@ use crate::base::{Latency, Phase, Problem, Rate, Size, Time};
 pub struct LinkConfig {
     /// The latency of a datagram.
     pub latency: Latency,
+    /// The one-way latency between two nodes in different zones, in place of `latency`.
+    ///
+    /// A [`Simulation`](crate::driver::simulation::Simulation) has no zones, and ignores this setting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cross_zone_latency: Option<Latency>,
     /// The probability, from 0 to 1, that a datagram is lost. This also stands for corruption, since the receiver
     /// drops a datagram with a wrong checksum.
     pub loss: f64,
@@ -63,6 +68,7 @@ impl Default for LinkConfig {
     fn default() -> Self {
         LinkConfig {
             latency: Latency::Uniform(Time::from_micros(100), Time::from_micros(500)),
+            cross_zone_latency: None,
             loss: 0.0,
             duplicate: 0.0,
             reorder: 0.0,
@@ -82,7 +88,9 @@ impl LinkConfig {
     #[doc(hidden)]
     pub fn problem(&self) -> Option<Problem> {
         let probabilities = [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder)];
-        Problem::of_probabilities(&probabilities).or_else(|| self.latency.problem("latency"))
+        Problem::of_probabilities(&probabilities)
+            .or_else(|| self.latency.problem("latency"))
+            .or_else(|| self.cross_zone_latency?.problem("cross_zone_latency"))
     }
 
     /// The settings in a phase of a scenario. The phases with a deadline have no random faults, since no protocol can

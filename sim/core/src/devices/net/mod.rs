@@ -214,6 +214,8 @@ pub struct Net {
     names: Vec<String>,
     /// For each node, whether its links have the settings of [`LinkConfig::clients`].
     is_client: Vec<bool>,
+    /// The zone of each node that is in one.
+    zones: Vec<Option<u16>>,
     /// `links[from][to]`. A link is created at its first use: most pairs of a large cluster never talk.
     links: Vec<Vec<Option<Box<Link>>>>,
     messages: Slab<Message>,
@@ -233,6 +235,7 @@ impl Net {
             phase: Phase::Main,
             names: Vec::new(),
             is_client: Vec::new(),
+            zones: Vec::new(),
             links: Vec::new(),
             messages: Slab::default(),
             has_looped_back: false,
@@ -242,12 +245,18 @@ impl Net {
     pub(crate) fn add_node(&mut self, name: &str) {
         self.names.push(name.to_owned());
         self.is_client.push(false);
+        self.zones.push(None);
         self.links.push(Vec::new());
     }
 
     /// Gives the links of a node the settings of [`LinkConfig::clients`]. The node must not have used them yet.
     pub fn mark_as_client(&mut self, node: NodeId) {
         self.is_client[node.index()] = true;
+    }
+
+    /// Sets the zone of a node, for [`LinkConfig::cross_zone_latency`]. The node must not have used its links yet.
+    pub fn set_zone(&mut self, node: NodeId, zone: Option<u16>) {
+        self.zones[node.index()] = zone;
     }
 
     /// The seed of the network's draws, which reseeding changes.
@@ -288,8 +297,15 @@ impl Net {
 
     /// The settings of a link in this phase, while no fault is active.
     fn base(&self, from: usize, to: usize) -> LinkConfig {
-        let has_client = self.is_client[from] || self.is_client[to];
-        let mut config = if has_client { self.config.patched(&self.config.clients) } else { self.config };
+        let mut config = self.config;
+        if let Some(latency) = config.cross_zone_latency
+            && self.zones[from].zip(self.zones[to]).is_some_and(|(from, to)| from != to)
+        {
+            config.latency = latency;
+        }
+        if self.is_client[from] || self.is_client[to] {
+            config = config.patched(&self.config.clients);
+        }
         // Programs rely on the order of loopback traffic, however slow it is.
         if from == to {
             config.order = Order::Fifo;

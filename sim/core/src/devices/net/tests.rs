@@ -36,6 +36,25 @@ fn the_links_of_a_client_have_their_own_settings_in_each_phase() {
 }
 
 #[test]
+fn the_latency_between_zones_outlasts_faults_and_phases() {
+    let latency = |ns| crate::base::Latency::Constant(crate::base::Time::from_nanos(ns));
+    for (zone, expected) in [(Some(0), 1), (Some(1), 30), (None, 1)] {
+        let mut net =
+            net(LinkConfig { latency: latency(1), cross_zone_latency: Some(latency(30)), ..LinkConfig::default() });
+        net.set_zone(A, Some(0));
+        net.set_zone(B, zone);
+        let arrival = |net: &mut Net| send(net, B).unwrap()[0].0;
+        assert_eq!(arrival(&mut net), expected);
+
+        net.link(A, B).patch(0, 1, Some(LinkPatch { latency: Some(latency(99)), ..LinkPatch::default() }));
+        assert_eq!(arrival(&mut net), 99);
+        net.link(A, B).patch(0, 1, None);
+        net.begin_phase(0, Phase::Final);
+        assert_eq!(arrival(&mut net), expected);
+    }
+}
+
+#[test]
 fn delayed_loopback_keeps_its_order_in_each_phase() {
     let mut net = net(LinkConfig { delay_loopback: true, ..LinkConfig::default() });
     for phase in [Phase::Main, Phase::Final] {

@@ -121,6 +121,18 @@ fn at(action: &str) -> String {
     fault(&format!("at = \"1s\"\ndo = {action}"))
 }
 
+/// Whether the findings about a scenario contain this text.
+fn reports(scenario: &str, text: &str) -> bool {
+    findings(scenario).to_string().contains(text)
+}
+
+#[test]
+fn a_latency_between_zones_needs_two_zones() {
+    let with = |zones| format!("{HEADER}{LOAD}[run]\nzones = {zones}\n[network]\ncross_zone_latency.constant = '9ms'");
+    assert!(reports(&with(1), "all nodes are in one zone"));
+    assert_eq!(findings(&with(2)).diagnostics(), []);
+}
+
 #[test]
 fn settings_without_effect() {
     let texts = [

@@ -77,6 +77,7 @@ impl<'a> Warnings<'a> {
         linter.lint_workloads();
         linter.lint_failpoints();
         linter.lint_links_of_clients();
+        linter.lint_links_between_zones();
         linter.lint_keys_for_programs();
         linter.lint_known(instance);
         linter.check_counters();
@@ -166,6 +167,15 @@ impl Linter<'_, '_> {
         let has_none = self.cluster.clients().next().is_none();
         self.warn_if(place, "clients", has_none, || {
             Diagnostic::warning("no link has these settings").label("the system has no clients").help("remove them")
+        });
+    }
+
+    fn lint_links_between_zones(&mut self) {
+        let Some(place) = key_at(self.warnings.tree, &["network", "cross_zone_latency"]) else { return };
+        self.warn_if(place, "zones", self.cluster.roster.zones().len() < 2, || {
+            Diagnostic::warning("no link has this latency")
+                .label("all nodes are in one zone")
+                .help("raise `zones` in [run], or add nodes to the system")
         });
     }
 
