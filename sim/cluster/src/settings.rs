@@ -14,6 +14,10 @@ fn constant(latency: Duration) -> Value {
     json!({ "constant": time(latency) })
 }
 
+fn size(bytes: u64) -> Value {
+    format!("{bytes}B").into()
+}
+
 fn rate(bytes_per_second: u64) -> Value {
     format!("{bytes_per_second}B/s").into()
 }
@@ -57,6 +61,8 @@ settings! {
         reorder_by: Duration => time,
         /// The bytes per second.
         bandwidth: u64 => rate,
+        /// The bytes of the largest packet that is not lost, from 68 to 1499, headers included.
+        mtu: u64 => size,
     }
 }
 

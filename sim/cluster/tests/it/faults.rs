@@ -61,6 +61,14 @@ fn each_node_fault_stops_the_server_until_it_is_healed(cluster: Cluster) {
 }
 
 #[cluster]
+fn a_low_mtu_stops_only_large_requests(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    let fault = cluster.link(Node::CLIENT, a, Link::new().mtu(1400));
+    assert!(ask(a, "write small").is_ok());
+    assert_breaks(fault, || ask(a, &format!("write {}", "x".repeat(2000))).is_ok());
+}
+
+#[cluster]
 fn each_network_fault_cuts_a_link_until_it_is_healed(cluster: Cluster) {
     let all = three_servers(&cluster);
     let [a, b, c] = all;

@@ -40,6 +40,8 @@ effects! {
     queued => "net.queued",
     /// Dropped because the queue of such a link was full.
     overflowed => "net.overflowed",
+    /// Dropped for exceeding the `mtu` of a link.
+    too_large => "net.too_large",
     /// Arrived at a node that was down.
     node_down => "net.node_down",
     /// Arrived at a port that was not bound.

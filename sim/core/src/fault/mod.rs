@@ -468,7 +468,7 @@ fn changes_disk_speed(patch: &DiskPatch) -> bool {
 }
 
 fn affected_messages(effects: &Effects) -> u64 {
-    effects.lost + effects.duplicated + effects.reordered + effects.queued + effects.overflowed
+    effects.lost + effects.duplicated + effects.reordered + effects.queued + effects.overflowed + effects.too_large
 }
 
 fn affected_disk_operations(effects: &Effects) -> u64 {

@@ -144,11 +144,12 @@ impl World {
 
     fn send_segments(&mut self, node: NodeId) {
         let mut segments = std::mem::take(&mut self.transport.outbox.segments);
-        for Outgoing { from_port, to, bytes, delay, cause } in segments.drain(..) {
+        for Outgoing { from_port, to, bytes, delay, split_off, cause } in segments.drain(..) {
             // A loopback address belongs to no particular node, and stands for the sender.
             let to = self.node_at(to.ip()).unwrap_or(node).port(to.port());
             self.note_cause(cause);
             let mut message = self.new_packet(Packet::Tcp, node.port(from_port), to, bytes);
+            message.split_off = split_off;
             self.record_send(&mut message);
             self.transmit(message, delay);
         }

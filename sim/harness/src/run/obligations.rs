@@ -319,6 +319,7 @@ impl Ended<'_> {
             self.setting_obligation("crash_states", plan.crash_states.is_some(), STATES_OPENED),
             self.setting_obligation("run.failpoints", plan.run.failpoints, "failpoints.fired"),
             self.setting_obligation("network.loss", network.loss > 0.0, "net.lost"),
+            self.setting_obligation("network.mtu", network.mtu.is_some(), "net.too_large"),
             self.setting_obligation("disk.read_error", disk.read_error > 0.0, "disk.read_errors"),
             self.setting_obligation("disk.write_error", disk.write_error > 0.0, "disk.write_errors"),
             self.setting_obligation("disk.sync_error", disk.sync_error > 0.0, "disk.sync_errors"),

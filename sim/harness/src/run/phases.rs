@@ -169,13 +169,14 @@ impl<'a> Prepared<'a> {
         Ok(Some(healed))
     }
 
-    /// Whether links or disks fail at random in the main phase.
+    /// Whether links or disks fail throughout the main phase.
     fn has_background_faults(&self) -> bool {
         let network = self.run.plan.network.get_ref();
         let disk = &self.run.plan.disk;
-        let links = [*network, network.patched(&network.clients)].map(|link| link.loss);
+        let links = [*network, network.patched(&network.clients)];
         let disks = [disk.read_error, disk.write_error, disk.sync_error, disk.corrupt_read, disk.misdirect];
-        links.iter().chain(&disks).any(|probability| *probability > 0.0)
+        links.iter().any(|link| link.loss > 0.0 || link.mtu.is_some())
+            || disks.iter().any(|probability| *probability > 0.0)
     }
 
     /// Runs the main phase until the time `ends`, or until the power loss for a crash state cuts it short.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::MessageId;
+use super::{MessageId, mtu};
 use crate::base::seed::{Draw, Key, Probability};
 use crate::base::{Latency, Phase, Problem, Rate, Size, Time};
 
@@ -35,6 +35,10 @@ pub struct LinkConfig {
     /// The capacity of the link's queue, in bytes. A datagram that does not fit is dropped. This setting applies only
     /// if `bandwidth` is limited.
     pub queue: Size,
+    /// The size of the largest IP packet that the link delivers, from 68 to 1499 bytes, headers included. Larger
+    /// packets are lost without notice to the sender. By default, packets of any size arrive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mtu: Option<Size>,
     /// Whether datagrams between two nodes may overtake each other.
     pub order: Order,
     /// Whether a node's traffic to itself also passes through a link with these settings. Otherwise, TCP and UDP over
@@ -75,6 +79,7 @@ impl Default for LinkConfig {
             reorder_by: Time::from_millis(10),
             bandwidth: Rate::UNLIMITED,
             queue: Size::from_bytes(256 << 10),
+            mtu: None,
             order: Order::Any,
             delay_loopback: false,
             clients: LinkPatch::default(),
@@ -91,14 +96,15 @@ impl LinkConfig {
         Problem::of_probabilities(&probabilities)
             .or_else(|| self.latency.problem("latency"))
             .or_else(|| self.cross_zone_latency?.problem("cross_zone_latency"))
+            .or_else(|| mtu::problem(self.mtu?))
     }
 
-    /// The settings in a phase of a scenario. The phases with a deadline have no random faults, since no protocol can
+    /// The settings in a phase of a scenario. The phases with a deadline have no faults, since no protocol can
     /// promise progress within a given time while any message may be lost.
     pub(crate) fn during(self, phase: Phase) -> LinkConfig {
         match phase {
             Phase::Main => self,
-            Phase::Setup | Phase::Final => LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, ..self },
+            Phase::Setup | Phase::Final => LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, mtu: None, ..self },
         }
     }
 
@@ -112,6 +118,7 @@ impl LinkConfig {
         self.reorder_by = patch.reorder_by.unwrap_or(self.reorder_by);
         self.bandwidth = patch.bandwidth.unwrap_or(self.bandwidth);
         self.queue = patch.queue.unwrap_or(self.queue);
+        self.mtu = patch.mtu.or(self.mtu);
         self
     }
 }
@@ -141,6 +148,9 @@ pub struct LinkPatch {
     /// The capacity of the link's queue, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue: Option<Size>,
+    /// The size of the largest IP packet that the link delivers, from 68 to 1499 bytes, headers included.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mtu: Option<Size>,
 }
 
 impl LinkPatch {
@@ -236,6 +246,11 @@ impl Link {
             self.base = base;
             self.change(now);
         }
+    }
+
+    #[inline]
+    pub(crate) fn mtu(&self) -> Option<Size> {
+        self.effective.mtu
     }
 
     pub(crate) fn is_fifo(&self) -> bool {

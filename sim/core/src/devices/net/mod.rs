@@ -2,6 +2,7 @@
 
 pub(crate) mod ip;
 mod link;
+mod mtu;
 pub(crate) mod options;
 mod sockets;
 pub(crate) mod tcp;
@@ -67,6 +68,8 @@ pub(crate) struct Message {
     pub number: Option<NonZeroU32>,
     /// The type of a datagram, if the messages of the run are watched.
     pub message_type: Option<MessageType>,
+    /// See [`tcp::Outgoing::split_off`].
+    pub split_off: u16,
     /// Whether a trigger has seen its delivery.
     pub was_announced: bool,
     /// Whether the message counts in [`Link::backlog`].
@@ -89,6 +92,7 @@ impl Message {
             header: None,
             number: None,
             message_type: None,
+            split_off: 0,
             was_announced: false,
             was_held: false,
             incarnation,
@@ -163,6 +167,7 @@ pub(crate) enum Loss {
     BufferFull,
     /// [`MessageFault::Drop`]
     Fault,
+    TooLarge,
 }
 
 impl Loss {
@@ -176,6 +181,7 @@ impl Loss {
             Loss::OldIncarnation => "from an earlier incarnation",
             Loss::BufferFull => "receive buffer full",
             Loss::Fault => "dropped by a fault",
+            Loss::TooLarge => "larger than the MTU",
         }
     }
 
@@ -189,6 +195,7 @@ impl Loss {
             Loss::NotBound => &mut effects.not_bound,
             Loss::OldIncarnation => &mut effects.old_incarnation,
             Loss::BufferFull => &mut effects.buffer_full,
+            Loss::TooLarge => &mut effects.too_large,
         }
     }
 }
@@ -306,9 +313,10 @@ impl Net {
         if self.is_client[from] || self.is_client[to] {
             config = config.patched(&self.config.clients);
         }
-        // Programs rely on the order of loopback traffic, however slow it is.
+        // Programs rely on the order of loopback traffic, however slow it is. No router limits its packets.
         if from == to {
             config.order = Order::Fifo;
+            config.mtu = None;
         }
         config.during(self.phase)
     }
@@ -358,6 +366,9 @@ impl Net {
         message.severed = link.severed;
         if link.cut > 0 {
             return Err((message, Loss::Partition));
+        }
+        if link.mtu().is_some_and(|mtu| mtu::exceeds(&message, mtu)) {
+            return Err((message, Loss::TooLarge));
         }
         let Some((on_wire, waited)) = link.enqueue(now, message.payload.len()) else {
             return Err((message, Loss::QueueFull));

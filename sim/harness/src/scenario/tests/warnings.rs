@@ -134,6 +134,13 @@ fn a_latency_between_zones_needs_two_zones() {
 }
 
 #[test]
+fn an_mtu_must_be_below_that_of_the_nodes() {
+    let with = |mtu| at(&format!("{{ link = {{ from = 'server', to = 'view', set.mtu = '{mtu}B' }} }}"));
+    assert!(reports(&with(1500), "expected 68B to 1499B"));
+    assert_eq!(findings(&with(1499)).diagnostics(), []);
+}
+
+#[test]
 fn settings_without_effect() {
     let texts = [
         ("no load", format!("workload = []\n{HEADER}")),

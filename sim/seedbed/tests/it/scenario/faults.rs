@@ -348,8 +348,8 @@ fn the_table_has_every_fault_and_every_property_of_a_link() {
     // An action is the system's: `triggers.rs`. Those of disks: `fs/faults.rs`. That of one message: `messages.rs`.
     let elsewhere = ["action", "message", "disk", "disk_stall", "abort_journal", "disk_full", "bit_rot", "bad_sectors"];
     assert_eq!(&covered | &BTreeSet::from(elsewhere), super::native_faults());
-    // One property more does not compile here.
-    let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, bandwidth: _, queue: _ } =
+    // One property more does not compile here. `mtu` needs large packets, and is among the tests of sockets.
+    let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, bandwidth: _, queue: _, mtu: _ } =
         LinkPatch::default();
     let patched: BTreeSet<String> = table()
         .into_iter()

@@ -47,8 +47,22 @@ pub(crate) struct Outgoing {
     pub bytes: Vec<u8>,
     /// Nanoseconds to add to its latency.
     pub delay: u64,
+    /// If the seed has split the segment, the bytes in the other part. They count against the MTU of a link, so that a
+    /// split gets no data past it.
+    pub split_off: u16,
     /// The [`Context::record`] that led to it.
     pub cause: Option<RecordId>,
+}
+
+/// The fields of [`Outgoing`] in which a part of a split segment differs from a whole one.
+#[derive(Clone, Copy)]
+struct Part {
+    delay: u64,
+    split_off: u16,
+}
+
+impl Part {
+    const WHOLE: Part = Part { delay: 0, split_off: 0 };
 }
 
 /// What a stack asks of its caller.
@@ -91,21 +105,29 @@ pub(crate) struct Context<'a> {
 
 impl Context<'_> {
     #[inline]
-    fn transmit(&mut self, header: &Header, data: [&[u8]; 2], delay: u64, cause: Option<RecordId>) {
+    fn transmit(&mut self, header: &Header, data: [&[u8]; 2], part: Part, cause: Option<RecordId>) {
         self.effects.tcp_resets += u64::from(header.has(RST));
         let mut bytes = self.outbox.spare.pop().unwrap_or_default();
         bytes.reserve(HEADER + data[0].len() + data[1].len());
         bytes.extend_from_slice(&header.encode());
-        for part in data.into_iter().filter(|part| !part.is_empty()) {
-            bytes.extend_from_slice(part);
+        for slice in data.into_iter().filter(|slice| !slice.is_empty()) {
+            bytes.extend_from_slice(slice);
         }
-        self.outbox.segments.push(Outgoing { from_port: header.from.port(), to: header.to, bytes, delay, cause });
+        let Part { delay, split_off } = part;
+        self.outbox.segments.push(Outgoing {
+            from_port: header.from.port(),
+            to: header.to,
+            bytes,
+            delay,
+            split_off,
+            cause,
+        });
     }
 
     /// Answers a segment that belongs to no connection.
     fn refuse(&mut self, header: &Header, len: usize) {
         if !header.has(RST) {
-            self.transmit(&header.reset(len), [&[], &[]], 0, self.record);
+            self.transmit(&header.reset(len), [&[], &[]], Part::WHOLE, self.record);
         }
     }
 }

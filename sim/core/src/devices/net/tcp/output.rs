@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use super::Context;
 use super::segment::{ACK, FIN, Header, SYN};
 use super::socket::{Socket, State, discard, slices};
 use super::timers::{NEVER, stamp};
+use super::{Context, Part};
 use crate::base::seed::Draw;
 use crate::base::wait_queue::OUT;
 use crate::devices::net::options::Setting;
@@ -214,11 +214,12 @@ impl Socket {
         let data =
             |from: u64, to: u64| slices(&self.outgoing.buffer, (next - start + from) as usize, (to - from) as usize);
         if first > 0 {
-            cx.transmit(&header, data(0, first), 0, self.written);
+            cx.transmit(&header, data(0, first), Part { delay: 0, split_off: (len - first) as u16 }, self.written);
         }
         header.seq += first;
         header.flags |= if has_fin { FIN } else { 0 };
-        cx.transmit(&header, data(first, len), if first > 0 { SPLIT_GAP_NS } else { 0 }, self.written);
+        let part = if first > 0 { Part { delay: SPLIT_GAP_NS, split_off: first as u16 } } else { Part::WHOLE };
+        cx.transmit(&header, data(first, len), part, self.written);
         let sender = &mut self.outgoing;
         sender.next += len + u64::from(has_fin);
         sender.highest = highest.max(sender.next);
@@ -241,7 +242,7 @@ impl Socket {
 
     pub(super) fn send_control(&mut self, flags: u8, seq: u64, cx: &mut Context<'_>) {
         let header = self.header(flags, seq, cx.now);
-        cx.transmit(&header, [&[], &[]], 0, cx.record);
+        cx.transmit(&header, [&[], &[]], Part::WHOLE, cx.record);
     }
 
     pub(super) fn send_syn(&mut self, cx: &mut Context<'_>) {

@@ -1,6 +1,7 @@
 //! Sockets against what Linux 7.3 was measured to do, between two network namespaces with a round trip of 0.06 ms.
 
 mod connections;
+mod mtu;
 mod states;
 mod timers;
 mod udp;
@@ -43,11 +44,15 @@ struct Rig<'a> {
 }
 
 fn rig(test: impl FnOnce(&Rig<'_>) + Send) {
+    rig_with(Policy::Fifo, test);
+}
+
+fn rig_with(policy: Policy, test: impl FnOnce(&Rig<'_>) + Send) {
     let sent = Arc::<Mutex<Vec<Record>>>::default();
     let sink = sent.clone();
     let recorder = Recorder::new(Box::new(move |record| sink.lock().unwrap().push(record))).only([Kind::Send]);
     let network = LinkConfig { latency: Latency::Constant(Time::new(Duration::from_micros(30))), ..Default::default() };
-    let simulation = Simulation::builder().policy(Policy::Fifo).network(network).recorder(recorder).build().unwrap();
+    let simulation = Simulation::builder().policy(policy).network(network).recorder(recorder).build().unwrap();
     let run = simulation.run(|sim| {
         assert_eq!(["a", "b"].map(|name| sim.node(name, || async {})), [A, B]);
         test(&Rig { sim, sent });
