@@ -136,6 +136,18 @@ impl Injector {
         self.inject(json!({ "wipe": nodes.names() }))
     }
 
+    /// Copies the disks for [`Injector::restore_disk`]. The copies may lack unsynced data, as after a power loss.
+    #[track_caller]
+    pub fn snapshot_disk(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "snapshot_disk": nodes.names() }))
+    }
+
+    /// Cuts the power, and reverts the disks to their latest snapshots. The nodes boot when the fault is healed.
+    #[track_caller]
+    pub fn restore_disk(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "restore_disk": nodes.names() }))
+    }
+
     /// Kills the processes, whose unsynced data survives. They start again when the fault is healed.
     #[track_caller]
     pub fn kill(&self, nodes: impl Nodes) -> Fault {

@@ -61,6 +61,19 @@ fn each_node_fault_stops_the_server_until_it_is_healed(cluster: Cluster) {
 }
 
 #[cluster]
+fn a_restored_disk_has_the_data_of_its_snapshot(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    ask(a, "write old").unwrap();
+    ask(a, "sync").unwrap();
+    cluster.snapshot_disk(a);
+    ask(a, "write new").unwrap();
+    ask(a, "sync").unwrap();
+
+    assert_breaks(cluster.restore_disk(a), || ask(a, "count").is_ok());
+    assert_eq!(ask(a, "read").unwrap(), "old");
+}
+
+#[cluster]
 fn a_low_mtu_stops_only_large_requests(cluster: Cluster) {
     let a = cluster.node("a", serve);
     let fault = cluster.link(Node::CLIENT, a, Link::new().mtu(1400));

@@ -108,6 +108,8 @@ effects! {
     bad_sectors => "disk.bad_sectors",
     /// Operations that failed on such a sector.
     bad_reads => "disk.bad_reads",
+    /// Disks that were restored from a snapshot, and had changed since.
+    reverted => "disk.reverted",
     /// Client operations in flight when a server went down.
     ops_in_flight_at_crash => "ops_in_flight_at_crash",
     /// Workloads that ended because their client went down.

@@ -57,6 +57,8 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             }
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
+        Fault::SnapshotDisk(nodes) => world::with(|world| nodes.iter().for_each(|&node| world.snapshot_disk(node))),
+        Fault::RestoreDisk(nodes) => world::crash(nodes, Crash::Restore),
         Fault::CrashRestart(nodes) => crash_and_restart(nodes, hooks),
         Fault::Reconfigure { nodes, .. } => reconfigure(nodes, hooks),
         Fault::Action { name, args, on } => {
@@ -121,9 +123,11 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
     });
 
     match fault {
-        Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Readdress(nodes) | Fault::Wipe(nodes) => {
-            boot_unless_held_down(nodes, hooks)
-        }
+        Fault::Crash(nodes)
+        | Fault::Kill(nodes)
+        | Fault::Readdress(nodes)
+        | Fault::Wipe(nodes)
+        | Fault::RestoreDisk(nodes) => boot_unless_held_down(nodes, hooks),
         Fault::Terminate(nodes) => {
             // A server that has not shut down by now is killed.
             world::crash(nodes, Crash::Process);
@@ -140,7 +144,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         Fault::Reconfigure { nodes, temporary: true, .. } => reconfigure(nodes, hooks),
         // These faults have no duration.
         Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::Reconfigure { .. } | Fault::Action { .. } => {}
-        Fault::Reset { .. } | Fault::Errno(_) => {}
+        Fault::Reset { .. } | Fault::Errno(_) | Fault::SnapshotDisk(_) => {}
         _ => switch(id, fault, Switch::Off),
     }
 }

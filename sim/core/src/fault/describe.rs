@@ -67,6 +67,8 @@ impl<N> Fault<N> {
             | Fault::KillProcess { nodes, matching: None }
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
+            | Fault::SnapshotDisk(nodes)
+            | Fault::RestoreDisk(nodes)
             | Fault::Pause(nodes)
             | Fault::Preempt(nodes)
             | Fault::Ring(nodes)

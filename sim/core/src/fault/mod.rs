@@ -57,6 +57,12 @@ pub enum Fault<N> {
     CrashRestart(N),
     /// Crashes the nodes and erases their disks. The nodes restart with empty disks when the fault is undone.
     Wipe(N),
+    /// Copies the nodes' disks for a later `restore_disk`, without disturbing the nodes. A snapshot holds what a power
+    /// loss could leave at that moment, and replaces the node's previous snapshot.
+    SnapshotDisk(N),
+    /// Crashes the nodes and reverts their disks to their latest `snapshot_disk`. The nodes restart with the earlier
+    /// data when the fault is undone.
+    RestoreDisk(N),
     /// Suspends all tasks on the nodes, like a long garbage collection pause. Clocks and the network keep running. The
     /// tasks resume when the fault is undone.
     Pause(N),
@@ -274,6 +280,8 @@ impl<N> Fault<N> {
             Fault::KillProcess { .. } => "kill_process",
             Fault::CrashRestart(_) => "crash_restart",
             Fault::Wipe(_) => "wipe",
+            Fault::SnapshotDisk(_) => "snapshot_disk",
+            Fault::RestoreDisk(_) => "restore_disk",
             Fault::Pause(_) => "pause",
             Fault::Preempt(_) => "preempt",
             Fault::Partition { .. } => "partition",
@@ -302,7 +310,7 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 31] = [
+    pub const NAMES: [&'static str; 33] = [
         "crash",
         "kill",
         "terminate",
@@ -310,6 +318,8 @@ impl<N> Fault<N> {
         "kill_process",
         "crash_restart",
         "wipe",
+        "snapshot_disk",
+        "restore_disk",
         "pause",
         "preempt",
         "partition",
@@ -346,6 +356,8 @@ impl<N> Fault<N> {
             | Fault::Readdress(nodes)
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
+            | Fault::SnapshotDisk(nodes)
+            | Fault::RestoreDisk(nodes)
             | Fault::Pause(nodes)
             | Fault::Preempt(nodes)
             | Fault::Ring(nodes)
@@ -382,6 +394,8 @@ impl<N> Fault<N> {
             Fault::KillProcess { nodes, matching } => Fault::KillProcess { nodes: rename(nodes), matching },
             Fault::CrashRestart(nodes) => Fault::CrashRestart(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
+            Fault::SnapshotDisk(nodes) => Fault::SnapshotDisk(rename(nodes)),
+            Fault::RestoreDisk(nodes) => Fault::RestoreDisk(rename(nodes)),
             Fault::Pause(nodes) => Fault::Pause(rename(nodes)),
             Fault::Preempt(nodes) => Fault::Preempt(rename(nodes)),
             Fault::Partition { groups, in_flight } => {
@@ -419,6 +433,7 @@ impl<N> Fault<N> {
         matches!(
             self,
             Fault::CrashRestart(_)
+                | Fault::SnapshotDisk(_)
                 | Fault::KillProcess { .. }
                 | Fault::Reconfigure { temporary: false, .. }
                 | Fault::Message(
@@ -448,6 +463,7 @@ impl<N> Fault<N> {
             Fault::Disk { set, .. } if changes_disk_speed(set) => None,
             Fault::Link { .. } => Some((affected_messages, "no message was affected")),
             Fault::Disk { .. } => Some((affected_disk_operations, "no operation was affected")),
+            Fault::RestoreDisk(_) => Some((|effects| effects.reverted, "nothing was written since the snapshot")),
             Fault::DiskStall(_) => Some((|effects| effects.disk_stalled, "no operation waited")),
             Fault::AbortJournal(_) => Some((|effects| effects.aborted, "nothing was synced")),
             Fault::DiskFull { .. } => {
@@ -488,6 +504,7 @@ impl Fault<Vec<NodeId>> {
             | Fault::Terminate(nodes)
             | Fault::Readdress(nodes)
             | Fault::Wipe(nodes)
+            | Fault::RestoreDisk(nodes)
             | Fault::AbortJournal(nodes) => nodes,
             _ => &[],
         }
@@ -497,7 +514,10 @@ impl Fault<Vec<NodeId>> {
     #[doc(hidden)]
     pub fn damages(&self) -> &[NodeId] {
         match self {
-            Fault::Wipe(nodes) | Fault::BitRot { nodes, .. } | Fault::BadSectors { nodes, .. } => nodes,
+            Fault::Wipe(nodes)
+            | Fault::RestoreDisk(nodes)
+            | Fault::BitRot { nodes, .. }
+            | Fault::BadSectors { nodes, .. } => nodes,
             Fault::Disk { nodes, set, .. } if set.can_lose_silently() => nodes,
             _ => &[],
         }
@@ -513,6 +533,7 @@ impl Fault<Vec<NodeId>> {
             | Fault::Readdress(nodes)
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
+            | Fault::RestoreDisk(nodes)
             | Fault::AbortJournal(nodes)
             | Fault::KillProcess { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => nodes,

@@ -221,7 +221,7 @@ crate::event! {
         /// Whether only the process died. In that case the page cache survives, so a check can require all written data
         /// to be present, whether or not it was synced.
         pub killed: bool,
-        /// Whether the node's disk was also wiped.
+        /// Whether the node's disk was also wiped, or replaced by an earlier snapshot. Either loses synced data.
         pub wiped: bool,
     }
 }

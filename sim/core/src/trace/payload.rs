@@ -106,7 +106,7 @@ pub enum Down {
     Killed,
     /// The node lost power.
     PowerLoss,
-    /// The node lost its disk.
+    /// The node lost its disk, and got an empty one or an earlier copy.
     DiskLoss,
     /// The node's program exited and will be restarted.
     Exited,

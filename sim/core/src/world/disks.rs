@@ -3,8 +3,8 @@
 use std::io;
 
 use super::{Config, World, with};
-use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
+use crate::base::{NodeId, Stamp};
 use crate::devices::disk::{ChosenState, Counts, Disk, DiskConfig};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{Kind, Payload};
@@ -95,6 +95,25 @@ impl World {
     pub(crate) fn wipe_disk(&mut self, node: NodeId) {
         self.disk_of(node).wipe();
         self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
+    }
+
+    /// Takes a snapshot of the node's disk. Its contents depend on the file system, as those after a power loss do.
+    pub(crate) fn snapshot_disk(&mut self, node: NodeId) {
+        let now = self.kernel.now;
+        if self.before_power_loss(node) {
+            self.disks.first_loss_ns.get_or_insert(now);
+        }
+        self.disk_of(node).take_snapshot(now);
+    }
+
+    /// Reverts the node's disk to its snapshot.
+    pub(super) fn restore_disk(&mut self, node: NodeId) {
+        self.effects.reverted += u64::from(self.disk_of(node).has_changed_since_snapshot());
+        let taken_ns = self.disk_of(node).restore();
+        self.kernel.hash(Tag::Disk, u64::from(node.0), taken_ns);
+        self.record_with(node, Kind::Disk, |_| {
+            disk_fault("restore lost", format_args!(" all writes since the snapshot at {}", Stamp(taken_ns)))
+        });
     }
 
     /// The disk of the running node.

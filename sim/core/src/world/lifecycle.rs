@@ -22,6 +22,8 @@ pub enum Crash {
     Power,
     /// The node is lost with its disk.
     Disk,
+    /// The node loses power, and its disk reverts to its snapshot, which must exist.
+    Restore,
 }
 
 impl World {
@@ -70,11 +72,13 @@ impl World {
             Crash::Power if loses_power => ("crash", Down::PowerLoss),
             Crash::Disk if is_up => ("crash, disk lost", Down::DiskLoss),
             Crash::Disk => ("disk lost", Down::DiskLoss),
+            Crash::Restore if is_up => ("crash, disk restored", Down::DiskLoss),
+            Crash::Restore => ("disk restored", Down::DiskLoss),
             Crash::Process | Crash::Power => return None,
         };
         self.record_with(node, Kind::Node, |_| (text.to_owned(), Payload::Down(down)));
         let killed = crash == Crash::Process;
-        let wiped = crash == Crash::Disk;
+        let wiped = matches!(crash, Crash::Disk | Crash::Restore);
         if is_up {
             self.effects.ops_in_flight_at_crash += self.history.in_flight();
             self.history.retire_processes_of(node);
@@ -83,8 +87,10 @@ impl World {
         if loses_power {
             self.crash_disk(node, state);
         }
-        if wiped {
-            self.wipe_disk(node);
+        match crash {
+            Crash::Disk => self.wipe_disk(node),
+            Crash::Restore => self.restore_disk(node),
+            Crash::Process | Crash::Power => {}
         }
         Some(Crashed { incarnation: self.kernel.incarnation(node), killed, wiped })
     }

@@ -81,6 +81,10 @@ pub fn has_had_disk_fault(node: NodeId) -> bool {
 
 /// Notes a fault that has just been injected. `has_active` says whether any fault is active now.
 pub(crate) fn note_fault(fault: &Fault<Vec<NodeId>>, has_active: bool) {
+    // No node notices a snapshot, so it excuses nothing.
+    if matches!(fault, Fault::SnapshotDisk(_)) {
+        return;
+    }
     if matches!(fault, Fault::Action { .. }) {
         FAULTS.set(Faults { acted_ns: Some(nonzero_now()), ..FAULTS.get() });
         return;

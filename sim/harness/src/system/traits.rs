@@ -161,12 +161,12 @@ pub trait Protect: Default + 'static {
     fn memories(&self) -> Vec<Vec<NodeId>>;
 
     /// Returns sets of nodes. In each set, at least one disk must stay intact. A fault that would violate this is
-    /// skipped. This applies to `wipe`, `bit_rot`, `bad_sectors`, and a `disk` that lies about syncs or misdirects
-    /// writes. To keep two of three disks intact, return all three pairs.
+    /// skipped. This applies to `wipe`, `restore_disk`, `bit_rot`, `bad_sectors`, and a `disk` that lies about syncs or
+    /// misdirects writes. To keep two of three disks intact, return all three pairs.
     ///
     /// The simulator counts a disk as damaged while it has a corrupted, unreadable or misdirected sector, after a lying
-    /// sync, and from a wipe until the next durable write. Only the system knows when a wiped disk has caught up, so it
-    /// must omit the node from its sets until then.
+    /// sync or a restore, and from a wipe until the next durable write. Only the system knows when a wiped disk has
+    /// caught up, so it must omit the node from its sets until then.
     fn disks(&self) -> Vec<Vec<NodeId>> {
         Vec::new()
     }

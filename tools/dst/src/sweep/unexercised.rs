@@ -36,6 +36,8 @@ impl Features {
             "action" => !description.actions.is_empty(),
             // `[run] failpoints` enables failpoints without this fault.
             "failpoints" => false,
+            // It only prepares a `restore_disk`.
+            "snapshot_disk" => false,
             _ => true,
         };
         // A built-in system declares the operations of all its models, of which a scenario can use only a few.

@@ -151,7 +151,8 @@ pub fn survives(node: NodeId, path: &str, from: u64, to: u64) -> bool {
 
 /// Returns whether a fault has destroyed any of the bytes `from..to` of a file, and no durable write has replaced them
 /// since. This covers bit rot, unreadable sectors and misdirected writes. It also covers a wipe, until the file has
-/// grown to that length again. A check can treat any other data loss as a bug in the system.
+/// grown to that length again. After `restore_disk`, it covers missing bytes in the same way, but not outdated ones,
+/// for which there is [`damaged_disk`]. A check can treat any other data loss as a bug in the system.
 pub fn damaged(node: NodeId, path: &str, from: u64, to: u64) -> bool {
     world::with(|world| world.disk_of(node).is_damaged_at(path, from, to))
 }
@@ -163,8 +164,8 @@ pub fn damaged_file(node: NodeId, path: &str) -> bool {
 }
 
 /// Returns whether a fault may have destroyed any data on the disk. This is the case if a sector is [`damaged`], a sync
-/// has falsely reported success, nothing has been synced since a wipe, or the settings allow lying syncs or misdirected
-/// writes. Use it in checks that cannot tell which bytes are missing.
+/// has falsely reported success, nothing has been synced since a wipe, a snapshot was restored, or the settings allow
+/// lying syncs or misdirected writes. Use it in checks that cannot tell which bytes are missing.
 pub fn damaged_disk(node: NodeId) -> bool {
     world::with(|world| world.disk_of(node).is_damaged())
 }

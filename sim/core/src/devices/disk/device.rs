@@ -130,6 +130,8 @@ pub struct Device {
     lied: bool,
     /// Whether no sync has succeeded since a wipe.
     pub(super) empty: bool,
+    /// Whether a snapshot was ever restored. As after a lying sync, nothing shows when the lost data is back.
+    pub(super) restored: bool,
 }
 
 /// An operation that waits.
@@ -203,6 +205,7 @@ impl Device {
             full: Vec::new(),
             damages: 0,
             lied: false,
+            restored: false,
             empty: false,
         };
         device.update_settings(0);
@@ -369,6 +372,7 @@ impl Device {
     /// Whether data may be lost or wrong, apart from single damaged sectors.
     pub(super) fn is_unreliable(&self) -> bool {
         let loses_files = |patch: &Patch| patch.files.is_some() && patch.set.can_lose_silently();
-        self.lied || self.empty || self.effective.can_lose_silently() || self.patches.iter().any(loses_files)
+        let has_lost_data = self.lied || self.empty || self.restored;
+        has_lost_data || self.effective.can_lose_silently() || self.patches.iter().any(loses_files)
     }
 }

@@ -7,6 +7,7 @@
 //! corrupts durable sectors on the `media`. `states` lists all outcomes of a crash, and `fork` turns one into a second
 //! disk. `space` counts the used sectors. The `model` says what each file system may do. `losses` tells the trace
 //! what a crash takes. `permissions` says who may use a file. `export` copies the files to the host.
+//! `snapshot` keeps an earlier copy of the disk.
 
 mod changes;
 mod config;
@@ -29,6 +30,7 @@ pub(crate) mod path;
 mod permissions;
 mod sector;
 mod shadow;
+mod snapshot;
 mod space;
 mod states;
 mod sync;
@@ -65,6 +67,7 @@ use namespace::Namespace;
 pub(crate) use namespace::{DIRECTORY_MODE, Tree};
 pub use namespace::{Dentry, Follow, ROOT, Rename};
 use sector::Block;
+use snapshot::Snapshot;
 use space::Space;
 
 /// Selects how much unsynced data a crash state loses.
@@ -107,8 +110,9 @@ pub struct Disk {
     namespace: Namespace,
     /// The files of `O_TMPFILE` that may get a name.
     unnamed: Vec<Weak<Inode>>,
-    /// The lengths of the files that a wipe destroyed.
+    /// The lengths of the files that a wipe or a restore destroyed.
     wiped: BTreeMap<String, u64>,
+    snapshot: Option<Box<Snapshot>>,
 }
 
 /// The outcome of a crash.
@@ -142,6 +146,9 @@ const CRASH_STATE_DRAWS: u64 = 1 << 48;
 /// Separates the order of listings from both.
 const LISTING_DRAWS: u64 = 1 << 49;
 
+/// Likewise for the contents of snapshots.
+const SNAPSHOT_DRAWS: u64 = 1 << 50;
+
 impl Disk {
     /// The empty disk of the node with this name.
     pub(crate) fn new(seed: Seed, node: &str, config: DiskConfig) -> Disk {
@@ -158,6 +165,7 @@ impl Disk {
             namespace: Namespace::new(config.model),
             unnamed: Vec::new(),
             wiped: BTreeMap::new(),
+            snapshot: None,
         }
     }
 

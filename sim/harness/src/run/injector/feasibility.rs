@@ -64,6 +64,7 @@ pub(super) fn restrict_to_affectable(mut fault: Fault<Vec<NodeId>>) -> Result<Fa
         Fault::Crash(nodes) | Fault::CrashRestart(nodes) => {
             nodes.retain(|&node| world::with(|world| world.has_power(node)));
         }
+        Fault::RestoreDisk(nodes) => nodes.retain(|&node| world::with(|world| world.disk_of(node).has_snapshot())),
         Fault::Kill(nodes)
         | Fault::Readdress(nodes)
         | Fault::Terminate(nodes)
@@ -88,6 +89,7 @@ pub(super) fn restrict_to_affectable(mut fault: Fault<Vec<NodeId>>) -> Result<Fa
 fn explain_no_node_left(fault: &Fault<Vec<NodeId>>, named: Set<NodeId>) -> String {
     match fault {
         Fault::BitRot { files, .. } | Fault::BadSectors { files, .. } => format!("no data in `{files}` was durable"),
+        Fault::RestoreDisk(_) => "no `snapshot_disk` had copied the disk".to_owned(),
         Fault::KillProcess { matching: Some(text), .. } => format!("no process had `{text}` in its command line"),
         Fault::KillProcess { matching: None, .. } => "no program was running".to_owned(),
         _ => {

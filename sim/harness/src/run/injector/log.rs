@@ -82,10 +82,11 @@ impl Injector {
         state.main_begins..state.main_ends.min(world::now())
     }
 
-    /// The faults that were injected so far, in order.
+    /// The faults that were injected so far, in order. Snapshots are left out, since they disturb nothing.
     pub(crate) fn injections(&self) -> Vec<FaultSpan> {
         let span = |injected: &InjectedFault| FaultSpan { kind: injected.fault.name(), active: self.span_of(injected) };
-        self.state.borrow().injected.iter().map(span).collect()
+        let injected = &self.state.borrow().injected;
+        injected.iter().filter(|injected| !matches!(injected.fault, Fault::SnapshotDisk(_))).map(span).collect()
     }
 
     /// The indices of the rules with this name. In a frozen or shrunk run, each occurrence has a numbered rule.

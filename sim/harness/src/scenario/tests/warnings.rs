@@ -141,6 +141,18 @@ fn an_mtu_must_be_below_that_of_the_nodes() {
 }
 
 #[test]
+fn a_snapshot_and_a_restore_need_each_other() {
+    let snapshot = at("{ snapshot_disk = 'server-0' }");
+    let restoring = |nodes| format!("{snapshot}[[fault]]\nat = '2s'\ndo.restore_disk = '{nodes}'");
+    assert!(reports(&snapshot, "expected a `restore_disk`"));
+    assert!(reports(&restoring("server-1"), "expected a `snapshot_disk`"));
+    assert!(reports(&restoring("server"), "the fault budget does not allow it"));
+    for nodes in ["server-0", "primary"] {
+        assert_eq!(findings(&restoring(nodes)).diagnostics(), []);
+    }
+}
+
+#[test]
 fn settings_without_effect() {
     let texts = [
         ("no load", format!("workload = []\n{HEADER}")),

@@ -67,6 +67,7 @@ impl Linter<'_, '_> {
                 .label("nothing is undone after this time")
                 .help(match alternatives[0].name() {
                     "bit_rot" | "bad_sectors" => "remove it; the damage remains until the sector is written again",
+                    "snapshot_disk" => "remove it; a snapshot is kept until the next one",
                     "reconfigure" => "remove it, or set `temporary = true` in the fault",
                     "errno" | "reset" => "remove it, and repeat the fault with `times` or `every`",
                     "message" => "remove it, or use `delay`, which holds the message back for this time",
@@ -83,6 +84,12 @@ impl Linter<'_, '_> {
             | Fault::Readdress(targets)
             | Fault::Wipe(targets)
             | Fault::AbortJournal(targets) => {
+                self.lint_budget(fault.name(), targets, within);
+                self.lint_client_loss(fault.name(), targets, within);
+            }
+            Fault::SnapshotDisk(targets) => self.lint_counterpart(fault, "restore_disk", targets, within),
+            Fault::RestoreDisk(targets) => {
+                self.lint_counterpart(fault, "snapshot_disk", targets, within);
                 self.lint_budget(fault.name(), targets, within);
                 self.lint_client_loss(fault.name(), targets, within);
             }
@@ -114,6 +121,22 @@ impl Linter<'_, '_> {
             Fault::Ring(targets) => self.lint_min_nodes("ring", targets, 3, within),
             _ => {}
         }
+    }
+
+    /// Warns of a fault that needs one of the kind `other` on the same node, if no rule can inject that.
+    fn lint_counterpart(&mut self, fault: &Fault<Targets>, other: &str, targets: &Targets, within: &Range<usize>) {
+        let own = self.cluster.fixed(targets);
+        let may_overlap = |theirs: &Targets| match (&own, self.cluster.fixed(theirs)) {
+            (Some(own), Some(theirs)) => own.intersection(&theirs).next().is_some(),
+            _ => true,
+        };
+        let all = self.plan.faults.iter().flat_map(|rule| rule.what.get_ref().all());
+        let exists = all.filter(|what| what.name() == other).flat_map(What::targets).any(may_overlap);
+        self.warn_if(within.clone(), "counterpart", !exists, || {
+            Diagnostic::warning(format!("the `{}` has no effect", fault.name()))
+                .label(format!("expected a `{other}` of the same nodes, found none"))
+                .help("copy a disk with `snapshot_disk` in one [[fault]], and use `restore_disk` in a later one")
+        });
     }
 
     fn lint_link(&mut self, fault: &Fault<Targets>, from: &Targets, to: &Targets, within: &Range<usize>) {

@@ -214,6 +214,21 @@ fn a_wiped_disk_counts_when_the_system_says_that_it_has_its_copy_again() {
 }
 
 #[test]
+fn a_restored_disk_is_never_whole_again() {
+    let snapshot = (300, "snapshot_disk = 'copy'");
+    let restore = "restore_disk = 'copy-0'";
+    assert_eq!(happened("recovers = true", "", &[snapshot, (500, restore), (1_000, ROT[1]), (1_500, ROT[2])]), "1 2 3");
+    assert_eq!(happened("", "", &[snapshot, (500, ROT[1]), (600, ROT[2]), (700, restore)]), "1 2 3");
+}
+
+#[test]
+fn a_disk_without_a_snapshot_is_not_restored() {
+    let report = run("", "", &[(500, "restore_disk = 'copy-0'"), (600, "snapshot_disk = 'copy-0'")]);
+    assert!(!report.counters.contains_key("restore_disk"));
+    assert!(report.skipped_faults[0].contains("no `snapshot_disk`"), "{:?}", report.skipped_faults);
+}
+
+#[test]
 fn a_system_hears_of_a_disk_that_is_lost_while_its_node_is_down() {
     let rules = [(500, "crash = \"copy-0\""), (600, "wipe = \"copy-0\""), (1_200, ROT[1]), (1_500, ROT[2])];
     assert_eq!(happened("recovers = false", "", &rules), "1 2 3");

@@ -14,6 +14,7 @@ mod queue;
 mod ranges;
 mod real;
 mod recorded;
+mod snapshots;
 mod space;
 mod status;
 mod survives;

@@ -344,7 +344,7 @@ fn every_fault_has_its_effect_while_it_is_in_force_and_none_before_and_after() {
 
 #[test]
 fn the_table_has_every_fault_and_every_property_of_a_link() {
-    let covered: BTreeSet<&str> = table().iter().map(|row| row.fault.name()).collect();
+    let covered: BTreeSet<&str> = table().iter().map(|row| row.fault.name()).chain(super::PAIRED_FAULTS).collect();
     // An action is the system's: `triggers.rs`. Those of disks: `fs/faults.rs`. That of one message: `messages.rs`.
     let elsewhere = ["action", "message", "disk", "disk_stall", "abort_journal", "disk_full", "bit_rot", "bad_sectors"];
     assert_eq!(&covered | &BTreeSet::from(elsewhere), super::native_faults());

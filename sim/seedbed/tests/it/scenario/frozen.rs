@@ -27,6 +27,8 @@ for = { draw = ["20ms", "300ms"] }
 do = { one_of = [
     { weight = 2, crash = "random(server)" },
     { wipe = "random(server)" },
+    { snapshot_disk = "server" },
+    { restore_disk = "random(server)" },
     { crash_restart = "random(2, server)" },
     { pause = "first" },
     { partition = { groups = [["first"], ["random(server)", "client-1"], ["rest"]] } },

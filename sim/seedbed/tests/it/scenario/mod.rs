@@ -20,6 +20,9 @@ mod triggers;
 mod vacuous;
 mod writes;
 
+/// The faults that have an effect only together, and so do not fit the tables of single faults: `fs/snapshots.rs`.
+const PAIRED_FAULTS: [&str; 2] = ["snapshot_disk", "restore_disk"];
+
 /// The names of the faults that act on native nodes. The tests of programs and of windows have the others.
 fn native_faults() -> std::collections::BTreeSet<&'static str> {
     let others = ["kill_process", "preempt", "readdress", "reset", "dns", "errno", "load"];

@@ -617,7 +617,8 @@ fn an_action_is_a_trigger_only_if_it_succeeds() {
 #[test]
 fn the_table_has_every_fault_and_every_nemesis() {
     // The fault `message` has only its own triggers: `messages.rs`.
-    let covered: BTreeSet<&str> = FAULTS.iter().map(|(fault, ..)| kind_of(fault)).chain(["message"]).collect();
+    let covered: BTreeSet<&str> =
+        FAULTS.iter().map(|(fault, ..)| kind_of(fault)).chain(["message"]).chain(super::PAIRED_FAULTS).collect();
     let all: BTreeSet<&str> = super::native_faults().into_iter().chain(Nemesis::<()>::NAMES).collect();
     assert_eq!(covered, all);
 }
