@@ -19,7 +19,7 @@ fn intersection(sets: impl Iterator<Item = Option<Set<usize>>>) -> Option<Set<us
 /// The nodes of a cluster, by their numbers.
 pub(super) struct Nodes {
     pub roster: Roster,
-    client_role: Option<String>,
+    pub client_role: Option<String>,
     selectors: Vec<String>,
     max_down: MaxDown,
 }

@@ -22,6 +22,7 @@ pub(crate) mod max_down;
 mod merge;
 pub(crate) mod parse;
 mod paths;
+pub(crate) mod permanent;
 pub(crate) mod plan;
 pub(crate) mod point;
 mod read;

@@ -1,13 +1,13 @@
 //! The fault budget rejects faults whose damage would not be a bug of the system.
 
-use check::sort;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 use seedbed_core::fault::{Fault, SystemHooks};
 use seedbed_core::world::{self, guarded};
 
 use super::{Injector, node_id};
-use crate::system::{OPERATOR, Protected, has_failed_permanently};
+use crate::scenario::permanent;
+use crate::system::{Protected, has_failed_permanently};
 
 impl Injector {
     /// The reason why the budget rejects the fault; `None` if the budget allows it.
@@ -46,21 +46,10 @@ impl Injector {
 
     /// The reason, if progress could not be demanded from the nodes that a permanent fault spares.
     fn leaves_no_majority(&self, fault: &Fault<Vec<NodeId>>) -> Option<String> {
-        let nodes = &self.roster.borrow().nodes;
-        let disabled = disabled_by(fault);
-        let client = self.instance.client_role();
-        disabled.iter().map(|node| &nodes[node.index()]).find_map(|node| {
-            if node.role == OPERATOR || Some(&node.role) == client.as_ref() {
-                return Some(format!("only servers can fail forever, and {} is none", node.name));
-            }
-            let group: Vec<NodeId> =
-                (0..nodes.len()).filter(|&index| nodes[index].group == node.group).map(node_id).collect();
-            let failed = group.iter().filter(|it| disabled.contains(it) || has_failed_permanently(**it)).count();
-            let all = group.len();
-            let name = &node.group;
-            (2 * failed >= all)
-                .then(|| format!("{failed} of {all} {name} nodes would fail forever, which is no minority"))
-        })
+        let disabled: Vec<usize> = disabled_by(fault).iter().map(|node| node.index()).collect();
+        let client_role = self.instance.client_role();
+        let has_failed = |node| has_failed_permanently(node_id(node));
+        permanent::refusal(&self.roster.borrow().nodes, client_role.as_deref(), &disabled, has_failed)
     }
 
     /// The reason, if the fault would destroy the last copy of protected data.
@@ -74,15 +63,9 @@ impl Injector {
     }
 }
 
-/// The nodes that cannot be relied on while a fault lasts. A fault with several sides, such as a partition, spares the
-/// largest one.
+/// The nodes that cannot be relied on while a fault lasts.
 pub(super) fn disabled_by(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
-    let mut sides = fault.targets();
-    if sides.len() > 1 {
-        sort::by_key(&mut sides, |side| side.len());
-        sides.pop();
-    }
-    sides.into_iter().flatten().copied().collect()
+    permanent::disabled(fault.targets())
 }
 
 /// The reason, if the fault would permanently destroy protected data.

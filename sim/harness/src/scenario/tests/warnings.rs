@@ -153,6 +153,26 @@ fn a_snapshot_and_a_restore_need_each_other() {
 }
 
 #[test]
+fn a_permanent_fault_gets_a_warning_only_if_every_run_skips_it() {
+    for (action, is_skipped) in [
+        ("isolate = 'zone-1'", true),
+        ("isolate = 'random(2, zone)'", true),
+        ("isolate = 'random(2, zone) & server'", true),
+        ("pause = 'majority(server)'", true),
+        ("pause = 'zone(primary) & client'", true),
+        ("partition.groups = ['zone-1', 'rest']", true),
+        ("isolate = 'zone(primary) & server'", false),
+        ("pause = 'random(all)'", false),
+        ("pause = 'primary'", false),
+        ("partition.groups = ['!server-0', 'rest']", false),
+        ("one_way = { from = 'all', to = 'minority(server)' }", false),
+    ] {
+        let scenario = fault(&format!("at = '1s'\nfor = 'forever'\ndo.{action}"));
+        assert_eq!(reports(&scenario, "cannot last forever"), is_skipped, "{action}");
+    }
+}
+
+#[test]
 fn settings_without_effect() {
     let texts = [
         ("no load", format!("workload = []\n{HEADER}")),

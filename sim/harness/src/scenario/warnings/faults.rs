@@ -18,7 +18,7 @@ use super::Linter;
 use crate::scenario::error::{Diagnostic, suggest};
 use crate::scenario::fields::FieldType;
 use crate::scenario::locate::{Item, table_at, value_at};
-use crate::scenario::plan::{Action, FaultRule, What};
+use crate::scenario::plan::{Action, Every, FaultRule, What};
 use crate::scenario::target::{Count, Target, Targets};
 use crate::scenario::when::{Trigger, When};
 
@@ -44,6 +44,9 @@ impl Linter<'_, '_> {
             }
             for target in what.targets().into_iter().flat_map(|targets| &targets.0) {
                 self.lint_target(target, &within);
+            }
+            if let What::Fault(fault) = what {
+                self.lint_forever(fault, rule.lasts == Some(Every::Forever), &within);
             }
             match what {
                 What::Fault(fault) => self.lint_fault(fault, &within),

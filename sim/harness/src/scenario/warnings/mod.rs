@@ -7,6 +7,7 @@
 
 mod counters;
 mod faults;
+mod forever;
 mod windows;
 
 use std::ops::Range;
