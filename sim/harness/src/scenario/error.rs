@@ -130,30 +130,39 @@ impl fmt::Display for ScenarioError {
 
 impl std::error::Error for ScenarioError {}
 
-/// Returns the help text for an unknown name: the likely intended spelling, and the eight closest names in `known`.
-/// `what` introduces the list. If `name` is empty, all known names are listed.
+/// Returns the help text for an unknown name: the likely intended spelling, and all names in `known`. `what`
+/// introduces the list.
 pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    /// Longer lists are hard to read.
-    const MAX_LISTED: usize = 8;
     let mut known: Vec<&str> = known.into_iter().collect();
     if known.is_empty() {
         return format!("there are no {what}");
     }
-    let distance = |known: &str| strsim::damerau_levenshtein(name, known);
     let nearest = nearest(name, &known);
     sort::ascending(&mut known);
     known.dedup();
-    let mut more = String::new();
-    if known.len() > MAX_LISTED && !name.is_empty() {
-        more = format!(" and {} more", known.len() - MAX_LISTED);
-        sort::by_key(&mut known, |known| distance(known));
-        known.truncate(MAX_LISTED);
-    }
     let names = known.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
     match nearest {
-        Some(nearest) => format!("did you mean `{nearest}`? {what}: {names}{more}"),
-        None => format!("{what}: {names}{more}"),
+        Some(nearest) => format!("did you mean `{nearest}`? {what}: {names}"),
+        None => format!("{what}: {names}"),
     }
+}
+
+/// Like [`suggest`], for lists that can have hundreds of names. Of a long list it shows only the closest names,
+/// followed by `others`, which says where to find the rest.
+pub fn suggest_closest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>, others: &str) -> String {
+    /// Longer lists are hard to read.
+    const MAX_COMPLETE: usize = 24;
+    const CLOSEST: usize = 8;
+    let mut known: Vec<&str> = known.into_iter().collect();
+    sort::ascending(&mut known);
+    known.dedup();
+    if known.len() <= MAX_COMPLETE {
+        return suggest(name, what, known);
+    }
+    let more = known.len() - CLOSEST;
+    sort::by_key(&mut known, |known| strsim::damerau_levenshtein(name, known));
+    known.truncate(CLOSEST);
+    format!("{} and {more} more; {others}", suggest(name, what, known))
 }
 
 /// The known name of which `name` is probably a misspelling.

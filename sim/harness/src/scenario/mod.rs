@@ -46,7 +46,7 @@ pub use counters::{
     CRASH_POINTS, STATES_COMPLETE, STATES_CUT, STATES_ENUMERATED, STATES_OPENED, is_minimum_a_guarantee,
 };
 pub(crate) use draw::setup_seed;
-pub use error::{Place, ScenarioError, suggest};
+pub use error::{Place, ScenarioError, suggest, suggest_closest};
 pub use examine::{Examined, examine};
 pub use file::{FaultEntry, Part, ScenarioFile, WorkloadEntry};
 pub(crate) use freeze::freeze;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use seedbed::scenario::{Draft, suggest};
+use seedbed::scenario::{Draft, suggest_closest};
 use seedbed::system::{Description, PlantedInfo};
 use seedbed::{DynSystem, Mutation};
 
@@ -184,7 +184,9 @@ const MUTATION: &str = "world.";
 /// Suggests names for `--planted`. The name of a mutation is also recognised without its prefix.
 fn suggest_planted<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
     let prefixed = format!("{MUTATION}{name}");
-    suggest(if Mutation::named(&prefixed).is_some() { &prefixed } else { name }, "planted bugs and mutations", known)
+    let name = if Mutation::named(&prefixed).is_some() { &prefixed } else { name };
+    let others = "`dst list SYSTEM` shows the planted bugs, and `dst list` the mutations";
+    suggest_closest(name, "planted bugs and mutations", known, others)
 }
 
 #[cfg(test)]

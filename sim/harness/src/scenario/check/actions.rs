@@ -11,7 +11,7 @@ use seedbed_core::fault::Fault;
 use toml::{Table, Value};
 
 use super::NameChecker;
-use crate::scenario::error::{Diagnostic, suggest};
+use crate::scenario::error::{Diagnostic, suggest_closest};
 use crate::scenario::locate::Item;
 use crate::scenario::plan::What;
 use crate::scenario::target::Target;
@@ -33,7 +33,8 @@ impl NameChecker<'_> {
                 let sites = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Failpoint);
                 let known: Vec<&str> = sites.map(|probe| probe.name).collect();
                 if !known.iter().any(|name| glob_matches(points, name)) {
-                    let help = suggest(points, "failpoints", known);
+                    let help =
+                        suggest_closest(points, "failpoints", known, "`dst list SYSTEM` shows those of a system");
                     let problem = Diagnostic::error(format!("no failpoint is named `{points}`"));
                     let span = self.span_within(within, Item::Text(points));
                     self.report(problem.at(span).label("no `buggify!` in the code has this name").help(help));

@@ -18,7 +18,7 @@ use seedbed_core::fault::Fault;
 use toml::Table;
 
 use self::targets::Resolution;
-use super::error::{Diagnostic, ScenarioError, nearest, suggest};
+use super::error::{Diagnostic, ScenarioError, nearest, suggest, suggest_closest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
@@ -142,9 +142,10 @@ pub(crate) fn unknown_function(name: &str, known: &[String]) -> Diagnostic {
     };
     let similar = known.iter().map(String::as_str).filter(is_similar);
     let causes = "a function has no name if its executable is stripped, or if the compiler has inlined it";
+    let names = suggest_closest(name, "similar functions", similar, "`nm --demangle` lists those of a file");
     Diagnostic::error(format!("unknown function `{name}`"))
         .label("no program or library of the run has it")
-        .help(format!("{}\n{causes}", suggest(name, "similar functions", similar)))
+        .help(format!("{names}\n{causes}"))
 }
 
 /// Collects the diagnostics for the unknown names of one plan.
@@ -234,7 +235,8 @@ impl NameChecker<'_> {
     fn check_probes(&mut self, pattern: &str) {
         let sites = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
         if !self.description.may_have_probe(pattern) && !sites.clone().any(|probe| glob_matches(pattern, probe.name)) {
-            let help = suggest(pattern, "probes", sites.map(|probe| probe.name));
+            let others = "`dst sweep --verbose` lists the probes that never held";
+            let help = suggest_closest(pattern, "probes", sites.map(|probe| probe.name), others);
             let problem =
                 Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.span_in_file(Item::Text(pattern)));
             self.report(problem.label("no `sometimes!` or `reachable!` has this name").help(help));

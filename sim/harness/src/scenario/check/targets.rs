@@ -5,7 +5,7 @@ use std::ops::Range;
 use seedbed_core::base::glob_matches;
 
 use super::NameChecker;
-use crate::scenario::error::{Diagnostic, suggest};
+use crate::scenario::error::{Diagnostic, suggest_closest};
 use crate::scenario::target::{Target, Targets, ZONES};
 
 /// When and how the nodes of a name are chosen. That decides which names are allowed.
@@ -54,7 +54,8 @@ impl NameChecker<'_> {
         }
 
         let span = self.places.of_target(target, within);
-        let help = suggest(name, "names here", allowed);
+        let others = "`dst list SYSTEM` shows the roles and selectors, and nodes are named GROUP-0, GROUP-1 and so on";
+        let help = suggest_closest(name, "names here", allowed, others);
         if !name.contains('*') {
             let kinds = match resolution {
                 Resolution::AtStart => "a node, group or role",

@@ -8,7 +8,7 @@ use toml::{Spanned, Table};
 
 use super::NameChecker;
 use super::targets::Resolution;
-use crate::scenario::error::{Diagnostic, suggest};
+use crate::scenario::error::{Diagnostic, suggest, suggest_closest};
 use crate::scenario::fields::{FieldType, is_reference};
 use crate::scenario::locate::Item;
 use crate::scenario::plan::Plan;
@@ -44,7 +44,8 @@ impl NameChecker<'_> {
                     let problem = Diagnostic::error(format!("unknown system call `{name}`"));
                     let problem =
                         problem.at(self.span_within(span, Item::Text(name))).label("not a simulated system call");
-                    self.report(problem.help(suggest(name, "system calls", system_calls())));
+                    let others = "see \"System calls\" in the Seedbed book";
+                    self.report(problem.help(suggest_closest(name, "system calls", system_calls(), others)));
                 }
                 // A function may be in a library or in a child process, so only a run can tell whether it exists.
                 Awaited::SyscallEntry(_) | Awaited::SyscallExit(_) | Awaited::Function(_) => {}

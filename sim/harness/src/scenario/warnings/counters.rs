@@ -9,7 +9,7 @@ use seedbed_core::base::glob_matches;
 use super::Linter;
 use crate::scenario::bounds::Bounds;
 use crate::scenario::counters::{Availability, counted, counted_as, wrong_unit};
-use crate::scenario::error::{Diagnostic, suggest};
+use crate::scenario::error::{Diagnostic, suggest, suggest_closest};
 use crate::scenario::locate::{Item, key_at, value_at};
 use crate::scenario::plan::{Action, DECLARED, KNOWN};
 use crate::scenario::{is_occurrence_of, swarm};
@@ -86,7 +86,10 @@ impl Linter<'_, '_> {
             Some(Availability::During { rule, .. }) => {
                 suggest(rule, "named faults", counters.iter().filter_map(|counter| counter.strip_prefix("rule.")))
             }
-            _ => suggest(name, "counters", counters.iter().map(String::as_str).chain(native_probes())),
+            _ => {
+                let others = "see \"Expectations\" in the Seedbed book, and the events in `dst list SYSTEM`";
+                suggest_closest(name, "counters", counters.iter().map(String::as_str).chain(native_probes()), others)
+            }
         };
         Diagnostic::error(format!("unknown counter `{name}`")).help(help)
     }

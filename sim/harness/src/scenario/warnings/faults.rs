@@ -15,7 +15,7 @@ use seedbed_core::fault::{Fault, Nemesis};
 use toml::Spanned;
 
 use super::Linter;
-use crate::scenario::error::{Diagnostic, suggest};
+use crate::scenario::error::{Diagnostic, suggest_closest};
 use crate::scenario::fields::FieldType;
 use crate::scenario::locate::{Item, table_at, value_at};
 use crate::scenario::plan::{Action, Every, FaultRule, What};
@@ -305,7 +305,7 @@ impl Linter<'_, '_> {
             {
                 let names = || self.cluster.names();
                 let known = names().any(|known| known == name);
-                let help = suggest(name, "nodes", names());
+                let help = suggest_closest(name, "nodes", names(), "nodes are named GROUP-0, GROUP-1 and so on");
                 self.warn_if(place, "where", !known, || {
                     Diagnostic::warning(format!("`{field}` is never {wanted}"))
                         .label("no node of this scenario has that name")

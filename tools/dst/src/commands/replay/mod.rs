@@ -21,7 +21,7 @@ use anyhow::Result;
 use clap::{ArgGroup, Args};
 use owo_colors::OwoColorize;
 use seedbed::fs::FileSystem;
-use seedbed::scenario::suggest;
+use seedbed::scenario::suggest_closest;
 use seedbed::trace::Kind;
 use seedbed::{BreakAt, Outcome, Report, Reseed, RunOptions, Stream, Time};
 use serde_json::json;
@@ -247,7 +247,8 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
 /// Fails if a node of `--node` is not among those that a run has.
 fn require_nodes(wanted: &[String], nodes: &[String], when: &str) -> Result<()> {
     let Some(unknown) = wanted.iter().find(|node| !nodes.contains(node)) else { return Ok(()) };
-    let help = suggest(unknown, "nodes", nodes.iter().map(String::as_str));
+    let others = "nodes are named GROUP-0, GROUP-1 and so on";
+    let help = suggest_closest(unknown, "nodes", nodes.iter().map(String::as_str), others);
     Err(BadInput::error(format!("there is no node `{unknown}` {when}"), help))
 }
 

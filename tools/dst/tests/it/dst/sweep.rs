@@ -354,7 +354,7 @@ fn known_failures_are_counted() {
         assert!(wrong.err.contains(said), "{}", wrong.err);
     }
     let wrong = knowing("known = [{ continue = 'panic' }]", "sweep @").expect(Exit::BadInput);
-    assert!(wrong.err.contains("its keys: `continue_after`"), "{}", wrong.err);
+    assert!(wrong.err.contains("its keys: ") && wrong.err.contains("`continue_after`"), "{}", wrong.err);
 }
 
 #[test]
