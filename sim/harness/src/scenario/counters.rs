@@ -40,6 +40,22 @@ pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     names
 }
 
+/// The help for a name such as `latency.p99`, which probably stands for a bound of `[[expect.window]]`.
+pub(super) fn help_for_metric(name: &str) -> Option<String> {
+    const BOUNDS: [(&[&str], &str); 7] = [
+        (&["recovery", "outage", "failover", "downtime"], "outage.max = \"1s\""),
+        (&["p50", "median"], "p50.max = \"50ms\""),
+        (&["p90"], "p90.max = \"50ms\""),
+        (&["p95", "p99", "p999"], "p99.max = \"50ms\""),
+        (&["latency"], "latency.max = \"1s\""),
+        (&["throughput"], "throughput.min = 100"),
+        (&["availability", "success"], "ok.min = 0.98"),
+    ];
+    let is_meant = |words: &[&str]| name.split(['.', '_', '-']).any(|word| words.contains(&word));
+    let (_, bound) = BOUNDS.into_iter().find(|(words, _)| is_meant(words))?;
+    Some(format!("a metric is bounded in an [[expect.window]] entry, for example: {bound}"))
+}
+
 /// The error for bounds that do not have the unit of their counter.
 pub(super) fn wrong_unit(name: &str, bounds: &Bounds) -> Option<Diagnostic> {
     if name == UNAVAILABLE && bounds.unit != Unit::Milliseconds {

@@ -2,6 +2,7 @@
 
 use seedbed_core::base::collections::Set;
 
+use super::counters::help_for_metric;
 use super::error::{Diagnostic, suggest};
 use crate::document::{self, ErrorKind, ReadError, SyntaxError, Table};
 
@@ -22,6 +23,12 @@ pub(super) fn syntax(error: &SyntaxError) -> Diagnostic {
 /// The diagnostic for a value that does not fit its type.
 pub(super) fn diagnostic(error: &ReadError) -> Diagnostic {
     let diagnostic = Diagnostic::error(error.kind.to_string()).at(error.span.clone().unwrap_or(0..0));
+    // The bound of a metric, such as `throughput.min = "0.8x"`, often fails here, before its name is checked.
+    if let ["expect", "run" | "sweep", name @ ..] = &super::paths::keys(&error.path)[..]
+        && let Some(help) = help_for_metric(&name.join("."))
+    {
+        return diagnostic.label("expected the bound of a counter").help(help);
+    }
     match &*error.kind {
         ErrorKind::UnknownKey { name, known } => {
             diagnostic.label("not a key of this table").help(suggest(name, "its keys", valid_keys(error, known)))

@@ -173,6 +173,20 @@ fn a_permanent_fault_gets_a_warning_only_if_every_run_skips_it() {
 }
 
 #[test]
+fn a_bound_on_a_metric_is_referred_to_windows() {
+    for (line, example) in [
+        ("recovery.max = '1s'", "outage.max"),
+        ("'latency.p99'.max = '1s'", "p99.max"),
+        ("throughput = 100", "throughput.min"),
+        ("latency.p99.max = '1s'", "p99.max"),
+        ("throughput.min = '0.8x'", "throughput.min"),
+    ] {
+        let scenario = format!("{HEADER}{LOAD}[expect.run]\n{line}");
+        assert!(reports(&scenario, &format!("[[expect.window]] entry, for example: {example}")), "{line}");
+    }
+}
+
+#[test]
 fn settings_without_effect() {
     let texts = [
         ("no load", format!("workload = []\n{HEADER}")),

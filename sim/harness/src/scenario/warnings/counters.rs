@@ -8,8 +8,8 @@ use seedbed_core::base::glob_matches;
 
 use super::Linter;
 use crate::scenario::bounds::Bounds;
-use crate::scenario::counters::{Availability, counted, counted_as, wrong_unit};
-use crate::scenario::error::{Diagnostic, suggest, suggest_closest};
+use crate::scenario::counters::{Availability, counted, counted_as, help_for_metric, wrong_unit};
+use crate::scenario::error::{Diagnostic, nearest, suggest, suggest_closest};
 use crate::scenario::locate::{Item, key_at, value_at};
 use crate::scenario::plan::{Action, DECLARED, KNOWN};
 use crate::scenario::{is_occurrence_of, swarm};
@@ -88,7 +88,10 @@ impl Linter<'_, '_> {
             }
             _ => {
                 let others = "see \"Expectations\" in the Seedbed book, and the events in `dst list SYSTEM`";
-                suggest_closest(name, "counters", counters.iter().map(String::as_str).chain(native_probes()), others)
+                let known = Vec::from_iter(counters.iter().map(String::as_str).chain(native_probes()));
+                // A misspelt counter may contain the name of a metric too.
+                let for_metric = help_for_metric(name).filter(|_| nearest(name, &known).is_none());
+                for_metric.unwrap_or_else(|| suggest_closest(name, "counters", known, others))
             }
         };
         Diagnostic::error(format!("unknown counter `{name}`")).help(help)
