@@ -46,14 +46,14 @@ impl fmt::Display for CrashStates {
         match (runs, complete) {
             (1, true) => write!(f, "exhaustive"),
             (1, false) if cut_runs > 0 => {
-                write!(f, "not exhaustive: there are more than `enumerate` or the disk allows")
+                write!(f, "not exhaustive: there are too many states to try them all")
             }
             (1, false) => write!(f, "not exhaustive: a failure ended the search"),
             (_, true) => write!(f, "exhaustive in each of {runs} runs"),
             _ if cut_runs == 0 => write!(f, "not exhaustive in {} of {runs} runs", runs - complete_runs),
             _ => write!(
                 f,
-                "not exhaustive in {} of {runs} runs, {cut_runs} had more than `enumerate` or the disk allows",
+                "not exhaustive in {} of {runs} runs, {cut_runs} had too many states to try them all",
                 runs - complete_runs
             ),
         }

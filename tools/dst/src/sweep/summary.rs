@@ -398,7 +398,7 @@ impl ScenarioRow {
         OPERATIONS.iter().filter_map(|name| self.counters.get(*name)).sum()
     }
 
-    /// Describes the runs that count as passed in spite of a declared or known failure, if there are any such failures.
+    /// Describes the runs with a declared or known failure, if there are any. Such a run can still fail in another way.
     pub(crate) fn declared(&self) -> Option<String> {
         let mut clauses = Vec::new();
         if !self.fails.is_empty() {

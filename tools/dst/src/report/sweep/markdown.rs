@@ -143,7 +143,7 @@ impl Page {
                 declared.push([code(&row.path), code(&runs)]);
             }
         }
-        self.table("Counted as passed", ["scenario", "runs"], declared.into_iter());
+        self.table("Not counted as failures", ["scenario", "runs"], declared.into_iter());
 
         let changed = summary.drifted.iter().filter(|drift| drift.further_seeds == FurtherSeeds::Passed);
         let changed = changed.map(|drift| [code(&drift.scenario), code(&drift.explanation())]);

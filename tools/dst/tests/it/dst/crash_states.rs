@@ -82,8 +82,8 @@ fn replay_and_sweep_say_whether_all_states_were_opened() {
     assert_coverage(
         &low_bound,
         Exit::Passed,
-        "not exhaustive: there are more than `enumerate` or the disk allows",
-        "not exhaustive in 2 of 2 runs, 2 had more than `enumerate` or the disk allows",
+        "not exhaustive: there are too many states to try them all",
+        "not exhaustive in 2 of 2 runs, 2 had too many states to try them all",
     );
 
     let broken = Case::new("file", &enumerate_states(300));

@@ -74,7 +74,7 @@ fn topics(summary: &Summary) -> [Topic; 11] {
     });
     let declared = rows()
         .filter(|row| !row.is_mostly_vacuous)
-        .filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
+        .filter_map(|row| Some(format!("{}: {} (not counted as a failure)", row.path, row.declared()?)));
     let explained = |consequence| {
         let all = summary.unenforced.iter().filter(|unmet| unmet.shortfall.consequence == consequence);
         all.map(|unmet| format!("{}: {}", unmet.scenario, unmet.shortfall.explanation)).collect()
@@ -99,7 +99,7 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
-        routine("scenario", "with declared or known failures, which count as passed", declared.collect()),
+        routine("scenario", "with declared or known failures, which do not fail a run", declared.collect()),
         routine("expectation", "not enforced: the sweep is too short", explained(Consequence::TooFewRuns)),
         topic("expectation", "of [expect.sweep] not met so far, and not enforced", explained(Consequence::NotEnforced)),
         topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),

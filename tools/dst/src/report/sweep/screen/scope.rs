@@ -35,7 +35,7 @@ pub(super) fn known_bugs(row: &ScenarioRow, width: usize) -> String {
     if row.scope.known_bugs.is_empty() {
         return String::new();
     }
-    let title = format!("known bugs in {}, which count as passed", row.path);
+    let title = format!("known bugs in {}, which do not fail a run", row.path);
     let mut text = format!("{}\n", title.yellow().bold());
     for line in checked::known_bugs(row) {
         text += &list(width, "-", BUGS_COLUMN, line.split(' ').map(str::to_owned), " ");
