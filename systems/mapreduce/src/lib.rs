@@ -48,6 +48,7 @@
 //! | A reduce task uses the output of committed map tasks only | [`CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
 //! | A worker gets a map task whose split is on its own disk before any other | [`Locality`](testing::checks::Locality) | `no-failure` |
 //! | The output of a map task survives a crash of its worker, until the job is finished | [`OutputsStay`](testing::checks::OutputsStay) | `power-loss` |
+//! | A worker that is no chunkserver may return with an empty disk, or with an earlier copy of it | [`SameAsSequential`](testing::checks::SameAsSequential) | `lost-outputs`, `restored-disks` |
 //! | The scheduler restores all jobs, tasks and attempts from its disk | `same-state`, which compares the whole state | `schedulers` |
 //! | Without a failure or a straggler no task runs twice | `[expect]` | `no-failure` |
 //! | A second attempt begins only as the backup task of a straggler, on another worker, and never after the output is in the file system | `always!` in [`scheduler`] | `stragglers` |

@@ -1,4 +1,5 @@
 //! The key/value store.
 
+mod incidents;
 mod labs;
 mod params;
