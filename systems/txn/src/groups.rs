@@ -53,7 +53,7 @@ impl Coordinators {
     pub fn new(params: &Params) -> Coordinators {
         let servers = group::lookup(COORDINATOR).expect("the system has a coordinator").addrs(COORDINATION);
         let backoff = Backoff::new(params.attempt_timeout.duration(), servers.len());
-        Coordinators { route: Route::new(servers), backoff }
+        Coordinators { route: Route::new(servers).ejecting(backoff.timeout()), backoff }
     }
 
     /// Sends a request until the leader answers. None after the deadline. The request may arrive several times.
@@ -63,7 +63,7 @@ impl Coordinators {
             match attempt.call::<Coordination>(self.route.next(), request).await {
                 Some(Reply::NotLeader(leader)) => self.route.redirect(leader),
                 Some(reply) => return ControlFlow::Break(Ok::<_, ()>(reply)),
-                None => self.route.anywhere(),
+                None => self.route.fail_over(),
             }
             ControlFlow::Continue(())
         });

@@ -51,7 +51,7 @@ pub struct Client<S: StateMachine> {
     timeouts: Timeouts,
     backoff: Backoff,
     /// The addresses of the servers, and the leader as far as the client knows.
-    route: Route,
+    pub(crate) route: Route,
     session: Option<Session>,
     /// The number of sessions that have expired since a command of a session was last executed.
     expired: u32,
@@ -76,7 +76,7 @@ impl<S: StateMachine> Client<S> {
     pub fn at(group: GroupId, servers: Vec<Addr>, timeouts: Timeouts) -> Self {
         let monitor = ClientMonitor::new(timeouts, servers.len());
         let backoff = Backoff::new(timeouts.attempt, servers.len());
-        let route = Route::from_any(servers);
+        let route = Route::from_any(servers).ejecting(timeouts.attempt);
         Client { group, timeouts, backoff, route, session: None, expired: 0, monitor, state: std::marker::PhantomData }
     }
 
@@ -219,7 +219,10 @@ impl<S: StateMachine> Client<S> {
                     route.redirect(leader.filter(|_| !buggify!("rsm.leader-hint-ignored")))
                 }
                 _ => {
-                    route.anywhere();
+                    match reply {
+                        Some(_) => route.anywhere(),
+                        None => route.fail_over(),
+                    }
                     if let (service::Request::Client(Request::Execute { number, .. }), Some(session)) =
                         (&mut request, session.as_mut())
                         && planted!("rsm.client-counts-attempts")

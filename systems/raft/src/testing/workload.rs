@@ -152,7 +152,7 @@ struct LogClient {
 impl LogClient {
     fn new() -> LogClient {
         let servers = servers().addrs(PORTS[1]);
-        LogClient { backoff: Backoff::new(ATTEMPT, servers.len()), route: Route::new(servers) }
+        LogClient { backoff: Backoff::new(ATTEMPT, servers.len()), route: Route::new(servers).ejecting(ATTEMPT) }
     }
 
     /// Retries until a server has executed the request, or may have. Returns the index.
@@ -166,17 +166,18 @@ impl LogClient {
             _ => false,
         };
         let done = backoff.retry(time::now() + within, PAUSE, async |attempt| {
-            match ask(attempt, route.next_id(), request).await {
+            let reply = ask(attempt, route.next_id(), request).await;
+            match reply {
                 Some(Reply::Appended(index) | Reply::Read(index)) => return ControlFlow::Break(Ok(index)),
                 // The server is the leader, but cannot answer yet.
                 Some(Reply::Refused(Some(leader))) if leader == route.next_id() => {}
                 Some(Reply::Refused(leader)) => route.redirect(leader),
-                // An append without a reply may have been committed.
-                Some(Reply::Unknown) | None if is_append => {
-                    route.anywhere();
-                    return ControlFlow::Break(Err(OpError::Unknown));
-                }
-                _ => route.anywhere(),
+                Some(_) => route.anywhere(),
+                None => route.fail_over(),
+            }
+            // An append without a reply may have been committed.
+            if is_append && matches!(reply, Some(Reply::Unknown) | None) {
+                return ControlFlow::Break(Err(OpError::Unknown));
             }
             ControlFlow::Continue(())
         });
