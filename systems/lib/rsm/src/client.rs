@@ -163,7 +163,8 @@ impl<S: StateMachine> Client<S> {
     }
 
     /// Sends a query to any server (a follower read). The answer is as fresh as the leader's. With
-    /// [`Reads::Log`](super::Reads::Log) only the leader answers.
+    /// [`Reads::Log`](super::Reads::Log) only the leader answers. If the server is late or refuses, the query goes to
+    /// further ones: see [`Attempt::hedge`](kit::retry::Attempt::hedge).
     ///
     /// # Errors
     ///
@@ -201,7 +202,11 @@ impl<S: StateMachine> Client<S> {
                 let _ = rpc::send::<Service<S>>(server, &request);
             }
             monitor.sends(server, kind);
-            let reply = attempt.call::<Service<S>>(server, &request).await;
+            let is_answer = |reply: &Reply<S>| matches!(reply, Reply::Done(_) | Reply::TooLarge);
+            let reply = match to {
+                Recipient::Leader => attempt.call::<Service<S>>(server, &request).await,
+                Recipient::AnyServer => attempt.hedge::<Service<S>>(route, server, &request, is_answer).await,
+            };
             monitor.receives(response_of(reply.as_ref()));
             sometimes!(reply.is_none(), "rsm: a request has no reply");
             match reply {

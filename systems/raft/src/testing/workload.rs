@@ -75,15 +75,17 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
     let pace = args.pace();
     let one = async |number| {
         let op = if rand::chance(args.reads) { LogOp::Read } else { LogOp::Append((cx.index as u64) << 32 | number) };
+        let mut to = Recipient::Leader;
         if op == LogOp::Read && rand::chance(args.anywhere) {
             client.route.anywhere();
+            to = Recipient::AnyServer;
         }
         let request = match op {
             LogOp::Append(id) => Request::Append(command(id, rand::between(args.bytes.0, args.bytes.1))),
             LogOp::Read if rand::chance(args.by_log) => Request::ReadByLog,
             LogOp::Read => Request::Read,
         };
-        let _ = cx.record(op, client.perform(&request, pace.deadline())).await;
+        let _ = cx.record(op, client.perform_at(to, &request, pace.deadline())).await;
     };
     pace.run(&cx, one).await;
 }
@@ -144,6 +146,14 @@ fn servers() -> GroupId {
     group::lookup(GROUP).expect("the system has servers")
 }
 
+/// The server that a request is meant for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recipient {
+    Leader,
+    /// Only for reads, since the request is hedged.
+    AnyServer,
+}
+
 struct LogClient {
     route: Route,
     backoff: Backoff,
@@ -157,6 +167,10 @@ impl LogClient {
 
     /// Retries until a server has executed the request, or may have. Returns the index.
     async fn perform(&mut self, request: &Request, within: Duration) -> Result<Index, OpError> {
+        self.perform_at(Recipient::Leader, request, within).await
+    }
+
+    async fn perform_at(&mut self, to: Recipient, request: &Request, within: Duration) -> Result<Index, OpError> {
         let LogClient { route, backoff } = self;
         let is_append = match request {
             Request::Append(command) => {
@@ -166,13 +180,20 @@ impl LogClient {
             _ => false,
         };
         let done = backoff.retry(time::now() + within, PAUSE, async |attempt| {
-            let reply = ask(attempt, route.next_id(), request).await;
+            let server = route.next();
+            let is_answer = |reply: &Reply| matches!(reply, Reply::Read(_));
+            let reply = match to {
+                Recipient::Leader => attempt.call::<LogService>(server, request).await,
+                Recipient::AnyServer => attempt.hedge::<LogService>(route, server, request, is_answer).await,
+            };
             match reply {
                 Some(Reply::Appended(index) | Reply::Read(index)) => return ControlFlow::Break(Ok(index)),
                 // The server is the leader, but cannot answer yet.
                 Some(Reply::Refused(Some(leader))) if leader == route.next_id() => {}
                 Some(Reply::Refused(leader)) => route.redirect(leader),
                 Some(_) => route.anywhere(),
+                // The silent servers are ejected already, and this one may not be among them.
+                None if to == Recipient::AnyServer => route.anywhere(),
                 None => route.fail_over(),
             }
             // An append without a reply may have been committed.

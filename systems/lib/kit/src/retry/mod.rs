@@ -4,8 +4,9 @@
 //! deadline, with growing timeouts ([`Backoff::retry`]), and its requests have numbers ([`super::session`]). An attempt
 //! that only calls other clients needs no timeout of its own ([`retry`]). In a group with a leader, a client sends its
 //! requests to the server that it takes for the leader. It follows a redirection, and tries any other server if there
-//! is no reply ([`Route`]).
+//! is no reply ([`Route`]). A read that any server may answer does not wait for a timeout ([`Attempt::hedge`]).
 
+mod hedge;
 mod route;
 
 use std::cell::Cell;
@@ -103,13 +104,22 @@ pub struct Backoff {
     silent: Cell<u32>,
     /// The number of timeouts since the last success, which may leave some.
     unserved: Cell<u32>,
+    /// The round-trip time of the last answer to a hedged request.
+    hedged_latency: Cell<Duration>,
 }
 
 impl Backoff {
     /// Starts with the timeout `first`. `round` timeouts in a row, at least one, are no longer explained by lost
     /// messages or dead servers: in a group, that is the number of its servers.
     pub fn new(first: Duration, round: usize) -> Backoff {
-        Backoff { first, round: round as u32, retransmission: None, silent: Cell::new(0), unserved: Cell::new(0) }
+        Backoff {
+            first,
+            round: round as u32,
+            retransmission: None,
+            silent: Cell::new(0),
+            unserved: Cell::new(0),
+            hedged_latency: Cell::default(),
+        }
     }
 
     /// Retransmits each request with this period until its timeout: see [`CallOptions::retry`].

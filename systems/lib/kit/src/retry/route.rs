@@ -93,7 +93,25 @@ impl Route {
         }
     }
 
-    fn eject(&mut self, server: Addr) {
+    /// `first` and the other servers that may be chosen, in cyclic order.
+    pub(super) fn starting_at(&self, first: Addr) -> Vec<Addr> {
+        let mut servers: Vec<Addr> = self.candidates().map(|index| self.servers[index]).collect();
+        match servers.iter().position(|server| *server == first) {
+            Some(position) => servers.rotate_left(position),
+            None => servers.insert(0, first),
+        }
+        servers
+    }
+
+    /// Ejects a server that another one has overtaken. If it was the next server, the faster one takes its place.
+    pub(super) fn replace(&mut self, late: Addr, faster: Addr) {
+        self.eject(late);
+        if self.next() == late {
+            self.redirect(Some(id_of(faster)));
+        }
+    }
+
+    pub(super) fn eject(&mut self, server: Addr) {
         if remembers() {
             self.ejected.retain(|(other, _)| *other != server);
             self.ejected.push((server, time::now() + self.ejection));
