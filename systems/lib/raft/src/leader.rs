@@ -124,6 +124,16 @@ impl Core {
         true
     }
 
+    /// The voter with the longest log, if the followers have committed entries that this leader's disk still lacks.
+    pub fn faster_voter(&self) -> Option<Id> {
+        if self.log.durable() >= self.log.commit_index() {
+            return None;
+        }
+        let voters = self.membership().voters.voters().into_iter();
+        let (_, voter) = voters.filter_map(|voter| Some((self.progress(voter)?.match_index, voter))).max()?;
+        Some(voter)
+    }
+
     /// Whether a leadership transfer is in progress.
     pub fn is_transferring(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.transfer.is_some())

@@ -89,6 +89,7 @@ pub mod service;
 mod session;
 mod session_table;
 pub mod testing;
+mod watchdog;
 
 use std::fmt::Debug;
 use std::time::Duration;

@@ -21,7 +21,7 @@ use crate::events::{CommandDeferred, QueryWaiting};
 use crate::monitor::SnapshotMonitor;
 use crate::notes::{After, Loaded, OutcomeKind, Proposed, RequestKind, Step};
 use crate::session::{Limits, Outcome, Request, Sessions, Stamped};
-use crate::{Leadership, Options, Reads, StateMachine, notes};
+use crate::{Leadership, Options, Reads, StateMachine, notes, watchdog};
 
 /// The greatest length of an entry in bytes.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
@@ -343,7 +343,7 @@ impl<S: StateMachine> Replica<S> {
             self.0.progress.notify_waiters();
             self.0.monitor.applied(&self.0.raft, self.applied());
             if self.is_snapshot_due() {
-                self.make_snapshot(older).await?;
+                watchdog::watch(&self.0.raft, self.make_snapshot(older)).await?;
             }
         }
         Ok(())
@@ -356,7 +356,7 @@ impl<S: StateMachine> Replica<S> {
             Apply::Snapshot { index, term, state } => {
                 let ignored = inner.applied.get() > 0 && planted!("rsm.installed-state-ignored");
                 if let Some(mut snapshot) = state.filter(|_| !ignored) {
-                    self.load(&mut snapshot).await?;
+                    watchdog::watch(&inner.raft, self.load(&mut snapshot)).await?;
                 }
                 note_of(inner.raft.group(), self.peek(|state| Loaded::new(index, state)));
                 if index > 0 {

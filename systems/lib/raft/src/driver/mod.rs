@@ -286,6 +286,11 @@ impl Raft {
         })
     }
 
+    /// A voter whose disk is ahead of this leader's: see [`Core::faster_voter`].
+    pub fn faster_voter(&self) -> Option<Id> {
+        self.0.state.borrow().core.faster_voter()
+    }
+
     /// Compacts the log after the state machine has written its state: earlier entries are not needed any more. Returns
     /// before the snapshot is durable.
     pub fn compact(&self, snapshot: NewSnapshot) {
