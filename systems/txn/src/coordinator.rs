@@ -19,6 +19,7 @@ use seedbed::{buggify, observe, planted, reachable, sometimes, task, time};
 use crate::clock::Clock;
 use crate::decisions::{Commit, Decisions, Stamp};
 use crate::events::Aborted;
+use crate::groups::Participants;
 use crate::messages::{Coordination, Outcome, Reply, Request};
 use crate::participant::{Command, Prepare, State, Vote, Watermarks};
 use crate::variants::{Protocol, Timestamps};
@@ -92,6 +93,7 @@ struct Open {
 struct Leader {
     params: Rc<Params>,
     clock: Clock,
+    participants: Participants,
     replica: Replica<Decisions>,
     incarnation: u64,
     number: Cell<u64>,
@@ -126,6 +128,7 @@ impl Leader {
     fn new(params: Rc<Params>, replica: Replica<Decisions>, incarnation: u64) -> Leader {
         let clock = Clock::of(&params);
         Leader {
+            participants: Participants::new(&params),
             params,
             clock,
             replica,
@@ -349,11 +352,11 @@ impl Leader {
     ) -> Vec<(ShardId, Option<participant::Reply>)> {
         let mut tasks = Tasks::default();
         for &participant in participants {
-            let mut client = groups::participant_client(&self.params, participant);
+            let clients = self.participants.clients(participant);
             let command = command.clone();
             tasks.spawn(async move {
                 groups::between_requests().await;
-                (participant, client.command(command, time::now() + within).await.ok())
+                (participant, clients.command(command, time::now() + within).await.ok())
             });
         }
         tasks.join().await
@@ -379,10 +382,10 @@ impl Leader {
     /// Sends a command without waiting for the replies. A participant that misses it asks later.
     fn send_once(&self, command: &Command, participants: &[ShardId]) {
         for &participant in participants {
-            let mut client = groups::participant_client(&self.params, participant);
+            let clients = self.participants.clients(participant);
             let command = command.clone();
             let within = self.params.vote();
-            task::spawn(async move { client.command(command, time::now() + within).await });
+            task::spawn(async move { clients.command(command, time::now() + within).await });
         }
     }
 

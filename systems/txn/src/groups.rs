@@ -1,11 +1,14 @@
 //! The groups of servers: their names and ports, and the clients of each.
 
+use std::cell::RefCell;
 use std::ops::ControlFlow;
+use std::rc::Rc;
 use std::time::Duration;
 
 use kit::retry::{Backoff, Pause, Route};
+use seedbed::collections::Map;
 use seedbed::time::Instant;
-use seedbed::{GroupId, buggify, group, rand, time};
+use seedbed::{GroupId, buggify, group, planted, rand, time};
 
 use crate::messages::{Coordination, Reply, Request};
 use crate::participant::Participant;
@@ -27,11 +30,39 @@ pub fn participant(number: ShardId) -> GroupId {
     group::lookup(&format!("{PARTICIPANT}-{number}")).expect("the system has the participant")
 }
 
-/// A client of a participant. It retries several times within the timeout of a vote.
+/// A client of a participant.
 pub fn participant_client(params: &Params, number: ShardId) -> rsm::Client<Participant> {
+    rsm::Client::new(participant(number), participant_timeouts(params))
+}
+
+/// A client of a participant retries several times within the timeout of a vote.
+fn participant_timeouts(params: &Params) -> rsm::Timeouts {
     let timeouts = params.timeouts();
     let attempt = timeouts.attempt.min(params.vote() / 4).max(Duration::from_millis(5));
-    rsm::Client::new(participant(number), rsm::Timeouts { attempt, ..timeouts })
+    rsm::Timeouts { attempt, ..timeouts }
+}
+
+/// A server's clients of the participants. They remember each leader from one transaction to the next, as the range
+/// cache of CockroachDB does.
+pub struct Participants {
+    timeouts: rsm::Timeouts,
+    pools: RefCell<Map<ShardId, Rc<rsm::Clients<Participant>>>>,
+}
+
+impl Participants {
+    /// Clients that know no leader yet.
+    pub fn new(params: &Params) -> Participants {
+        Participants { timeouts: participant_timeouts(params), pools: RefCell::default() }
+    }
+
+    /// The clients of one participant.
+    pub fn clients(&self, number: ShardId) -> Rc<rsm::Clients<Participant>> {
+        let new = || Rc::new(rsm::Clients::new(participant(number), self.timeouts));
+        if planted!("txn.leaders-forgotten") {
+            return new();
+        }
+        self.pools.borrow_mut().entry(number).or_insert_with(new).clone()
+    }
 }
 
 /// A failpoint that spreads a broadcast over time, so that a crash can hit in the middle of it.

@@ -10,7 +10,7 @@
 //!   and then all commit. Otherwise the transaction is aborted. A participant that does not answer is assumed to have
 //!   crashed, which is wrong if the network is partitioned.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use seedbed::time::Instant;
 use seedbed::{buggify, group, observe, planted, reachable, sometimes, time};
 
 use crate::events::{Blocked, InDoubt, TakeoverDeferred, TakesOver};
-use crate::groups::{Coordinators, PARTICIPANT};
+use crate::groups::{Coordinators, PARTICIPANT, Participants};
 use crate::messages::{Outcome, Request};
 use crate::notes::Booted;
 use crate::participant::{Command, Participant, PreparedTxn, Reply, State, Watermarks};
@@ -56,7 +56,11 @@ async fn lead(params: Rc<Params>, replica: Replica<Participant>) {
             replica.execute(Command::Recover).await;
         }
         READY.with(|ready| ready.set(true));
-        Leader { params: params.clone(), replica: replica.clone(), me: number() }.work().await;
+        let coordinator = Rc::new(RefCell::new(Coordinators::new(&params)));
+        let participants = Rc::new(Participants::new(&params));
+        Leader { params: params.clone(), replica: replica.clone(), me: number(), coordinator, participants }
+            .work()
+            .await;
     };
     replica.while_leading(work).await;
 }
@@ -75,6 +79,9 @@ struct Leader {
     params: Rc<Params>,
     replica: Replica<Participant>,
     me: ShardId,
+    /// The client of the request that ended last. Requests are concurrent, so each takes a copy.
+    coordinator: Rc<RefCell<Coordinators>>,
+    participants: Rc<Participants>,
 }
 
 impl Leader {
@@ -111,8 +118,9 @@ impl Leader {
         if planted!("txn.aborts-unilaterally") {
             return self.decide(txn, None).await;
         }
-        let mut coordinator = Coordinators::new(&self.params);
+        let mut coordinator = self.coordinator.borrow().clone();
         let reply = coordinator.ask(&Request::Outcome(txn), time::now() + self.params.vote()).await;
+        self.coordinator.replace(coordinator);
         sometimes!(reply.is_none(), "txn: the coordinator does not answer a participant in doubt");
         match reply {
             Some(messages::Reply::Outcome(Outcome::Committed(ts))) => self.decide(txn, Some(ts)).await,
@@ -132,12 +140,12 @@ impl Leader {
     async fn states(&self, participants: &[ShardId], command: &Command) -> Vec<(ShardId, State)> {
         let mut tasks = Tasks::default();
         for &participant in participants {
-            let mut client = groups::participant_client(&self.params, participant);
+            let clients = self.participants.clients(participant);
             let command = command.clone();
             let within = self.params.vote();
             tasks.spawn(async move {
                 groups::between_requests().await;
-                (participant, client.command(command, time::now() + within).await)
+                (participant, clients.command(command, time::now() + within).await)
             });
         }
         let state = |(participant, reply)| match reply {
