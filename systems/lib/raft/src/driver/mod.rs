@@ -286,6 +286,11 @@ impl Raft {
         })
     }
 
+    /// Whether a leadership transfer is in progress.
+    pub fn is_transferring(&self) -> bool {
+        self.0.state.borrow().core.is_transferring()
+    }
+
     /// A voter whose disk is ahead of this leader's: see [`Core::faster_voter`].
     pub fn faster_voter(&self) -> Option<Id> {
         self.0.state.borrow().core.faster_voter()

@@ -87,9 +87,9 @@ pub(crate) async fn submit<S: StateMachine>(
         None => true,
     };
     always!(has_reason, "rsm.errors-have-reasons", "{error:?} after {:?}", began.elapsed());
-    // Transfers, a full log and a failpoint are reasons: scenarios without them forbid this.
+    // A full log and a failpoint are reasons: scenarios without them forbid this. Any slow disk may cause a transfer.
     sometimes!(
-        is_undisturbed && matches!(error, Some(SubmitError::NotLeader { .. })),
+        is_undisturbed && !replica.raft().is_transferring() && matches!(error, Some(SubmitError::NotLeader { .. })),
         "rsm: a leader refuses a request"
     );
     sometimes!(error == Some(&SubmitError::TooLarge), "rsm: a request is too large");
