@@ -1,7 +1,10 @@
-//! How a node calls others.
+//! How a node calls others, and replies to them.
 
-use kit::tasks::Tasks;
-use seedbed::{NodeId, reachable, rpc};
+use std::future::poll_fn;
+use std::task::Poll;
+
+use seedbed::rpc::Responder;
+use seedbed::{NodeId, buggify, reachable, rpc};
 
 use crate::messages::{PORT, Reply, Request, Ring};
 use crate::server::Node;
@@ -27,21 +30,43 @@ impl Node {
         reply
     }
 
+    /// Calls several nodes at once, and passes each reply to `on_reply` as it arrives.
+    pub(super) async fn ask_each(
+        &self,
+        nodes: &[NodeId],
+        request: &Request,
+        mut on_reply: impl FnMut(NodeId, Option<Reply>),
+    ) {
+        let mut calls: Vec<_> = nodes.iter().map(|&node| (node, Box::pin(self.ask(node, request)))).collect();
+        poll_fn(|cx| {
+            calls.retain_mut(|(node, call)| {
+                let Poll::Ready(reply) = call.as_mut().poll(cx) else { return true };
+                on_reply(*node, reply);
+                false
+            });
+            if calls.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
     /// Calls several nodes at once. Returns each with its reply.
     pub(super) async fn ask_all(&self, nodes: &[NodeId], request: &Request) -> Vec<(NodeId, Option<Reply>)> {
-        let mut tasks = Tasks::default();
-        for &other in nodes {
-            let node = self.clone();
-            let request = request.clone();
-            tasks.spawn(async move { (other, node.ask(other, &request).await) });
-        }
-        tasks.join().await
+        let mut replies = Vec::with_capacity(nodes.len());
+        self.ask_each(nodes, request, |node, reply| replies.push((node, reply))).await;
+        replies
     }
 
     /// Sends a request, and waits for no reply.
     pub(super) fn tell(&self, node: NodeId, request: &Request) {
         self.monitor.called(node, request, None, false);
         let _ = rpc::send::<Ring>(node.port(PORT), request);
+    }
+}
+
+/// Sends the reply to a request.
+pub(super) fn respond(responder: Responder<Ring>, reply: &Reply) {
+    if !buggify!("ring.reply-dropped") {
+        responder.send(reply);
     }
 }
 

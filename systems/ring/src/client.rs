@@ -11,7 +11,7 @@ use seedbed::time::Instant;
 use seedbed::{GroupId, NodeId, OpError, group, planted, rand, time};
 
 use crate::Params;
-use crate::messages::{PORT, Reply, Request, Ring};
+use crate::messages::{PORT, Put, Reply, Request, Ring};
 use crate::version::{Conflicts, Versions, Write};
 
 /// The role of the nodes, and their group.
@@ -85,19 +85,18 @@ impl Client {
     }
 
     async fn read(&mut self, key: &str, deadline: Instant) -> Option<Vec<u64>> {
-        let Some(Reply::Found { versions, owners, is_complete }) =
-            self.ask(Request::Get(key.to_owned()), deadline).await
-        else {
+        // If no owner has anything after so long, the key was deleted and its tombstone purged.
+        let session = self.params.session_memory.duration();
+        let is_old =
+            self.known.get(key).is_some_and(|known| !known.versions.is_empty() && known.at.elapsed() >= session);
+        // A strict quorum says the same at once, where no session guarantee needs the old value.
+        let is_fresh = self.params.is_strict() && self.params.conflicts == Conflicts::LastWriterWins;
+        let request = Request::Get { key: key.to_owned(), confirm_absence: is_old && !is_fresh };
+        let Some(Reply::Found { versions, owners, is_complete }) = self.ask(request, deadline).await else {
             return None;
         };
         self.owners.insert(key.to_owned(), owners);
-        // No owner has anything after so long: the key was deleted and its tombstone purged.
-        let session = self.params.session_memory.duration();
-        let is_old = |known: &mut Known| known.at.elapsed() >= session;
-        // A strict quorum says the same at once, where no session guarantee needs the old value.
-        let is_fresh = self.params.is_strict() && self.params.conflicts == Conflicts::LastWriterWins;
-        if versions.is_empty() && self.known.get_mut(key).is_some_and(|known| is_fresh || is_complete && is_old(known))
-        {
+        if versions.is_empty() && self.known.contains_key(key) && (is_fresh || is_complete && is_old) {
             seedbed::reachable!("ring: a session forgets a key");
             self.known.remove(key);
         }
@@ -154,7 +153,7 @@ impl Client {
             let Some((node, as_hint)) = self.choose(key) else { return ControlFlow::Continue(()) };
             // Each attempt is another request: a node never executes one that it has refused.
             let id = self.requests.next_id();
-            let request = Request::Put { key: key.to_owned(), id, write: write.clone(), as_hint };
+            let request = Request::Put(Put { key: key.to_owned(), id, write: write.clone(), as_hint });
             match attempt.call::<Ring>(node.port(PORT), &request).await {
                 Some(Reply::Written(..)) if planted!("ring.own-writes-forgotten") => {
                     return ControlFlow::Break(Ok(value.into_iter().collect()));

@@ -26,20 +26,16 @@ impl Service for Ring {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// A client reads a key: [`Reply::Found`].
-    Get(String),
+    Get {
+        /// The key.
+        key: String,
+        /// If a quorum has nothing of the key, the coordinator should wait for the other owners too.
+        confirm_absence: bool,
+    },
     /// Who owns a key? [`Reply::Owners`].
     Owners(String),
     /// A client writes a key: [`Reply::Written`], or [`Reply::Owners`] if this is none of them.
-    Put {
-        /// The key.
-        key: String,
-        /// The name of the request.
-        id: RequestId,
-        /// The write.
-        write: Write,
-        /// No owner answers: this node should take the write as a hint.
-        as_hint: bool,
-    },
+    Put(Put),
     /// What does this node have of a key? [`Reply::Versions`].
     Read(String),
     /// Merge these versions: [`Reply::Ok`].
@@ -69,6 +65,19 @@ pub enum Request {
     Fenced(Members, Box<Request>),
     /// How is this node? [`Reply::Status`].
     Status,
+}
+
+/// A client's write.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Put {
+    /// The key.
+    pub key: String,
+    /// The name of the request.
+    pub id: RequestId,
+    /// The write.
+    pub write: Write,
+    /// No owner answers: this node should take the write as a hint.
+    pub as_hint: bool,
 }
 
 /// The reply to a request.

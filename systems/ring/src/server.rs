@@ -6,10 +6,11 @@ use std::rc::Rc;
 use kit::tasks::Tasks;
 use seedbed::event::note;
 use seedbed::rpc::{Incoming, Server};
-use seedbed::{NodeId, buggify, group, node, observe, planted, reachable, select, task};
+use seedbed::{NodeId, group, node, observe, planted, reachable, select, task};
 use storage::StorageError;
 
 use crate::Params;
+use crate::calls::respond;
 use crate::events::{Hinted, Started};
 use crate::members::{Members, Status};
 use crate::merkle::Span;
@@ -85,14 +86,16 @@ impl Node {
 
     async fn answer(self, Incoming { from, request, responder }: Incoming<Ring>) {
         let reply = match &request {
+            Request::Get { key, confirm_absence } => return self.step().get(key, *confirm_absence, responder).await,
+            Request::Put(put) => return self.step().put(put, responder).await,
             Request::Fenced(theirs, request) => {
                 let reply = self.reply_in_view(theirs, from.node, request).await;
                 reply.inspect(|reply| monitor::fenced(&self, theirs, reply))
             }
-            request => monitor::answer(&self, from.node, request).await,
+            request => Some(monitor::answer(&self, from.node, request).await),
         };
-        if let Some(reply) = reply.filter(|_| !buggify!("ring.reply-dropped")) {
-            responder.send(&reply);
+        if let Some(reply) = reply {
+            respond(responder, &reply);
         }
     }
 
@@ -103,19 +106,17 @@ impl Node {
         if is_in_view() {
             let reply = monitor::answer(self, from, request).await;
             if is_in_view() {
-                return reply;
+                return Some(reply);
             }
         }
         reachable!("ring: a request with an old view is refused");
         Some(Reply::OtherView(Members::clone(&self.view.members())))
     }
 
-    /// The reply to a request, if it gets one.
-    pub(super) async fn reply(&self, from: NodeId, request: &Request) -> Option<Reply> {
-        Some(match request {
-            Request::Get(key) => self.get(key).await,
+    /// The reply to a request that needs no coordination.
+    pub(super) async fn reply(&self, from: NodeId, request: &Request) -> Reply {
+        match request {
             Request::Owners(key) => Reply::Owners(self.alive_owners(key)),
-            Request::Put { key, id, write, as_hint } => self.put(key, *id, write, *as_hint).await?,
             // The sender's ring is out of date.
             Request::Read(key) if !self.owns(self.view.rings().layout.partition_of(key)) => Reply::Failed,
             Request::Read(key) => {
@@ -142,9 +143,9 @@ impl Node {
             Request::Transferred => {
                 self.transferred.borrow().as_ref().filter(|rings| self.view.is_current(rings)).map(drop).into()
             }
-            Request::Fenced(..) => Reply::Failed,
+            Request::Get { .. } | Request::Put(_) | Request::Fenced(..) => Reply::Failed,
             Request::Status => Reply::Status { members: Members::clone(&self.view.members()), keys: self.store.keys() },
-        })
+        }
     }
 
     /// Reports an error of the disk, which restarts the node.

@@ -13,7 +13,7 @@
 //! | `rebalancing` | changes of status, and the transfers before them |
 
 pub(crate) mod gossip;
-mod quorums;
+pub(crate) mod quorums;
 pub(crate) mod rebalancing;
 pub(crate) mod versions;
 
@@ -25,9 +25,8 @@ use seedbed::{NodeId, always};
 
 use crate::members::{Members, Status};
 use crate::messages::{Reply, Request};
-use crate::notes::{Agreed, ExchangeBegan, ExchangeEnded, Refused};
+use crate::notes::{Agreed, ExchangeBegan, ExchangeEnded};
 use crate::server::Node;
-use crate::version::Versions;
 use crate::view::Rings;
 
 /// The monitor of a node, as one task has it.
@@ -144,18 +143,12 @@ pub(crate) fn synchronized(node: &Node) {
 }
 
 /// Answers a request, and checks the reply.
-pub(crate) async fn answer(node: &Node, from: NodeId, request: &Request) -> Option<Reply> {
+pub(crate) async fn answer(node: &Node, from: NodeId, request: &Request) -> Reply {
     let node = &node.step();
     let step = node.monitor.step();
-    let own = if let Request::Get(key) = request { node.store.get(key) } else { Versions::default() };
-    let reply = node.reply(from, request).await?;
+    let reply = node.reply(from, request).await;
     let owns = |key: &str| step.rings.owners(step.rings.layout.partition_of(key)).concat().contains(&node.me);
     match (request, &reply) {
-        (Request::Get(key), _) => quorums::read(node, key, &own, &reply),
-        (Request::Put { key, as_hint, .. }, Reply::Written(versions, is_done)) => {
-            quorums::written(node, key, versions, *as_hint, *is_done);
-        }
-        (Request::Put { id, .. }, _) => note(Refused(*id)),
         (Request::Read(key), Reply::Versions(versions)) => {
             always!(owns(key) && *versions == node.store.get(key), "ring.owners-serve-their-copies", "{key}");
         }
@@ -175,7 +168,7 @@ pub(crate) async fn answer(node: &Node, from: NodeId, request: &Request) -> Opti
         (Request::Transferred, Reply::Ok) => rebalancing::reports_transfer(node),
         _ => gossip::answered(node, request, &reply),
     }
-    Some(reply)
+    reply
 }
 
 /// A fenced request is answered only in its sender's view.

@@ -11,30 +11,50 @@ use crate::notes::Acknowledged;
 use crate::server::Node;
 use crate::version::Versions;
 
-/// A read asks the owners, and succeeds exactly if a quorum answers. It returns the merge of all answers, and sends
-/// that to each owner that had less. `own` is the coordinator's copy.
-pub(super) fn read(node: &Node, key: &str, own: &Versions, reply: &Reply) {
-    let step = node.monitor.step();
-    let calls = step.calls.borrow();
-    let [now, next] = step.rings.owners(step.rings.layout.partition_of(key));
-    let rings = if node.params.sloppy { [now, now] } else { [now, next] };
-    let owners: Set<NodeId> = rings.concat().into_iter().collect();
-    let reads: Vec<&Call> = calls.iter().filter(|call| matches!(call.request, Request::Read(_))).collect();
-    let mut answers: Map<NodeId, &Versions> = Map::from([(node.me, own)]);
-    for call in &reads {
+/// The owners of which a read needs a quorum: the present ones, and with strict quorums the next ones too.
+fn read_rings<'a>(node: &'a Node, key: &str) -> [&'a [NodeId]; 2] {
+    let rings = &node.monitor.step().rings;
+    let [now, next] = rings.owners(rings.layout.partition_of(key));
+    if node.params.sloppy { [now, now] } else { [now, next] }
+}
+
+/// The answers of the owners so far. `own` is the coordinator's copy.
+fn answers<'a>(node: &Node, rings: [&[NodeId]; 2], own: &'a Versions, calls: &'a [Call]) -> Map<NodeId, &'a Versions> {
+    let mut answers = Map::from([(node.me, own)]);
+    for call in calls {
         if let Some(Reply::Versions(versions)) = &call.reply {
             answers.insert(call.to, versions);
         }
     }
-    answers.retain(|from, _| owners.contains(from));
+    answers.retain(|from, _| rings.iter().any(|owners| owners.contains(from)));
+    answers
+}
+
+/// A read succeeds exactly if a quorum has answered. It returns the merge of the answers so far.
+pub(crate) fn read(node: &Node, key: &str, own: &Versions, reply: &Reply) {
+    let calls = node.monitor.step().calls.borrow();
+    let rings = read_rings(node, key);
+    let answers = answers(node, rings, own, &calls);
     let missing = |of: &[NodeId]| of.iter().filter(|owner| !answers.contains_key(*owner)).count();
     let has_quorum = rings.iter().all(|of| missing(of) <= of.len().saturating_sub(node.params.read_quorum()));
     let Reply::Found { versions: all, is_complete, .. } = reply else {
-        return always!(!has_quorum || reads.is_empty(), "ring.read-with-quorum-succeeds", "{key}: {answers:?}");
+        return always!(!has_quorum, "ring.read-with-quorum-succeeds", "{key}: {answers:?}");
     };
-    coordinates(node, &owners, &reads);
     always!(has_quorum, "ring.read-has-quorum", "{key}: {answers:?} of {rings:?}");
-    always!(*is_complete == (answers.len() == owners.len()), "ring.complete-read-has-all-owners", "{key}");
+    always!(*is_complete == rings.iter().all(|of| missing(of) == 0), "ring.complete-read-has-all-owners", "{key}");
+    versions::merged(&answers.values().copied().collect::<Vec<_>>(), all, node.params.conflicts);
+}
+
+/// A successful read asks all owners, and sends the merge of all answers to each owner that had less.
+pub(crate) fn repaired(node: &Node, key: &str, own: &Versions, all: &Versions) {
+    let calls = node.monitor.step().calls.borrow();
+    let rings = read_rings(node, key);
+    let reads: Vec<&Call> = calls.iter().filter(|call| matches!(call.request, Request::Read(_))).collect();
+    coordinates(node, &rings.concat().into_iter().collect(), &reads);
+    let answers = answers(node, rings, own, &calls);
+    if answers.values().all(|versions| *versions == all) {
+        return;
+    }
     versions::merged(&answers.values().copied().collect::<Vec<_>>(), all, node.params.conflicts);
     for (owner, _) in answers.iter().filter(|(_, versions)| **versions != all) {
         let is_repaired = calls.iter().any(|call| call.to == *owner && sends(call, key, all));
@@ -43,8 +63,8 @@ pub(super) fn read(node: &Node, key: &str, own: &Versions, reply: &Reply) {
 }
 
 /// A write goes to the owners. With sloppy quorums, the first fallback nodes that answer replace the owners that do
-/// not. It is acknowledged exactly if enough different nodes have stored it.
-pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool, is_done: bool) {
+/// not.
+pub(crate) fn replicated(node: &Node, key: &str, versions: &Versions, as_hint: bool) {
     let step = node.monitor.step();
     let sloppy = node.params.sloppy;
     let calls = step.calls.borrow();
@@ -55,7 +75,7 @@ pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool
     always!(owners.contains(&node.me) || takes_hints, "ring.owners-coordinate-writes", "{key}");
     let writes: Vec<&Call> = calls.iter().filter(|call| sends(call, key, versions)).collect();
     coordinates(node, &owners, &writes);
-    let stored: Set<NodeId> = writes.iter().filter(|call| call.is_ok()).map(|call| call.to).chain([node.me]).collect();
+    let stored = stored(node, key, versions);
 
     // The fallbacks are asked in their order, until one has stored the write for each silent owner.
     let mut lacks = if sloppy { owners.difference(&stored).count() } else { 0 };
@@ -65,9 +85,28 @@ pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool
         always!(is_right, "ring.fallbacks-replace-silent-owners", "{key} lacks {lacks}; {other:?} asked: {is_asked}");
         lacks -= usize::from(lacks > 0 && stored.contains(&other));
     }
+}
 
+/// The nodes that have stored a write so far.
+fn stored(node: &Node, key: &str, versions: &Versions) -> Set<NodeId> {
+    let calls = node.monitor.step().calls.borrow();
+    calls
+        .iter()
+        .filter(|call| call.is_ok() && sends(call, key, versions))
+        .map(|call| call.to)
+        .chain([node.me])
+        .collect()
+}
+
+/// A write is acknowledged exactly if enough different nodes have stored it.
+pub(crate) fn written(node: &Node, key: &str, versions: &Versions, is_done: bool) {
+    let step = node.monitor.step();
+    let sloppy = node.params.sloppy;
+    let rings = step.rings.owners(step.rings.layout.partition_of(key));
+    let stored = stored(node, key, versions);
+    let is_fallback = |other: &&NodeId| rings.iter().all(|owners| !owners.contains(other));
     // During a change of members, both the old and the new owners need a quorum. Hints count for either.
-    let hints = if sloppy { stored.difference(&owners).count() } else { 0 };
+    let hints = if sloppy { stored.iter().filter(is_fallback).count() } else { 0 };
     let missing = |of: &[NodeId]| of.iter().filter(|owner| !stored.contains(*owner)).count();
     let has_quorum = rings.iter().all(|of| missing(of) <= hints + of.len().saturating_sub(node.params.write_quorum()));
     let is_due = has_quorum && (sloppy || node.view.is_current(&step.rings));

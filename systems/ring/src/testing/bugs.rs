@@ -41,7 +41,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 80);
     m.planted("ring.anti-entropy-only-pulls").breaks(["anti-entropy"]).found_by("swarm", 15);
     m.planted("ring.strict-quorum-counts-fallbacks")
-        .breaks(["always:ring.fallbacks-replace-silent-owners"])
+        .breaks(["always:ring.fallbacks-replace-silent-owners", "always:ring.write-has-quorum"])
         .found_by("strict", 15)
         .found_by("swarm", 40);
     m.planted("ring.suspicion-never-refuted")
@@ -54,9 +54,15 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("members", 15)
         .found_by("members-swarm", 15);
     m.planted("ring.reads-skip-next-owners")
-        .breaks(["always:ring.all-owners-are-asked"])
+        .breaks([
+            "always:ring.all-owners-are-asked",
+            "always:ring.read-has-quorum",
+            "always:ring.complete-read-has-all-owners",
+        ])
         .found_by("strict-members", 15)
         .found_by("members-swarm", 15);
+    m.planted("ring.reads-wait-for-all").breaks(["expect"]).found_by("slow-replica", 5);
+    m.planted("ring.writes-wait-for-all").breaks(["expect"]).found_by("slow-replica", 5);
     m.planted("ring.old-views-accepted")
         .breaks(["always:ring.other-views-are-refused"])
         .found_by("strict-members", 15)
