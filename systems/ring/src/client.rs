@@ -108,6 +108,11 @@ impl Client {
         let reply = self.backoff.retry(deadline, PAUSE, async |attempt| {
             match attempt.call::<Ring>(self.route.next(), &request).await {
                 Some(Reply::Failed) | None => self.route.anywhere(),
+                Some(Reply::Overloaded) => {
+                    let pause = rand::duration(Duration::ZERO, self.backoff.timeout());
+                    time::sleep_until(deadline.min(time::now() + pause)).await;
+                    self.route.anywhere();
+                }
                 Some(reply) => return ControlFlow::Break(Ok::<_, ()>(reply)),
             }
             ControlFlow::Continue(())

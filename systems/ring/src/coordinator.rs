@@ -12,6 +12,7 @@ use seedbed::event::note;
 use seedbed::rpc::Responder;
 use seedbed::{NodeId, buggify, observe, planted, reachable, sometimes};
 
+use crate::admission::Permit;
 use crate::calls::respond;
 use crate::events::{Hinted, ReadRepaired, Written};
 use crate::members::Status;
@@ -106,7 +107,7 @@ impl Node {
 
     /// Executes a client's write. No reply if it was executed before: then the client does not wait
     /// for this one.
-    pub(super) async fn put(&self, put: &Put, responder: Responder<Ring>) {
+    pub(super) async fn put(&self, put: &Put, permit: Permit<'_>, responder: Responder<Ring>) {
         let Put { key, id, write, as_hint } = put;
         let rings = self.view.rings();
         let fenced = self.fenced();
@@ -130,6 +131,7 @@ impl Node {
         }
         // No reply if the disk fails: the write may be there after the next start.
         let Some(versions) = self.or_restart(self.store.write(key, *id, write).await).flatten() else { return };
+        drop(permit);
         observe!(Written { value: write.value, owners: owners.clone() });
         if !owners.contains(&self.me) {
             observe!(Hinted { partition });

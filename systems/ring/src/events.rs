@@ -85,6 +85,12 @@ event! {
         pub keys: u64,
     }
 
+    /// An overloaded node drops a write, or refuses a read.
+    "ring.shed" => pub struct Shed {
+        /// Whether the request is a write.
+        pub is_write: bool,
+    }
+
     /// The failure detector suspects a node.
     "ring.suspected" => pub struct Suspected {
         /// That node.

@@ -6,6 +6,9 @@
 //! go on in every part of a partitioned network. Concurrent writes leave *siblings*, which dotted version vectors track
 //! ([`version`]).
 //!
+//! A coordinator replies as soon as it has a quorum, and completes the operation in the background (`coordinator`). An
+//! overloaded node sheds the requests that it cannot answer in time (`admission`).
+//!
 //! Replicas converge in three ways: hinted handoff (`handoff`), *read repair* (`coordinator`), and *anti-entropy* with
 //! Merkle trees (`anti_entropy`, [`merkle`]). A delete leaves a *tombstone*, which is garbage-collected when all nodes
 //! agree (`tombstones`).
@@ -23,6 +26,8 @@
 //! | With strict quorums and R + W > N, a read reflects every earlier write, also while members change | [`FreshReads`](testing::checks::FreshReads) | `strict`, `strict-members` |
 //! | With strict quorums, an acknowledged write is on W owners of each later ring | [`OnQuorum`](testing::checks::OnQuorum) | `strict-members` |
 //! | Operations go on in each part of a partitioned network, and without a zone | `during` in `[expect]` | `partition`, `hinted-handoff`, `zones` |
+//! | A slow replica delays only the operations that it coordinates, or whose quorum needs it | `[[expect.window]]` | `slow-replica-swarm` |
+//! | An overload ends with its cause, unless `load_shedding = false` | `[[expect.window]]` | `overload-swarm` |
 //! | After the faults are healed, membership and replicas converge, and each node has only keys that it owns | [`workload::settle`](testing::workload::settle), the final workload | `members` |
 //! | A key has `replicas` distinct owners, in distinct zones or within the load bound | [`Placement`](testing::checks::Placement) | `zones`, `balance` |
 //! | A node restores from its disk what it had: copies, requests and view | [`RestoredState`](testing::checks::RestoredState) | `power-loss` |
@@ -47,12 +52,17 @@
 //! changes are announced at once. A node that has lost data still counts for quorums, so a read may be stale then.
 //! With siblings, a client that has missed a delete and its tombstone keeps the deleted value in its session.
 //!
+//! Clients do not avoid a coordinator that is slow but answers in time. A client whose write was shed learns nothing,
+//! and reports an unknown outcome after its timeout.
+//!
 //! # Sources
 //!
 //! DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007; Karger et al., "Consistent Hashing
 //! and Random Trees", STOC 1997; Preguiça et al., "Dotted Version Vectors", 2010; Das, Gupta, Motivala, "SWIM", DSN
-//! 2002; Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018.
+//! 2002; Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018; Bronson et al.,
+//! "Metastable Failures in Distributed Systems", HotOS 2021.
 
+mod admission;
 mod anti_entropy;
 mod calls;
 pub mod client;

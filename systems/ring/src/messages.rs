@@ -25,7 +25,7 @@ impl Service for Ring {
 /// [`Reply::Failed`]; then nothing was done.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// A client reads a key: [`Reply::Found`].
+    /// A client reads a key: [`Reply::Found`], or [`Reply::Overloaded`].
     Get {
         /// The key.
         key: String,
@@ -102,6 +102,8 @@ pub enum Reply {
     Ok,
     /// It could not be done.
     Failed,
+    /// The node has no time for a read, and the client should back off.
+    Overloaded,
     /// Some keys.
     Keys(Vec<String>),
     /// The spans that differ.

@@ -10,6 +10,7 @@ use seedbed::{NodeId, group, node, observe, planted, reachable, select, task};
 use storage::StorageError;
 
 use crate::Params;
+use crate::admission::Admission;
 use crate::calls::respond;
 use crate::events::{Hinted, Started};
 use crate::members::{Members, Status};
@@ -34,7 +35,7 @@ pub async fn boot(params: Rc<Params>) {
         loop {
             select! {
                 Some(error) = failure.recv() => return Err(error),
-                incoming = server.recv() => drop(task::spawn(node.clone().answer(incoming))),
+                incoming = server.recv() => node.receive(incoming),
             }
         }
     })
@@ -48,6 +49,7 @@ pub(super) struct Node {
     pub params: Rc<Params>,
     pub view: Rc<View>,
     pub store: Rc<Store>,
+    pub admission: Rc<Admission>,
     /// Whether it has gossiped with another node since its start, or is the only member. Until then it may not know
     /// that it was removed.
     pub has_gossiped: Rc<Cell<bool>>,
@@ -74,6 +76,7 @@ impl Node {
             params: params.clone(),
             view: Rc::new(View::new(members, params)),
             store: Rc::new(store),
+            admission: Rc::new(Admission::new(params)),
             has_gossiped: Rc::new(Cell::new(all.len() == 1)),
             transferred: Rc::default(),
             fence: None,
@@ -84,10 +87,19 @@ impl Node {
         Ok((node, failure))
     }
 
+    fn receive(&self, incoming: Incoming<Ring>) {
+        if self.admission.accept(&incoming.request) {
+            task::spawn(self.clone().answer(incoming));
+        } else {
+            respond(incoming.responder, &Reply::Overloaded);
+        }
+    }
+
     async fn answer(self, Incoming { from, request, responder }: Incoming<Ring>) {
+        let Some(permit) = self.admission.admit(&request).await else { return };
         let reply = match &request {
             Request::Get { key, confirm_absence } => return self.step().get(key, *confirm_absence, responder).await,
-            Request::Put(put) => return self.step().put(put, responder).await,
+            Request::Put(put) => return self.step().put(put, permit, responder).await,
             Request::Fenced(theirs, request) => {
                 let reply = self.reply_in_view(theirs, from.node, request).await;
                 reply.inspect(|reply| monitor::fenced(&self, theirs, reply))

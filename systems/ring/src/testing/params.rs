@@ -67,6 +67,9 @@ kit::args! {
         #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
         #[schemars(extend("limits" = ["100ms", "400ms"]))]
         client_timeout: Time = Time::from_millis(400),
+        /// Whether a node sheds the requests that it cannot answer in time. If not, an overload can outlast its cause.
+        #[schemars(extend("chance" = 0.8))]
+        load_shedding: bool = true,
         /// The interval of hinted handoff.
         #[schemars(extend("minDuration" = "1ms", "maxDuration" = "1h"))]
         #[schemars(extend("limits" = ["30ms", "500ms"]))]
