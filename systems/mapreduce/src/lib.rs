@@ -52,6 +52,7 @@
 //! | The scheduler restores all jobs, tasks and attempts from its disk | `same-state`, which compares the whole state | `schedulers` |
 //! | Without a failure or a straggler no task runs twice | `[expect]` | `no-failure` |
 //! | A second attempt begins only as the backup task of a straggler, on another worker, and never after the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
+//! | With backup tasks, a job does not wait for a slow worker, nor for the map outputs on its disk | `[[expect.window]]` | `slow-worker-swarm` |
 //! | A finished job stays known, and its intermediate files are deleted | `always!` in [`client`], and [`workload::last`](testing::workload::last) | `late-losses` |
 //! | A submission is one job, however often it is sent, and no job writes over the output of an earlier one | `always!` in [`workload`](testing::workload) | `same-output-swarm` |
 //! | A job whose submission is reported as failed never begins | `always!` in [`workload::last`](testing::workload::last) | `lost-answers` |
@@ -69,18 +70,23 @@
 //!   scheduler's leader renames atomically ([`commit`]). Files of other attempts are deleted when the job is finished.
 //! - A worker whose heartbeats time out counts as failed. Its tasks are re-executed, also its completed map tasks.
 //! - When no other task is left, a worker gets a *backup task* for a *straggler* (section 3.6 of the paper).
+//! - With backup tasks, a job *blacklists* a worker whose map tasks take twice as long as those of the others, or that
+//!   leaves a fetch unanswered for `straggler_delay`. The worker gets no more tasks of that job, and others repeat its
+//!   map tasks. At most a quarter of the workers, rounded up, are blacklisted. A failed map attempt clears the list.
 //! - A *bad record*, on which a job has failed twice, is skipped (section 4.6).
 //!
 //! # Limits
 //!
 //! - A job whose input is deleted never ends. Other jobs come before it.
+//! - Workers are compared by the duration of their tasks, so one that gets only expensive splits may count as slow.
 //! - The scheduler remembers each job, with some bytes for each of its tasks.
 //! - A file that somebody else puts into the output directory of a running job, under the name of an output, stays
 //!   there instead of that output.
 //!
 //! # Sources
 //!
-//! Dean and Ghemawat, "MapReduce: Simplified Data Processing on Large Clusters", OSDI 2004.
+//! Dean and Ghemawat, "MapReduce: Simplified Data Processing on Large Clusters", OSDI 2004; Zaharia et al., "Improving
+//! MapReduce Performance in Heterogeneous Environments" (the LATE scheduler), OSDI 2008.
 
 pub mod client;
 pub mod commit;

@@ -11,14 +11,14 @@ use seedbed::collections::Set;
 use seedbed::rpc::{CallOptions, Incoming, RpcError, Server};
 use seedbed::sync::Notify;
 use seedbed::task::JoinHandle;
-use seedbed::{NodeId, always, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
+use seedbed::{NodeId, always, buggify, node, observe, planted, reachable, rpc, select, sometimes, task, time};
 
 use crate::events::{Fetched, Heard, Mapped, MappedLocally};
 use crate::job::{Counters, Pair, Pairs, Record};
 use crate::messages::{Fetch, PORT, WorkerService};
-use crate::scheduler::{Answer, Attempt, Command, Instruction, Query, Reply, Split, TaskId, Work};
+use crate::scheduler::{Answer, Attempt, Command, Instruction, Query, Reply, Scheduler, Split, TaskId, Work};
 use crate::server::scheduler_client;
-use crate::{Params, commit, input, intermediate, job, jobs};
+use crate::{JobId, Params, commit, input, intermediate, job, jobs};
 
 /// An operation on a file times out after this time, and so is the attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -205,7 +205,11 @@ impl Worker {
             let mut part = None;
             sometimes!(silent.contains(&worker), "mapreduce: a reduce task skips a silent worker");
             if !silent.contains(&worker) {
-                match self.fetch(worker, Fetch { attempt, part: task.nth }).await {
+                let fetched = select! {
+                    fetched = self.fetch(worker, Fetch { attempt, part: task.nth }) => fetched,
+                    () = self.blacklisted(&mut scheduler, task.job, worker) => return Err(Failed(None)),
+                };
+                match fetched {
                     Ok(found) => part = found,
                     Err(_) => {
                         reachable!("mapreduce: a fetch times out");
@@ -226,6 +230,17 @@ impl Worker {
             }
         }
         if is_whole || planted!("mapreduce.missing-outputs-left-out") { Ok(pairs) } else { Err(Failed(None)) }
+    }
+
+    /// Reports a worker as slow once a fetch from it is overdue. Completes only if the scheduler blacklists it.
+    async fn blacklisted(&self, scheduler: &mut rsm::Client<Scheduler>, job: JobId, worker: NodeId) {
+        if self.params.straggler_percent > 0 {
+            time::sleep(self.params.straggler_delay.duration()).await;
+            if let Ok(Reply::Blacklisted) = scheduler.command(Command::Slow(job, worker), time::now() + TIMEOUT).await {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// None if the worker does not have it; an error if it does not answer.

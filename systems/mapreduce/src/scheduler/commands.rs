@@ -77,7 +77,7 @@ pub enum Reason {
     First,
     /// Re-execution: earlier attempts have failed, or their output is lost.
     Again,
-    /// A backup task: another attempt is a straggler.
+    /// A backup task: another attempt is a straggler, or its output is on a slow worker.
     Backup,
 }
 
@@ -101,6 +101,9 @@ pub enum Command {
     Fail(Attempt, Option<u64>),
     /// The output of a map task cannot be fetched: [`Reply::Done`].
     Lost(Attempt),
+    /// A worker is slow to serve its map outputs of a job: [`Reply::Blacklisted`], or [`Reply::Done`] if the reduce
+    /// task must wait for it.
+    Slow(JobId, NodeId),
     /// The output of a reduce task has its final name: [`Reply::Done`].
     Renamed(TaskId),
 }
@@ -114,6 +117,8 @@ pub enum Reply {
     Submitted(JobId),
     /// Another job writes its output there.
     Taken,
+    /// Other workers will repeat the map tasks of the slow one.
+    Blacklisted,
     /// What the worker is to do.
     Instruction(Instruction),
 }

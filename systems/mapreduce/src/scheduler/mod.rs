@@ -3,6 +3,7 @@
 //! Workers send heartbeats, and the reply may assign a task. So the scheduler decides only while it applies an entry.
 
 mod commands;
+mod stragglers;
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -16,6 +17,7 @@ use seedbed::collections::{Map, Set};
 use seedbed::event::note;
 use seedbed::{NodeId, always, observe, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
+use stragglers::Times;
 
 use crate::JobId;
 use crate::events::{Committed, Finished, Skipped, Started, Submitted};
@@ -57,9 +59,13 @@ struct JobState {
     maps: Vec<Task>,
     reduces: Vec<Task>,
     /// How many tasks are done, and how long they took together.
-    took: (u32, Duration),
+    took: Times,
     /// The number of consecutive failed attempts, not counting bad records.
     failures: u32,
+    /// How long the map attempts of each worker took.
+    map_times: Map<NodeId, Times>,
+    /// The workers that were too slow for this job: see `stragglers`.
+    blacklist: Set<NodeId>,
     /// Its place in the order in which jobs have finished, from 1.
     finished: Option<u64>,
 }
@@ -111,7 +117,16 @@ impl StateMachine for Scheduler {
                 note(Hosts(at.index, spec.splits.iter().map(|split| split.hosts.clone()).collect()));
                 let maps = vec![Task::default(); spec.splits.len()];
                 let reduces = vec![Task::default(); spec.reduces as usize];
-                let job = JobState { spec, maps, reduces, took: Default::default(), failures: 0, finished: None };
+                let job = JobState {
+                    spec,
+                    maps,
+                    reduces,
+                    took: Default::default(),
+                    failures: 0,
+                    map_times: Map::new(),
+                    blacklist: Set::new(),
+                    finished: None,
+                };
                 self.jobs.insert(at.index, job);
                 observe!(Submitted { index: at.index });
                 return Reply::Submitted(at.index);
@@ -131,6 +146,14 @@ impl StateMachine for Scheduler {
                 if let Some(task) = task.filter(is_done).filter(|_| !planted!("mapreduce.lost-outputs-ignored")) {
                     reachable!("mapreduce: the output of a map task is lost");
                     task.done = None;
+                }
+            }
+            Command::Slow(job, worker) => {
+                let live = self.live(at);
+                let Some(job) = self.jobs.get_mut(&job) else { return Reply::Done };
+                job.avoid(worker, &live);
+                if !job.usable(&live).contains(&worker) {
+                    return Reply::Blacklisted;
                 }
             }
             Command::Renamed(task) => {
@@ -219,6 +242,11 @@ impl Scheduler {
         self.jobs.values().filter(|job| job.finished.is_some()).count() as u64
     }
 
+    /// The workers whose heartbeats have not timed out.
+    fn live(&self, at: &At) -> Set<NodeId> {
+        self.workers.iter().filter(|(_, worker)| at.now < worker.until).map(|(id, _)| *id).collect()
+    }
+
     fn task(&mut self, id: TaskId) -> Option<&mut Task> {
         let job = self.jobs.get_mut(&id.job)?;
         let tasks = if id.is_map { &mut job.maps } else { &mut job.reduces };
@@ -232,8 +260,7 @@ impl Scheduler {
             Seen::Stale => return Instruction::Stale,
             Seen::New => known.until = at.now + self.policy.silence,
         }
-        let live: Set<NodeId> =
-            self.workers.iter().filter(|(_, worker)| at.now < worker.until).map(|(id, _)| *id).collect();
+        let live = self.live(at);
         for (id, job) in self.jobs.iter_mut().filter(|(_, job)| job.finished.is_none()) {
             for (is_map, tasks) in [(true, &mut job.maps), (false, &mut job.reduces)] {
                 for (nth, task) in (0..).zip(tasks) {
@@ -250,7 +277,8 @@ impl Scheduler {
         let instruction = match attempt {
             None => self.assign(at, worker, &live),
             Some(Attempt { task, number }) => {
-                let is_open = |open: &&mut Task| open.is_open(task.is_map, &live);
+                let usable = self.jobs.get(&task.job).map(|job| job.usable(&live)).unwrap_or_default();
+                let is_open = |open: &&mut Task| open.is_open(task.is_map, &usable);
                 match self.task(task).filter(is_open) {
                     Some(task) => {
                         // The worker was wrongly declared failed.
@@ -274,30 +302,35 @@ impl Scheduler {
         // A job that always fails must not starve the others.
         jobs.sort_by_key(|(_, job)| job.failures / DEMOTE_AFTER);
         for (id, job) in jobs {
-            if job.reduces.iter().all(|task| task.done.is_some()) {
+            let usable = &job.usable(live);
+            if !usable.contains(&worker) || job.reduces.iter().all(|task| task.done.is_some()) {
                 continue;
             }
-            let is_there = |task: &Task| !task.is_open(true, live);
+            let is_there = |task: &Task| !task.is_open(true, usable);
             let is_idle = |task: &Task| task.running.is_empty() && !is_there(task);
             let is_local =
                 |nth: usize| job.spec.splits[nth].hosts.contains(&worker) && !planted!("mapreduce.locality-ignored");
             let idle = (0..job.maps.len()).filter(|nth| is_idle(&job.maps[*nth]));
             let map = idle.min_by_key(|nth| (!is_local(*nth), *nth));
             let all_mapped = job.maps.iter().all(is_there);
-            let is_left = |task: &Task| task.running.is_empty() && task.is_open(false, live);
+            let is_left = |task: &Task| task.running.is_empty() && task.is_open(false, usable);
             let reduce = || job.reduces.iter().position(is_left).filter(|_| all_mapped);
             let found = map.map(|nth| (true, nth)).or_else(|| reduce().map(|nth| (false, nth)));
-            let backup = || job.straggler(at.now, worker, &self.policy, live).map(|found| (found, true));
+            let backup = || job.straggler(at.now, worker, &self.policy, usable).map(|found| (found, true));
             let Some(((is_map, nth), is_backup)) = found.map(|found| (found, false)).or_else(backup) else { continue };
             let task = if is_map { &mut job.maps[nth] } else { &mut job.reduces[nth] };
+            let is_on_slow_worker = task.done.as_ref().is_some_and(|done| live.contains(&done.worker));
             let reason = match task.attempts {
                 0 => Reason::First,
-                _ if is_backup => Reason::Backup,
+                _ if is_backup || is_on_slow_worker => Reason::Backup,
                 _ => Reason::Again,
             };
             let others = task.running.len();
             sometimes!(is_backup, "mapreduce: the wait for a straggler expires");
-            sometimes!(task.done.is_some(), "mapreduce: a map task runs again, since its worker has timed out");
+            sometimes!(
+                task.done.is_some() && !is_on_slow_worker,
+                "mapreduce: a map task runs again, since its worker has timed out"
+            );
             let is_elsewhere = task.running.iter().all(|(_, by, _)| *by != worker);
             let is_needed = others == usize::from(is_backup) && is_elsewhere && (is_map || task.done.is_none());
             always!(is_needed, "mapreduce.no-needless-attempts", "task {nth} is done, or has {others} attempts");
@@ -322,17 +355,22 @@ impl Scheduler {
     }
 
     fn complete(&mut self, at: &At, worker: NodeId, Attempt { task: id, number }: Attempt, counters: Counters) {
-        let is_live = |worker: &NodeId| self.workers.get(worker).is_some_and(|worker| at.now < worker.until);
-        let live: Set<NodeId> = self.workers.keys().copied().filter(is_live).collect();
+        let live = self.live(at);
+        let Some(job) = self.jobs.get_mut(&id.job) else { return };
+        if id.is_map {
+            job.time_map(id.nth as usize, number, at.now);
+            job.avoid_slow_workers(&self.policy, &live);
+        }
+        let usable = job.usable(&live);
         let Some(task) = self.task(id) else { return };
         let since = task.running.iter().find(|(running, ..)| *running == number).map(|(.., since)| *since);
         task.running.retain(|(running, ..)| *running != number);
-        let is_kept = |done: &Done| !id.is_map || live.contains(&done.worker);
+        let is_kept = |done: &Done| !id.is_map || usable.contains(&done.worker);
         let is_there =
             task.done.as_ref().is_some_and(|done| is_kept(done) || planted!("mapreduce.dead-workers-trusted"));
         if is_there && !planted!("mapreduce.both-attempts-committed") {
             reachable!("mapreduce: a second attempt completes a task");
-            let is_done = task.done.as_ref().is_some_and(is_kept) || !live.contains(&worker);
+            let is_done = task.done.as_ref().is_some_and(is_kept) || !usable.contains(&worker);
             always!(
                 is_done,
                 "mapreduce.work-counts",
@@ -354,8 +392,7 @@ impl Scheduler {
         observe!(Committed { index: at.index, job: id.job, is_map: id.is_map, task: id.nth, attempt: number });
         if let Some((since, job)) = since.zip(self.jobs.get_mut(&id.job)) {
             job.failures = 0;
-            job.took.0 += 1;
-            job.took.1 += at.now.saturating_sub(since);
+            job.took.record(at.now.saturating_sub(since));
         }
     }
 
@@ -364,7 +401,13 @@ impl Scheduler {
         task.running.retain(|(running, ..)| *running != number);
         let Some(offset) = record else {
             // Somebody may have deleted the input.
-            self.jobs.get_mut(&id.job).expect("it has the task").failures += 1;
+            let job = self.jobs.get_mut(&id.job).expect("it has the task");
+            job.failures += 1;
+            // A slow worker may be the only one that can do this task.
+            if id.is_map || job.failures >= DEMOTE_AFTER {
+                job.blacklist.clear();
+                job.map_times.clear();
+            }
             return;
         };
         let failures = task.failures.entry(offset).or_default();
@@ -372,23 +415,6 @@ impl Scheduler {
         if failures.insert(number) && failures.len() == SKIP_AFTER {
             observe!(Skipped { index: at.index, job: id.job, task: id.nth, offset });
         }
-    }
-}
-
-impl JobState {
-    /// A straggler: a task whose only attempt takes much longer than others did.
-    fn straggler(&self, now: Duration, worker: NodeId, policy: &Policy, live: &Set<NodeId>) -> Option<(bool, usize)> {
-        let (done, took) = self.took;
-        if policy.straggler_percent == 0 || done == 0 {
-            return None;
-        }
-        let most = (took / done * policy.straggler_percent / 100).max(policy.straggler_least);
-        let is_late = |task: &Task, is_map| match task.running[..] {
-            [(_, by, since)] => task.is_open(is_map, live) && by != worker && now > since + most,
-            _ => false,
-        };
-        let map = self.maps.iter().position(|task| is_late(task, true)).map(|nth| (true, nth));
-        map.or_else(|| self.reduces.iter().position(|task| is_late(task, false)).map(|nth| (false, nth)))
     }
 }
 

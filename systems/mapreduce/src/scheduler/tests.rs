@@ -98,3 +98,23 @@ fn a_map_task_is_not_repeated_after_the_last_reduce_task() {
         assert_eq!(log.0.query(&Query::Status(1)), before);
     });
 }
+
+#[test]
+fn the_blacklist_never_keeps_a_job_from_ending() {
+    with(|mut log| {
+        let [slow, other] = [7, 8].map(NodeId::new);
+        let report = |log: &mut Log, worker| log.apply(Command::Report { worker, number: log.1, attempt: None });
+        log.submit("out", 0);
+        let (map, _) = log.assigned();
+        log.apply(Command::Complete(slow, map, Counters::new()));
+        assert_eq!(log.apply(Command::Slow(1, slow)), Reply::Done, "there is no other worker");
+        let Reply::Instruction(Instruction::Map(again, ..)) = report(&mut log, other) else {
+            panic!("the only output is on the slow worker");
+        };
+        assert_eq!(log.apply(Command::Slow(1, slow)), Reply::Blacklisted);
+        assert_eq!(log.apply(Command::Slow(1, other)), Reply::Done, "the blacklist is full");
+        assert_eq!(report(&mut log, slow), Reply::Instruction(Instruction::Continue));
+        log.apply(Command::Fail(again, None));
+        assert!(matches!(report(&mut log, slow), Reply::Instruction(Instruction::Reduce(..))));
+    });
+}

@@ -46,7 +46,7 @@ kit::args! {
         #[schemars(range(max = 1_000_000))]
         #[schemars(extend("one_of" = [0, 200, 300, 500]))]
         straggler_percent: u32 = 300,
-        /// A task is no straggler before it has run for this long.
+        /// A task is no straggler before it has run for this long. A worker is slow if a fetch from it takes longer.
         #[schemars(extend("maxDuration" = "1h"))]
         #[schemars(extend("limits" = ["20ms", "300ms"]))]
         straggler_delay: Time = Time::from_millis(300),
