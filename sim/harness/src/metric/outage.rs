@@ -6,8 +6,8 @@
 //!
 //! A pause in which the lane has no operation counts, since clients think and back off. But a pause that makes up more
 //! than a third of a streak is idle time, and splits it. Otherwise two unrelated failures on a seldom used key would
-//! look like one long outage. Several failures in a row without a new fault are no coincidence, however, so their pauses
-//! always count. That covers exponential backoff, whose last pause is half of the streak.
+//! look like one long outage. Several failures in a row without a new fault are no coincidence, however, so their
+//! pauses always count. That covers exponential backoff, whose last pause is half of the streak.
 
 use std::fmt::{self, Display};
 use std::ops::Range;

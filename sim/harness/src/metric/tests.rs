@@ -171,7 +171,7 @@ proptest! {
     #[test]
     fn the_figures_of_a_window_are_those_of_brute_force(entries in random_history(), end in 1..300_u64) {
         let samples = samples::collect(entries.iter(), &[], &[], END * MS);
-        let window = |span: Range<u64>| Window { spans: vec![span], fault_starts: Vec::new(), samples: samples.clone() };
+        let window = |span| Window { spans: vec![span], fault_starts: Vec::new(), samples: samples.clone() };
         prop_assert_eq!(window(0..END * MS).value(Figure::Outage, 0) as u64, longest_outage_by_brute_force(&samples));
 
         // A percentile is the least latency within which that many operations were answered.

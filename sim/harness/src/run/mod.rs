@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
 //! | `phases` | `Ended` | runs workloads, faults and `interim` checks; drops all code; opens the `crash_states` |
-//! | `judge` | `Judged` | applies the checks, the expectations and the bounds of `windows`, and notices a `vacuous` run |
+//! | `judge` | `Judged` | applies the checks, the expectations and the `windows`, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds the digest, the `obligations` and `witnesses`, and what the `options` ask for |
 //!
 //! Most runs consist of one such execution. These modules handle the exceptions:

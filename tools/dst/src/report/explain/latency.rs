@@ -32,7 +32,7 @@ const SHAPES: [(&str, char); 5] = [
     ("m0 3l3-5.5h-6z", '▼'),
 ];
 
-/// The outcomes in the order in which they are drawn, so that no success covers a failure. Each is a class of the style.
+/// The outcomes in the order in which they are drawn, so that no success covers a failure. Each is a CSS class.
 const OUTCOMES: [&str; 5] = ["ok", "refused", "pending", "unknown", "failed"];
 
 /// Maps times linearly, and latencies logarithmically.
@@ -104,11 +104,9 @@ pub(super) fn html(run: &Recording) -> String {
         legend += &format!("<span>{symbol} {}</span> ", escaped(kind));
     }
     let table = if report.windows.is_empty() { String::new() } else { escaped(&windows::text(&report.windows)) };
-    format!(
-        r#"<div class="latency"><svg viewBox="0 0 {} {}" role="img" aria-label="Latency over time">{svg}</svg><p>{legend}{CAPTION}</p><pre>{table}</pre></div>"#,
-        RIGHT + 20.0,
-        BOTTOM + 42.0
-    )
+    let view = format!("0 0 {} {}", RIGHT + 20.0, BOTTOM + 42.0);
+    let plot = format!(r#"<svg viewBox="{view}" role="img" aria-label="Latency over time">{svg}</svg>"#);
+    format!(r#"<div class="latency">{plot}<p>{legend}{CAPTION}</p><pre>{table}</pre></div>"#)
 }
 
 const CAPTION: &str = "Latency over virtual time. Shaded periods are faults. Click a mark to go to its operation.";
