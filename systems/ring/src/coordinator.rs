@@ -18,7 +18,7 @@ use crate::events::{Hinted, ReadRepaired, Written};
 use crate::members::Status;
 use crate::messages::{Put, Reply, Request, Ring};
 use crate::monitor::quorums;
-use crate::notes::Refused;
+use crate::notes::{Read, Refused};
 use crate::server::Node;
 use crate::store::Entries;
 use crate::version::Versions;
@@ -71,6 +71,7 @@ impl Node {
             }
         };
         if owners.contains(&self.me) {
+            note(Read);
             on_reply(self.me, Some(Reply::Versions(own.clone())));
         }
         self.fenced().ask_each(&self.reachable(&owners), &Request::Read(key.to_owned()), on_reply).await;

@@ -22,7 +22,7 @@ pub(crate) struct Appended(pub Rc<[Record]>);
 /// A node applies these records, and relies on them from now on.
 pub(crate) struct Applied(pub Rc<[Record]>);
 
-/// A node reads its copy of a key for a coordinator.
+/// An owner reads its copy of a key for a client.
 pub(crate) struct Read;
 
 /// A node has a new view.

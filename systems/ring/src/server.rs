@@ -17,7 +17,7 @@ use crate::members::{Members, Status};
 use crate::merkle::Span;
 use crate::messages::{Difference, PORT, Reply, Request, Ring};
 use crate::monitor::{self, Monitor};
-use crate::notes::Opening;
+use crate::notes::{Opening, Read};
 use crate::store::{Entries, Store};
 use crate::view::{Rings, View};
 
@@ -132,7 +132,7 @@ impl Node {
             // The sender's ring is out of date.
             Request::Read(key) if !self.owns(self.view.rings().layout.partition_of(key)) => Reply::Failed,
             Request::Read(key) => {
-                seedbed::event::note(crate::notes::Read);
+                note(Read);
                 Reply::Versions(self.store.get(key))
             }
             // A removed node may have values whose tombstones are purged.

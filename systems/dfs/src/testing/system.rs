@@ -11,7 +11,7 @@ use super::checks::{
 };
 use super::metrics::{Acknowledged, TooFewReplicas};
 use super::{bugs, workload};
-use crate::events::{Applied, Leased};
+use crate::events::{Applied, Leased, ReadServed};
 use crate::server::MASTER;
 use crate::{Params, chunkserver, server};
 
@@ -60,7 +60,7 @@ impl System for Dfs {
             .consistency::<Acknowledged>()
             .recovery::<TooFewReplicas>("replicas")
             .work::<Applied>()
-            .work_note::<crate::events::ReadServed>("dfs.read");
+            .work_note::<ReadServed>("dfs.read");
         bugs::declare(m);
     }
 

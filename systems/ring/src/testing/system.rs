@@ -11,6 +11,7 @@ use super::metrics::OnOwners;
 use super::{bugs, operator, workload};
 use crate::client::NODE;
 use crate::events::Stored;
+use crate::notes::Read;
 use crate::version::Conflicts;
 use crate::{Params, server};
 
@@ -57,7 +58,7 @@ impl System for RingStore {
             .invariant::<OnQuorum>()
             .consistency::<OnOwners>()
             .work::<Stored>()
-            .work_note::<crate::notes::Read>("ring.read");
+            .work_note::<Read>("ring.read");
         m.service::<crate::messages::Ring>();
         bugs::declare(m);
     }
