@@ -165,7 +165,7 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
             seen.ops += 1;
             if let (Some(Ended::Ok), Some(ended)) = (line.outcome, line.ended_ns) {
                 seen.ok += 1;
-                seen.latency_ns.record(ended - line.invoked_ns);
+                seen.latency_ns.record(ended - line.arrived_ns.unwrap_or(line.invoked_ns));
             }
             seen.stale += u64::from(anomalies.stale.contains(&at));
             seen.lost += u64::from(anomalies.lost.contains(&at));
