@@ -47,6 +47,7 @@ mod usage;
 mod vacuous;
 mod verdicts;
 mod width;
+mod windows;
 mod witnesses;
 
 use std::io::{self, Write};
