@@ -9,6 +9,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("kv.unknown-reported-as-failed").breaks(["linearizable"]).found_by("sessions", 15).found_by("swarm", 80);
     m.planted("kv.delete-keeps-overhead").breaks(["always:kv.size-is-exact"]).found_by("swarm", 20);
     rsm(m);
+    // Delays.
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
+    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads-swarm", 10);
+    m.planted("rsm.stalled-leader-stays").breaks(["expect:latency"]).found_by("leader-stall-swarm", 10);
 }
 
 fn rsm<S: System>(m: &mut Manifest<S>) {

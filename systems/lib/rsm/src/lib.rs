@@ -26,6 +26,8 @@
 //!   the log has outgrown the last one. So snapshots at most double the bytes that a replica writes, unless
 //!   [`Options::expansion_percent`] is changed. The entries of the log are in memory, and take about as much as the
 //!   state at most.
+//! - A replica applies nothing while it writes a snapshot. If that takes a leader longer than an election timeout, and
+//!   its disk is behind those of a quorum, it transfers its leadership.
 //!
 //! | promise | check | scenario of `kv` |
 //! |---|---|---|
@@ -43,6 +45,9 @@
 //! | A replica whose disk fails stops, and starts again if it has lost nothing | `rsm.applies-while-raft-runs`, `liveness` | `disks`, `bit-rot` |
 //! | Tasks stop with the leadership | `rsm.works-only-as-leader`, `tests/it/leadership.rs` | those of `sequencer` |
 //! | No second copy of the state is in memory | `sequencer.one-copy`, `tests/snapshots` | those of `sequencer` |
+//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-swarm` |
+//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads-swarm` |
+//! | Writes resume while the leader's disk stalls | `[[expect.window]]` | `leader-stall-swarm` |
 //!
 //! # Log time
 //!

@@ -13,4 +13,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["mutual-exclusion", "tokens-ascend"])
         .found_by("expiry", 5)
         .found_by("swarm", 5);
+    // Delays.
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
+    m.planted("rsm.stalled-leader-stays").breaks(["expect:latency"]).found_by("leader-stall-swarm", 10);
 }

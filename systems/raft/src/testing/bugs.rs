@@ -9,6 +9,9 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     snapshots(m);
     memberships(m);
     reads(m);
+    // Delays.
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
+    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads-swarm", 10);
 }
 
 fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
