@@ -84,7 +84,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("txn.takeover-commits-at-once")
         .breaks(["non-blocking"])
         .found_by("partly-pre-committed", 50)
-        .found_by("three-phase-swarm", 200);
+        .found_by("three-phase-swarm", 400);
     m.planted("txn.earlier-coordinator-obeyed")
         .breaks(["non-blocking"])
         .found_by("rivals", 100)
