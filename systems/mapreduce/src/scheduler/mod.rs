@@ -64,6 +64,8 @@ struct JobState {
     failures: u32,
     /// How long the map attempts of each worker took.
     map_times: Map<NodeId, Times>,
+    /// The workers from which a fetch was overdue.
+    slow_to_serve: Set<NodeId>,
     /// The workers that were too slow for this job: see `stragglers`.
     blacklist: Set<NodeId>,
     /// Its place in the order in which jobs have finished, from 1.
@@ -124,6 +126,7 @@ impl StateMachine for Scheduler {
                     took: Default::default(),
                     failures: 0,
                     map_times: Map::new(),
+                    slow_to_serve: Set::new(),
                     blacklist: Set::new(),
                     finished: None,
                 };
@@ -151,6 +154,7 @@ impl StateMachine for Scheduler {
             Command::Slow(job, worker) => {
                 let live = self.live(at);
                 let Some(job) = self.jobs.get_mut(&job) else { return Reply::Done };
+                job.slow_to_serve.insert(worker);
                 job.avoid(worker, &live);
                 if !job.usable(&live).contains(&worker) {
                     return Reply::Blacklisted;

@@ -44,7 +44,7 @@ impl JobState {
         }
     }
 
-    /// Blacklists a worker whose map tasks are slow, once they have taken the least time of a straggler together.
+    /// Blacklists a worker whose map tasks are slow, and releases those that no longer look slow beside the others.
     pub(super) fn avoid_slow_workers(&mut self, policy: &Policy, live: &Set<NodeId>) {
         if policy.straggler_percent == 0 {
             return;
@@ -54,11 +54,14 @@ impl JobState {
         let is_slow = |own: &Times| {
             let others = Times { count: count - own.count, total: total - own.total };
             let Some(mean) = others.mean() else { return false };
-            // Splits differ in size, so a comparison needs more tasks than one of each worker.
-            let is_significant = count as usize > live.len() && own.total >= policy.straggler_least;
-            is_significant && own.total > mean * own.count * SLOW_PERCENT / 100
+            let expected = mean * own.count;
+            // Splits differ in size, so a few tasks or a small delay prove nothing.
+            let is_significant = count as usize > live.len() && own.total >= expected + policy.straggler_least;
+            is_significant && own.total > expected * SLOW_PERCENT / 100
         };
-        let slow = live.difference(&self.blacklist).find(|worker| self.map_times.get(*worker).is_some_and(is_slow));
+        let maps_slowly = |worker: &NodeId| self.map_times.get(worker).is_some_and(is_slow);
+        self.blacklist.retain(|worker| maps_slowly(worker) || self.slow_to_serve.contains(worker));
+        let slow = live.difference(&self.blacklist).find(|worker| maps_slowly(worker));
         if let Some(&worker) = slow {
             self.avoid(worker, live);
         }
