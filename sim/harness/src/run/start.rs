@@ -58,7 +58,7 @@ impl Judged<'_> {
             return true;
         }
         // Without a workload, the setup ends at once and shows nothing. The start then lasts until the first fault.
-        if prepared.run.has_setup() { history.has_ended_setup() } else { !prepared.injector.injections().is_empty() }
+        if prepared.run.has_setup() { history.has_ended_setup() } else { prepared.injector.has_injected() }
     }
 }
 

@@ -58,7 +58,7 @@ impl Prepared<'_> {
         let has_final = self.run.plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
         let text = "no client writes after the heal, so a system that stays read-only would pass: end the final \
                     workload with a write";
-        (is_untested && has_final && !self.injector.injections().is_empty()).then(|| text.to_owned())
+        (is_untested && has_final && self.injector.has_injected()).then(|| text.to_owned())
     }
 }
 

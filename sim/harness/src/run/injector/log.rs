@@ -82,6 +82,11 @@ impl Injector {
         state.main_begins..state.main_ends.min(world::now())
     }
 
+    /// Whether there are any [`injections`](Self::injections). Unlike that function, this one needs no world.
+    pub(crate) fn has_injected(&self) -> bool {
+        self.state.borrow().injected.iter().any(|injected| !matches!(injected.fault, Fault::SnapshotDisk(_)))
+    }
+
     /// The faults that were injected so far, in order. Snapshots are left out, since they disturb nothing.
     pub(crate) fn injections(&self) -> Vec<FaultSpan> {
         let span = |injected: &InjectedFault| FaultSpan { kind: injected.fault.name(), active: self.span_of(injected) };
