@@ -58,11 +58,26 @@ pub(crate) struct Outage<'h> {
     pub first: Sample<'h>,
     /// The last end of its operations, in virtual nanoseconds.
     pub end: u64,
-    /// Whether it may have lasted longer, because an operation is pending or the lane ends without an answer.
-    pub is_open: bool,
+    pub ending: Ending,
+}
+
+/// What is known about the end of an outage. Several lanes often see the same outage, and the greatest value is then
+/// the best evidence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Ending {
+    /// The last operation of the lane has failed, so nothing shows that the system has recovered.
+    Unconfirmed,
+    Recovered,
+    /// One of its operations is still waiting.
+    Pending,
 }
 
 impl Outage<'_> {
+    /// Whether it may have lasted longer.
+    pub(crate) fn is_open(&self) -> bool {
+        self.ending != Ending::Recovered
+    }
+
     /// The time in which its cause must have been active: until the first operation failed or became slow.
     pub(super) fn onset(&self) -> Range<u64> {
         let Sample { began, ended, slow_ns, .. } = self.first;
@@ -91,7 +106,9 @@ pub(crate) fn find<'h>(samples: &[Sample<'h>]) -> Vec<Outage<'h>> {
     for (lane, streak) in streaks {
         split_at_idle_time(&lane, &streak, &mut outages);
         let last = outages.last_mut().expect("each streak has an outage");
-        last.is_open |= streak.last().is_some_and(|sample| !sample.is_answered());
+        if last.ending == Ending::Recovered && streak.last().is_some_and(|sample| !sample.is_answered()) {
+            last.ending = Ending::Unconfirmed;
+        }
     }
     outages
 }
@@ -128,7 +145,8 @@ fn split_at_idle_time<'h>(lane: &Lane, streak: &[Sample<'h>], outages: &mut Vec<
         split_at_idle_time(lane, &streak[..after_pause], outages);
         split_at_idle_time(lane, &streak[after_pause..], outages);
     } else {
-        let is_open = streak.iter().any(|sample| sample.status == Status::Pending);
-        outages.push(Outage { lane: lane.clone(), first, end, is_open });
+        let is_pending = streak.iter().any(|sample| sample.status == Status::Pending);
+        let ending = if is_pending { Ending::Pending } else { Ending::Recovered };
+        outages.push(Outage { lane: lane.clone(), first, end, ending });
     }
 }

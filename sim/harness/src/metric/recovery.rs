@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::outage;
+use super::outage::{self, Ending};
 use super::samples::Sample;
 use super::{Durations, Metrics};
 
@@ -19,18 +19,21 @@ pub(crate) struct FaultSpan {
 }
 
 /// The longest outage so far.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Longest {
     ns: u64,
-    /// Of two equally long outages, the one that is known to have ended counts.
-    is_over: bool,
+    ending: Ending,
 }
 
 impl Longest {
-    const NONE: Longest = Longest { ns: 0, is_over: true };
+    const NONE: Longest = Longest { ns: 0, ending: Ending::Recovered };
 
     fn record_in(self, durations: &mut Durations) {
-        if self.is_over { durations.time_ns.record(self.ns) } else { durations.record_open(self.ns) }
+        if self.ending == Ending::Recovered {
+            durations.time_ns.record(self.ns)
+        } else {
+            durations.record_open(self.ns)
+        }
     }
 }
 
@@ -49,7 +52,7 @@ pub(super) fn measure(faults: &[FaultSpan], samples: &[Sample<'_>], metrics: &mu
     for outage in outage::find(samples).iter().filter(|outage| outage.end > first_fault) {
         let onset = outage.onset();
         let onset = onset.start.max(first_fault)..onset.end.max(first_fault);
-        let length = Longest { ns: outage.end - onset.start, is_over: !outage.is_open };
+        let length = Longest { ns: outage.end - onset.start, ending: outage.ending };
         for fault in suspects(faults, &onset) {
             let longest = by_kind.entry(fault.kind).or_insert(length);
             *longest = length.max(*longest);

@@ -148,7 +148,7 @@ impl<'h> Window<'h> {
     /// Whether an outage lasts until the window ends, or has not been seen to end.
     pub(crate) fn ends_in_outage(&self) -> bool {
         let end = self.spans.last().map_or(0, |span| span.end);
-        self.longest_outage().is_some_and(|(_, outage)| outage.is_open || outage.end >= end)
+        self.longest_outage().is_some_and(|(_, outage)| outage.is_open() || outage.end >= end)
     }
 
     /// The longest part of the window in which no operation succeeded, whether or not any was tried.
@@ -181,7 +181,7 @@ impl<'h> Window<'h> {
             p99_ns: self.percentile(99, 0),
             max_ns: self.percentile(100, 0),
             outage_ns: outage.as_ref().map_or(0, |(start, outage)| outage.end - start),
-            is_outage_open: outage.is_some_and(|(_, outage)| outage.is_open),
+            is_outage_open: outage.is_some_and(|(_, outage)| outage.is_open()),
         }
     }
 }

@@ -142,7 +142,7 @@ impl Figures {
 fn recovered(name: &str, noun: &str, Recovered { time_ns, unrecovered, oldest_open_ns }: &Recovered) -> Line {
     let mut of = count(time_ns.count, noun);
     if *unrecovered > 0 {
-        of += &format!(", {unrecovered} unrecovered");
+        of += &format!(", {unrecovered} not seen to end");
     }
     line(name, time_cells(time_ns, *unrecovered, *oldest_open_ns), of)
 }

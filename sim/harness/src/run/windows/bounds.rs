@@ -111,7 +111,7 @@ fn locate(failure: &mut Failure, bound: Bound, limit: f64, window: &Window<'_>) 
 
     if bound.figure == Figure::Outage {
         let Some((since, outage)) = window.longest_outage() else { return };
-        let until = if outage.is_open { "at least " } else { "" };
+        let until = if outage.is_open() { "at least " } else { "" };
         failure.explanation += &format!(
             "\n{} failed or were slow from {} until {until}{}",
             outage.lane,
