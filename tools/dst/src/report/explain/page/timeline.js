@@ -478,7 +478,7 @@ class Timeline {
 
   /** The whole run in one row: how much happens when, the failure, and what the lanes show. */
   drawOverview() {
-    const g = this.fit(this.overview, 30), width = this.overview.clientWidth - GUTTER - 8, { run, scale } = this;
+    const g = this.fit(this.overview, 30), width = Math.max(1, this.overview.clientWidth - GUTTER - 8), { run, scale } = this;
     const x = (place) => GUTTER + place / scale.end * width, step = scale.end / (width / 2);
     g.fillStyle = this.colour.soft;
     g.fillText("whole run", 14, 15);
