@@ -25,6 +25,7 @@ jobs:
           - cluster
           - software
           - bugs
+          - failover
           - tables
           - scenarios
           - programs
