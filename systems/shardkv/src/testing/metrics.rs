@@ -111,7 +111,8 @@ impl Consistency for NotSeen {
             let Some((_, last)) = this.served.get(&event.shard) else { return };
             if this.moved.insert((event.config, event.shard)) && !this.given_up.contains_key(&event.shard) {
                 this.given_up.insert(event.shard, event.config);
-                spans.begin(last, key_of(event.config, event.shard));
+                // Nor is one that no client uses again.
+                spans.begin_unconfirmed(last, key_of(event.config, event.shard));
             }
         });
     }
