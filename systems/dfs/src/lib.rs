@@ -43,7 +43,7 @@
 //! | Rebalancing brings the servers of a zone within three chunks of each other | [`Placement`](testing::checks::Placement) | `uneven` |
 //! | A chunkserver recovers each replica with its version, length, checksums and content | [`ReplicasRecover`](testing::checks::ReplicasRecover) | `power-loss` |
 //! | The master restores all names, versions and leases from its disk | `same-state`, which compares the whole state | `swarm` |
-//! | The death of the master's leader costs a namespace operation one timeout | `[[expect.window]]` | `failover-swarm` |
+//! | The death of the master's leader costs a namespace operation one timeout | `[[expect.window]]` | `failover-time` |
 //!
 //! In the paper's terms, concurrent writes leave a region consistent but undefined, and a failed write leaves it
 //! inconsistent until another write succeeds there. Record append is at-least-once: readers recognise duplicates by

@@ -13,9 +13,9 @@
 //! | Acknowledged writes survive the crash of all servers whose disks survive | `raft::testing::checks` | `power-loss` |
 //! | A command is refused, without effect, exactly if it would exceed the [limits](store::Limits) | the model of [`boundaries`](testing::workload::boundaries), `kv.size-is-exact` | `limits-swarm` |
 //! | The limits of the store and [of sessions](rsm::Limits) bound the memory, since snapshots replace the log | `tests/memory.rs` | |
-//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-swarm` |
-//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads-swarm` |
-//! | Writes resume while the leader's disk stalls | `[[expect.window]]` | `leader-stall-swarm` |
+//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-time` |
+//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads` |
+//! | Writes resume while the leader's disk stalls | `[[expect.window]]` | `leader-stall` |
 //!
 //! A command of more than 1 MiB is rejected before it enters the log.
 //!

@@ -16,8 +16,8 @@
 //! | A lease lasts its time although the clocks of servers start again after a power loss | `rsm::testing::checks::LogTime` | `reboots` |
 //! | All replicas end a lease at the same entry | `raft::testing::checks::SameState` | `swarm` |
 //! | A lock whose holder crashed is granted again | [`workload::each`](testing::workload::each), the final workload: it ends when the client has held each lock | `swarm` |
-//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-swarm` |
-//! | Writes resume while the leader's disk stalls | `[[expect.window]]` | `leader-stall-swarm` |
+//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-time` |
+//! | Writes resume while the leader's disk stalls | `[[expect.window]]` | `leader-stall` |
 //!
 //! Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency", 1989;
 //! Burrows, "The Chubby Lock Service for Loosely-Coupled Distributed Systems", 2006, section 2.4 (sequencers).

@@ -52,7 +52,7 @@
 //! | The scheduler restores all jobs, tasks and attempts from its disk | `same-state`, which compares the whole state | `schedulers` |
 //! | Without a failure or a straggler no task runs twice | `[expect]` | `no-failure` |
 //! | A second attempt begins only as the backup task of a straggler, on another worker, and never after the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
-//! | With backup tasks, a job does not wait for a slow worker, nor for the map outputs on its disk | `[[expect.window]]` | `slow-worker-swarm` |
+//! | With backup tasks, a job does not wait for a slow worker, nor for the map outputs on its disk | `[[expect.window]]` | `slow-worker` |
 //! | A finished job stays known, and its intermediate files are deleted | `always!` in [`client`], and [`workload::last`](testing::workload::last) | `late-losses` |
 //! | A submission is one job, however often it is sent, and no job writes over the output of an earlier one | `always!` in [`workload`](testing::workload) | `same-output-swarm` |
 //! | A job whose submission is reported as failed never begins | `always!` in [`workload::last`](testing::workload::last) | `lost-answers` |

@@ -3,7 +3,7 @@
 //! Clients append commands and read the last applied index; operators transfer leadership and change the membership.
 //! The promises of Raft, with their checks and the scenarios of this system, are listed in [`raft`]. This system adds
 //! [`Ordered`](testing::checks::Ordered): the operations on the log are linearizable. Its clients wait only once for a
-//! dead leader (`failover-swarm`), and hedge their reads at followers (`follower-reads-swarm`).
+//! dead leader (`failover-time`), and hedge their reads at followers (`follower-reads`).
 //!
 //! Scenarios set the [`raft::Config`] in `[system.raft]`:
 //!

@@ -26,8 +26,8 @@
 //! | With strict quorums and R + W > N, a read reflects every earlier write, also while members change | [`FreshReads`](testing::checks::FreshReads) | `strict`, `strict-members` |
 //! | With strict quorums, an acknowledged write is on W owners of each later ring | [`OnQuorum`](testing::checks::OnQuorum) | `strict-members` |
 //! | Operations go on in each part of a partitioned network, and without a zone | `during` in `[expect]` | `partition`, `hinted-handoff`, `zones` |
-//! | A slow replica delays only the operations that it coordinates, or whose quorum needs it | `[[expect.window]]` | `slow-replica-swarm` |
-//! | An overload ends with its cause, unless `load_shedding = false` | `[[expect.window]]` | `large/ring/overload-swarm` |
+//! | A slow replica delays only the operations that it coordinates, or whose quorum needs it | `[[expect.window]]` | `slow-replica` |
+//! | An overload ends with its cause, unless `load_shedding = false` | `[[expect.window]]` | `large/ring/overload` |
 //! | After the faults are healed, membership and replicas converge, and each node has only keys that it owns | [`workload::settle`](testing::workload::settle), the final workload | `members` |
 //! | A key has `replicas` distinct owners, in distinct zones or within the load bound | [`Placement`](testing::checks::Placement) | `zones`, `balance` |
 //! | A node restores from its disk what it had: copies, requests and view | [`RestoredState`](testing::checks::RestoredState) | `power-loss` |

@@ -18,8 +18,8 @@
 //! | Queries are answered during a snapshot | `[expect]` | `stalled-snapshot` |
 //! | Neither hundreds of requests at once nor hours of the log time make a difference | all | `bursts`, `hours` |
 //! | A replica starts again soon after a disk error, with no client's help | `[expect]` | `disk-errors` |
-//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-swarm` |
-//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads-swarm` |
+//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-time` |
+//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads` |
 //!
 //! Balakrishnan et al., "CORFU: A Shared Log Design for Flash Clusters", 2012, has such a service, without replicas.
 

@@ -52,7 +52,7 @@
 //! | Waiting fills neither the network nor the logs | `[expect]` | `idle` |
 //! | After the faults have healed, each client completes operations, and each group reaches the latest configuration, reports in it, and holds only what it owns | [`workload::settle`](testing::workload::settle), [`checks::HeldOnce`](testing::checks::HeldOnce) | `disks`, `members`, `far-apart` |
 //! | The state of all replicas of a group is the same, and a snapshot has all of it | [`raft::testing::checks::SameState`], trial snapshots | `snapshots` |
-//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads-swarm` |
+//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads` |
 //!
 //! It is not promised that an operation on a shard succeeds while it moves: clients wait
 //! and try again.

@@ -39,7 +39,7 @@
 //! | A snapshot restores locks, votes, outcomes, decisions, watermarks and the newest values | `same-state` | `participant-crash` |
 //! | Outcomes and versions below the watermarks are garbage-collected, but no version that a reader needs | `txn.garbage-is-collected`, `txn.needed-versions-stay`, `[expect]` | `old-versions` |
 //! | After the faults are healed, no transaction stays in doubt, all locks are released, and the coordinator forgets all commits | [`workload::settle`](testing::workload::settle), the final workload | `leaders` |
-//! | A dead follower does not lower the throughput | `[[expect.window]]` | `dead-follower-swarm` |
+//! | A dead follower does not lower the throughput | `[[expect.window]]` | `dead-follower` |
 //!
 //! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3`
 //! makes rare. Three-phase commit does not block if servers only crash, a request and its reply take less than a

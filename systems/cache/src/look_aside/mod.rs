@@ -35,7 +35,7 @@
 //! | A snapshot restores all rows, each with its last change | `same-state` | `look-aside-swarm` |
 //! | Clients go on while a cache server is away | `during` in `[expect]` | `gutter` |
 //! | After the faults are healed, all clients can read and write, and every invalidation is delivered | [`each`](crate::testing::workload::each), the final workload | `restarts` |
-//! | The death of the database's leader costs a write one timeout | `[[expect.window]]` | `failover-swarm` |
+//! | The death of the database's leader costs a write one timeout | `[[expect.window]]` | `failover-time` |
 //!
 //! Reads are not linearizable: that is the price of a cache that nobody waits for.
 //!

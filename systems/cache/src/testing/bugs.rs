@@ -97,5 +97,5 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("restarts", 150)
         .found_by("look-aside-swarm", 500);
     // Delays.
-    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);
 }

@@ -76,5 +76,5 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 150);
     m.planted("dfs.version-not-logged").breaks(["replicas-recover"]).found_by("power-loss", 15).found_by("swarm", 80);
     // Delays.
-    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);
 }

@@ -10,9 +10,9 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("kv.delete-keeps-overhead").breaks(["always:kv.size-is-exact"]).found_by("swarm", 20);
     rsm(m);
     // Delays.
-    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
-    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads-swarm", 10);
-    m.planted("rsm.stalled-leader-stays").breaks(["expect:latency"]).found_by("leader-stall-swarm", 10);
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);
+    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads", 10);
+    m.planted("rsm.stalled-leader-stays").breaks(["expect:latency"]).found_by("leader-stall", 10);
 }
 
 fn rsm<S: System>(m: &mut Manifest<S>) {

@@ -45,9 +45,9 @@
 //! | A replica whose disk fails stops, and starts again if it has lost nothing | `rsm.applies-while-raft-runs`, `liveness` | `disks`, `bit-rot` |
 //! | Tasks stop with the leadership | `rsm.works-only-as-leader`, `tests/it/leadership.rs` | those of `sequencer` |
 //! | No second copy of the state is in memory | `sequencer.one-copy`, `tests/snapshots` | those of `sequencer` |
-//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-swarm` |
-//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads-swarm` |
-//! | Writes resume while the leader's disk stalls | `[[expect.window]]` | `leader-stall-swarm` |
+//! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-time` |
+//! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads` |
+//! | Writes resume while the leader's disk stalls | `[[expect.window]]` | `leader-stall` |
 //!
 //! # Log time
 //!

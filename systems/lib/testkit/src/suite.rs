@@ -33,7 +33,7 @@ const CORNERS: u64 = 100;
 /// | `scenario::NAME` | the scenario passes, as a test of [`seedbed::scenario_tests!`] and with the same variables |
 /// | `corners::NAME` | ignored by default: the swarm passes with its draws [pinned to their extremes](Scenario::corners) |
 /// | `planted::BUG::SCENARIO` | the scenario finds the bug, by a declared oracle and within the declared seeds |
-/// | `declarations` | the declarations have no errors, and a swarm finds each planted bug |
+/// | `declarations` | the declarations have no errors, and a swarm finds each planted bug that is more than a delay |
 /// | `events` | every event that the system declares does happen |
 /// | `frozen` | a frozen run has the same world digest and failure |
 /// | `snapshot::TYPE` | any value of a [replicated state](Suite::state) survives a snapshot |
@@ -147,9 +147,11 @@ fn declarations_are_complete(of: Scenarios) {
     let description = of.0().description();
     assert_eq!(description.errors(), [""; 0]);
     assert!(!description.planted.is_empty(), "{} has no planted bugs", description.name);
-    for PlantedInfo { name, found_by, .. } in description.planted {
+    for PlantedInfo { name, found_by, breaks, .. } in description.planted {
         let by_swarm = found_by.iter().any(|search| search.scenario.ends_with("swarm"));
-        assert!(by_swarm, "{name}: not by a swarm, but by {found_by:?}");
+        // No bound on latency holds under the arbitrary faults of a swarm.
+        let only_delays = breaks.iter().all(|signature| signature.starts_with("expect:"));
+        assert!(by_swarm || only_delays, "{name}: not by a swarm, but by {found_by:?}");
     }
 }
 

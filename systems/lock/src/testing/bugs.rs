@@ -14,6 +14,6 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("expiry", 5)
         .found_by("swarm", 5);
     // Delays.
-    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
-    m.planted("rsm.stalled-leader-stays").breaks(["expect:latency"]).found_by("leader-stall-swarm", 10);
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);
+    m.planted("rsm.stalled-leader-stays").breaks(["expect:latency"]).found_by("leader-stall", 10);
 }

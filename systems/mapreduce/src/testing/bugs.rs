@@ -42,7 +42,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["always:mapreduce.one-draft"])
         .found_by("disks", 15)
         .found_by("swarm", 1_500);
-    m.planted("mapreduce.slow-workers-used").breaks(["expect:latency"]).found_by("slow-worker-swarm", 15);
+    m.planted("mapreduce.slow-workers-used").breaks(["expect:latency"]).found_by("slow-worker", 15);
     m.planted("mapreduce.locality-ignored").breaks(["locality"]).found_by("no-failure", 15).found_by("swarm", 30);
     m.planted("mapreduce.outputs-not-synced").breaks(["outputs-stay"]).found_by("power-loss", 5).found_by("swarm", 5);
 }

@@ -10,8 +10,8 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     memberships(m);
     reads(m);
     // Delays.
-    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
-    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads-swarm", 10);
+    m.planted("retry.silence-forgotten").breaks(["expect:outage"]).found_by("failover-time", 30);
+    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads", 10);
 }
 
 fn votes_and_terms<S: System>(m: &mut Manifest<S>) {

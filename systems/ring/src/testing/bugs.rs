@@ -61,9 +61,9 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         ])
         .found_by("strict-members", 15)
         .found_by("members-swarm", 15);
-    m.planted("ring.reads-wait-for-all").breaks(["expect:p90"]).found_by("slow-replica-swarm", 5);
-    m.planted("ring.writes-wait-for-all").breaks(["expect:p50"]).found_by("slow-replica-swarm", 5);
-    m.planted("ring.admits-everything").breaks(["expect:ok"]).found_by("../large/ring/overload-swarm", 10);
+    m.planted("ring.reads-wait-for-all").breaks(["expect:p90"]).found_by("slow-replica", 5);
+    m.planted("ring.writes-wait-for-all").breaks(["expect:p50"]).found_by("slow-replica", 5);
+    m.planted("ring.admits-everything").breaks(["expect:ok"]).found_by("../large/ring/overload", 10);
     m.planted("ring.old-views-accepted")
         .breaks(["always:ring.other-views-are-refused"])
         .found_by("strict-members", 15)

@@ -8,6 +8,6 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("rsm.any-replica-answers").breaks(["fresh-queries", "linearizable"]).found_by("swarm", 15);
     m.planted("rsm.short-term-ends-the-watch").breaks(["always:sequencer.leader-task-stays"]).found_by("swarm", 50);
     // Delays.
-    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-swarm", 30);
-    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads-swarm", 10);
+    m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);
+    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads", 10);
 }

@@ -99,6 +99,6 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("sessions", 15)
         .found_by("swarm", 30);
     // Delays.
-    m.planted("retry.silence-forgotten").breaks(["expect:p90"]).found_by("follower-reads-swarm", 5);
-    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads-swarm", 10);
+    m.planted("retry.silence-forgotten").breaks(["expect:p90"]).found_by("follower-reads", 5);
+    m.planted("retry.reads-not-hedged").breaks(["expect:p90", "expect:p99"]).found_by("follower-reads", 10);
 }

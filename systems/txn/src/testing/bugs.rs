@@ -90,5 +90,5 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("rivals", 100)
         .found_by("three-phase-swarm", 1_500);
     // Delays.
-    m.planted("txn.leaders-forgotten").breaks(["expect:throughput"]).found_by("dead-follower-swarm", 10);
+    m.planted("txn.leaders-forgotten").breaks(["expect:throughput"]).found_by("dead-follower", 10);
 }
