@@ -2,6 +2,7 @@
 # Makes the pictures of the README and the book:
 #   redis.png    the page of `dst explain` for the README's example
 #   explain.png  the same for the shrunk run of the tutorial with the example systems
+#   latency.png  its plot of latencies for the guide to outages
 #   report.webp  the page of `dst merge --trends` for six days of sweeps
 # Needs Chromium or Chrome and redis-server in PATH. DST may name a `dst` that is already built.
 set -euo pipefail
@@ -39,6 +40,12 @@ ln -s "$dst" dst
 PATH=$PWD:$PATH dst explain redis.toml 0
 "$browser" "${flags[@]}" --window-size=1280,620 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/redis.png" "file://$directory/run.html"
+
+sed -n '/^# storm.toml$/,/^```$/{/^```$/!p}' "$root/tools/book/guides/outages.md" >storm.toml
+"$dst" explain storm.toml 0 -o storm.html
+echo '<style>body { height: 900px } .pane, svg { max-height: none !important }</style>' >>storm.html
+"$browser" "${flags[@]}" --window-size=1280,456 --virtual-time-budget=5000 \
+  --screenshot="$root/tools/book/images/latency.png" "file://$directory/storm.html"
 
 # Planted bugs come and go. All sweeps are of one build, so each day's records are given a commit of their own.
 ln -s "$root/scenarios" scenarios
