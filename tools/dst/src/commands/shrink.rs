@@ -53,10 +53,10 @@ panic at the same line, or the same kind of operation that cannot be linearized.
 
 Examples:
   # print the smallest scenario that fails in the same way as seed 28
-  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed
+  cargo dst shrink scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed
 
   # write it to a file, which records the seed and the planted bugs, and replay that file
-  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed -o small.toml
+  cargo dst shrink scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed -o small.toml
   cargo dst replay small.toml
 
 These examples use the example system kv, which needs a clone of Seedbed. To shrink a failure of your own, take the \

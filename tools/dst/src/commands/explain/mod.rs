@@ -71,10 +71,10 @@ Examples:
   cargo dst explain SCENARIO SEED --diff 29
 
   # compare a failing run with the most similar passing run
-  cargo dst explain scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --diff nearest
+  cargo dst explain scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed --diff nearest
 
   # estimate when the failure became inevitable
-  cargo dst explain scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --likelihood --text
+  cargo dst explain scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed --likelihood --text
 
 The last two examples enable a planted bug in the example system kv, which needs a clone of Seedbed.
 
