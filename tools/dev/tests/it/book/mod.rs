@@ -63,8 +63,22 @@ pub(crate) fn references() -> Vec<PathBuf> {
 #[test]
 fn every_code_block_matches_the_real_output_or_source() {
     let pages = pages().into_iter().filter(|page| !page.ends_with(COURSE) && !page.ends_with(SHOP));
-    let commands: usize = pages.map(|page| check_page(&fs::read_to_string(page).unwrap())).sum();
+    let commands = check_each(pages, |page| check_page(&fs::read_to_string(page).unwrap()));
     assert!(commands >= 20, "{commands}");
+}
+
+/// Returns the number of commands in all pages. One change often affects many, so a mismatch does not end the check.
+fn check_each(pages: impl IntoIterator<Item = PathBuf>, check: fn(&Path) -> usize) -> usize {
+    let mut commands = 0;
+    let mut outdated = Vec::new();
+    for page in pages {
+        match std::panic::catch_unwind(|| check(&page)) {
+            Ok(count) => commands += count,
+            Err(_) => outdated.push(page),
+        }
+    }
+    assert!(outdated.is_empty(), "these pages are outdated: {outdated:#?}");
+    commands
 }
 
 /// The README has two such commands. Their numbers depend on the build of Redis, so any numbers match.
@@ -82,7 +96,7 @@ fn tutorial_blocks_of_an_installed_dst_are_real() {
     let mut pages = pages();
     pages.retain(|page| !page.ends_with("README.md") && !page.ends_with(NEW_CRATE));
     pages.retain(|page| page.to_string_lossy().contains(&selected));
-    let commands: usize = pages.iter().map(|page| check_installed(page, str::to_owned)).sum();
+    let commands = check_each(pages, |page| check_installed(page, str::to_owned));
     let minimum = if selected.is_empty() { 20 } else { 1 };
     assert!(commands >= minimum, "{commands}");
 }
