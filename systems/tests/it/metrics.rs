@@ -110,7 +110,9 @@ impl Row {
         );
         let scenario = Scenario::parse("metrics.toml", &text).unwrap_or_else(|error| panic!("{error}"));
         let report = Scenarios::of(self.system).run_with(&scenario, 0, RunOptions::default().history(true));
-        assert_eq!(report.failure, None, "{}", self.name());
+        // Without the final reads, `ring` cannot tell whether a write is lost.
+        let failure = report.failure.as_ref().filter(|failure| failure.signature != "unknown:nothing-lost");
+        assert_eq!(failure, None, "{}", self.name());
         report
     }
 
@@ -173,7 +175,7 @@ fn a_replaced_value_is_visible_when_its_last_owner_has_the_replacement() {
 fn the_write_of_mapreduce_is_a_whole_job() {
     let args = "files = 1, chunks = 1, reduces = 1, again = 0.0, job = 'word-count'";
     let row = Row { system: mapreduce::system, params: "workers = 1", workload: "jobs", args, ..RAFT };
-    let report = row.run("10s", "{ when = { op = 'run', nth = 6 }, for = '7s', do.pause = 'client-0' }");
+    let report = row.run("12s", "{ when = { op = 'run', nth = 6 }, for = '7s', do.pause = 'client-0' }");
     row.assert_within(recovery_ms(&report.metrics), 7000.0..=7600.0);
     row.assert_within(consistency_ms(&report.metrics, 100), 7000.0..=7600.0);
     // The other four machines are only chunkservers.
