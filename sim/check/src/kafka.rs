@@ -210,7 +210,7 @@ struct Judge<'a> {
 
 impl<'a> Judge<'a> {
     fn report(&mut self, name: &str, key: &str, at: u64, text: String) {
-        self.violations.add(Violation::about(name, format!("key {key}: {text}")).at(at));
+        self.violations.add(Violation::about(name, format!("key {key}: {text}")).at(at).with("key", key));
     }
 
     /// Reconstructs the logs from all replies, and reports the replies that contradict the sends or each other.

@@ -7,6 +7,7 @@ pub mod jepsen;
 pub mod kafka;
 pub mod linearizable;
 pub mod lines;
+mod mentions;
 pub mod models;
 #[cfg(test)]
 mod mutation;
@@ -22,7 +23,8 @@ mod violation;
 
 pub use error::ParseError;
 pub use history::{Operation, Outcome};
-pub use violation::{Conclusion, Details, Invocation, Mentions, Missed, Violation, Violations};
+pub use mentions::{Json, Mentions, Subject};
+pub use violation::{Conclusion, Details, Invocation, Missed, Violation, Violations};
 
 /// A step budget that is suitable for most histories. A search that exhausts it takes about ten seconds.
 pub const BUDGET: u64 = 10_000_000;

@@ -76,7 +76,18 @@ fn check_completed(mut by_end: Vec<Completed>) -> Violations {
         } else {
             continue;
         };
-        violations.add(Violation::about(about, text).at(at));
+        // Only the earliest of each kind is kept, so the search for its witness runs at most three times.
+        if violations.iter().all(|earlier| earlier.about != about) {
+            let contradicts = |other: &&Completed| match about {
+                "index" => !other.is_read && other.index == index,
+                _ => other.index == seen,
+            };
+            let mut violation = Violation::about(about, text).at(at).with("index", &index);
+            if let Some(witness) = by_end[..nth].iter().find(contradicts) {
+                violation = violation.citing(witness.at).with("index", &witness.index);
+            }
+            violations.add(violation);
+        }
     }
     violations
 }

@@ -8,12 +8,12 @@ use std::panic::Location;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Operation;
+use crate::{Mentions, Operation};
 
 /// A violation of a property, as found by an oracle.
 #[derive(Clone, Debug, Eq)]
 pub struct Violation {
-    /// The subject of the violation, which distinguishes the different bugs that one oracle finds. It is often empty.
+    /// The kind of violation, which distinguishes the different bugs that one oracle finds. It is often empty.
     /// It becomes part of the signature, so it must not depend on the seed.
     pub about: String,
     /// The time of the violation, in nanoseconds, if the oracle gives one.
@@ -27,39 +27,8 @@ pub struct Violation {
     /// The place in the code under test that has failed, such as `cache_test.go:17`, if the oracle knows it. It then
     /// distinguishes bugs instead of `site`.
     pub place: Option<Box<str>>,
-    /// The nodes, keys and operations that the violation involves. This field is ignored by `==`.
+    /// The subjects, values, nodes and operations that the violation involves. This field is ignored by `==`.
     pub mentions: Box<Mentions>,
-}
-
-/// What a violation or a failure is about, for the reports that select the relevant parts of its run.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mentions {
-    /// The names of the nodes. If it has happened on one node, that is the first.
-    pub nodes: Vec<String>,
-    /// The keys of the data.
-    pub keys: Vec<String>,
-    /// All lines in which dumps of the data differ.
-    pub lines: Vec<String>,
-    /// The times at which the operations that show it have completed, in nanoseconds.
-    pub times_ns: Vec<u64>,
-    /// The message of the assertion or the test that has failed.
-    pub assertion: Option<String>,
-}
-
-impl Mentions {
-    /// Adds a node, unless it is listed.
-    pub fn add_node(&mut self, name: &str) {
-        if self.nodes.iter().all(|known| known != name) {
-            self.nodes.push(name.to_owned());
-        }
-    }
-
-    /// Adds a key, unless it is listed.
-    pub fn add_key(&mut self, key: &str) {
-        if self.keys.iter().all(|known| known != key) {
-            self.keys.push(key.to_owned());
-        }
-    }
 }
 
 impl PartialEq for Violation {
@@ -70,7 +39,7 @@ impl PartialEq for Violation {
 }
 
 impl Violation {
-    /// Creates a violation without a subject. Its signature is the name of the oracle.
+    /// Creates a violation whose signature is the name of the oracle.
     #[track_caller]
     pub fn new(explanation: impl Into<String>) -> Violation {
         let site = Location::caller();
@@ -86,7 +55,7 @@ impl Violation {
         }
     }
 
-    /// Creates a violation with a subject. `about` becomes part of the signature, so it must not depend on the seed.
+    /// Creates a violation of a kind. `about` becomes part of the signature, so it must not depend on the seed.
     #[track_caller]
     pub fn about(about: impl Into<String>, explanation: impl Into<String>) -> Violation {
         Violation { about: about.into(), ..Violation::new(explanation) }
@@ -109,10 +78,21 @@ impl Violation {
         self
     }
 
-    /// Names a key that the violation is about.
+    /// Adds a value that the violation is about. The names `expected` and `actual` give the values that differ. Any
+    /// other name gives a *subject*, such as a key, a shard or a transaction, whose history reports show first.
+    ///
+    /// A string or a struct matches every event and message that contains it. A number could be anything, so it matches
+    /// only in fields and variants of that name: `index` matches `index`, `last_index`, `indexes` and `Index(7)`. A
+    /// subject that is `None` is left out. A value that JSON cannot express is replaced by the error.
+    ///
+    /// ```
+    /// let violation = seedbed_check::Violation::new("a stale read").with("key", "a").with("expected", &5);
+    /// assert_eq!(violation.mentions.keys(), ["a"]);
+    /// ```
     #[must_use]
-    pub fn on_key(mut self, key: &str) -> Violation {
-        self.mentions.add_key(key);
+    pub fn with(mut self, name: &str, value: &(impl Serialize + ?Sized)) -> Violation {
+        let value = serde_json::to_value(value).unwrap_or_else(|error| format!("<{error}>").into());
+        self.mentions.add(name, value);
         self
     }
 
@@ -134,12 +114,12 @@ impl Violation {
     }
 }
 
-/// The violations that one check has found: the earliest of each [subject](Violation::about), in order of time.
+/// The violations that one check has found: the earliest of each [kind](Violation::about), in order of time.
 ///
 /// A check reports every kind of violation, so that one which a scenario knows hides no other. A violation without a
 /// time comes last, and those with equal times keep the order in which they were added.
 ///
-/// Differences between dumps of data are an exception: one subject may have several, if their
+/// Differences between dumps of data are an exception: one kind may have several, if their
 /// [lines](Mentions::lines) differ. A scenario recognizes a known difference by these lines.
 ///
 /// ```
@@ -153,7 +133,7 @@ impl Violation {
 pub struct Violations(Vec<Violation>);
 
 impl Violations {
-    /// Adds a violation. Of two violations with the same subject and the same lines, only the earlier one is kept.
+    /// Adds a violation. Of two violations of the same kind and with the same lines, only the earlier one is kept.
     pub fn add(&mut self, violation: Violation) {
         let index = self.0.partition_point(|other| other.sort_time() <= violation.sort_time());
         if self.0[..index].iter().any(|earlier| violation.repeats(earlier)) {

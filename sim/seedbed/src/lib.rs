@@ -49,7 +49,7 @@
 //! |---|---|
 //! | [`System`], [`Manifest`], [`Cluster`], [`system`] | roles, nodes, selectors and planted bugs |
 //! | [`Client`], [`history`], [`OpError`], [`Phase`] | workloads, and the history of their operations |
-//! | [`check`], [`models`], [`ensure!`] | invariants, checks of histories and of crash states |
+//! | [`check`], [`models`], [`ensure!`], [`violation!`] | invariants, checks of histories and of crash states |
 //! | [`metric`] | consistency latency, recovery time, load balance |
 //! | [`#[seedbed::test]`](test), [`scenario_tests!`], [`testing`] | running functions and scenarios in `cargo test` |
 //! | [`simulate`], [`Simulation`], [`Sim`], [`fault`] | tests that control a simulation directly, without a scenario |
@@ -194,7 +194,7 @@ pub use seedbed_core::programs as host;
 pub use seedbed_core::world::Mutation;
 pub use seedbed_core::{
     always, boundary, buggify, check, ensure, event, fault, node_local, observe, planted, reachable, select, sometimes,
-    trace,
+    trace, violation,
 };
 #[doc(hidden)]
 pub use seedbed_harness::{Branch, BreakAt, Snapshots, Unreached, Usage, attempt, control, tally};

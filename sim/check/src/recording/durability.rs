@@ -55,5 +55,5 @@ fn first_missing<'a, 'r>(appends: &'a [Append<'r>], list: &Value, read_began: Mo
 fn loss_violation(key: &str, lost: &Append<'_>, read_ended: Moment) -> Violation {
     let append = describe(key, Some(lost.value), Numbers::default());
     let text = format!("the final read at {read_ended} lacks {append}, from {}", lost.transaction);
-    Violation::about("lost", text).at(read_ended.ns).citing(lost.committed.ns).on_key(key)
+    Violation::about("lost", text).at(read_ended.ns).citing(lost.committed.ns).with("key", key)
 }

@@ -114,7 +114,7 @@ fn first_disagreement(sightings: &[Sighting<'_>]) -> Option<Violation> {
                 let earlier = same_number.witness;
                 format!("two changes have the {scale} {number}\n  {other} in {earlier}\n  {change} in {witness}")
             };
-            let violation = Violation::about("disagreement", text).at(at.ns).on_key(key);
+            let violation = Violation::about("disagreement", text).at(at.ns).with("key", key);
             return Some(violation.citing(same_value.at.ns).citing(same_number.at.ns));
         }
     }
@@ -191,5 +191,10 @@ fn check_increase(earlier: &NumberedReply<'_>, later: &NumberedReply<'_>) -> Opt
         "the {} {problem}\n  {} in {}\n  {} in {}, begun later",
         later.sequence.scale, earlier.number, earlier.request, later.number, later.request
     );
-    Some(Violation::about("order", text).at(later.completed.ns).citing(earlier.completed.ns).on_key(&later.request.key))
+    Some(
+        Violation::about("order", text)
+            .at(later.completed.ns)
+            .citing(earlier.completed.ns)
+            .with("key", &later.request.key),
+    )
 }

@@ -82,10 +82,10 @@ fn check_sessions(accesses: Vec<Timed<'_>>) -> Violations {
         let key = &keys[read.key];
         if let Some(value) = read.found.iter().find(|value| !key.was_written_by(**value, read.at)) {
             let text = format!("a read of {} returned {value}, which had not been written", read.key);
-            violations.add(Violation::about("made-up", text).at(read.at));
+            violations.add(Violation::about("made-up", text).at(read.at).with("key", read.key).with("value", &value));
         } else if let Some((guarantee, value)) = key.unreflected(read) {
             let text = format!("a read of {} returned {:?}, which do not reflect {value}", read.key, read.found);
-            violations.add(Violation::about(guarantee, text).at(read.at));
+            violations.add(Violation::about(guarantee, text).at(read.at).with("key", read.key).with("value", &value));
         }
     }
     violations
@@ -128,7 +128,7 @@ fn check_bound(accesses: Vec<Timed<'_>>, bound_ns: u64) -> Violations {
         if let Some(number) = deadlines.due.first_not_in(&key.reflected_by(found)) {
             let value = key.writes[number].value;
             let text = format!("a read of {} returned {found:?}, but {value} was written before it began", access.key);
-            violations.add(Violation::about("stale", text).at(at));
+            violations.add(Violation::about("stale", text).at(at).with("key", access.key).with("value", &value));
         }
     }
     violations

@@ -202,7 +202,7 @@ impl Found {
         let explanation = explainer.explanation();
         let cycle = explainer.cycle();
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();
-        Anomaly { at, transactions, explanation, cycle, class: self.class() }
+        Anomaly { at, transactions, explanation, cycle, writes: explainer.writes(), class: self.class() }
     }
 }
 
@@ -236,6 +236,8 @@ pub struct Anomaly {
     pub explanation: String,
     /// The explanation as data, for diagrams.
     pub cycle: Cycle,
+    /// The keys that it is about, each with the written value that shows it.
+    pub(super) writes: Vec<(Key, Value)>,
     class: Class,
 }
 

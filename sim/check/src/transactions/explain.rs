@@ -40,6 +40,13 @@ fn name(position: usize) -> String {
     format!("T{}", position + 1)
 }
 
+/// The write that orders two transactions, and a phrase that says how.
+struct Conflict {
+    key: Key,
+    value: Value,
+    text: String,
+}
+
 impl Explainer<'_> {
     /// The whole text. If the anomaly assumes an order of two writes, it also shows the anomaly of the opposite order.
     pub(super) fn explanation(&self) -> String {
@@ -161,26 +168,46 @@ impl Explainer<'_> {
 
     /// Says why the transaction at a position of the cycle comes before the next one.
     fn describe_dependency(&self, position: usize) -> String {
+        let dependency = self.dependency(position);
+        match self.anomaly.steps[position].kind {
+            Kind::Session => self.describe_session(&dependency),
+            Kind::RealTime => self.describe_real_time(&dependency),
+            // The graph has proved the dependency, so the anomaly stands even if its accesses cannot be named.
+            _ => self.conflict(position).map_or_else(|| "their accesses conflict".to_owned(), |conflict| conflict.text),
+        }
+    }
+
+    /// The keys that the anomaly is about, each with the written value that shows it.
+    pub(super) fn writes(&self) -> Vec<(Key, Value)> {
+        let Found { phenomenon, steps, key, value, .. } = self.anomaly;
+        if !phenomenon.is_cycle() {
+            return vec![(*key, *value)];
+        }
+        let conflicts = (0..steps.len().min(TRANSACTIONS_SHOWN)).filter_map(|position| self.conflict(position));
+        conflicts.map(|conflict| (conflict.key, conflict.value)).collect()
+    }
+
+    fn dependency(&self, position: usize) -> Dependency {
         let steps = &self.anomaly.steps;
         let next = (position + 1) % steps.len();
-        let dependency = Dependency {
+        Dependency {
             first: steps[position].node,
             second: steps[next].node,
             first_name: name(position),
             second_name: name(next),
             assumed_key: steps[position].assumed,
-        };
+        }
+    }
 
-        let reason = match steps[position].kind {
-            Kind::Session => Some(self.describe_session(&dependency)),
-            Kind::RealTime => Some(self.describe_real_time(&dependency)),
+    fn conflict(&self, position: usize) -> Option<Conflict> {
+        let dependency = self.dependency(position);
+        match self.anomaly.steps[position].kind {
+            Kind::Session | Kind::RealTime => None,
             Kind::WriteRead => self.describe_write_read(&dependency),
             Kind::ReadWrite | Kind::Predicate => self.describe_read_write(&dependency),
             Kind::WriteWrite => self.describe_write_write(&dependency),
             Kind::Auxiliary => unreachable!("the searches omit auxiliary edges from the cycles that they return"),
-        };
-        // The graph has proved the dependency, so the anomaly stands even if its accesses cannot be named.
-        reason.unwrap_or_else(|| "their accesses conflict".to_owned())
+        }
     }
 
     fn describe_session(&self, dependency: &Dependency) -> String {
@@ -194,20 +221,21 @@ impl Explainer<'_> {
     }
 
     /// Names a write of the first transaction that the second has read.
-    fn describe_write_read(&self, dependency: &Dependency) -> Option<String> {
+    fn describe_write_read(&self, dependency: &Dependency) -> Option<Conflict> {
         let Dependency { first, second, first_name, second_name, .. } = dependency;
         for (key, version) in self.versions_read(*second) {
             if let Some(value) = version
                 && self.values_written(*first, key).any(|written| written == value)
             {
-                return Some(format!("{second_name} read {value} of key {key}, which {first_name} wrote"));
+                let text = format!("{second_name} read {value} of key {key}, which {first_name} wrote");
+                return Some(Conflict { key, value, text });
             }
         }
         None
     }
 
     /// Names a write of the second transaction that the first has not seen.
-    fn describe_read_write(&self, dependency: &Dependency) -> Option<String> {
+    fn describe_read_write(&self, dependency: &Dependency) -> Option<Conflict> {
         let accesses = &self.index.transaction(dependency.first).accesses;
         accesses.iter().find_map(|access| match *access {
             Access::Read { key, found: Some(version) } => self.describe_overwritten_read(dependency, key, version),
@@ -217,19 +245,20 @@ impl Explainer<'_> {
     }
 
     /// Names a value that the second transaction has appended, and that `access` of the first has not returned.
-    fn describe_missed_append(&self, dependency: &Dependency, access: &Access) -> Option<String> {
+    fn describe_missed_append(&self, dependency: &Dependency, access: &Access) -> Option<Conflict> {
         let Dependency { second, first_name, second_name, .. } = dependency;
         for read in self.index.lists(access) {
             let key = self.index.key(read.key);
             if let Some(value) = self.values_written(*second, key).find(|value| !read.list.contains(value)) {
-                return Some(format!("{first_name} read key {key} without {value}, which {second_name} appended"));
+                let text = format!("{first_name} read key {key} without {value}, which {second_name} appended");
+                return Some(Conflict { key, value, text });
             }
         }
         None
     }
 
     /// Names the write with which the second transaction has replaced a version of a register that the first has read.
-    fn describe_overwritten_read(&self, dependency: &Dependency, key: Key, version: Version) -> Option<String> {
+    fn describe_overwritten_read(&self, dependency: &Dependency, key: Key, version: Version) -> Option<Conflict> {
         if !self.second_writes_after(dependency, key, version) {
             return None;
         }
@@ -240,7 +269,8 @@ impl Explainer<'_> {
             Some(value) => value.to_string(),
             None => "no value".to_owned(),
         };
-        Some(format!("{first_name} read {old} of key {key}, which {second_name} overwrote with {new}"))
+        let text = format!("{first_name} read {old} of key {key}, which {second_name} overwrote with {new}");
+        Some(Conflict { key, value: new, text })
     }
 
     /// Whether a dependency places the second transaction's writes to a register after a version of that register.
@@ -255,7 +285,7 @@ impl Explainer<'_> {
     }
 
     /// Names a write of the second transaction that follows a write of the first.
-    fn describe_write_write(&self, dependency: &Dependency) -> Option<String> {
+    fn describe_write_write(&self, dependency: &Dependency) -> Option<Conflict> {
         let Dependency { first, second, first_name, second_name, .. } = dependency;
         for (key, value) in self.index.transaction(*second).writes() {
             let follows = match dependency.assumed_key {
@@ -264,7 +294,8 @@ impl Explainer<'_> {
                 None => self.follows_write_of(*first, key, value),
             };
             if follows {
-                return Some(format!("{second_name}'s write {value} of key {key} follows {first_name}'s"));
+                let text = format!("{second_name}'s write {value} of key {key} follows {first_name}'s");
+                return Some(Conflict { key, value, text });
             }
         }
         None

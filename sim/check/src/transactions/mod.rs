@@ -260,7 +260,11 @@ impl Report {
         let violation = |anomaly: &Anomaly| {
             let text = format!("the transactions are not {name}\n{}", anomaly.explanation);
             let details = Some(Box::new(Details::Cycle(anomaly.cycle.clone())));
-            Violation { details, ..Violation::about(anomaly.name(), text).at(anomaly.at.max(first)) }
+            let mut violation = Violation::about(anomaly.name(), text).at(anomaly.at.max(first));
+            for (key, value) in &anomaly.writes {
+                violation = violation.with("key", key).with("value", value);
+            }
+            Violation { details, ..violation }
         };
         self.anomalies.iter().filter(|anomaly| anomaly.is_forbidden_by(level)).map(violation).collect()
     }

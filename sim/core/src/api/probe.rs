@@ -14,6 +14,8 @@
 //! Each use of a macro is registered in a static catalogue at link time, so a sweep can also report a `sometimes!` that
 //! was never reached.
 
+use check::Violation;
+
 use crate::base::{Failure, FailureKind, NodeId};
 pub use crate::observation::assertion::MissedProbe;
 pub use crate::observation::probe::{PROBES, Probe, ProbeKind};
@@ -39,22 +41,22 @@ macro_rules! probe {
     }};
 }
 
-/// Asserts a condition, and fails the run whenever it is false. Write `always!(cond, "name")`, or
-/// `always!(cond, "name", "details {}", x)` to add details to the failure.
+/// Asserts a condition, and fails the run whenever it is false. The name is the failure's signature. The subjects,
+/// values and format string of [`violation!`](crate::violation) may follow it, and are evaluated only for a failure.
+///
+/// ```
+/// let (shard, owners) = (3, 1);
+/// seedbed::always!(owners > 0, "shards-are-served");
+/// seedbed::always!(owners == 1, "one-owner", shard, expected = 1, actual = owners, "the owners of shard {shard}");
+/// ```
 #[macro_export]
 macro_rules! always {
     // This form marks code that must not be reached, so no run is expected to evaluate it.
-    (false, $name:literal $(, $($details:tt)+)?) => {
-        $crate::api::probe::violated(
-            $crate::probe!(Always, $name),
-            Box::new(|| String::new() $(+ &format!($($details)+))?),
-        )
+    (false, $name:literal $(, $($details:tt)*)?) => {
+        $crate::api::probe::violated($crate::probe!(Always, $name), Box::new(|| $crate::violation!($($($details)*)?)))
     };
-    ($cond:expr, $name:literal $(,)?) => {
-        $crate::api::probe::always($crate::probe!(Always, $name), $cond, || String::new())
-    };
-    ($cond:expr, $name:literal, $($details:tt)+) => {
-        $crate::api::probe::always($crate::probe!(Always, $name), $cond, || format!($($details)+))
+    ($cond:expr, $name:literal $(, $($details:tt)*)?) => {
+        $crate::api::probe::always($crate::probe!(Always, $name), $cond, || $crate::violation!($($($details)*)?))
     };
 }
 
@@ -108,7 +110,7 @@ macro_rules! planted {
 #[doc(hidden)]
 #[track_caller]
 #[inline]
-pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> String) {
+pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> Violation) {
     world::with_if_released(|world| world.probes.hit(site));
     if !holds {
         violated(site, Box::new(details));
@@ -118,19 +120,20 @@ pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> Strin
 #[doc(hidden)]
 #[cold]
 #[track_caller]
-pub fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
+pub fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> Violation + '_>) {
     let alive = world::try_with(|world| {
         // The test driver is not a node, and cannot crash.
         world.kernel.current.alive || world.kernel.current.node == NodeId::HOST
     });
-    assert!(alive.is_some(), "`{}` does not hold: {}", site.name, details());
+    assert!(alive.is_some(), "`{}` does not hold: {}", site.name, details().explanation);
     if alive == Some(true) && world::with(|world| world.is_checked("always")) {
-        let details = details();
+        let violation = details();
+        let details = if violation.explanation.is_empty() { "" } else { &format!(": {}", violation.explanation) };
         world::with(|world| {
             let node = world.name_of(world.kernel.current.node);
-            let text = format!("{node}: `{}` does not hold at {}:{} {details}", site.name, site.file, site.line);
+            let text = format!("{node}: `{}` does not hold at {}:{}{details}", site.name, site.file, site.line);
             let kind = FailureKind::Assertion { name: site.name.to_owned() };
-            let failure = Failure::new(kind, world.kernel.now, text.trim_end());
+            let failure = Failure::new(kind, world.kernel.now, text.trim_end()).with_mentions_of(&violation);
             world.report_violation(failure.reported_at(site.file, site.line));
         });
     }

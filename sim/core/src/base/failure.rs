@@ -1,6 +1,7 @@
 //! Violations that oracles find, and the failures that runs report, with their signatures and identities.
 
 mod kind;
+mod macros;
 
 use std::fmt::Display;
 
@@ -39,7 +40,7 @@ pub struct Failure {
     pub details: Option<Box<Details>>,
     /// The events that the violated invariant subscribes to.
     pub subscriptions: Vec<String>,
-    /// The nodes, keys, times and assertion that the failure is about.
+    /// The subjects, values, nodes and operations that the failure is about.
     pub mentions: Mentions,
 }
 
@@ -70,9 +71,8 @@ impl Failure {
     pub fn of_violation(oracle: &str, violation: &Violation, at_ns: u64, explanation: String) -> Failure {
         let Violation { about, details, site, place, .. } = violation;
         let kind = FailureKind::Violation { oracle: oracle.to_owned(), about: about.clone() };
-        let mut mentions = Mentions::clone(&violation.mentions);
-        mentions.times_ns.extend(violation.at_ns);
-        let failure = Failure { details: details.clone(), mentions, ..Failure::new(kind, at_ns, explanation) };
+        let failure = Failure::new(kind, at_ns, explanation).with_mentions_of(violation);
+        let failure = Failure { details: details.clone(), ..failure };
 
         // The identity gets the place that the oracle has named, or else the source line that reported the violation.
         match place {
@@ -81,6 +81,20 @@ impl Failure {
             None if details.is_some() => failure,
             None => failure.reported_at(site.file(), site.line()),
         }
+    }
+
+    /// Takes over what a violation is about. Its expected and actual values also get a line of the explanation.
+    pub(crate) fn with_mentions_of(mut self, violation: &Violation) -> Failure {
+        let assertion = violation.mentions.assertion.clone().or(self.mentions.assertion);
+        self.mentions = Mentions { assertion, ..Mentions::clone(&violation.mentions) };
+        self.mentions.times_ns.extend(violation.at_ns);
+
+        if let Some(comparison) = self.mentions.comparison() {
+            // Reports may cut a long explanation, so the values follow its first line.
+            let end_of_line = self.explanation.find('\n').unwrap_or(self.explanation.len());
+            self.explanation.insert_str(end_of_line, &format!("\n{comparison}"));
+        }
+        self
     }
 
     /// Names the node on which the failure has happened.
@@ -92,10 +106,7 @@ impl Failure {
     /// Hides secrets in all text that may come from the code under test.
     pub(crate) fn mask(&mut self, secrets: &Secrets) {
         secrets.mask(&mut self.explanation);
-        let Mentions { assertion, keys, lines, .. } = &mut self.mentions;
-        for text in assertion.iter_mut().chain(keys).chain(lines) {
-            secrets.mask(text);
-        }
+        self.mentions.rewrite_strings(&|text| secrets.mask(text));
     }
 
     /// Appends `detail` to the identity.
@@ -163,35 +174,4 @@ pub fn short(file: &str) -> &str {
         Some(slash) => &file[slash + 1..],
         None => file,
     }
-}
-
-/// Returns a [`Violation`](crate::check::Violation) from the enclosing oracle if a condition is false. The explanation
-/// is formatted only in that case.
-///
-/// ```
-/// use seedbed::check::Violation;
-/// use seedbed::ensure;
-///
-/// fn ascends(before: u64, now: u64) -> Result<(), Violation> {
-///     ensure!(now >= before, "{now} follows {before}");
-///     // `about` becomes part of the signature, and distinguishes the oracle's violations.
-///     ensure!(now != before, about = "twice", "{now} comes twice");
-///     Ok(())
-/// }
-///
-/// assert_eq!(ascends(2, 1), Err(Violation::new("1 follows 2")));
-/// assert_eq!(ascends(2, 2), Err(Violation::about("twice", "2 comes twice")));
-/// ```
-#[macro_export]
-macro_rules! ensure {
-    ($holds:expr, about = $about:expr, $($explanation:tt)+) => {
-        if !$holds {
-            return ::core::result::Result::Err($crate::check::Violation::about($about, ::std::format!($($explanation)+)));
-        }
-    };
-    ($holds:expr, $($explanation:tt)+) => {
-        if !$holds {
-            return ::core::result::Result::Err($crate::check::Violation::new(::std::format!($($explanation)+)));
-        }
-    };
 }

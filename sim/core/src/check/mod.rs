@@ -15,8 +15,8 @@ use std::any::{TypeId, type_name};
 use std::marker::PhantomData;
 
 pub use ::check::{
-    Conclusion, Details, Invocation, Mentions, Missed, Violation, Violations, eventual, kafka, linearizable, ordered,
-    recording, replies, sessions,
+    Conclusion, Details, Invocation, Json, Mentions, Missed, Subject, Violation, Violations, eventual, kafka,
+    linearizable, ordered, recording, replies, sessions,
 };
 
 use crate::api::event::On;

@@ -234,7 +234,7 @@ fn complete_mentions(failure: &mut Failure, run: &Finished) {
     for entry in run.history.entries() {
         if entry.ended.is_some_and(|(at, _)| mentions.times_ns.contains(&at)) {
             mentions.add_node(&run.name_of(entry.node));
-            if let Some(key) = entry.key() {
+            if let Some(key) = entry.key().or_else(|| entry.object()) {
                 mentions.add_key(&key);
             }
         }

@@ -127,10 +127,13 @@ fn handle_assertion(thread: &Thread, assertion: Assertion) {
         if hit && fails && world.is_checked("always") {
             let what = if kind == "always" { "does not hold" } else { "must be unreachable, but was reached" };
             let node = world.name_of(world.kernel.here());
-            let details = as_text(&details).unwrap_or_default();
-            let text = format!("{} on {node}: `{message}` {what} at {file}:{line} {details}", thread.process.name());
+            let shown = as_text(&details).unwrap_or_default();
+            let text = format!("{} on {node}: `{message}` {what} at {file}:{line} {shown}", thread.process.name());
             let kind = FailureKind::Assertion { name: message.to_string() };
-            let failure = Failure::new(kind, world.kernel.now, text.trim_end());
+            let mut failure = Failure::new(kind, world.kernel.now, text.trim_end());
+            for (name, value) in details.as_object().into_iter().flatten() {
+                failure.mentions.add(name, value.clone());
+            }
             world.report_violation(failure.reported_at(&file, line));
         }
     });

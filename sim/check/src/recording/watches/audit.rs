@@ -166,7 +166,7 @@ impl<'r, 'c> Audit<'r, 'c> {
 
     fn report(&mut self, about: &str, notification: &Notification, reason: &str) {
         let text = format!("{} delivered {notification}, {reason}", self.subscription);
-        self.violations.add(Violation::about(about, text).at(notification.at.ns).on_key(&notification.key));
+        self.violations.add(Violation::about(about, text).at(notification.at.ns).with("key", &notification.key));
     }
 
     /// The change that a notification shows, or `None` if no request that began before it can have made that change.
@@ -257,12 +257,12 @@ impl<'r, 'c> Audit<'r, 'c> {
             let id = change.id;
             if let Some(later) = self.first_successor(change) {
                 let text = format!("{subscription} skipped {}, but delivered a later change, {later}", id.describe());
-                self.violations.add(Violation::about("gap", text).at(later.at.ns).on_key(id.key));
+                self.violations.add(Violation::about("gap", text).at(later.at.ns).with("key", id.key));
             } else if let Some(due) = subscription.due
                 && change.deadline < due
             {
                 let text = format!("{subscription} is still open, but has not delivered {}", id.describe());
-                self.violations.add(Violation::about("stalled", text).at(due.ns).on_key(id.key));
+                self.violations.add(Violation::about("stalled", text).at(due.ns).with("key", id.key));
             }
         }
     }

@@ -16,6 +16,12 @@ fn failures_of(program: Program, seed: u64) -> Vec<Failure> {
 }
 
 #[test]
+fn the_details_of_an_assertion_are_its_subjects() {
+    let subjects = &failures_of(writing("new", RECORDED), 1)[2].mentions.subjects;
+    assert_eq!(serde_json::json!(subjects), serde_json::json!([{ "name": "why", "value": "none" }]));
+}
+
+#[test]
 fn each_kind_that_fails_has_its_signature_its_place_and_its_details() {
     let failures = failures_of(writing("new", RECORDED), 1);
     let found: Vec<_> = failures.iter().map(|failure| [&failure.identity, &failure.explanation]).collect();

@@ -57,6 +57,11 @@ seedbed::event! {
 }
 
 seedbed::event! {
+    /// Another library has counted a request.
+    "meter.counted" => struct Counted {}
+}
+
+seedbed::event! {
     /// A bystander has started.
     "shelf.started" => struct Started {}
 }
@@ -69,7 +74,7 @@ impl Invariant for NeverSealed {
 
     fn subscribe(on: &mut On<Self>) {
         on.event::<Sealed>(|_, _, sealed| -> Result<(), Violation> {
-            ensure!(sealed.key.is_empty(), "seals {}", sealed.key);
+            ensure!(sealed.key.is_empty(), key = sealed.key, path = sealed.path, "seals a key");
             Ok(())
         });
     }
@@ -83,6 +88,7 @@ impl System for Shelf {
             .event::<Stored>()
             .event::<Sealed>()
             .event::<Called>()
+            .event::<Counted>()
             .event::<Started>()
             .invariant::<NeverSealed>();
         m.workload("fill", fill).action("shelf.move", move_shard);
@@ -96,6 +102,7 @@ async fn server(_: Rc<NoArgs>) {
     let mut calls = rpc::Server::<Shelf>::bind(1).unwrap();
     loop {
         let call = calls.recv().await;
+        observe!(Counted {});
         match call.request {
             Request::Store { key } => {
                 seedbed::fs::write(format!("/file-{key}"), "value").await.unwrap();
@@ -220,6 +227,19 @@ fn a_message_that_a_fault_on_its_link_has_hit_is_told_although_it_is_no_cause() 
 fn a_rare_event_after_a_fault_is_told_wherever_it_happens() {
     let narrative = narrative("{ at = '30ms', do.crash_restart = 'bystander-1' }");
     assert_in_order(&narrative, &["fault: crash_restart", "bystander-1 reports shelf.started\n"]);
+}
+
+#[test]
+fn many_faults_leave_room_for_the_history_of_the_subject() {
+    let narrative = narrative("{ every = '15ms', do.crash_restart = 'bystander-1' }");
+    assert_in_order(&narrative, &["more faults", r#"receives Store { key: "a" }"#, r#"shelf.stored { key: "a" }"#]);
+}
+
+#[test]
+fn the_traffic_of_an_unrelated_component_is_only_counted() {
+    let narrative = narrative("");
+    assert_in_order(&narrative, &["fails\n", "folded as routine: 46 meter.counted\n"]);
+    assert_eq!(narrative.matches("meter.").count(), 1, "{narrative}");
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! details of their failures. For other failures they are guessed. Operations are given as indices into the history.
 //!
 //! `facts.damage` is set if the checker has identified a missed write. [`operations`] runs while the facts are still
-//! being gathered, so it must not read their fields `cited`, `topics` and `trail`.
+//! being gathered, so it must not read their fields from `cited` on.
 
 use seedbed::check::Invocation;
 use seedbed::check::linearizable::{Explanation, Step};
@@ -98,8 +98,10 @@ fn guess(facts: &Facts<'_>) -> Vec<usize> {
         line.ended_ns.is_some_and(|ended_ns| failure.mentions.times_ns.contains(&ended_ns))
     });
     if !mentioned.is_empty() {
-        // The check does not say which writes were lost, so cite the likeliest one.
-        mentioned.extend(last_write_before_last_fault(facts));
+        // If the check does not say which write was lost, cite the likeliest one.
+        if mentioned.len() == 1 && (failure.mentions.subjects.is_empty() || facts.run.has_programs()) {
+            mentioned.extend(last_write_before_last_fault(facts));
+        }
         return mentioned;
     }
 

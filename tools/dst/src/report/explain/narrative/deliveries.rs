@@ -35,7 +35,7 @@ struct SentenceKey<'a> {
 /// How close a message is to the failure. The fields are compared in order, and greater is closer.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Relevance {
-    mentions_topic: bool,
+    mentions_subject: bool,
     is_lost_during_missed_write: bool,
     involves_failing_node: bool,
     event: usize,
@@ -68,7 +68,8 @@ fn may_have_mattered(facts: &Facts<'_>, event: usize) -> bool {
         return false;
     }
     if message(facts, event).segment.is_none() {
-        return true;
+        // Of routine traffic, only a message that carries a subject is missed.
+        return !facts.routine.contains(&facts.run.records[event]) || relevance(facts, event).mentions_subject;
     }
 
     // TCP hides a loss or a delay from the application, except that it slows the operations that are under way.
@@ -82,7 +83,7 @@ fn relevance(facts: &Facts<'_>, event: usize) -> Relevance {
     let record = &facts.run.records[event];
     let is_during_missed_write = facts.damage.as_ref().is_some_and(|damage| facts.is_during(damage.main_write, event));
     Relevance {
-        mentions_topic: facts.topics.occur_in_record(record),
+        mentions_subject: message(facts, event).data.as_deref().is_some_and(|data| facts.subjects.occur_in(data)),
         is_lost_during_missed_write: is_during_missed_write && record.kind == Kind::Drop,
         involves_failing_node: facts.failing_node.is_some_and(|node| facts.nodes_of(event).contains(&node)),
         event,

@@ -7,7 +7,8 @@ use seedbed::trace::Record;
 use seedbed::{Addr, Failure};
 
 use super::disturbances::{self, Disturbance};
-use super::topics::Topics;
+use super::routine::Routine;
+use super::subjects::Subjects;
 use super::{cited, trail};
 use crate::catalog::programs;
 use crate::exec::recording::Recording;
@@ -38,8 +39,10 @@ pub(super) struct Facts<'a> {
     pub disturbances: BTreeMap<usize, Disturbance>,
     /// The operations that the failure is about, the most important first.
     pub cited: Vec<usize>,
-    /// The keys, files and numbers that the failure is about.
-    pub topics: Topics<'a>,
+    /// The keys, shards or transactions that the failure is about.
+    pub subjects: Subjects,
+    /// The traffic that has nothing to do with them.
+    pub routine: Routine<'a>,
     /// The messages and disk writes of programs that contain a failing value, by their events, each with that value.
     pub trail: BTreeMap<usize, String>,
 }
@@ -64,15 +67,16 @@ impl<'a> Facts<'a> {
             unobservable: disturbances::unobservable(&run.records[..failure_event]),
             disturbances: BTreeMap::new(),
             cited: Vec::new(),
-            topics: Topics::default(),
+            subjects: Subjects::default(),
+            routine: Routine::default(),
             trail: BTreeMap::new(),
         };
 
-        // These four fields are computed from the others. The order matters: the topics and the trail are derived from
-        // the cited operations.
+        // Each of these fields is computed from those before it.
         facts.disturbances = disturbances::find(&facts);
         facts.cited = cited::operations(&facts);
-        facts.topics = Topics::find(&facts);
+        facts.subjects = Subjects::find(&facts);
+        facts.routine = Routine::find(&facts);
         facts.trail = trail::find(&facts);
         Some(facts)
     }

@@ -1,5 +1,5 @@
-//! The rules for faults and their effects. A narrative includes all faults, because a shrunk run has only those that
-//! its failure needs.
+//! The rules for faults and their effects. A narrative includes all faults of a shrunk run, which has only those that
+//! its failure needs. Further faults get the room that the other rules leave.
 //!
 //! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
 //! and each group becomes one sentence. The *damage* is the moment at which the trouble began, such as the write that a
@@ -15,19 +15,29 @@ use seedbed::trace::{Down, Kind, Payload, Record, Unsynced};
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, singletons};
 use crate::report::explain::losses;
+use crate::report::explain::spans::Span;
 
+/// A run with at most this many faults has probably been shrunk, and needs them all.
+pub(super) const FEW_FAULTS: usize = 6;
 /// More faults than this would fill the narrative. Only a run that has not been shrunk has so many.
 pub(super) const MAX_FAULTS: usize = 20;
+/// Up to this many failpoints in a run are few, and so are this many firings of one.
+const FEW_FAILPOINTS: usize = 3;
 /// The maximum number of commands and outputs that are selected for the actions on programs.
 const MAX_ACTION_NOTES: usize = 4;
 /// The maximum number of requests that are selected for each action of a native system.
 const MAX_REQUESTS_PER_ACTION: usize = 2;
 
 /// The faults, those nearest to the damage first.
-pub(super) fn injected(facts: &Facts<'_>) -> Vec<Group> {
+pub(super) fn by_distance<'f>(facts: &'f Facts<'_>) -> Vec<&'f Span> {
     let mut faults = Vec::from_iter(facts.faults());
     sort::by_key(&mut faults, |span| span.distance(facts.damaged_ns()));
-    singletons(faults.iter().take(MAX_FAULTS).map(|span| span.event))
+    faults
+}
+
+/// The nearest faults.
+pub(super) fn injected(facts: &Facts<'_>) -> Vec<Group> {
+    singletons(by_distance(facts).iter().take(MAX_FAULTS).map(|span| span.event))
 }
 
 /// The requests that *actions* have made. An action is an administrative operation, such as adding a server, that is
@@ -96,7 +106,12 @@ pub(super) fn consequences(facts: &Facts<'_>) -> Vec<Group> {
 
     // The effects on the failing node come first.
     sort::by_key(&mut effects, |&event| records[event].node.as_deref() != facts.failing_node);
-    let by_name = group_by(effects, |&event| effect_name(&records[event]));
+    let mut by_name = group_by(effects, |&event| effect_name(&records[event]));
+
+    // Among many failpoints, one that fires all the time does not explain this moment.
+    if by_name.iter().filter(|group| is_failpoint(&records[group[0]])).count() > FEW_FAILPOINTS {
+        by_name.retain(|group| !is_failpoint(&records[group[0]]) || group.len() <= FEW_FAILPOINTS);
+    }
     interleave(&[lost_files(facts, crashes), by_name], MAX_FAULTS)
 }
 

@@ -8,14 +8,15 @@
 //! | file | contents |
 //! |---|---|
 //! | `facts`, `cited`, `disturbances` | the input of the rules: the failure, its operations, lost and late messages |
+//! | `subjects`, `routine` | the history of what the failure is about, and the traffic that is unrelated to it |
 //! | `selection` | the order of the rules, and the number of sentences that each may add |
 //! | `groups` | similar events, which share a sentence |
-//! | `faults`, `deliveries`, `operations`, `topics`, `steps`, `logs`, `threads`, `trail` | the rules |
+//! | `faults`, `deliveries`, `operations`, `interruptions`, `steps`, `logs`, `threads`, `trail` | the rules |
 //! | `application` | the rules for an application with a test suite |
 //! | `calls`, `interactions`, `clues` | the input of the rules for an application |
 //! | `inspection` | the command that looks inside the run |
 //! | `opening` | the window and the nodes that the page shows first |
-//! | `sentences`, `call_sentences`, `values`, `times`, `headline`, `addresses` | the wording |
+//! | `sentences`, `call_sentences`, `values`, `numbers`, `times`, `headline`, `addresses` | the wording |
 
 mod addresses;
 mod application;
@@ -31,15 +32,18 @@ mod groups;
 mod headline;
 mod inspection;
 mod interactions;
+mod interruptions;
 mod logs;
+mod numbers;
 pub(super) mod opening;
 mod operations;
+mod routine;
 mod selection;
 mod sentences;
 mod steps;
+mod subjects;
 mod threads;
 pub(super) mod times;
-mod topics;
 mod trail;
 mod values;
 
@@ -51,6 +55,7 @@ use crate::exec::recording::Recording;
 use application::Application;
 use facts::Facts;
 use groups::Group;
+use numbers::LongNumbers;
 use opening::Opening;
 use sentences::Sentence;
 use times::Precision;
@@ -87,9 +92,11 @@ impl Narrative {
         let application = application.as_ref();
 
         let groups = selection::select(&facts, application);
+        let texts = groups.iter().map(|group| run.records[group[0]].text.as_str());
+        let numbers = LongNumbers::in_texts(texts.chain([facts.failure.explanation.as_str()]));
         let precision = Precision::separating(groups.iter().map(|group| run.records[group[0]].at_ns));
         let sentences: Vec<Sentence> =
-            groups.iter().map(|group| Sentence::new(&facts, application, group, precision)).collect();
+            groups.iter().map(|group| Sentence::new(&facts, application, group, precision, &numbers)).collect();
 
         let verdict = if facts.has_verdict() { "FAIL" } else { "UNKNOWN" };
         let all_events = text::count(run.records.len() as u64, "recorded event");
@@ -175,6 +182,7 @@ fn notes(
         notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
     }
 
+    notes.extend(facts.routine.note());
     notes.extend(programs.hints.iter().cloned());
     notes.extend(inspection::suggestion(facts, application, groups));
     notes

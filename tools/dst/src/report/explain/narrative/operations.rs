@@ -55,6 +55,17 @@ pub(super) fn boundaries(facts: &Facts<'_>, op: usize) -> Vec<usize> {
     }
 }
 
+/// The operation that is invoked or completed at an event. Of several in one nanosecond, it is a cited one.
+pub(super) fn at_event(facts: &Facts<'_>, event: usize) -> Option<usize> {
+    let record = &facts.run.records[event];
+    if record.kind != Kind::Op {
+        return None;
+    }
+    let time_of = |line: &Line| if exchange::is_invocation(record) { Some(line.invoked_ns) } else { line.ended_ns };
+    let is_here = |line: &Line| time_of(line) == Some(record.at_ns) && record.node.as_ref() == Some(&line.node);
+    facts.cited.iter().copied().chain(0..facts.history.len()).find(|&op| is_here(&facts.history[op]))
+}
+
 /// The requests and replies of an operation, the latest first.
 fn latest_messages(facts: &Facts<'_>, op: usize) -> Vec<Group> {
     // Such a test only sends messages to itself.
@@ -69,7 +80,10 @@ fn latest_messages(facts: &Facts<'_>, op: usize) -> Vec<Group> {
         let mut records = exchange::client_records(facts.run, line);
         records.retain(|(_, record)| matches!(record.kind, Kind::Send | Kind::Recv));
         let events = records.into_iter().rev().map(|(event, _)| event);
-        return group_and_mix(facts, events, MAX_PER_MESSAGE_TYPE);
+        let mut groups = group_and_mix(facts, events, MAX_PER_MESSAGE_TYPE);
+        // Retries are counted in the sentence of the first try, which may be the one that took effect.
+        groups.iter_mut().for_each(|group| group.reverse());
+        return groups;
     }
 
     // Only their contents tell the requests of a client's concurrent operations apart.

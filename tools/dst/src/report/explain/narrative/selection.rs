@@ -1,8 +1,8 @@
 //! Fills a narrative with events, by applying the rules in order of priority.
 //!
 //! Each rule proposes groups of events, the most informative first. The number of groups that are taken from each rule
-//! is limited, which leaves room for the later rules. For example, `add_up_to(6, deliveries::disturbed(facts))` spends
-//! at most six sentences on lost and late messages.
+//! is limited, which leaves room for the later rules. For example, `add_up_to(18, history::events(facts))` spends
+//! at most 18 sentences on the history of the failure's subjects.
 //!
 //! The numbers in this file are such budgets of sentences. They add up to more than a narrative holds, so the order of
 //! the calls decides which rules are left out when it is full.
@@ -15,18 +15,18 @@ use toolchains::test::suite::is_suite_failure;
 
 use super::application::Application;
 use super::facts::Facts;
+use super::faults::FEW_FAULTS;
 use super::groups::{Group, singletons};
 use super::interactions::Interaction;
-use super::{deliveries, faults, logs, operations, steps, threads, topics, trail};
+use super::subjects::history;
+use super::{deliveries, faults, interruptions, logs, operations, steps, threads, trail};
 use crate::catalog::programs;
 
 /// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
 const MAX_SENTENCES: usize = 38;
 /// An application also needs room for the comparison with a request without faults.
 const MAX_APPLICATION_SENTENCES: usize = 32;
-/// An application's run with at most this many faults has probably been shrunk, and needs them all.
-const FEW_FAULTS: usize = 6;
-/// The number of faults that are shown if an application's run has more.
+/// The number of faults that are sure to be shown if a run has more than [`FEW_FAULTS`].
 const NEAREST_FAULTS: usize = 3;
 /// The number of interactions that are shown after the one that an attempt has disturbed.
 const LATER_INTERACTIONS: usize = 3;
@@ -61,13 +61,29 @@ impl Selection<'_, '_> {
     /// Applies the rules for any run without an application's test suite.
     fn fill_for_system(&mut self) {
         let facts = self.facts;
-        self.add_up_to(faults::MAX_FAULTS, faults::injected(facts));
-        self.add_up_to(10, faults::action_requests(facts));
+        let is_shrunk = facts.faults().count() <= FEW_FAULTS;
+        self.add_up_to(if is_shrunk { FEW_FAULTS } else { NEAREST_FAULTS }, faults::injected(facts));
         self.add_up_to(threads::FEW_PREEMPTIONS, threads::preemptions(facts));
-        self.add_up_to(8, faults::consequences(facts));
-        self.add_up_to(6, deliveries::disturbed(facts));
-        self.add_up_to(16, operations::outlines(facts));
+        if is_shrunk {
+            self.add_effects_of_faults(3);
+        }
+
+        self.add_up_to(2, steps::observed_events(facts));
+        self.add_up_to(if facts.run.has_programs() { 16 } else { 10 }, operations::outlines(facts));
+        if !facts.run.has_programs() {
+            self.add_up_to(2, steps::causal_chain(facts));
+        }
         self.add_up_to(10, trail::steps(facts));
+        self.add_up_to(4, history::file_operations(facts));
+        self.add_up_to(18, history::events(facts));
+
+        self.add_effects_of_faults(if is_shrunk { 5 } else { 3 });
+        if !facts.subjects.have_history() && facts.trail.is_empty() {
+            self.add_up_to(
+                if is_shrunk && facts.cited.is_empty() { 18 } else { 6 },
+                interruptions::around_faults(facts),
+            );
+        }
 
         if facts.is_single_node_test() {
             self.add_up_to(MAX_SENTENCES, logs::test_output(facts));
@@ -83,6 +99,14 @@ impl Selection<'_, '_> {
             // No check points to an event, so the narrative shows what the clients did last.
             self.add_up_to(6, singletons(facts.latest_events(|record| record.kind == Kind::Op)));
         }
+        self.add_up_to(faults::MAX_FAULTS, faults::injected(facts));
+    }
+
+    /// Adds up to `count` sentences for each kind of effect.
+    fn add_effects_of_faults(&mut self, count: usize) {
+        self.add_up_to(count, faults::action_requests(self.facts));
+        self.add_up_to(count, faults::consequences(self.facts));
+        self.add_up_to(count, deliveries::disturbed(self.facts));
     }
 
     fn fill_for_cluster_test(&mut self) {
@@ -99,7 +123,7 @@ impl Selection<'_, '_> {
         let facts = self.facts;
         // The roles of all nodes are equally relevant.
         self.add_up_to(8, steps::roles(facts, |_| 1));
-        self.add_up_to(6, steps::observed_events(facts));
+        self.add_up_to(4, steps::observed_events(facts));
         self.add_up_to(10, logs::last_lines(facts));
         self.add_up_to(10, logs::unusual_lines(facts));
         self.add_up_to(12, operations::exchanges(facts));
@@ -107,10 +131,8 @@ impl Selection<'_, '_> {
 
     fn fill_for_native_system(&mut self) {
         let facts = self.facts;
-        self.add_up_to(4, steps::observed_events(facts));
-        self.add_up_to(4, topics::file_operations(facts));
-        self.add_up_to(12, topics::mentions(facts));
-        self.add_up_to(6, steps::causal_chain(facts));
+        self.add_up_to(2, steps::observed_events(facts));
+        self.add_up_to(4, steps::causal_chain(facts));
 
         // The role of a node is more relevant the more often the narrative has mentioned the node so far.
         let mentioned = Vec::from_iter(self.groups.keys().flat_map(|event| facts.nodes_of(*event)));
@@ -118,7 +140,8 @@ impl Selection<'_, '_> {
 
         self.add_up_to(6, operations::exchanges(facts));
         self.add_up_to(4, steps::reactions(facts));
-        self.add_up_to(14, steps::last_steps_of_suspects(facts));
+        self.add_up_to(4, history::events(facts));
+        self.add_up_to(if facts.subjects.have_history() { 6 } else { 14 }, steps::last_steps_of_suspects(facts));
     }
 
     /// Applies the rules for an attempt, which is a run of a test suite with a single fault in a known interaction.

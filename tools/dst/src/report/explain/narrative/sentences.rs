@@ -12,8 +12,9 @@ use super::application::Application;
 use super::disturbances::Disturbance;
 use super::facts::Facts;
 use super::groups::Group;
+use super::numbers::LongNumbers;
 use super::times::{Precision, with_short_durations};
-use super::values::{clip_value, content, with_short_hashes};
+use super::values::{clip_value, content};
 use super::{call_sentences, logs, operations, threads};
 use crate::base::text;
 use crate::report::explain::spans::{Span, SpanKind};
@@ -36,6 +37,7 @@ impl Sentence {
         application: Option<&Application<'_>>,
         group: &Group,
         precision: Precision,
+        numbers: &LongNumbers<'_>,
     ) -> Sentence {
         let event = group[0];
         let record = &facts.run.records[event];
@@ -53,7 +55,7 @@ impl Sentence {
         let text = if event == facts.failure_event {
             describe_failure(facts)
         } else {
-            describe_event(facts, event, precision) + &repetitions(facts, group, precision)
+            describe_event(facts, event, precision, numbers) + &repetitions(facts, group, precision)
         };
         let is_loss = completes_missed_write(facts, event)
             || record.kind == Kind::Drop
@@ -75,10 +77,10 @@ fn describe_failure(facts: &Facts<'_>) -> String {
 }
 
 /// Describes an event as a part of a cited operation if possible, and otherwise by its record alone.
-fn describe_event(facts: &Facts<'_>, event: usize, precision: Precision) -> String {
+fn describe_event(facts: &Facts<'_>, event: usize, precision: Precision, numbers: &LongNumbers<'_>) -> String {
     let mut text = describe_operation(facts, event)
         .or_else(|| describe_request_or_reply(facts, event))
-        .unwrap_or_else(|| describe_record(facts, event, precision));
+        .unwrap_or_else(|| describe_record(facts, event, precision, numbers));
     let Some(value) = facts.trail.get(&event) else { return text };
     if matches!(facts.run.records[event].payload, Payload::Discarded { .. }) {
         text += &format!("; this discards a file to which `{}` was written", clip_value(value));
@@ -89,10 +91,10 @@ fn describe_event(facts: &Facts<'_>, event: usize, precision: Precision) -> Stri
     text
 }
 
-fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision) -> String {
+fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision, numbers: &LongNumbers<'_>) -> String {
     let record = &facts.run.records[event];
     let node = record.node.as_deref().unwrap_or_default();
-    let summary = clip_value(&with_short_hashes(&record.text));
+    let summary = clip_value(&numbers.shorten(&record.text));
     let span = facts.spans.iter().find(|span| span.event == event);
     // No duration is given for an instant, or for a span that lasts until the end of the run.
     let duration = match span {
@@ -109,11 +111,11 @@ fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision) -> Str
             Some(role) => describe_new_role(facts, node, role),
             None => format!("{node} reports {summary}"),
         },
-        Payload::Message(message) => describe_message(facts, event, message),
+        Payload::Message(message) => describe_message(facts, event, message, numbers),
         Payload::Unsynced(lost) => {
             format!("{node}'s disk: crash lost {}", precision.truncate_times(&lost.to_string()))
         }
-        Payload::DiskFault { description, .. } => format!("{node}'s disk: {}", with_short_hashes(description)),
+        Payload::DiskFault { description, .. } => format!("{node}'s disk: {}", numbers.shorten(description)),
         Payload::Preemption(preemption) => threads::describe_preemption(node, preemption),
         Payload::Request { text, to: Some(to) } => format!("{node} sends `{}` to {to}", clip_value(text)),
         Payload::Request { text, to: None } => format!("{node} issues `{}`", clip_value(text)),
@@ -141,9 +143,9 @@ fn describe_new_role(facts: &Facts<'_>, node: &str, role: &Span) -> String {
     text
 }
 
-/// Describes an event if it is the invocation or the completion of a cited operation.
+/// Describes an event if it is the invocation or the completion of an operation.
 fn describe_operation(facts: &Facts<'_>, event: usize) -> Option<String> {
-    let op = cited_operation_at(facts, event)?;
+    let op = operations::at_event(facts, event)?;
     let line = &facts.history[op];
     let client = &line.node;
     let input = clip_value(&line.input);
@@ -165,17 +167,9 @@ fn describe_operation(facts: &Facts<'_>, event: usize) -> Option<String> {
     Some(text)
 }
 
-/// The cited operation that is invoked or completed at an event.
-fn cited_operation_at(facts: &Facts<'_>, event: usize) -> Option<usize> {
-    if facts.run.records[event].kind != Kind::Op {
-        return None;
-    }
-    facts.cited.iter().copied().find(|&op| operations::boundaries(facts, op).contains(&event))
-}
-
 fn completes_missed_write(facts: &Facts<'_>, event: usize) -> bool {
     let Some(damage) = &facts.damage else { return false };
-    cited_operation_at(facts, event) == Some(damage.main_write) && !exchange::is_invocation(&facts.run.records[event])
+    operations::at_event(facts, event) == Some(damage.main_write) && !exchange::is_invocation(&facts.run.records[event])
 }
 
 fn cannot_be_linearized(facts: &Facts<'_>, line: &Line) -> bool {
@@ -206,13 +200,13 @@ fn describe_request_or_reply(facts: &Facts<'_>, event: usize) -> Option<String> 
 }
 
 /// Describes the sending, the arrival or the loss of a message.
-fn describe_message(facts: &Facts<'_>, event: usize, message: &Message) -> String {
+fn describe_message(facts: &Facts<'_>, event: usize, message: &Message, numbers: &LongNumbers<'_>) -> String {
     let record = &facts.run.records[event];
     let from = facts.node_name(message.from);
     let to = facts.node_name(message.to);
     let what = match exchange::excerpt(message) {
         Some(_) => format!("data `{}`", labels::segment_label(message)),
-        None => clip_value(&with_short_hashes(&content(facts, record))),
+        None => clip_value(&numbers.shorten(&content(facts, record))),
     };
     match (&message.lost, facts.disturbances.get(&event)) {
         (Some(why), _) if *why == "lost" => format!("{from}'s {what} to {to} is lost"),

@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 
 use check::sort;
-use seedbed::trace::{Kind, Record};
+use seedbed::trace::{Kind, Payload, Record};
 
 use super::facts::Facts;
 use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
@@ -19,36 +19,54 @@ use crate::report::explain::spans::{Span, SpanKind};
 
 /// How many of the last steps of a node, or of a chain of causes, count as recent.
 const RECENT: usize = 24;
+/// How many of the last steps of a chain count as direct causes.
+const DIRECT: usize = 2;
 /// The maximum number of sentences for each type of observed event, and for each type of step of a suspect.
 const MAX_PER_TYPE: usize = 2;
 
 /// Whether the violated invariant subscribes to the event of a record.
-pub(super) fn is_observed(facts: &Facts<'_>, record: &Record) -> bool {
+fn is_observed(facts: &Facts<'_>, record: &Record) -> bool {
     record.event().is_some_and(|event| facts.failure.subscriptions.contains(&event.name))
 }
 
 /// Whether a record is a *step*: a message with data, or an event of a layer that the check observes. The layer is the
 /// first part of the event's name. Events of lower layers, such as `raft.applied` below `txn.decided`, say little about
-/// a failure above them.
+/// a failure above them. Nor does [routine](super::routine) traffic.
 pub(super) fn is_step(facts: &Facts<'_>, record: &Record) -> bool {
+    if facts.routine.contains(record) {
+        return false;
+    }
     let Some(event) = record.event() else {
         return record.kind != Kind::Drop && record.message().is_some_and(|message| !exchange::is_control(message));
     };
-    // The layer includes its dot, as in `raft.`. If the check observes no events, all layers count.
-    let layer = event.name.split_inclusive('.').next().unwrap_or_default();
+    // If the check observes no events, all layers count.
+    let layer = layer(&event.name);
     let observed = &facts.failure.subscriptions;
     // The simulator's own events repeat the faults.
     layer != "sim." && (observed.is_empty() || observed.iter().any(|name| name.starts_with(layer)))
 }
 
-/// The last events of each kind that the violated invariant has observed, those with a *topic* first. A
-/// topic is a key or a number that the failure is about.
+fn is_related_step(facts: &Facts<'_>, record: &Record) -> bool {
+    is_step(facts, record) && !facts.subjects.rule_out(record)
+}
+
+/// The first part of the name of an event, with its dot, as in `raft.`.
+pub(super) fn layer(name: &str) -> &str {
+    name.split_inclusive('.').next().unwrap_or_default()
+}
+
+/// Whether a record is an operation on a disk, as opposed to a fault or a loss of data.
+pub(super) fn is_disk_operation(record: &Record) -> bool {
+    record.kind == Kind::Disk
+        && matches!(record.payload, Payload::None | Payload::Written { .. } | Payload::Discarded { .. })
+}
+
+/// The last events of each kind that the violated invariant has observed, those with a subject of the failure first.
 pub(super) fn observed_events(facts: &Facts<'_>) -> Vec<Group> {
     let mut events = Vec::from_iter(facts.latest_events(|record| is_observed(facts, record) && is_step(facts, record)));
-    // The latest event stays first, because it is the one that violated the invariant. Among the others, those
-    // with a topic get the key `false`, which sorts first.
+    // The latest event stays first, because it is the one that violated the invariant.
     if let [_, earlier @ ..] = &mut events[..] {
-        earlier.sort_by_cached_key(|event| !facts.topics.occur_in_record(&facts.run.records[*event]));
+        earlier.sort_by_cached_key(|event| Reverse(facts.subjects.weight(*event)));
     }
     group_and_mix(facts, events, MAX_PER_TYPE)
 }
@@ -59,7 +77,10 @@ pub(super) fn causal_chain(facts: &Facts<'_>) -> Vec<Group> {
     let chain = std::iter::successors(Some(facts.failure_event), |&event| latest_cause(records, event));
     // The sentence for the arrival of a message also covers its sending.
     let steps = chain.filter(|&event| records[event].kind != Kind::Send && is_step(facts, &records[event]));
-    group_and_mix(facts, steps.take(RECENT), 1)
+    // Beyond the direct causes, a step about another key or shard belongs to the work that happened to come before.
+    let related =
+        steps.enumerate().take_while(|&(age, event)| age < DIRECT || !facts.subjects.rule_out(&records[event]));
+    group_and_mix(facts, related.map(|(_, event)| event).take(RECENT), 1)
 }
 
 /// The latest cause of an event, other than a timer. A timer has no cause itself, and so would end the chain.
@@ -72,7 +93,7 @@ fn latest_cause(records: &[Record], event: usize) -> Option<usize> {
 /// has reacted, even if the failure shows far from there.
 pub(super) fn reactions(facts: &Facts<'_>) -> Vec<Group> {
     let Some(first_fault) = facts.faults().next() else { return Vec::new() };
-    let events = facts.latest_events(|record| record.kind == Kind::Event && is_step(facts, record));
+    let events = facts.latest_events(|record| record.kind == Kind::Event && is_related_step(facts, record));
     let mut by_name = group_by(events, |&event| facts.run.records[event].event().map(|emitted| &emitted.name));
     sort::by_key(&mut by_name, Vec::len);
 
@@ -112,7 +133,7 @@ fn suspected_nodes<'a>(facts: &Facts<'a>, failing_node: &'a str) -> Vec<&'a str>
 }
 
 fn last_steps_on_node(facts: &Facts<'_>, node: &str) -> Vec<Group> {
-    let steps = facts.latest_events(|record| record.node.as_deref() == Some(node) && is_step(facts, record));
+    let steps = facts.latest_events(|record| record.node.as_deref() == Some(node) && is_related_step(facts, record));
     let mut selected = Vec::new();
     for (age, event) in steps.enumerate() {
         // An old event may describe a state that still holds, such as a vote, but an old message has been dealt with.

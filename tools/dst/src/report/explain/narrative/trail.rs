@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use check::sort;
 use seedbed::Addr;
+use seedbed::check::{Json, Mentions};
 use seedbed::trace::{Down, Kind, Message, Payload};
 use serde_json::Value;
 
@@ -17,7 +18,7 @@ use super::facts::Facts;
 use super::groups::{Group, group_by};
 
 /// A shorter value would be found by chance.
-const MIN_LENGTH: usize = 3;
+pub(super) const MIN_LENGTH: usize = 3;
 /// From this length on, a value also counts within a longer word, as it is in padding or in a binary format.
 const UNMISTAKABLE_LENGTH: usize = 8;
 
@@ -118,15 +119,22 @@ fn values_of_operations(facts: &Facts<'_>) -> Vec<FailingValue> {
     values
 }
 
-/// The first string on each side of a failed `assert_eq!`. On a single node, these have nowhere to travel.
+/// The subjects and values of an assertion, or else the first string on each side of a failed `assert_eq!`. On a single
+/// node, these have nowhere to travel.
 fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
     if facts.run.nodes.len() == 1 {
         return Vec::new();
     }
-    let lines = facts.failure.explanation.lines().map(str::trim_start);
-    let sides = lines.filter(|line| line.starts_with("left: ") || line.starts_with("right: "));
-    let strings = sides.filter_map(|side| side.split('"').nth(1));
-    strings.map(|text| FailingValue { text: text.to_owned(), since_ns: START_OF_RUN_NS }).collect()
+    let Mentions { subjects, expected, actual, .. } = &facts.failure.mentions;
+    // The key of a cited operation is in the messages of all other operations on it.
+    let subjects = subjects.iter().filter(|_| facts.cited.is_empty()).map(|subject| &subject.value);
+    let mut texts = Vec::from_iter(subjects.chain(expected).chain(actual).map(Json::text));
+    if texts.is_empty() {
+        let lines = facts.failure.explanation.lines().map(str::trim_start);
+        let sides = lines.filter(|line| line.starts_with("left: ") || line.starts_with("right: "));
+        texts.extend(sides.filter_map(|side| side.split('"').nth(1)).map(str::to_owned));
+    }
+    texts.into_iter().map(|text| FailingValue { text, since_ns: START_OF_RUN_NS }).collect()
 }
 
 /// The strings and numbers within a value, as text.

@@ -1,8 +1,5 @@
 //! Formats messages and events, and shortens them so that a sentence fits on a line.
 
-use std::sync::LazyLock;
-
-use regex_lite::Regex;
 use seedbed::trace::{Data, Fields, Message, Record};
 
 use super::facts::Facts;
@@ -18,7 +15,7 @@ const ABRIDGED_STRING_BYTES: usize = 40;
 
 /// A value and all values inside it, in the order in which they are printed. Named fields come with their names.
 /// An encoded value, such as the command in a log entry, is opaque, because its message only relays it.
-pub(super) fn walk(data: &Data) -> Vec<(Option<&str>, &Data)> {
+fn walk(data: &Data) -> Vec<(Option<&str>, &Data)> {
     let mut visited = Vec::new();
     let mut pending = vec![(None, data)];
     while let Some((name, value)) = pending.pop() {
@@ -99,11 +96,11 @@ fn abridge(facts: &Facts<'_>, value: &mut Data) {
     }
 }
 
-/// Keeps the elements that mention a topic of the failure, or else the first element, and counts the others.
+/// Keeps the elements that mention a subject of the failure, or else the first element, and counts the others.
 fn abridge_list(facts: &Facts<'_>, items: &mut Vec<Data>) {
     let original_length = items.len();
-    if items.iter().any(|item| facts.topics.occur_in_value(item)) {
-        items.retain(|item| facts.topics.occur_in_value(item));
+    if items.iter().any(|item| facts.subjects.occur_in(item)) {
+        items.retain(|item| facts.subjects.occur_in(item));
     } else {
         items.truncate(1);
     }
@@ -112,13 +109,6 @@ fn abridge_list(facts: &Facts<'_>, items: &mut Vec<Data>) {
     if omitted > 0 {
         items.push(Data::Verbatim(format!("{omitted} more")));
     }
-}
-
-/// A text in which hashes and random identifiers have only their last digits, which suffice to compare them.
-pub(super) fn with_short_hashes(text: &str) -> String {
-    static HASH: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"\b[0-9a-f]{9,}([0-9a-f]{5})\b").expect("the pattern is valid"));
-    HASH.replace_all(text, "…$1").into_owned()
 }
 
 /// Shortens a long text in the middle, since it may differ from others only at its end.

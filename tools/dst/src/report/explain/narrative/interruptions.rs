@@ -1,0 +1,80 @@
+//! The rule for what the faults have interrupted. Without a subject, as after a plain `assert_eq!`, that is the best
+//! lead: a shrunk run has only the faults that its failure needs, however long before it they struck.
+//!
+//! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
+//! and each group becomes one sentence.
+
+use seedbed::trace::{FaultClass, Kind, Payload, Record};
+
+use super::facts::Facts;
+use super::faults;
+use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
+use super::steps::{is_disk_operation, is_step};
+use crate::report::explain::spans::{Span, SpanKind};
+
+/// The maximum number of sentences for each kind of event on each side of a fault.
+const MAX_PER_KIND: usize = 4;
+/// The number of events of each kind, on each side of a fault, from which those are chosen.
+const NEARBY: usize = 12;
+
+/// What the targets of the nearest faults did last before each, and first after it.
+pub(super) fn around_faults(facts: &Facts<'_>) -> Vec<Group> {
+    let nearest = faults::by_distance(facts).into_iter().take(faults::FEW_FAULTS);
+    let by_fault = Vec::from_iter(nearest.map(|fault| around(facts, fault)));
+    interleave(&by_fault, by_fault.iter().map(Vec::len).max().unwrap_or(0))
+}
+
+fn around(facts: &Facts<'_>, span: &Span) -> Vec<Group> {
+    let records = &facts.run.records;
+    let Some(fault) = span.fault(facts.run) else { return Vec::new() };
+    let targets = Vec::from_iter(fault.nodes());
+    let stops_a_node = facts.spans.iter().any(|other| other.kind == SpanKind::Down && other.from == span.from);
+    let affects_disk = stops_a_node || matches!(fault.class, FaultClass::Disk | FaultClass::Terminate);
+
+    let is_affected = |&event: &usize| {
+        let record = &records[event];
+        let is_shown = is_activity(facts, record) || (affects_disk && is_disk_operation(record));
+        if !is_shown || facts.unobservable.contains(&event) {
+            return false;
+        }
+        match (&fault.targets[..], &facts.nodes_of(event)[..]) {
+            // A fault between nodes affects only the messages that cross it.
+            (sides @ [_, _, ..], [from, to]) => {
+                let sides_of = |node: &str| Vec::from_iter(sides.iter().map(|side| side.iter().any(|it| it == node)));
+                targets.contains(from) && targets.contains(to) && sides_of(from) != sides_of(to)
+            }
+            (_, nodes) => nodes.iter().any(|node| targets.contains(node)),
+        }
+    };
+    let before = (0..span.event).rev().filter(is_affected);
+    let after = (span.event..facts.failure_event).filter(is_affected);
+
+    let mut lists = nearest_of_each_kind(facts, before);
+    lists.extend(nearest_of_each_kind(facts, after));
+    interleave(&lists, MAX_PER_KIND)
+}
+
+/// Whether a record is an event, a line of output, or the arrival or the loss of data.
+fn is_activity(facts: &Facts<'_>, record: &Record) -> bool {
+    match record.kind {
+        Kind::Recv | Kind::Event => is_step(facts, record),
+        Kind::Drop => record.message().is_some_and(|message| message.segment.is_some_and(|segment| segment.len > 0)),
+        _ => matches!(&record.payload, Payload::Output { line, .. } if !line.trim().is_empty()),
+    }
+}
+
+/// One list for each kind of record. `events` begin next to the fault.
+fn nearest_of_each_kind(facts: &Facts<'_>, events: impl Iterator<Item = usize>) -> Vec<Vec<Group>> {
+    let mut lists = Vec::new();
+    for mut of_kind in group_by(events, |&event| facts.run.records[event].kind) {
+        of_kind.truncate(NEARBY);
+        lists.push(match facts.run.records[of_kind[0]].kind {
+            // Their exact order decides what survives a crash.
+            Kind::Disk => singletons(of_kind),
+            // TCP sends the same data again.
+            Kind::Drop => group_by(of_kind, |&event| facts.nodes_of(event)),
+            _ => group_and_mix(facts, of_kind, MAX_PER_KIND),
+        });
+    }
+    lists
+}
