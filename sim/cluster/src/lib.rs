@@ -31,10 +31,13 @@
 //! | [`History`] | records operations for the checkers |
 //! | [`Window`] | bounds latency, throughput and outages around a fault |
 //! | [`emit`] | reports an event of a node |
+//! | [`always!`] | an assertion that names its subjects for `dst explain` |
 //!
 //! A misuse, such as booting a running node, panics at the caller's line. See "Writing cluster tests" in the Seedbed
 //! book.
 
+#[doc(hidden)]
+pub mod assertion;
 mod channel;
 mod cluster;
 mod entry;

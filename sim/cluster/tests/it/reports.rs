@@ -37,6 +37,17 @@ mod failing_tests {
             std::thread::sleep(SECOND);
             assert_eq!(count, "2", "as planned");
         }
+        fn names_a_subject(cluster, a) {
+            _ = ask(a, "write order-17");
+            let count = (0..50).filter(|_| ask(a, "count").is_ok()).count();
+            seedbed_test::always!(count == 7, order = "order-17", expected = 7, actual = count, "too {}", "many");
+        }
+        fn fails_long_after_a_fault(cluster, a) {
+            _ = ask(a, "write early");
+            cluster.kill(a);
+            cluster.boot(a);
+            assert_eq!((0..50).filter(|_| ask(a, "count").is_ok()).count(), 7);
+        }
         fn boots_twice(cluster, a) { cluster.boot(a) }
         fn kills_twice(cluster, a) { _ = [cluster.kill(a), cluster.kill(a)] }
         fn repeats_a_name(cluster, a) { cluster.node(a.name(), serve); }
@@ -130,6 +141,24 @@ fn a_failure_has_the_assertion_the_output_of_the_nodes_and_a_line_that_replays()
     assert_contains(&dst(&format!("replay {run} --break-at {time} --node a"), BUG_FOUND), &["stacks of a", "serve"]);
     assert_contains(&dst(&format!("replay {run} --break-at {time} --node a -- uname -sn"), BUG_FOUND), &["Linux a\n"]);
     assert_contains(&dst(&format!("explain {run} --text"), SUCCESS), &["as planned"]);
+}
+
+fn narrative_of(name: &str) -> String {
+    dst(&format!("explain {} --text", replay_arguments(&failure_of(name, &[]))), SUCCESS)
+}
+
+#[test]
+fn the_narrative_follows_the_subject_of_an_assertion() {
+    let parts = ["too many\n  expected 7, found 50", "got write order-17", "it contains `order-17`"];
+    assert_contains(&narrative_of("names_a_subject"), &parts);
+}
+
+#[test]
+fn without_a_subject_the_narrative_shows_what_a_fault_has_interrupted() {
+    assert_contains(
+        &narrative_of("fails_long_after_a_fault"),
+        &["got write early", "a's disk: write", "fault: kill a"],
+    );
 }
 
 #[test]

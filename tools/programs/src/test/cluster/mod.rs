@@ -25,7 +25,7 @@ use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, protocol_mismatch};
 
 use super::Params;
 use crate::programs::{CheckSettings, Printed, PrintedHistory};
-use crate::violations::{report_violation, report_violation_at};
+use crate::violations::{report_failed_assertion, report_violation, report_violation_at};
 use faults::FaultTargets;
 use nodes::Server;
 use protocol::{Call, Emitted, Faults, Notice, Request};
@@ -101,6 +101,10 @@ impl TestCluster {
                 if let Err(expected) = history.borrow_mut().record(&event.to_string()) {
                     report_violation("bad-history", expected);
                 }
+            }
+            Notice::Assertion { place, message, fields } => {
+                let text = format!("the assertion at {place} fails on {}: {message}", node::this().name());
+                report_failed_assertion(&place, fields, text + &self.last_output());
             }
             Notice::Invariant(event) => self.invariants.borrow_mut().push(event),
             Notice::Violation { event, place, message } => {

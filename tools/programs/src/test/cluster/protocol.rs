@@ -80,6 +80,12 @@ pub(super) enum Notice {
         place: String,
         message: String,
     },
+    /// The `always!` at this source line has failed. The fields are its subjects and values, with their names.
+    Assertion {
+        place: String,
+        message: String,
+        fields: Vec<(String, Value)>,
+    },
 }
 
 /// What a node runs at each boot.
