@@ -74,6 +74,7 @@ async fn load(snapshot: Option<Snapshot>) -> Result<(State, u64), StorageError> 
     always!(
         decoded.is_ok(),
         "journal.a-verified-snapshot-is-one",
+        path = snapshot.path(),
         "{} passed its checksums, and cannot be decoded",
         snapshot.path()
     );
@@ -103,6 +104,7 @@ async fn replay(wal: &Wal, recovery: &Recovery, state: &mut State) -> Result<(),
                 always!(
                     record.is_ok(),
                     "journal.a-verified-record-is-one",
+                    index,
                     "record {index} passed its checksum, and cannot be decoded"
                 );
                 match record {

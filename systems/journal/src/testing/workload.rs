@@ -113,7 +113,12 @@ async fn write(cx: &seedbed::Client<Params>, client: &mut Client, len: u64, with
 async fn until_deadline<T>(within: Duration, call: impl Future<Output = Result<T, OpError>>) -> Result<T, OpError> {
     let began = time::now();
     let result = call.await;
-    always!(!matches!(result, Err(OpError::Unknown)) || began.elapsed() >= within, "journal.client-tries-to-the-end");
+    always!(
+        !matches!(result, Err(OpError::Unknown)) || began.elapsed() >= within,
+        "journal.client-tries-to-the-end",
+        "gives up after {:?}, before its deadline of {within:?}",
+        began.elapsed()
+    );
     result
 }
 

@@ -50,7 +50,16 @@ impl Availability {
             Some(Answer::Uncertain) => !self.is_open,
             Some(Answer::Contents(..)) => false,
         };
-        ensure!(has_reason, about = "reason", "has no reason to answer {answer:?} to {copy:?}");
+        ensure!(
+            has_reason,
+            about = "reason",
+            request = copy.request,
+            "has no reason to give {} to a record of {} bytes (limit: {}, log open: {})",
+            answer.as_ref().map_or("no answer".to_owned(), |answer| format!("the answer {answer:?}")),
+            copy.len,
+            self.max_record,
+            self.is_open
+        );
         Ok(())
     }
 
@@ -61,7 +70,13 @@ impl Availability {
         }
         self.backoff = (self.backoff * 2).clamp(BACKOFF.0, BACKOFF.1);
         self.has_backed_off = true;
-        ensure!(backoff == self.backoff, about = "backoff", "backs off for {backoff:?} instead of {:?}", self.backoff);
+        ensure!(
+            backoff == self.backoff,
+            about = "backoff",
+            expected = format!("{:?}", self.backoff),
+            actual = format!("{backoff:?}"),
+            "backs off for the wrong time"
+        );
         Ok(())
     }
 }
@@ -83,7 +98,13 @@ impl Invariant for Availability {
         on.event::<Recovered>(|this, moment, _| {
             this.is_open = true;
             this.recovered = Some(time::now_on(moment.node));
-            ensure!(this.waiting.is_empty(), about = "silent", "{:?} still wait for the log that failed", this.waiting);
+            ensure!(
+                this.waiting.is_empty(),
+                about = "silent",
+                request = this.waiting[0].request,
+                "{} requests still wait for the log that failed",
+                this.waiting.len()
+            );
             Ok(())
         });
         on.fold::<Poisoned>(|this, _, _| this.is_open = false);
@@ -98,12 +119,8 @@ impl Invariant for Availability {
         });
         on.note::<Replied>(|this, moment, replied| this.replied(moment.node, replied));
         on.note::<Served>(|this, _, Served(contents)| {
-            ensure!(
-                contents.is_some() == this.is_open,
-                about = "read",
-                "answers a read with {contents:?} (log open: {})",
-                this.is_open
-            );
+            ensure!(contents.is_some() || !this.is_open, about = "read", "refuses a read, although the log is open");
+            ensure!(contents.is_none() || this.is_open, about = "read", "serves a read, although the log is closed");
             Ok(())
         });
         on.note::<Failed>(|this, moment, Failed(error)| {
@@ -119,7 +136,11 @@ impl Invariant for Availability {
                 StorageError::Poisoned => this.is_open,
                 _ => false,
             };
-            ensure!(is_fault, about = "error", "fails without a fault of its disk: {error}");
+            let path = match error {
+                StorageError::Io { path, .. } | StorageError::Corrupt { path, .. } => Some(path),
+                _ => None,
+            };
+            ensure!(is_fault, about = "error", path, "fails without a fault of its disk: {error}");
             Ok(())
         });
     }

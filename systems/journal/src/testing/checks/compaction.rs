@@ -37,9 +37,19 @@ fn audit(on_disk: &CrashState, first: u64) -> Result<(), Violation> {
     let firsts: Vec<u64> = files::segments(on_disk).map(|(first, _)| first).collect();
     let names: Vec<&str> = on_disk.paths().collect();
     let needed = firsts.len() + files::snapshots(on_disk).count() + 1;
-    ensure!(names.len() <= needed, about = "leak", "keeps a file that nothing needs among {names:?}");
+    ensure!(
+        names.len() <= needed,
+        about = "leak",
+        path = files::stray(on_disk),
+        "keeps a file that nothing needs among {names:?}"
+    );
     let all_count = firsts.windows(2).all(|pair| pair[0].max(first) < pair[1]);
-    ensure!(all_count, about = "segment", "needs the records from {first} on, and keeps segments from {firsts:?}");
+    ensure!(
+        all_count,
+        about = "segment",
+        first,
+        "needs the records from {first} on, and keeps segments from {firsts:?}"
+    );
     Ok(())
 }
 
@@ -62,23 +72,53 @@ impl Invariant for Compaction {
             ensure!(
                 snapshot == 0 || snapshot == newest,
                 about = "snapshot",
-                "loads snapshot {snapshot}, and keeps {newest}"
+                index = newest,
+                expected = newest,
+                actual = snapshot,
+                "loads another snapshot than the newest that it keeps"
             );
             audit(&on_disk, first)
         });
         on.event::<Acked>(|this, _, &Acked { index, ref path, offset, len, .. }| {
             let fits = offset + len <= this.params.segment || wal::first_in(path) == Some(index);
-            ensure!(fits, about = "length", "record {index} ends at {} of its segment", offset + len);
+            ensure!(
+                fits,
+                about = "length",
+                index,
+                path,
+                "record {index} ends at {} of a segment of {} bytes",
+                offset + len,
+                this.params.segment
+            );
             let is_due = !this.is_compacting && index >= this.begun + this.params.snapshot_every;
             this.overdue += u64::from(is_due && index > this.acked);
             this.acked = this.acked.max(index);
             let grace = GRACE * this.params.clients as u64;
-            ensure!(this.overdue <= grace, about = "overdue", "has begun no snapshot from {} to {index}", this.begun);
+            ensure!(
+                this.overdue <= grace,
+                about = "overdue",
+                index = this.begun,
+                "has begun no snapshot from {} to {index}",
+                this.begun
+            );
             Ok(())
         });
         on.event::<Snapshotting>(|this, _, &Snapshotting { index }| {
-            ensure!(this.is_open && !this.is_compacting, about = "overlap", "begins a snapshot beside other work");
-            ensure!(index >= this.earliest, about = "early", "begins snapshot {index} before {}", this.earliest);
+            ensure!(
+                this.is_open && !this.is_compacting,
+                about = "overlap",
+                index,
+                index = this.begun,
+                "begins a snapshot beside other work"
+            );
+            ensure!(
+                index >= this.earliest,
+                about = "early",
+                index,
+                index = this.begun,
+                "begins snapshot {index} before {}",
+                this.earliest
+            );
             this.is_compacting = true;
             this.begun = index;
             this.overdue = 0;
@@ -86,7 +126,12 @@ impl Invariant for Compaction {
             Ok(())
         });
         on.event::<Snapshotted>(|this, _, &Snapshotted { index }| {
-            ensure!(this.is_compacting, about = "overlap", "completes snapshot {index} of a log that has failed");
+            ensure!(
+                this.is_compacting,
+                about = "overlap",
+                index,
+                "completes snapshot {index} of a log that has failed"
+            );
             this.snapshots = (this.snapshots.1, index);
             Ok(())
         });
@@ -99,7 +144,14 @@ impl Invariant for Compaction {
             this.is_compacting = false;
             let on_disk = files::cached(moment.node);
             let snapshots = files::snapshots(&on_disk).count();
-            ensure!(snapshots <= 2, about = "snapshot", "keeps {snapshots} snapshots");
+            ensure!(
+                snapshots <= 2,
+                about = "snapshot",
+                path = files::snapshots(&on_disk).next().map(|(_, oldest)| oldest),
+                expected = 2,
+                actual = snapshots,
+                "keeps too many snapshots"
+            );
             audit(&on_disk, this.snapshots.0 + 1)
         });
     }

@@ -41,15 +41,21 @@ impl CrashStateCheck<Params> for Reopens {
         let Params { segment, max_record, marking, .. } = *params;
         let options = Options { dir: recovery::LOG.to_owned(), segment, max_record, marking };
         let store = Checkpointed::open(recovery::SNAPSHOTS, options).await.map_err(to_violation)?;
-        ensure!(store.skipped.is_empty(), about = "snapshot", "a crash alone leaves {:?}", store.skipped);
+        ensure!(
+            store.skipped.is_empty(),
+            about = "snapshot",
+            path = store.skipped[0].path,
+            "a crash alone leaves {:?}",
+            store.skipped
+        );
         for finding in &store.recovery.findings {
-            let is_explained_by_crash = match finding {
-                Finding::Torn { .. } => true,
+            let (index, is_explained_by_crash) = match finding {
+                Finding::Torn { .. } => continue,
                 // With this marking, recovery cannot tell a torn last batch from one that was damaged later.
-                Finding::Ambiguous { .. } => marking == Marking::WithBatch,
-                Finding::Corrupt { .. } => false,
+                Finding::Ambiguous { first, .. } => (first, marking == Marking::WithBatch),
+                Finding::Corrupt { first, .. } => (first, false),
             };
-            ensure!(is_explained_by_crash, about = "finding", "a crash alone leaves {finding:?}");
+            ensure!(is_explained_by_crash, about = "finding", index, "a crash alone leaves {finding:?}");
         }
         drop(store);
 
@@ -57,7 +63,12 @@ impl CrashStateCheck<Params> for Reopens {
         let journal = recovery::open(&params).await.map_err(to_violation)?;
         let contents = Contents::from(&*journal.state.borrow());
         for (index, record) in self.promised.iter() {
-            ensure!(contents.get(*index) == Some(*record), about = "lost", "record {index} is not among {contents:?}");
+            ensure!(
+                contents.get(*index) == Some(*record),
+                about = "lost",
+                index,
+                "record {index} is not among {contents:?}"
+            );
         }
         Ok(())
     }

@@ -44,6 +44,8 @@ impl DamageClassified {
         ensure!(
             recovery.last >= self.promised,
             about = "torn",
+            index = recovery.last + 1,
+            path = files::segment_of(&on_disk, recovery.last + 1),
             "ends the log at {}, before record {}",
             recovery.last,
             self.promised
@@ -53,17 +55,30 @@ impl DamageClassified {
             if !self.lost.insert((index, ambiguous)) {
                 continue;
             }
+            let path = files::segment_of(&on_disk, index);
             let is_intact = files::find(&on_disk, index).is_some();
-            ensure!(!is_intact, about = "intact", "reports record {index} as lost, which is intact");
+            ensure!(!is_intact, about = "intact", index, path, "reports record {index} as lost, which is intact");
             if ambiguous {
                 let may_be = self.exposed.contains_key(&index) || is_blind && index > self.settled;
-                ensure!(may_be, about = "ambiguous", "calls record {index} ambiguous, although the marks decide it");
+                ensure!(
+                    may_be,
+                    about = "ambiguous",
+                    index,
+                    path,
+                    "calls record {index} ambiguous, although the marks decide it"
+                );
             } else {
-                let is_damaged = files::segment_of(&on_disk, index).is_some_and(|path| fs::damaged_file(node, path));
+                let is_damaged = path.is_some_and(|path| fs::damaged_file(node, path));
                 let has_lost_note = self.has_met_damage && self.lost.contains(&(index, true));
                 // Without marks, removed segments that a crash has brought back look like a log with holes.
                 let may_be = is_damaged || has_lost_note || is_blind && index <= self.promised;
-                ensure!(may_be, about = "corrupt", "calls record {index} corrupt, which no fault has damaged");
+                ensure!(
+                    may_be,
+                    about = "corrupt",
+                    index,
+                    path,
+                    "calls record {index} corrupt, which no fault has damaged"
+                );
             }
         }
         Ok(())
@@ -122,7 +137,13 @@ impl Invariant for DamageClassified {
         on.event::<LostRecords>(|this, _, &LostRecords { first, last, ambiguous }| {
             let doubts = lost(&this.present).filter(|(index, doubt)| *doubt && (first..=last).contains(index)).count();
             let agrees = if ambiguous { doubts > 0 } else { doubts as u64 <= last - first };
-            ensure!(agrees, about = "reported", "reports {first}..={last} otherwise than the log: {:?}", this.present);
+            ensure!(
+                agrees,
+                about = "reported",
+                index = first,
+                "reports {first}..={last} otherwise than the log: {:?}",
+                this.present
+            );
             Ok(())
         });
     }

@@ -3,10 +3,10 @@
 //! Neither trusts the journal. The client that sent a record says what it is. The simulator says whether it would
 //! survive a power loss at this moment, and what a fault has destroyed.
 
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::{Crashed, Moment, On};
+use seedbed::{NodeId, ensure, violation};
 
 use super::ledger::{Ledger, Place};
 use crate::events::{Acked, Answered, Asked, Audited, Contents, Listed, LostRecords, Reading, Recovered, Recovering};
@@ -26,9 +26,10 @@ impl Durable {
     fn show(&mut self, node: NodeId, (index, record): (u64, u64)) -> Result<(), Violation> {
         if self.ledger.get(index).is_none() {
             self.ledger.keep(index, record, None);
-            seedbed::ensure!(
+            ensure!(
                 !self.ledger.is_gone(node, index),
                 about = "shown",
+                index,
                 "returns record {index}, which a crash may still lose"
             );
         }
@@ -37,18 +38,19 @@ impl Durable {
 
     fn inspect(&mut self, when: &str) -> Result<(), Violation> {
         let gone = self.journal.and_then(|journal| self.ledger.inspect(journal));
-        match gone {
-            None => Ok(()),
-            Some((index, kept)) => {
-                let place = kept
-                    .place
-                    .map_or_else(String::new, |place| format!(" (it was in {} at {})", place.path, place.offset));
-                Err(Violation::about(
-                    "kept",
-                    format!("{when}: the acknowledged record {index} is not on the disk any more{place}"),
-                ))
-            }
-        }
+        let Some((index, kept)) = gone else { return Ok(()) };
+
+        let path = kept.place.as_ref().map(|place| &place.path);
+        let place = kept
+            .place
+            .as_ref()
+            .map_or_else(String::new, |place| format!(" (it was in {} at {})", place.path, place.offset));
+        Err(violation!(
+            about = "kept",
+            index,
+            path,
+            "{when}: the acknowledged record {index} is not on the disk any more{place}"
+        ))
     }
 }
 
@@ -62,29 +64,37 @@ impl Invariant for Durable {
         on.event::<Acked>(|this, moment, event| {
             this.journal = Some(moment.node);
             let Acked { index, record, .. } = *event;
-            if !this.asked.contains(&record) {
-                return Err(Violation::about("invented", format!("acknowledged record {index}, which nobody sent")));
-            }
-            if this.ledger.get(index).is_some_and(|kept| kept.record != record) {
-                return Err(Violation::about(
-                    "number",
-                    format!("acknowledged another record under the number {index} than before"),
-                ));
-            }
+            ensure!(
+                this.asked.contains(&record),
+                about = "invented",
+                index,
+                record,
+                "acknowledged record {index}, which nobody sent"
+            );
+            ensure!(
+                this.ledger.get(index).is_none_or(|kept| kept.record == record),
+                about = "number",
+                index,
+                "acknowledged another record under the number {index} than before"
+            );
             this.ledger.keep(index, record, Place::of(event));
-            if this.ledger.is_gone(moment.node, index) {
-                return Err(Violation::about(
-                    "acked",
-                    format!("acknowledged record {index}, which a crash may still lose"),
-                ));
-            }
+            ensure!(
+                !this.ledger.is_gone(moment.node, index),
+                about = "acked",
+                index,
+                path = Place::of(event).map(|place| place.path),
+                "acknowledged record {index}, which a crash may still lose"
+            );
             Ok(())
         });
         on.event::<Answered>(|this, _, event| match this.ledger.get(event.index) {
             Some(kept) if kept.record == event.record => Ok(()),
-            _ => Err(Violation::about(
-                "answered",
-                format!("was told that its record is number {}, which it is not", event.index),
+            _ => Err(violation!(
+                about = "answered",
+                index = event.index,
+                record = event.record,
+                "was told that its record is number {}, which it is not",
+                event.index
             )),
         });
         on.event::<Crashed>(|this, moment, event| {
@@ -130,28 +140,34 @@ impl ReadBack {
     /// Judges the result of a read that began when `known` records were known.
     fn judge(&mut self, contents: &Contents, known: u64, who: &str) -> Result<(), Violation> {
         for (index, kept) in self.ledger.iter().filter(|(_, kept)| kept.order <= known) {
-            match contents.get(index) {
-                Some(record) if record == kept.record => {}
-                Some(_) => {
-                    return Err(Violation::about(
-                        "other",
-                        format!("{who} another record under the number {index} than before"),
-                    ));
-                }
-                None if !contents.is_lost(index) => {
-                    return Err(Violation::about(
-                        "unreported",
-                        format!("{who} no record {index}, and does not say that it is lost"),
-                    ));
-                }
-                None if !self.ledger.is_destroyed(index) => {
-                    return Err(Violation::about(
-                        "undamaged",
-                        format!("{who} record {index} as lost, which no fault has destroyed"),
-                    ));
-                }
-                None => {}
+            let path = kept.place.as_ref().map(|place| &place.path);
+            if let Some(record) = contents.get(index) {
+                ensure!(
+                    record == kept.record,
+                    about = "other",
+                    index,
+                    path,
+                    expected = kept.record,
+                    actual = record,
+                    "{who} another record under the number {index} than before"
+                );
+                continue;
             }
+
+            ensure!(
+                contents.is_lost(index),
+                about = "unreported",
+                index,
+                path,
+                "{who} no record {index}, and does not say that it is lost"
+            );
+            ensure!(
+                self.ledger.is_destroyed(index),
+                about = "undamaged",
+                index,
+                path,
+                "{who} record {index} as lost, which no fault has destroyed"
+            );
         }
         for &(index, record) in &contents.records {
             self.ledger.keep(index, record, None);

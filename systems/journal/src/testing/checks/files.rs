@@ -31,6 +31,13 @@ pub(super) fn marks(on_disk: &CrashState) -> Option<(&str, &[u8])> {
     Some((path, on_disk.read(path)?))
 }
 
+/// The path of a file that is no segment, no snapshot, and not the file of marks.
+pub(super) fn stray(on_disk: &CrashState) -> Option<&str> {
+    let mut known: Vec<&str> = segments(on_disk).chain(snapshots(on_disk)).map(|(_, path)| path).collect();
+    known.extend(marks(on_disk).map(|(path, _)| path));
+    on_disk.paths().find(|path| !known.contains(path))
+}
+
 /// The path of the segment that counts for a record.
 pub(super) fn segment_of(on_disk: &CrashState, index: u64) -> Option<&str> {
     segments(on_disk).filter(|(first, _)| *first <= index).last().map(|(_, path)| path)

@@ -36,7 +36,16 @@ impl MarksDurable {
     fn covers(&self, node: NodeId) -> Result<(), Violation> {
         let reach = |mark: Mark| if self.marking == Marking::WithBatch { mark.written } else { mark.synced };
         let copies = self.copies(node, 2, true, |mark| reach(mark) >= self.promised);
-        ensure!(copies >= 2, about = "acked", "{copies} copies of a mark of record {} survive a crash", self.promised);
+        ensure!(
+            copies >= 2,
+            about = "acked",
+            index = self.promised,
+            path = self.path,
+            expected = 2,
+            actual = copies,
+            "too few copies of a mark of record {} survive a crash",
+            self.promised
+        );
         Ok(())
     }
 }
@@ -58,7 +67,10 @@ impl Invariant for MarksDurable {
             ensure!(
                 copies == 4,
                 about = "recovered",
-                "only {copies} durable marks say that the log is {first}..={last}"
+                path = this.path,
+                expected = 4,
+                actual = copies,
+                "too few durable marks say that the log is {first}..={last}"
             );
             Ok(())
         });
@@ -69,7 +81,14 @@ impl Invariant for MarksDurable {
         on.note::<MarkWritten>(|this, moment, _| this.covers(moment.node));
         on.event::<Compacted>(|this, moment, &Compacted { first }| {
             let copies = this.copies(moment.node, 4, false, |mark| mark.first == first);
-            ensure!(copies == 4, about = "cut", "only {copies} durable marks say that the log begins at {first}");
+            ensure!(
+                copies == 4,
+                about = "cut",
+                path = this.path,
+                expected = 4,
+                actual = copies,
+                "too few durable marks say that the log begins at {first}"
+            );
             Ok(())
         });
     }

@@ -24,7 +24,13 @@ pub struct Model {
 
 impl Model {
     fn recovered(&mut self, &Recovered { last, ref contents, .. }: &Recovered) -> Result<(), Violation> {
-        ensure!(last >= self.settled, about = "shrunk", "recovers to {last}, and once did to {}", self.settled);
+        ensure!(
+            last >= self.settled,
+            about = "shrunk",
+            index = self.settled,
+            "recovers to {last}, and once did to {}",
+            self.settled
+        );
         for &(index, record) in &contents.records {
             // Rot may flip the same bit back.
             let rotted =
@@ -32,17 +38,29 @@ impl Model {
             ensure!(
                 self.held.get(index) == Some(record) || rotted(),
                 about = "reappeared",
+                index,
                 "recovers a record {index} that it did not hold"
             );
         }
         let odd = (1..=last).find(|index| contents.get(*index).is_some() == contents.is_lost(*index));
-        ensure!(odd.is_none(), about = "gap", "recovers record {odd:?} as both there and lost, or as neither");
+        ensure!(
+            odd.is_none(),
+            about = "gap",
+            index = odd,
+            "recovers record {} as both there and lost, or as neither",
+            odd.unwrap()
+        );
         *self = Model { held: contents.clone(), last, settled: last };
         Ok(())
     }
 
     fn begins_with(&self, contents: &Contents) -> bool {
         self.held.records.starts_with(&contents.records) && self.held.lost == contents.lost
+    }
+
+    /// The number of the first of these records that the journal does not hold.
+    fn first_foreign(&self, contents: &Contents) -> Option<u64> {
+        contents.records.iter().find(|(index, record)| self.held.get(*index) != Some(*record)).map(|(index, _)| *index)
     }
 
     fn snapshotted(&self, node: NodeId, index: u64) -> Result<(), Violation> {
@@ -53,7 +71,13 @@ impl Model {
             let is_right = |state: State| {
                 state.last() == index && state.records().len() == owed && self.begins_with(&Contents::from(&state))
             };
-            ensure!(state.is_some_and(is_right), about = "snapshot", "{path} is not the journal up to record {index}");
+            ensure!(
+                state.is_some_and(is_right),
+                about = "snapshot",
+                path,
+                index,
+                "{path} is not the journal up to record {index}"
+            );
         }
         Ok(())
     }
@@ -65,16 +89,29 @@ impl Invariant for Model {
     fn subscribe(on: &mut On<Self>) {
         on.event::<Recovered>(|this, _, event| this.recovered(event));
         on.event::<Appended>(|this, _, &Appended { index, record }| {
-            ensure!(index == this.last + 1, about = "number", "appends record {index} after {}", this.last);
+            ensure!(
+                index == this.last + 1,
+                about = "number",
+                index,
+                expected = this.last + 1,
+                actual = index,
+                "appends a record under the wrong number"
+            );
             let is_new = this.held.records.iter().all(|(_, held)| *held != record);
-            ensure!(is_new, about = "twice", "appends a record as {index} that it holds already");
+            ensure!(is_new, about = "twice", record, "appends a record as {index} that it holds already");
             this.held.records.push((index, record));
             this.last = index;
             Ok(())
         });
         on.note::<Served>(|this, _, Served(contents)| {
             let Some(contents) = contents else { return Ok(()) };
-            ensure!(this.begins_with(contents), about = "read", "returns {contents:?}, and holds {:?}", this.held);
+            ensure!(
+                this.begins_with(contents),
+                about = "read",
+                index = this.first_foreign(contents),
+                "returns {contents:?}, and holds {:?}",
+                this.held
+            );
             Ok(())
         });
         on.event::<Snapshotted>(|this, moment, event| this.snapshotted(moment.node, event.index));

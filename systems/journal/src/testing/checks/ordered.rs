@@ -7,6 +7,7 @@ use seedbed::check::linearizable::{Operation, Outcome};
 use seedbed::check::ordered::{self, Access};
 use seedbed::check::{Check, Finished, Verdict, Violation};
 use seedbed::collections::{Map, Set};
+use seedbed::{ensure, violation};
 
 use crate::events::Contents;
 use crate::testing::workload::{JournalOp, JournalRet};
@@ -77,48 +78,60 @@ fn judge(history: &[JournalOperation]) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Judges a read from `invoked` to `at`. `numbers` has what was read before under each number.
+/// Judges a read from `invoked` to `at`. `numbers` has what was read first under each number, and when.
 fn read(
     contents: &Contents,
     (invoked, at): (u64, u64),
     sent: &Map<u64, Sent>,
-    numbers: &mut Map<u64, u64>,
+    numbers: &mut Map<u64, (u64, u64)>,
 ) -> Result<(), Violation> {
     let mut last = 0;
     for &(index, record) in &contents.records {
-        if index <= last {
-            return Err(Violation::about("order", format!("a read has record {index} after record {last}")).at(at));
-        }
+        ensure!(index > last, about = "order", at, index, "a read has record {index} after record {last}");
         last = index;
         let Some(sent) = sent.get(&record).filter(|sent| sent.invoked <= at) else {
-            return Err(
-                Violation::about("invented", format!("a read has a record {index} that nobody had sent")).at(at)
-            );
+            return Err(violation!(
+                about = "invented",
+                at,
+                index,
+                record,
+                "a read has a record {index} that nobody had sent"
+            ));
         };
-        if sent.refused {
-            return Err(Violation::about("refused", format!("a read has record {index}, which was refused")).at(at));
-        }
-        if let Some((_, said)) = sent.acked.filter(|&(acked, said)| acked < invoked && said > index) {
-            return Err(Violation::about(
-                "number",
-                format!("a read has a record under {index} that was acknowledged as {said}"),
-            )
-            .at(at));
+        ensure!(!sent.refused, about = "refused", at, record, "a read has record {index}, which was refused");
+        if let Some((acked, said)) = sent.acked.filter(|&(acked, said)| acked < invoked && said > index) {
+            return Err(violation!(
+                about = "number",
+                at,
+                citing = acked,
+                record,
+                expected = said,
+                actual = index,
+                "a read has a record under another number than was acknowledged"
+            ));
         }
         // It was sent again because the former one is lost; and then that is known.
         if let Some(other) = sent.places.range(..index).find(|&&other| !contents.is_lost(other)) {
-            return Err(Violation::about("twice", format!("a record is there as {other} and as {index}")).at(at));
+            return Err(violation!(about = "twice", at, record, "a record is there as {other} and as {index}"));
         }
-        if *numbers.entry(index).or_insert(record) != record {
-            return Err(Violation::about(
-                "number",
-                format!("two reads have different records under the number {index}"),
-            )
-            .at(at));
-        }
-        if contents.is_lost(index) {
-            return Err(Violation::about("lost", format!("a read has record {index} and says that it is lost")).at(at));
-        }
+        let (earlier, earlier_at) = *numbers.entry(index).or_insert((record, at));
+        ensure!(
+            earlier == record,
+            about = "number",
+            at,
+            citing = earlier_at,
+            index,
+            expected = earlier,
+            actual = record,
+            "two reads have different records under the number {index}"
+        );
+        ensure!(
+            !contents.is_lost(index),
+            about = "lost",
+            at,
+            index,
+            "a read has record {index} and says that it is lost"
+        );
     }
     Ok(())
 }

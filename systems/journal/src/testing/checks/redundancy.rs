@@ -38,6 +38,8 @@ impl SnapshotRedundancy {
             ensure!(
                 copies >= 2,
                 about = "cut",
+                first,
+                index = self.cut,
                 "truncates the log before record {first}, and only {copies} of its snapshots reach there"
             );
         }
@@ -53,6 +55,7 @@ impl SnapshotRedundancy {
             ensure!(
                 durable.contains(kept),
                 about = "snapshot",
+                index = kept,
                 "needs snapshot {kept}, and only {durable:?} are durable"
             );
         }
@@ -75,7 +78,7 @@ impl Invariant for SnapshotRedundancy {
             let on_disk = files::cached(moment.node);
             let is_damaged =
                 files::snapshots(&on_disk).any(|(of, path)| of == index && fs::damaged_file(moment.node, path));
-            ensure!(is_damaged, about = "skipped", "skips snapshot {index}, which no fault has damaged");
+            ensure!(is_damaged, about = "skipped", index, "skips snapshot {index}, which no fault has damaged");
             Ok(())
         });
         on.fold::<Crashed>(|this, _, event| {
