@@ -270,7 +270,13 @@ impl Server {
         let applied = self.store.borrow().applied();
         sometimes!(index <= applied, "pb: a backup gets an operation again");
         if index > applied {
-            always!(index == applied + 1, "pb.backup-misses-nothing", "operation {index} came after {applied}");
+            always!(
+                index == applied + 1,
+                "pb.backup-misses-nothing",
+                index = applied + 1,
+                index,
+                "operation {index} came after {applied}"
+            );
             self.apply(view, request, false);
         }
         Answer::Accepted

@@ -6,7 +6,7 @@ use std::time::Duration;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::Map;
 use seedbed::event::On;
-use seedbed::{NodeId, ensure, time};
+use seedbed::{NodeId, ensure, time, violation};
 
 use crate::events::Heard;
 use crate::notes::{Started, Stepped};
@@ -51,23 +51,35 @@ impl Failover {
         // A new view must be justified: it deposes only failed servers, and appoints only live ones.
         let roles = [view.primary, view.backup];
         if view != before {
-            ensure!(roles != [before.primary, before.backup], about = "needless", "{view} changes no role");
+            ensure!(
+                roles != [before.primary, before.backup],
+                about = "needless",
+                number = view.number,
+                "{view} changes no role"
+            );
             let mut deposed = [
                 before.primary.filter(|_| before.primary != view.primary),
                 before.backup.filter(|_| !roles.contains(&before.backup)),
             ]
             .into_iter()
             .flatten();
-            ensure!(
-                deposed.all(has_failed),
-                about = "hasty",
-                "{view} deposes a server of {before} that has not failed"
-            );
-            ensure!(
-                roles.into_iter().flatten().all(is_alive),
-                about = "dead",
-                "{view} has a server without a sign of life"
-            );
+            if let Some(Server { node, incarnation }) = deposed.find(|server| !has_failed(*server)) {
+                return Err(violation!(
+                    about = "hasty",
+                    number = view.number,
+                    number = before.number,
+                    "deposes {} (incarnation {incarnation}), which has not failed, with {view}",
+                    node.name()
+                ));
+            }
+            if let Some(Server { node, incarnation }) = roles.into_iter().flatten().find(|server| !is_alive(*server)) {
+                return Err(violation!(
+                    about = "dead",
+                    number = view.number,
+                    "gives {} (incarnation {incarnation}), which shows no sign of life, a role in {view}",
+                    node.name()
+                ));
+            }
             return Ok(());
         }
 
@@ -79,7 +91,12 @@ impl Failover {
             Some(primary) if has_failed(primary) => acked && ready && view.backup.is_some_and(is_alive),
             Some(primary) => acked && is_alive(primary) && view.backup.map_or(has_spare, has_failed),
         };
-        ensure!(!is_due || may_wait, about = "slow", "stays in {view}, although the next view is due");
+        ensure!(
+            !is_due || may_wait,
+            about = "slow",
+            number = view.number,
+            "stays in {view}, although the next view is due"
+        );
         Ok(())
     }
 }

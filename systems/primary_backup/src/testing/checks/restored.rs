@@ -34,7 +34,14 @@ impl Invariant for StateRestored {
         });
         on.note::<Started>(|this, _, &Started(found)| {
             let StateRestored { announced, latest, .. } = *this;
-            ensure!(found == announced || found == latest, about = "view", "restarts with {found}, not {announced}");
+            ensure!(
+                found == announced || found == latest,
+                about = "view",
+                number = announced.view.number,
+                expected = announced.to_string(),
+                actual = found.to_string(),
+                "restarts with another decision than it announced"
+            );
             this.announced = found;
             this.latest = found;
             Ok(())
@@ -45,7 +52,12 @@ impl Invariant for StateRestored {
         });
         on.note::<Received>(|this, _, Received { view, store }| {
             let is_same = this.sent.remove(view).is_some_and(|sent| sent == *store);
-            ensure!(is_same, about = "backup", "is the backup of view {view} with another state than its primary's");
+            ensure!(
+                is_same,
+                about = "backup",
+                view,
+                "is the backup of view {view} with another state than its primary's"
+            );
             Ok(())
         });
     }

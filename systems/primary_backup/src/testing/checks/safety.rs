@@ -1,9 +1,9 @@
 //! The invariants of safety: folds over the events.
 
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::collections::Map;
 use seedbed::event::On;
-use seedbed::{NodeId, ensure};
+use seedbed::{NodeId, ensure, violation};
 
 use crate::events::{Acked, Applied, BecamePrimary, Completed, ViewDecided};
 
@@ -18,15 +18,15 @@ impl Invariant for OneServerPerView {
         on.event::<Completed>(|this, moment, event| {
             let server = (moment.node, moment.incarnation);
             let first = *this.0.entry(event.view).or_insert(server);
-            if first == server {
-                return Ok(());
-            }
-            Err(Violation::new(format!(
+            ensure!(
+                first == server,
+                view = event.view,
                 "answered a client in view {}, in which {} (incarnation {}) had already answered",
                 event.view,
                 first.0.name(),
                 first.1
-            )))
+            );
+            Ok(())
         });
     }
 }
@@ -49,7 +49,13 @@ impl Invariant for ViewOrder {
         on.event::<ViewDecided>(|this, _, event| {
             let number = event.number;
             let node = event.primary;
-            ensure!(event.backup != Some(node), about = "node", "view {number} has both roles on {}", node.name());
+            ensure!(
+                event.backup != Some(node),
+                about = "node",
+                number,
+                "view {number} has both roles on {}",
+                node.name()
+            );
             let problem = match &this.last {
                 None => None,
                 // A restarted view service reports its last view again.
@@ -62,7 +68,7 @@ impl Invariant for ViewOrder {
                 Some(_) => None,
             };
             if let (Some(problem), Some(last)) = (problem, &this.last) {
-                return Err(Violation::new(format!("view {} {problem} view {}", event.number, last.number)));
+                return Err(violation!(number, number = last.number, "view {number} {problem} view {}", last.number));
             }
             this.last = Some(event.clone());
             Ok(())
@@ -78,9 +84,16 @@ impl Invariant for PrimaryHasState {
     const NAME: &'static str = "primary-has-state";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<BecamePrimary>(|_, _, event| match event.initialised {
-            true => Ok(()),
-            false => Err(Violation::new(format!("became primary of view {} without the state", event.view))),
+        on.event::<BecamePrimary>(|_, _, &BecamePrimary { view, initialised }| {
+            // It should have received the state as the backup of the view before.
+            ensure!(
+                initialised,
+                number = view,
+                number = view - 1,
+                view = view - 1,
+                "became primary of view {view} without the state"
+            );
+            Ok(())
         });
     }
 }
@@ -107,10 +120,12 @@ impl Invariant for ReplicasAgree {
             if confirmed {
                 this.confirmed.insert(index, digest);
             }
-            if here == digest && ever == digest {
-                return Ok(());
-            }
-            Err(Violation::new(format!("applied another operation {index} than another server did")))
+            ensure!(
+                here == digest && ever == digest,
+                index,
+                "applied another operation {index} than another server did"
+            );
+            Ok(())
         });
     }
 }
