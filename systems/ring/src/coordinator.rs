@@ -80,7 +80,7 @@ impl Node {
             return;
         }
         for (&owner, _) in found.iter().filter(|(_, versions)| **versions != all) {
-            observe!(ReadRepaired { owner });
+            observe!(ReadRepaired { key: key.to_owned(), owner });
             self.tell(owner, &Request::Merge(Entries::from([(key.to_owned(), all.clone())])));
         }
         quorums::repaired(self, key, &own, &all);
@@ -133,7 +133,7 @@ impl Node {
         // No reply if the disk fails: the write may be there after the next start.
         let Some(versions) = self.or_restart(self.store.write(key, *id, write).await).flatten() else { return };
         drop(permit);
-        observe!(Written { value: write.value, owners: owners.clone() });
+        observe!(Written { key: key.clone(), value: write.value, owners: owners.clone() });
         if !owners.contains(&self.me) {
             observe!(Hinted { partition });
         }

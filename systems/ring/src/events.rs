@@ -13,6 +13,8 @@ event! {
 
     /// A node coordinates a client's write.
     "ring.written" => pub struct Written {
+        /// The key.
+        pub key: String,
         /// The value, which no other write has; none for a delete.
         pub value: Option<u64>,
         /// The nodes that own the key.
@@ -21,6 +23,8 @@ event! {
 
     /// A node has a value durably.
     "ring.stored" => pub struct Stored {
+        /// The key.
+        pub key: String,
         /// The value.
         pub value: u64,
     }
@@ -41,6 +45,8 @@ event! {
 
     /// Read repair: a read found an owner with stale versions, and sent it the new ones.
     "ring.read_repaired" => pub struct ReadRepaired {
+        /// The key.
+        pub key: String,
         /// The owner.
         pub owner: NodeId,
     }

@@ -215,7 +215,7 @@ impl Store {
         });
         let at = SystemTime::now().as_nanos() as u64;
         copy.versions.write(actor, write, at, self.conflicts);
-        monitor::versions::written(&self.get(key), actor, write, at, &copy.versions, self.conflicts);
+        monitor::versions::written(key, &self.get(key), actor, write, at, &copy.versions, self.conflicts);
         let versions = copy.versions.clone();
         self.log(vec![Record::Set(place, copy, Some(id))]).await?;
         Ok(Some(versions))
@@ -254,7 +254,7 @@ impl Store {
             } else {
                 versions.merge(theirs, self.conflicts);
             }
-            monitor::versions::merged(&[&copy.versions, theirs], &versions, self.conflicts);
+            monitor::versions::merged(key, &[&copy.versions, theirs], &versions, self.conflicts);
             if versions != copy.versions {
                 records.push(Record::Set(place, Copy { versions, ..copy }, None));
             }
@@ -344,8 +344,16 @@ impl Store {
         let mut tree = MerkleTree::new(self.top);
         contents.copies.iter().for_each(|((at, _), copy)| tree.change(*at, None, Some(copy.hash(*at))));
         let tombstones = contents.copies.iter().filter(|(_, copy)| copy.versions.values().is_empty());
-        always!(tree == *self.tree.borrow(), "ring.merkle-tree-matches-copies");
-        always!(tombstones.map(|(place, _)| place).eq(self.tombstones.borrow().keys()), "ring.tombstones-are-indexed");
+        always!(
+            tree == *self.tree.borrow(),
+            "ring.merkle-tree-matches-copies",
+            "the Merkle tree differs from one that is built from the copies"
+        );
+        always!(
+            tombstones.map(|(place, _)| place).eq(self.tombstones.borrow().keys()),
+            "ring.tombstones-are-indexed",
+            "the index of tombstones differs from the copies without a value"
+        );
     }
 
     async fn log(&self, records: Vec<Record>) -> Result<(), StorageError> {
@@ -360,7 +368,13 @@ impl Store {
         if !planted!("ring.acknowledged-before-sync") {
             wal.sync(index).await?;
         }
-        always!(wal.durable() == wal.last(), "ring.synced-before-applied", "record {index}");
+        always!(
+            wal.durable() == wal.last(),
+            "ring.synced-before-applied",
+            expected = wal.last(),
+            actual = wal.durable(),
+            "applies record {index} before the log is durable up to its end"
+        );
         note(Applied(records.clone()));
         for record in records.iter() {
             let Record::Set((_, key), Copy { versions, .. }, _) = record else {
@@ -373,7 +387,7 @@ impl Store {
                 .values()
                 .into_iter()
                 .filter(|value| !old.contains(value))
-                .for_each(|value| observe!(Stored { value }));
+                .for_each(|value| observe!(Stored { key: key.clone(), value }));
             if versions.is_tombstone() {
                 observe!(TombstoneStored { key: key.clone() });
             }

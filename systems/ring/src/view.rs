@@ -41,7 +41,13 @@ impl Rings {
         // A bound on loads moves a few more.
         if layout.load_bound == 0.0 {
             let moves = (0..layout.partitions).find(|partition| rings.moves_needlessly(*partition, &now, &next));
-            always!(moves.is_none(), "ring.only-changes-move-keys", "partition {moves:?} of {now:?} and {next:?}");
+            always!(
+                moves.is_none(),
+                "ring.only-changes-move-keys",
+                partition = moves,
+                "partition {} moves needlessly when the members change from {now:?} to {next:?}",
+                moves.unwrap()
+            );
         }
         rings
     }

@@ -26,8 +26,15 @@ fn rank(member: Option<Member>) -> Option<(u64, Status, u64, bool, bool)> {
 /// This node's table is nowhere older than that one.
 pub(super) fn has_merged(node: &Node, theirs: &Members) {
     let mine = node.view.members();
-    let older = theirs.iter().find(|(of, member)| rank(mine.get(*of)) < rank(Some(*member)));
-    always!(older.is_none() || node.monitor.records.has_failed.get(), "ring.tables-are-merged", "{older:?}: {mine:?}");
+    let older = theirs.iter().find(|(of, member)| rank(mine.get(*of)) < rank(Some(*member))).map(|(of, _)| of);
+    always!(
+        older.is_none() || node.monitor.records.has_failed.get(),
+        "ring.tables-are-merged",
+        expected = theirs.get(older.unwrap()),
+        actual = mine.get(older.unwrap()),
+        "keeps an older entry of {} than it has received",
+        older.unwrap().name()
+    );
 }
 
 /// A merge takes the later of two entries, and refutes a suspicion of the node itself. `before` is the node's table.
@@ -36,7 +43,14 @@ pub(crate) fn merged(node: &Node, before: &Members, theirs: &Members) {
         let later = [before.get(of), theirs.get(of)].into_iter().max_by_key(|member| rank(*member)).flatten();
         let refuted = later.filter(|later| of == node.me && later.health != Health::Alive);
         let refuted = refuted.map(|of| Member { incarnation: of.incarnation + 1, health: Health::Alive, ..of });
-        always!(Some(member) == refuted.or(later), "ring.later-entries-win", "{member:?} from {later:?} for {of:?}");
+        always!(
+            Some(member) == refuted.or(later),
+            "ring.later-entries-win",
+            expected = refuted.or(later),
+            actual = member,
+            "a merge leaves the wrong entry of {}",
+            of.name()
+        );
     }
 }
 
@@ -45,12 +59,21 @@ pub(super) fn answered(node: &Node, request: &Request, reply: &Reply) {
         (Request::Gossip(theirs), Reply::Ok) => has_merged(node, theirs),
         (Request::Ping(hash), Reply::Up(table)) => {
             let mine = node.view.members();
-            always!(table.as_ref().map_or(mine.hash() == *hash, |table| *table == *mine), "ring.probes-carry-news");
+            always!(
+                table.as_ref().map_or(mine.hash() == *hash, |table| *table == *mine),
+                "ring.probes-carry-news",
+                "answers a probe without its current table, which the sender lacks"
+            );
         }
         (Request::PingReq(other), _) => {
             let calls = node.monitor.step().calls.borrow();
             let is_up = calls.iter().any(|call| call.to == *other && matches!(call.reply, Some(Reply::Up(_))));
-            always!(is_up == matches!(reply, Reply::Ok), "ring.indirect-probes-are-relayed", "of {other:?}");
+            always!(
+                is_up == matches!(reply, Reply::Ok),
+                "ring.indirect-probes-are-relayed",
+                "answers {reply:?} to an indirect probe of {} (reached: {is_up})",
+                other.name()
+            );
         }
         _ => {}
     }
@@ -72,7 +95,12 @@ pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
         has_merged(node, theirs);
         let has_news = step.members.iter().any(|(of, member)| rank(Some(member)) > rank(theirs.get(of)));
         let is_sent = calls.iter().any(|call| call.to == other && matches!(call.request, Request::Gossip(_)));
-        always!(is_sent || !has_news, "ring.gossip-goes-both-ways", "with {other:?}");
+        always!(
+            is_sent || !has_news,
+            "ring.gossip-goes-both-ways",
+            "does not send its newer entries to {}",
+            other.name()
+        );
     }
 
     // Only a node whose state has not changed during the probe must have been asked to help.
@@ -83,7 +111,12 @@ pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
         true => is_silent && helpers.len() >= enough && !members.is_alive(other),
         false => !is_silent || !step.was_alive(node, other),
     };
-    always!(is_right, "ring.silent-nodes-are-suspected", "{other:?} through {helpers:?}; suspected: {is_suspected}");
+    always!(
+        is_right,
+        "ring.silent-nodes-are-suspected",
+        "misjudges {} after probes through {helpers:?} (silent: {is_silent}, suspected: {is_suspected})",
+        other.name()
+    );
 
     // A member that is probed first in one round and last in the next waits for almost two rounds.
     let unprobed = &mut node.monitor.records.rounds.borrow_mut().unprobed;
@@ -91,14 +124,18 @@ pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
     for (of, member) in members.iter() {
         let periods = unprobed.entry((of, member.generation)).or_default();
         *periods = if [node.me, other].contains(&of) || member.status == Status::Left { 0 } else { *periods + 1 };
-        always!(*periods < most, "ring.each-member-is-probed", "not {of:?}, for {periods} periods");
+        always!(*periods < most, "ring.each-member-is-probed", "has not probed {} for {periods} periods", of.name());
     }
 }
 
 /// A node ends a period without a probe only if it is the only member.
 pub(crate) fn probed_nobody(node: &Node) {
     let members = node.view.members().with(&Status::MEMBERS);
-    always!(members.iter().all(|of| *of == node.me), "ring.only-the-last-member-is-alone", "{members:?}");
+    always!(
+        members.iter().all(|of| *of == node.me),
+        "ring.only-the-last-member-is-alone",
+        "probes nobody, although the members are {members:?}"
+    );
     node.monitor.records.has_heard.set(true);
 }
 
@@ -113,6 +150,13 @@ pub(crate) fn declared_dead(node: &Node, before: &Members) {
         let is_due = member.health == Health::Suspect
             && suspects.entry(of).or_insert((member, time::now())).1.elapsed() >= timeout;
         let due = if is_due { Member { health: Health::Dead, ..member } } else { member };
-        always!(after.get(of) == Some(due), "ring.suspects-die-at-the-timeout", "{:?}, not {due:?}", after.get(of));
+        always!(
+            after.get(of) == Some(due),
+            "ring.suspects-die-at-the-timeout",
+            expected = due,
+            actual = after.get(of),
+            "ends a period with the wrong entry of {}; a suspect is dead after {timeout:?} in one incarnation",
+            of.name()
+        );
     }
 }

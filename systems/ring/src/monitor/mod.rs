@@ -138,7 +138,12 @@ pub(crate) fn synchronized(node: &Node) {
         let both_own =
             |partition: &u32| [node.me, *other].iter().all(|of| step.rings.now.owners(*partition).contains(of));
         let are_common = (0..node.params.partitions).filter(both_own).eq(partitions.iter().copied());
-        always!(are_common, "ring.anti-entropy-covers-common-partitions", "{partitions:?} with {other:?}");
+        always!(
+            are_common,
+            "ring.anti-entropy-covers-common-partitions",
+            "synchronizes the partitions {partitions:?} with {}, which are not those that both own",
+            other.name()
+        );
     }
 }
 
@@ -150,15 +155,31 @@ pub(crate) async fn answer(node: &Node, from: NodeId, request: &Request) -> Repl
     let owns = |key: &str| step.rings.owners(step.rings.layout.partition_of(key)).concat().contains(&node.me);
     match (request, &reply) {
         (Request::Read(key), Reply::Versions(versions)) => {
-            always!(owns(key) && *versions == node.store.get(key), "ring.owners-serve-their-copies", "{key}");
+            always!(
+                owns(key) && *versions == node.store.get(key),
+                "ring.owners-serve-their-copies",
+                key,
+                "serves {key}, but is no owner or has other versions"
+            );
         }
         (Request::Merge(entries), Reply::Ok) => {
             let lacks = entries.iter().find(|(key, theirs)| !versions::has_seen(&node.store.get(key), theirs));
-            always!(lacks.is_none(), "ring.acknowledged-versions-are-stored", "{lacks:?}");
+            always!(
+                lacks.is_none(),
+                "ring.acknowledged-versions-are-stored",
+                key = lacks.unwrap().0,
+                "acknowledges versions of {} that it has not stored",
+                lacks.unwrap().0
+            );
             let mine = step.status_of(node.me);
             let theirs = step.status_of(from);
             let are_members = mine < Some(Status::Draining) && theirs < Some(Status::Left);
-            always!(are_members, "ring.only-members-exchange-versions", "{mine:?} takes versions from {theirs:?}");
+            always!(
+                are_members,
+                "ring.only-members-exchange-versions",
+                "has the status {mine:?}, and takes versions from {}, which has {theirs:?}",
+                from.name()
+            );
         }
         (Request::MayPurge(entries, theirs), Reply::Keys(keys)) => {
             gossip::has_merged(node, theirs);
@@ -176,5 +197,10 @@ pub(crate) fn fenced(node: &Node, theirs: &Members, reply: &Reply) {
     let view = |members: &Members| members.iter().map(|(_, of)| (of.generation, of.status)).collect::<Vec<_>>();
     let mine = node.view.members();
     let is_refused = matches!(reply, Reply::OtherView(_));
-    always!(is_refused != (view(&mine) == view(theirs)), "ring.other-views-are-refused", "{mine:?} and {theirs:?}");
+    always!(
+        is_refused != (view(&mine) == view(theirs)),
+        "ring.other-views-are-refused",
+        "{} a request from the view {theirs:?} in the view {mine:?}",
+        if is_refused { "refuses" } else { "accepts" }
+    );
 }

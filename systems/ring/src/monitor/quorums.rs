@@ -38,11 +38,29 @@ pub(crate) fn read(node: &Node, key: &str, own: &Versions, reply: &Reply) {
     let missing = |of: &[NodeId]| of.iter().filter(|owner| !answers.contains_key(*owner)).count();
     let has_quorum = rings.iter().all(|of| missing(of) <= of.len().saturating_sub(node.params.read_quorum()));
     let Reply::Found { versions: all, is_complete, .. } = reply else {
-        return always!(!has_quorum, "ring.read-with-quorum-succeeds", "{key}: {answers:?}");
+        return always!(
+            !has_quorum,
+            "ring.read-with-quorum-succeeds",
+            key,
+            "fails a read of {key}, although {:?} have answered",
+            Vec::from_iter(answers.keys())
+        );
     };
-    always!(has_quorum, "ring.read-has-quorum", "{key}: {answers:?} of {rings:?}");
-    always!(*is_complete == rings.iter().all(|of| missing(of) == 0), "ring.complete-read-has-all-owners", "{key}");
-    versions::merged(&answers.values().copied().collect::<Vec<_>>(), all, node.params.conflicts);
+    always!(
+        has_quorum,
+        "ring.read-has-quorum",
+        key,
+        "completes a read of {key}, although only {:?} of the owners {rings:?} have answered",
+        Vec::from_iter(answers.keys())
+    );
+    always!(
+        *is_complete == rings.iter().all(|of| missing(of) == 0),
+        "ring.complete-read-has-all-owners",
+        key,
+        "misreports whether all owners of {key} have answered: {:?} of {rings:?} have",
+        Vec::from_iter(answers.keys())
+    );
+    versions::merged(key, &answers.values().copied().collect::<Vec<_>>(), all, node.params.conflicts);
 }
 
 /// A successful read asks all owners, and sends the merge of all answers to each owner that had less.
@@ -50,15 +68,21 @@ pub(crate) fn repaired(node: &Node, key: &str, own: &Versions, all: &Versions) {
     let calls = node.monitor.step().calls.borrow();
     let rings = read_rings(node, key);
     let reads: Vec<&Call> = calls.iter().filter(|call| matches!(call.request, Request::Read(_))).collect();
-    coordinates(node, &rings.concat().into_iter().collect(), &reads);
+    coordinates(node, key, &rings.concat().into_iter().collect(), &reads);
     let answers = answers(node, rings, own, &calls);
     if answers.values().all(|versions| *versions == all) {
         return;
     }
-    versions::merged(&answers.values().copied().collect::<Vec<_>>(), all, node.params.conflicts);
+    versions::merged(key, &answers.values().copied().collect::<Vec<_>>(), all, node.params.conflicts);
     for (owner, _) in answers.iter().filter(|(_, versions)| **versions != all) {
         let is_repaired = calls.iter().any(|call| call.to == *owner && sends(call, key, all));
-        always!(is_repaired, "ring.read-repairs-stale-owners", "{key} at {owner:?}");
+        always!(
+            is_repaired,
+            "ring.read-repairs-stale-owners",
+            key,
+            "does not repair the stale copy of {key} on {}",
+            owner.name()
+        );
     }
 }
 
@@ -72,9 +96,14 @@ pub(crate) fn replicated(node: &Node, key: &str, versions: &Versions, as_hint: b
     let rings = step.rings.owners(partition);
     let owners: Set<NodeId> = rings.concat().into_iter().collect();
     let takes_hints = sloppy && as_hint && step.status_of(node.me) < Some(Status::Draining);
-    always!(owners.contains(&node.me) || takes_hints, "ring.owners-coordinate-writes", "{key}");
+    always!(
+        owners.contains(&node.me) || takes_hints,
+        "ring.owners-coordinate-writes",
+        key,
+        "coordinates a write of {key}, whose owners are {owners:?}"
+    );
     let writes: Vec<&Call> = calls.iter().filter(|call| sends(call, key, versions)).collect();
-    coordinates(node, &owners, &writes);
+    coordinates(node, key, &owners, &writes);
     let stored = stored(node, key, versions);
 
     // The fallbacks are asked in their order, until one has stored the write for each silent owner.
@@ -82,7 +111,14 @@ pub(crate) fn replicated(node: &Node, key: &str, versions: &Versions, as_hint: b
     for other in step.rings.now.fallbacks(partition).into_iter().filter(|of| *of != node.me && !owners.contains(of)) {
         let is_asked = writes.iter().any(|call| call.to == other);
         let is_right = if lacks > 0 { is_asked || !step.was_alive(node, other) } else { !is_asked };
-        always!(is_right, "ring.fallbacks-replace-silent-owners", "{key} lacks {lacks}; {other:?} asked: {is_asked}");
+        always!(
+            is_right,
+            "ring.fallbacks-replace-silent-owners",
+            key,
+            "{} the fallback {} while a write of {key} lacks {lacks} copies",
+            if is_asked { "asks" } else { "skips" },
+            other.name()
+        );
         lacks -= usize::from(lacks > 0 && stored.contains(&other));
     }
 }
@@ -110,7 +146,13 @@ pub(crate) fn written(node: &Node, key: &str, versions: &Versions, is_done: bool
     let missing = |of: &[NodeId]| of.iter().filter(|owner| !stored.contains(*owner)).count();
     let has_quorum = rings.iter().all(|of| missing(of) <= hints + of.len().saturating_sub(node.params.write_quorum()));
     let is_due = has_quorum && (sloppy || node.view.is_current(&step.rings));
-    always!(is_done == is_due, "ring.write-has-quorum", "{key}: {stored:?} of {rings:?}; acknowledged: {is_done}");
+    always!(
+        is_done == is_due,
+        "ring.write-has-quorum",
+        key,
+        "{} a write of {key} that {stored:?} have stored; the owners are {rings:?}",
+        if is_done { "acknowledges" } else { "does not acknowledge" }
+    );
     if is_done {
         note(Acknowledged(key.to_owned(), versions.context().clone()));
     }
@@ -118,15 +160,31 @@ pub(crate) fn written(node: &Node, key: &str, versions: &Versions, is_done: bool
 
 /// A coordinator has gossiped since its start, unless it was the only member. It asks all owners: with sloppy quorums,
 /// all that are alive.
-fn coordinates(node: &Node, owners: &Set<NodeId>, calls: &[&Call]) {
+fn coordinates(node: &Node, key: &str, owners: &Set<NodeId>, calls: &[&Call]) {
     let step = node.monitor.step();
     let sloppy = node.params.sloppy;
-    always!(node.monitor.records.has_heard.get() || group::home().nodes().len() == 1, "ring.coordinator-has-gossiped");
+    always!(
+        node.monitor.records.has_heard.get() || group::home().nodes().len() == 1,
+        "ring.coordinator-has-gossiped",
+        key,
+        "coordinates a request for {key} before it has gossiped"
+    );
     let is_due = |owner: &&NodeId| **owner != node.me && (!sloppy || step.was_alive(node, **owner));
     let skipped = owners.iter().filter(is_due).find(|owner| calls.iter().all(|call| call.to != **owner));
-    always!(skipped.is_none(), "ring.all-owners-are-asked", "not {skipped:?}");
+    always!(
+        skipped.is_none(),
+        "ring.all-owners-are-asked",
+        key,
+        "does not ask {}, which owns {key}",
+        skipped.unwrap().name()
+    );
     let changes = step.members.with(&[Status::Joining, Status::Leaving, Status::Removing]).len();
-    always!(sloppy || changes <= 1 && calls.iter().all(|call| call.is_fenced), "ring.strict-quorums-are-fenced");
+    always!(
+        sloppy || changes <= 1 && calls.iter().all(|call| call.is_fenced),
+        "ring.strict-quorums-are-fenced",
+        key,
+        "coordinates a request for {key} without a fence, or while several members change ({changes} do)"
+    );
 }
 
 fn sends(call: &Call, key: &str, versions: &Versions) -> bool {

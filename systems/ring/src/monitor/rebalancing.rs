@@ -23,7 +23,12 @@ pub(crate) fn sets_status(node: &Node, of: NodeId, status: Status) {
         }
         _ => false,
     };
-    always!(is_due, "ring.status-changes-when-due", "{of:?} from {from:?} to {status:?}");
+    always!(
+        is_due,
+        "ring.status-changes-when-due",
+        "changes the status of {} from {from:?} to {status:?} before that is due",
+        of.name()
+    );
 }
 
 /// Whether the node has fetched each partition that it gains from an owner of every write quorum, and has sent each
@@ -60,14 +65,28 @@ pub(crate) fn has_transferred(node: &Node) {
         let [now, next] = step.rings.owners(partition);
         let is_due = now.contains(&node.me) && now != next;
         let lacks = next.iter().find(|of| is_due && **of != node.me && !step.has_synchronized(**of, partition));
-        always!(lacks.is_none(), "ring.transfer-reaches-next-owners", "partition {partition} at {lacks:?}");
+        always!(
+            lacks.is_none(),
+            "ring.transfer-reaches-next-owners",
+            partition,
+            "has not transferred partition {partition} to its next owner {}",
+            lacks.unwrap().name()
+        );
     }
-    always!(step.calls.borrow().iter().all(|call| call.is_fenced), "ring.transfer-is-fenced");
+    always!(
+        step.calls.borrow().iter().all(|call| call.is_fenced),
+        "ring.transfer-is-fenced",
+        "sends a request of a transfer without its view"
+    );
     node.monitor.records.transferred.replace(Some(step.rings.clone()));
 }
 
 /// A node reports a transfer only if it has completed one in its present view.
 pub(super) fn reports_transfer(node: &Node) {
     let transferred = node.monitor.records.transferred.borrow();
-    always!(transferred.as_ref().is_some_and(|rings| node.view.is_current(rings)), "ring.reported-transfer-is-done");
+    always!(
+        transferred.as_ref().is_some_and(|rings| node.view.is_current(rings)),
+        "ring.reported-transfer-is-done",
+        "reports a transfer that it has not completed in its present view"
+    );
 }

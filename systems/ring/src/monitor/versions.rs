@@ -11,7 +11,7 @@ pub(super) fn has_seen(mine: &Versions, theirs: &Versions) -> bool {
 }
 
 /// A merge has seen what its parts have. It has the siblings that no part has seen and replaced.
-pub(crate) fn merged(parts: &[&Versions], merge: &Versions, conflicts: Conflicts) {
+pub(crate) fn merged(key: &str, parts: &[&Versions], merge: &Versions, conflicts: Conflicts) {
     let mut siblings: Map<Dot, Sibling> = parts.iter().flat_map(|part| part.siblings.clone()).collect();
     if conflicts == Conflicts::Siblings {
         let has_replaced =
@@ -19,11 +19,24 @@ pub(crate) fn merged(parts: &[&Versions], merge: &Versions, conflicts: Conflicts
         siblings.retain(|dot, _| !parts.iter().any(|part| has_replaced(part, dot)));
     }
     let seen = highest(parts.iter().map(|part| &part.seen));
-    always!(is_result(merge, &seen, &siblings, conflicts), "ring.merge-is-a-join", "{merge:?} of {parts:?}");
+    always!(
+        is_result(merge, &seen, &siblings, conflicts),
+        "ring.merge-is-a-join",
+        key,
+        "merges the versions {parts:?} of {key} into {merge:?}"
+    );
 }
 
 /// A write takes the next dot of its actor, and replaces exactly the siblings that its client has seen.
-pub(crate) fn written(before: &Versions, actor: Actor, write: &Write, at: u64, after: &Versions, conflicts: Conflicts) {
+pub(crate) fn written(
+    key: &str,
+    before: &Versions,
+    actor: Actor,
+    write: &Write,
+    at: u64,
+    after: &Versions,
+    conflicts: Conflicts,
+) {
     let mut siblings = before.siblings.clone();
     let mut seen = highest([&before.seen, &write.context].into_iter());
     siblings.retain(|dot, _| conflicts != Conflicts::Siblings || write.context.count(dot.0) < dot.1);
@@ -31,7 +44,7 @@ pub(crate) fn written(before: &Versions, actor: Actor, write: &Write, at: u64, a
     *count += 1;
     siblings.insert(Dot(actor, *count), Sibling { value: write.value, at });
     let is_right = is_result(after, &seen, &siblings, conflicts);
-    always!(is_right, "ring.write-replaces-what-was-seen", "{write:?} makes {after:?} of {before:?}");
+    always!(is_right, "ring.write-replaces-what-was-seen", key, "{write:?} changes {key} from {before:?} to {after:?}");
 }
 
 fn highest<'c>(contexts: impl Iterator<Item = &'c Context>) -> Map<Actor, u64> {

@@ -1,9 +1,9 @@
 //! Anti-entropy: see [`AntiEntropy`].
 
-use seedbed::NodeId;
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::collections::Map;
 use seedbed::event::On;
+use seedbed::{NodeId, violation};
 
 use super::replicas::Replicas;
 use crate::notes::{Applied, ExchangeBegan, ExchangeEnded, Restored};
@@ -70,9 +70,12 @@ impl Invariant for AntiEntropy {
             else {
                 return Ok(());
             };
-            Err(Violation::new(format!(
-                "ends an exchange, and {to:?} lacks versions of {key} that {from:?} had before"
-            )))
+            Err(violation!(
+                key,
+                "ends an exchange, and {} lacks versions of {key} that {} had before",
+                to.name(),
+                from.name()
+            ))
         });
     }
 }

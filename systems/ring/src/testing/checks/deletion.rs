@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
+use seedbed::{NodeId, ensure, violation};
 
 use super::replicas::Replicas;
 use crate::members::Status;
@@ -51,8 +51,9 @@ impl SafeDeletion {
             return Ok(());
         }
         if !versions.values().is_empty() {
-            let why = lacks.map_or("the members change".to_owned(), |owner| format!("its owner {owner:?} needs them"));
-            return Err(Violation::about("hint", format!("deletes {:?} of {key}, and {why}", versions.values())));
+            let why =
+                lacks.map_or("the members change".to_owned(), |owner| format!("its owner {} needs them", owner.name()));
+            return Err(violation!(about = "hint", key, "deletes {:?} of {key}, and {why}", versions.values()));
         }
         let agrees = |of: &NodeId| match *of == node {
             true => self.has_expired(node, place, versions),
@@ -61,7 +62,7 @@ impl SafeDeletion {
         let mut members = rings.members.iter().filter(|(_, of)| of.status != Status::Left).map(|(of, _)| of);
         let objects = members.find(|of| !agrees(of));
         match objects.filter(|_| !self.purged.contains(&(place.clone(), versions.hash()))) {
-            Some(of) => Err(Violation::about("tombstone", format!("purges {key}, and {of:?} has not agreed"))),
+            Some(of) => Err(violation!(about = "tombstone", key, "purges {key}, and {} has not agreed", of.name())),
             None => {
                 self.purged.insert((place.clone(), versions.hash()));
                 Ok(())
@@ -77,7 +78,7 @@ impl SafeDeletion {
         };
         let mut copies = self.replicas.copies(node);
         match copies.find(|copy| has_left.is_none_or(|by_itself| by_itself && !is_elsewhere(copy))) {
-            Some(((_, key), _)) => Err(Violation::about("all", format!("deletes all keys, and {key} is still needed"))),
+            Some(((_, key), _)) => Err(violation!(about = "all", key, "deletes all keys, and {key} is still needed")),
             None => Ok(()),
         }
     }
@@ -97,11 +98,12 @@ impl Invariant for SafeDeletion {
         });
         on.note::<Agreed>(|this, moment, Agreed(entries)| {
             for (key, tombstone) in entries {
-                if !this.has_expired(moment.node, &place(key), tombstone) {
-                    let text =
-                        format!("agrees to the purge of {key}, and has not had its tombstone for the grace period");
-                    return Err(Violation::about("tombstone", text));
-                }
+                ensure!(
+                    this.has_expired(moment.node, &place(key), tombstone),
+                    about = "tombstone",
+                    key,
+                    "agrees to the purge of {key}, and has not had its tombstone for the grace period"
+                );
                 this.agreed.insert((place(key), moment.node), tombstone.clone());
             }
             Ok(())

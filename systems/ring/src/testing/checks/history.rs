@@ -5,6 +5,7 @@ use seedbed::check::sessions::{self, Access, Write};
 use seedbed::check::{Check, Finished, Verdict, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::history::{Op, OpClass};
+use seedbed::violation;
 use serde::Serialize;
 
 /// An operation of a client.
@@ -98,6 +99,11 @@ impl Put {
     fn ended_before(&self, time: u64) -> bool {
         self.acknowledged.is_some_and(|ended| ended < time)
     }
+
+    /// Makes its key a subject of a violation, and cites it if it was acknowledged.
+    fn witness(&self, violation: Violation) -> Violation {
+        self.acknowledged.into_iter().fold(violation.with("key", &self.key), Violation::citing)
+    }
 }
 
 impl Written {
@@ -166,10 +172,14 @@ impl Check for NothingLost {
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         let all = Written::of(run);
-        for Get { at, values, .. } in &all.reads {
+        for Get { key, at, values, .. } in &all.reads {
             if let Some(value) = values.iter().find(|value| !all.writes.contains_key(value)) {
-                let text = format!("a client read {value}, which nobody wrote");
-                return Ok(Verdict::from(Violation::about("unwritten", text).at(*at)));
+                return Ok(Verdict::from(violation!(
+                    about = "unwritten",
+                    at = *at,
+                    key,
+                    "a client read {value} from {key}, which nobody wrote"
+                )));
             }
         }
         if run.healed_ns.is_some() && !all.settles {
@@ -184,11 +194,15 @@ impl Check for NothingLost {
                 if put.by_time { all.reflect_by_time(&all.left(&put.key), put) } else { known.contains(value) };
             put.acknowledged.is_some() && !is_replaced
         };
-        Ok(all.writes.iter().find(is_lost).map_or(Verdict::Pass, |(value, Put { key, .. })| {
+        Ok(all.writes.iter().find(is_lost).map_or(Verdict::Pass, |(value, put)| {
+            let key = &put.key;
             let left = all.left(key);
-            let text =
-                format!("the write of {value} to {key} was acknowledged, and is lost: {left:?} is there in the end");
-            Verdict::from(Violation::about("write", text))
+            let violation = violation!(
+                about = "write",
+                value,
+                "the write of {value} to {key} was acknowledged, and is lost: {left:?} is there in the end"
+            );
+            Verdict::from(put.witness(violation))
         }))
     }
 }
@@ -205,13 +219,16 @@ impl Check for NoResurrection {
         let acknowledged = all.writes.values().chain(&all.deletes).filter(|write| write.acknowledged.is_some());
         let replaced = all.past(acknowledged.filter(|write| !write.by_time).flat_map(|write| &write.replaces).copied());
         let deletes = || all.deletes.iter().filter(|delete| delete.by_time && delete.acknowledged.is_some());
-        let is_deleted = |put: &Put| deletes().any(|delete| delete.key == put.key && put.ended_before(delete.invoked));
-        let is_back = |value: &&u64| replaced.contains(value) || all.writes.get(value).is_some_and(is_deleted);
-        let back = all.last.iter().flatten().find(is_back);
-        Ok(back.map_or(Verdict::Pass, |value| {
-            let text = format!("{value} is resurrected: it was overwritten or deleted, and is there in the end");
-            Verdict::from(Violation::new(text))
-        }))
+        let delete_of = |put: &Put| deletes().find(|delete| delete.key == put.key && put.ended_before(delete.invoked));
+        let is_back = |value: &&u64| replaced.contains(value) || all.writes.get(value).and_then(delete_of).is_some();
+        let Some(value) = all.last.iter().flatten().find(is_back) else { return Ok(Verdict::Pass) };
+
+        let put = all.writes.get(value);
+        let replacement = all.writes.values().chain(&all.deletes).find(|write| write.replaces.contains(value));
+        let witnesses = put.into_iter().chain(put.and_then(delete_of).or(replacement));
+        let violation =
+            violation!(value, "{value} is resurrected: it was overwritten or deleted, and is there in the end");
+        Ok(Verdict::from(witnesses.fold(violation, |violation, write| write.witness(violation))))
     }
 }
 
@@ -245,9 +262,13 @@ impl Check for FreshReads {
         let by_time: Vec<&Put> = all.writes.values().chain(&all.deletes).filter(|write| write.by_time).collect();
         for Get { key, invoked, at, values, .. } in all.reads.iter().filter(|read| read.is_strict) {
             let mut due = by_time.iter().filter(|write| write.key == *key && write.ended_before(*invoked));
-            if due.any(|write| !all.reflect_by_time(values, write)) {
-                let text = format!("a read of {key} returned {values:?}, and a later write ended before it began");
-                return Ok(Verdict::from(Violation::about("stale", text).at(*at)));
+            if let Some(missed) = due.find(|write| !all.reflect_by_time(values, write)) {
+                let violation = violation!(
+                    about = "stale",
+                    at = *at,
+                    "a read of {key} returned {values:?}, and a later write ended before it began"
+                );
+                return Ok(Verdict::from(missed.witness(violation)));
             }
         }
         let history = run.history.of::<RingOp>();

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
+use seedbed::{NodeId, ensure};
 
 use crate::hashing::{HashRing, Layout};
 use crate::members::Status;
@@ -25,10 +25,6 @@ pub struct Placement {
     checked: Map<Vec<NodeId>, Rc<Rings>>,
 }
 
-fn ensure(holds: bool, about: &str, text: impl FnOnce() -> String) -> Result<(), Violation> {
-    if holds { Ok(()) } else { Err(Violation::about(about, text())) }
-}
-
 fn nodes_of(ring: &HashRing) -> Vec<NodeId> {
     ring.positions().iter().map(|(_, node)| *node).collect::<Set<_>>().into_iter().collect()
 }
@@ -36,16 +32,34 @@ fn nodes_of(ring: &HashRing) -> Vec<NodeId> {
 fn check(ring: &HashRing, nodes: &[NodeId], layout: Layout) -> Result<(), Violation> {
     let positions = ring.positions().iter().map(|(position, _)| *position).collect::<Set<_>>().len();
     let due = nodes.len() * layout.virtual_nodes as usize;
-    ensure(positions == due, "members", || format!("{nodes:?} have {positions} positions, not {due}"))?;
+    ensure!(
+        positions == due,
+        about = "members",
+        expected = due,
+        actual = positions,
+        "{nodes:?} have the wrong number of positions"
+    );
     let zone = |node: &NodeId| node.index() % usize::from(layout.zones);
     let zones = |of: &[NodeId]| of.iter().map(zone).collect::<Set<_>>().len();
     let count = layout.replicas.min(nodes.len());
     let mut loads = Map::<NodeId, u32>::new();
     for partition in 0..layout.partitions {
         let owners = ring.owners(partition);
-        let text = || format!("{owners:?} own partition {partition}, of {nodes:?}");
-        ensure(owners.len() == count && owners.iter().collect::<Set<_>>().len() == count, "owners", text)?;
-        ensure(zones(owners) == zones(nodes).min(count), "zones", text)?;
+        ensure!(
+            owners.len() == count && owners.iter().collect::<Set<_>>().len() == count,
+            about = "owners",
+            partition,
+            "{owners:?} own partition {partition}, which needs {count} different owners among {nodes:?}"
+        );
+        let due = zones(nodes).min(count);
+        ensure!(
+            zones(owners) == due,
+            about = "zones",
+            partition,
+            expected = due,
+            actual = zones(owners),
+            "the owners {owners:?} of partition {partition} are in the wrong number of zones"
+        );
         for owner in owners {
             *loads.entry(*owner).or_default() += 1;
         }
@@ -67,12 +81,21 @@ fn check(ring: &HashRing, nodes: &[NodeId], layout: Layout) -> Result<(), Violat
                 order.iter().partition(|node| zones.insert(node.index() % usize::from(layout.zones)));
             // A bound on the load may skip any node.
             let is_expected = layout.load_bound > 0.0 || *owners == [first_of_zone, rest].concat()[..owners.len()];
-            ensure(is_expected, "order", || format!("{owners:?} own partition {partition}, of {nodes:?}"))?;
+            ensure!(
+                is_expected,
+                about = "order",
+                partition,
+                "{owners:?} own partition {partition}, from which the ring has the order {order:?}"
+            );
 
             order.retain(|node| !owners.contains(node));
-            ensure(ring.fallbacks(partition) == order, "order", || {
-                format!("{order:?} are not the fallbacks of {owners:?}")
-            })
+            ensure!(
+                ring.fallbacks(partition) == order,
+                about = "order",
+                partition,
+                "{order:?} are not the fallbacks of {owners:?}"
+            );
+            Ok(())
         }
         // The order takes longest to check.
         if partition.is_multiple_of(layout.partitions.div_ceil(SAMPLE)) {
@@ -82,7 +105,8 @@ fn check(ring: &HashRing, nodes: &[NodeId], layout: Layout) -> Result<(), Violat
     let average = f64::from(layout.partitions) * count as f64 / nodes.len() as f64;
     let most = (average * (1.0 + layout.load_bound)).ceil();
     let is_bounded = layout.load_bound == 0.0 || loads.values().all(|load| f64::from(*load) <= most);
-    ensure(is_bounded, "load", || format!("a node may own {most} partitions, and they own {loads:?}"))
+    ensure!(is_bounded, about = "load", "a node may own {most} partitions, and they own {loads:?}");
+    Ok(())
 }
 
 impl Invariant for Placement {
@@ -99,13 +123,17 @@ impl Invariant for Placement {
             let is_first =
                 changed.len() == 1 && changing.contains(&changed[0]) && changed.first() == rings.changes.first();
             let is_next = changed == changing || is_first || changing == now;
-            let text =
-                || format!("the ring goes from {:?} to {next:?}, with {:?}", nodes_of(&rings.now), rings.members);
-            ensure(nodes_of(&rings.now) == now && is_next, "members", text)?;
+            ensure!(
+                nodes_of(&rings.now) == now && is_next,
+                about = "members",
+                "the ring goes from {:?} to {next:?}, with {:?}",
+                nodes_of(&rings.now),
+                rings.members
+            );
             for (ring, nodes) in [(&rings.now, now)].into_iter().chain(rings.next.as_ref().map(|ring| (ring, next))) {
                 if let Some(first) = this.checked.get(&nodes).filter(|first| first.layout == rings.layout) {
                     let is_same = first.now == *ring || first.next.as_ref() == Some(ring);
-                    ensure(is_same, "agreement", || format!("has another ring of {nodes:?} than an earlier view"))?;
+                    ensure!(is_same, about = "agreement", "has another ring of {nodes:?} than an earlier view");
                 } else {
                     check(ring, &nodes, rings.layout)?;
                     this.checked.insert(nodes, rings.clone());

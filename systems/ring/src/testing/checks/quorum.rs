@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
+use seedbed::{NodeId, ensure};
 
 use super::replicas::{Replicas, watch_damage};
 use crate::members::{Members, Status};
@@ -37,12 +37,14 @@ impl OnQuorum {
         let has = |owner: NodeId, dot: Dot| self.replicas.copy(owner, place).is_some_and(|has| has.context().has(dot));
         for dot in dots.dots().filter(|dot| !self.purged.get(place).is_some_and(|purged| purged.has(*dot))) {
             let copies = owners.iter().filter(|owner| has(**owner, dot)).count();
-            if copies < quorum {
-                let key = &place.1;
-                let text =
-                    format!("an acknowledged write of {key} is on {copies} of the owners {owners:?}, not {quorum}");
-                return Err(Violation::new(text));
-            }
+            let key = &place.1;
+            ensure!(
+                copies >= quorum,
+                key,
+                expected = quorum,
+                actual = copies,
+                "an acknowledged write of {key} is on too few of the owners {owners:?}"
+            );
         }
         Ok(())
     }
@@ -79,11 +81,10 @@ impl Invariant for OnQuorum {
             if owners(&this.members) == before || this.replicas.of(moment.node).params.sloppy {
                 return Ok(());
             }
-            if owners(&this.members) != owners(&rings.members) && this.damaged.is_empty() {
-                return Err(Violation::new(format!(
-                    "commits a change, and does not know that {before:?} own the keys"
-                )));
-            }
+            ensure!(
+                owners(&this.members) == owners(&rings.members) || !this.damaged.is_empty(),
+                "commits a change, and does not know that {before:?} own the keys"
+            );
             this.committed = Some(rings.clone());
             this.acknowledged.iter().try_for_each(|(place, dots)| this.check(moment.node, place, dots))
         });

@@ -1,10 +1,10 @@
 //! State that is read from a disk: see [`RestoredState`].
 
 use kit::session::{RequestId, Seen, Session};
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
+use seedbed::{NodeId, ensure, violation};
 
 use super::replicas::watch_damage;
 use crate::members::Members;
@@ -57,17 +57,18 @@ impl State {
                 }
                 (had, has) => had.is_none() && has.is_none(),
             };
-            if !states.iter().any(is_found) {
-                return Err(Violation::about(
-                    "copies",
-                    format!("restores {found:?} of {}, and had {states:?}", place.1),
-                ));
-            }
+            ensure!(
+                states.iter().any(is_found),
+                about = "copies",
+                key = place.1,
+                "restores {found:?} of {}, and had {states:?}",
+                place.1
+            );
         }
         let mut requests = self.requests.iter().map(|(&session, &number)| RequestId { session, number });
         match requests.find(|id| contents.served.seen(*id) == Seen::New) {
             Some(id) => {
-                Err(Violation::about("requests", format!("has forgotten {id:?}, and would execute a duplicate")))
+                Err(violation!(about = "requests", request = id, "has forgotten {id:?}, and would execute a duplicate"))
             }
             None => Ok(()),
         }
@@ -99,7 +100,7 @@ impl Invariant for RestoredState {
             let stage = |members: &Members, node| members.get(node).map(|member| (member.generation, member.status));
             match before.iter().find(|(node, _)| stage(&rings.members, *node) < stage(&before, *node)) {
                 Some((node, member)) if !this.damaged.contains(&moment.node) => {
-                    Err(Violation::about("view", format!("has forgotten that {node:?} is {:?}", member.status)))
+                    Err(violation!(about = "view", "has forgotten that {} is {:?}", node.name(), member.status))
                 }
                 _ => Ok(()),
             }

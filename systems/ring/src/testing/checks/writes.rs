@@ -1,10 +1,10 @@
 //! Clients' writes and their dots: see [`UniqueWrites`].
 
 use kit::session::{RequestId, Session};
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
+use seedbed::{NodeId, ensure, violation};
 
 use super::replicas::watch_damage;
 use crate::notes::{Applied, Refused, Restored};
@@ -29,9 +29,7 @@ impl UniqueWrites {
         let Some(actor) = copy.actor else { return Ok(()) };
         let used = self.used.entry((*position, actor)).or_default();
         let count = copy.versions.context().count(actor);
-        if count < *used + by {
-            return Err(Violation::about("dot", format!("is at dot {count} of {key}, and its actor has used {used}")));
-        }
+        ensure!(count >= *used + by, about = "dot", key, "is at dot {count} of {key}, and its actor has used {used}");
         *used = count;
         Ok(())
     }
@@ -42,8 +40,10 @@ impl UniqueWrites {
         *latest = id.number.max(*latest);
         executed.extend(executes.then_some(id.number));
         match (is_wrong && !self.damaged.contains(&node), executes) {
-            (true, true) => Err(Violation::about("request", format!("executes {id:?}, a duplicate or overtaken"))),
-            (true, false) => Err(Violation::about("request", format!("refuses {id:?}, which it has executed"))),
+            (true, true) => {
+                Err(violation!(about = "request", request = id, "executes {id:?}, a duplicate or overtaken"))
+            }
+            (true, false) => Err(violation!(about = "request", request = id, "refuses {id:?}, which it has executed")),
             (false, _) => Ok(()),
         }
     }
