@@ -135,7 +135,7 @@ impl Cache {
         let state = copy.state;
         observe!(Step { line, state, input });
         let Some((action, next)) = table::step(state, input) else {
-            always!(false, "cache.step-is-possible", "{input:?} in state {state:?} of line {line}");
+            always!(false, "cache.step-is-possible", line, "line {line} has no step for {input:?} in state {state:?}");
             return Action::Ignore;
         };
         copy.state = next;
@@ -145,7 +145,13 @@ impl Cache {
             }
             self.changed.notify_waiters();
             let held = copies.values().filter(|copy| copy.is_held()).count();
-            always!(held <= self.params.capacity, "cache.capacity-is-kept", "{held} lines");
+            always!(
+                held <= self.params.capacity,
+                "cache.capacity-is-kept",
+                line,
+                "holds {held} lines after a step of line {line}, and has room for {}",
+                self.params.capacity
+            );
         }
         action
     }
@@ -194,7 +200,8 @@ impl Cache {
             let sent = time::now();
             let request = {
                 let mut copies = self.copies.borrow_mut();
-                Request::Get(line, copies.get_mut(&line).expect("it is there").requests.next_id(), writes)
+                let id = copies.get_mut(&line).expect("it is there").requests.next_id();
+                Request::Get { line, id, writes }
             };
             if let Some(Reply::Granted(grant)) = self.call(&request).await
                 && self.take(line, grant, sent)
@@ -243,7 +250,7 @@ impl Cache {
     async fn write_back(self: Rc<Self>, line: LineId) {
         let request = {
             let copies = self.copies.borrow();
-            Request::Put(line, copies[&line].epoch, copies[&line].value)
+            Request::Put { line, epoch: copies[&line].epoch, value: copies[&line].value }
         };
         if !planted!("cache.dirty-line-dropped") {
             self.call(&request).await;
@@ -316,7 +323,7 @@ impl Cache {
         let sent = time::now();
         // Sent once: the renewal of a recalled line gets no reply.
         let directory = self.directory.port(DIRECTORY_PORT);
-        let request = Request::Renew(line, epoch);
+        let request = Request::Renew { line, epoch };
         let is_renewed = rpc::call::<Directory>(directory, &request, self.backoff.timeout()).await.is_ok();
         sometimes!(!is_renewed, "cache: the renewal of a copy times out");
         self.expire(line);

@@ -25,11 +25,30 @@ impl Service for Directory {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// Requests the line, for writing (GetM) or for reading (GetS): [`Reply::Granted`].
-    Get(LineId, RequestId, bool),
-    /// Writes back a dirty line (PutM), with the number of its grant and its value: [`Reply::Done`].
-    Put(LineId, Epoch, u64),
-    /// Renews the lease of the grant with this number: [`Reply::Done`], or no reply if it is recalled.
-    Renew(LineId, Epoch),
+    Get {
+        /// The line.
+        line: LineId,
+        /// Identifies duplicates of the request.
+        id: RequestId,
+        /// Whether the line is wanted for writing.
+        writes: bool,
+    },
+    /// Writes back a dirty line (PutM): [`Reply::Done`].
+    Put {
+        /// The line.
+        line: LineId,
+        /// The number of the grant.
+        epoch: Epoch,
+        /// The value.
+        value: u64,
+    },
+    /// Renews the lease of a grant: [`Reply::Done`], or no reply if it is recalled.
+    Renew {
+        /// The line.
+        line: LineId,
+        /// The number of the grant.
+        epoch: Epoch,
+    },
 }
 
 /// A reply of the directory.

@@ -59,12 +59,12 @@ pub async fn boot(params: Rc<Params>) {
     let incarnations = Incarnations::default();
     loop {
         let Incoming { from, request, responder } = server.recv().await;
-        if let Request::Get(_, RequestId { session, .. }, _) = &request {
+        if let Request::Get { id: RequestId { session, .. }, .. } = &request {
             let mut incarnations = incarnations.borrow_mut();
             let last = incarnations.entry(from.node).or_default();
             *last = session.incarnation.max(*last);
         }
-        let (Request::Get(id, ..) | Request::Put(id, ..) | Request::Renew(id, ..)) = request;
+        let (Request::Get { line: id, .. } | Request::Put { line: id, .. } | Request::Renew { line: id, .. }) = request;
         let entry = lines.entry(id).or_insert_with(|| {
             if has_crashed {
                 observe!(Recovered { line: id, value: 0, owner: node::this() });
@@ -105,8 +105,8 @@ impl Handler {
 
     async fn execute(&self, from: NodeId, request: Request) -> Option<Reply> {
         match request {
-            Request::Get(_, id, writes) => self.get(from, id, writes).await.map(Reply::Granted),
-            Request::Put(_, epoch, value) => {
+            Request::Get { id, writes, .. } => self.get(from, id, writes).await.map(Reply::Granted),
+            Request::Put { epoch, value, .. } => {
                 let line = &mut *self.entry.line.borrow_mut();
                 sometimes!(
                     line.owner.is_none_or(|(_, of, _)| of != epoch),
@@ -121,7 +121,7 @@ impl Handler {
                 }
                 Some(Reply::Done)
             }
-            Request::Renew(_, epoch) => {
+            Request::Renew { epoch, .. } => {
                 let owner = &mut self.entry.line.borrow_mut().owner;
                 let own = owner.as_mut().filter(|(owner, of, _)| *owner == from && *of == epoch)?;
                 own.2 = time::now() + self.params.lease();

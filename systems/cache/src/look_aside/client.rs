@@ -69,7 +69,7 @@ impl Client {
         self.written.set(index.max(self.written.get()));
         // If the server does not answer, the invalidation that follows does it.
         let hashed = if planted!("cache.delete-at-another-server") { line + 1 } else { line };
-        let _ = self.call(server_of(self.cluster, hashed), &Request::Delete(line)).await;
+        let _ = self.call(server_of(self.cluster, hashed), &Request::Delete { line }).await;
         Ok(())
     }
 
@@ -114,15 +114,20 @@ impl Client {
     /// Asks the server of a line, or the gutter if that is silent.
     async fn ask(&self, line: LineId) -> Option<(Addr, Reply)> {
         let server = server_of(self.cluster, line);
-        if let Some(reply) = self.call(server, &Request::Get(line)).await {
+        if let Some(reply) = self.call(server, &Request::Get { line }).await {
             return Some((server, reply));
         }
         observe!(GutterAsked { line });
         let server = server_of(self.gutter?, line);
-        let reply = self.call(server, &Request::Get(line)).await?;
+        let reply = self.call(server, &Request::Get { line }).await?;
         if let Reply::Hit(_, Copied { left, .. }) = reply {
             let most = self.params.gutter_ttl();
-            always!(left <= most, "cache.gutter-expires-soon", "the value is good for {left:?}, and {most:?} at most");
+            always!(
+                left <= most,
+                "cache.gutter-expires-soon",
+                line,
+                "the gutter keeps line {line} for {left:?}, and may for {most:?} at most"
+            );
         }
         Some((server, reply))
     }
@@ -147,7 +152,7 @@ impl Client {
 
     /// What the other cluster has.
     async fn copy(&self, line: LineId) -> Option<(u64, Copied)> {
-        match self.call(server_of(self.other?, line), &Request::Copy(line)).await {
+        match self.call(server_of(self.other?, line), &Request::Copy { line }).await {
             Some(Reply::Hit(value, copied)) => Some((value, copied)),
             _ => None,
         }

@@ -98,7 +98,13 @@ impl Lines {
         observe!(Filled { line: id, is_copy: copied.is_some() });
         self.evict_if_full(id);
         let held = self.lines.values().filter(|line| line.value.is_some()).count();
-        always!(held <= self.limits.capacity, "cache.capacity-is-kept", "{held} lines");
+        always!(
+            held <= self.limits.capacity,
+            "cache.capacity-is-kept",
+            line = id,
+            "holds {held} lines after a fill of line {id}, and has room for {}",
+            self.limits.capacity
+        );
     }
 
     fn evict_if_full(&mut self, wanted: LineId) {

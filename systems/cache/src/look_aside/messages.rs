@@ -27,9 +27,15 @@ impl Service for CacheServer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// Reads a line: [`Reply::Hit`] or [`Reply::Miss`].
-    Get(LineId),
+    Get {
+        /// The line.
+        line: LineId,
+    },
     /// Reads a line for another cluster: [`Reply::Hit`], or [`Reply::Miss`] without a token.
-    Copy(LineId),
+    Copy {
+        /// The line.
+        line: LineId,
+    },
     /// Fills a line: [`Reply::Done`], also if the token is not good any more.
     Fill {
         /// The line.
@@ -42,7 +48,10 @@ pub enum Request {
         copied: Option<Copied>,
     },
     /// Drops a line, which the client has just changed: [`Reply::Done`].
-    Delete(LineId),
+    Delete {
+        /// The line.
+        line: LineId,
+    },
     /// Asks for the server's position in the stream of invalidations: [`Reply::Position`].
     Position,
     /// The lines that have changed after the entry `since` and up to `upto`, and the last change of each:

@@ -33,20 +33,22 @@ pub async fn boot(params: Rc<Params>) {
     loop {
         let Incoming { request, responder, .. } = server.recv().await;
         let now = time::now();
-        if let Request::Get(line) | Request::Copy(line) | Request::Fill { line, .. } | Request::Delete(line) = request {
+        if let Request::Get { line } | Request::Copy { line } | Request::Fill { line, .. } | Request::Delete { line } =
+            request
+        {
             seedbed::event::note(Asked(line));
         }
         let reply = match request {
-            Request::Get(line) => lines.get(line, now).unwrap_or_else(|| {
+            Request::Get { line } => lines.get(line, now).unwrap_or_else(|| {
                 sometimes!(now >= warm_at && !is_gutter, "cache: a server misses after its warmup has ended");
                 Reply::Miss { token: lines.token(line, now), is_cold: now < warm_at && !is_gutter }
             }),
-            Request::Copy(line) => lines.get(line, now).unwrap_or(Reply::Miss { token: None, is_cold: false }),
+            Request::Copy { line } => lines.get(line, now).unwrap_or(Reply::Miss { token: None, is_cold: false }),
             Request::Fill { line, token, value, copied } => {
                 lines.fill(line, token, value, copied, now);
                 Reply::Done
             }
-            Request::Delete(line) => {
+            Request::Delete { line } => {
                 lines.drop(line);
                 Reply::Done
             }

@@ -147,9 +147,21 @@ impl StateMachine for Storage {
         let reply = self.execute(command);
         let is_logged = |record: &Record| self.logs.values().any(|log| log.records.values().any(|one| one == record));
         let lost = dirty.iter().find(|record| !self.has(record) && !is_logged(record));
-        always!(lost.is_none(), "cache.changes-are-kept", "{lost:?} is neither in a log nor in its line");
+        always!(
+            lost.is_none(),
+            "cache.changes-are-kept",
+            line = lost.unwrap().line,
+            "{:?} is neither in a log nor in its line",
+            lost.unwrap()
+        );
         let lost = written.filter(|(line, before)| self.query(line).0 < before.0);
-        always!(lost.is_none(), "cache.changes-are-kept", "{lost:?} is replaced by an older version");
+        always!(
+            lost.is_none(),
+            "cache.changes-are-kept",
+            line = lost.unwrap().0,
+            "line {} is replaced by an older version",
+            lost.unwrap().0
+        );
         let logs = self.logs.iter().map(|(id, log)| (*id, self.dirty(log).map(|record| record.line).collect()));
         seedbed::event::note(Stored { index: at.index, logs: logs.collect() });
         reply

@@ -3,6 +3,7 @@
 use seedbed::check::linearizable::{Operation, Outcome};
 use seedbed::check::{Check, Finished, Verdict, Violation};
 use seedbed::collections::Map;
+use seedbed::violation;
 
 use crate::LineId;
 use crate::testing::workload::{CacheOp, MaxAge};
@@ -71,24 +72,28 @@ impl Line {
             self.writes[nth - 1].1 = self.writes[nth - 1].1.min(self.writes[nth].1);
         }
         for (nth, read) in self.reads.iter().enumerate() {
-            let wrong = |about, read: &Read, why: &str| {
-                Err(Violation::about(about, format!("a read of line {id} returned {}, {why}", read.value)).at(read.at))
+            let wrong = |about: &str, read: &Read, why: &str| {
+                violation!(about, at = read.at, line = id, "a read of line {id} returned {}, {why}", read.value)
             };
             let Some(&(_, written)) = self.values.get(&read.value).filter(|(begun, _)| *begun <= read.at) else {
-                return wrong("unwritten", read, "which nobody had written there");
+                return Err(wrong("unwritten", read, "which nobody had written there"));
             };
             let newer = self.writes.get(self.writes.partition_point(|(begun, _)| *begun <= written));
-            let age = read.invoked.saturating_sub(newer.map_or(NEVER, |(_, ended)| *ended));
+            let overwritten = newer.map_or(NEVER, |(_, ended)| *ended);
+            let age = read.invoked.saturating_sub(overwritten);
             match read.max_age.0 {
                 Some(most) if age > most => {
-                    return wrong("stale", read, &format!("which was overwritten {} ms before", age / 1_000_000));
+                    let why = format!("which was overwritten {} ms before", age / 1_000_000);
+                    return Err(wrong("stale", read, &why).citing(overwritten));
                 }
                 None if age > 0 => {
                     let is_lost = |&(begun, ended): &(u64, u64)| written < begun && ended < read.invoked;
                     let mut later = self.reads[nth..].iter().filter(|later| read.at < later.invoked);
                     if let Some(back) = later.find(|later| self.values.get(&later.value).is_some_and(is_lost)) {
                         let why = format!("which was lost: an earlier read returned the older {}", read.value);
-                        return wrong("resurrected", back, &why);
+                        return Err(wrong("resurrected", back, &why)
+                            .citing(read.at)
+                            .citing(self.values[&back.value].1));
                     }
                 }
                 _ => {}

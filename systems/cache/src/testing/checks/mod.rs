@@ -50,7 +50,10 @@ impl Invariant for LatestValue {
             ensure!(
                 *value == latest,
                 about = "read",
-                "reads {value} from line {line}, where {latest} was written last"
+                line,
+                expected = latest,
+                actual = value,
+                "a read of line {line} does not return its latest value"
             );
             Ok(())
         });
@@ -61,7 +64,10 @@ impl Invariant for LatestValue {
             ensure!(
                 latest == *value || is_over,
                 about = "lost",
-                "line {line} is {value} again, and {owner} has written {latest}"
+                line,
+                expected = latest,
+                actual = value,
+                "takes line {line} back without the latest write, although the lease of {owner} has not ended"
             );
             Ok(())
         });
@@ -121,7 +127,7 @@ impl Invariant for SingleWriter {
 impl SingleWriter {
     fn writes(&self, moment: &Moment, line: LineId) -> Result<(), Violation> {
         let other = self.0.valid(moment, line).find(|(node, _)| *node != moment.node);
-        ensure!(other.is_none(), "writes line {line}, of which {} has a copy", other.unwrap().0.name());
+        ensure!(other.is_none(), line, "writes line {line}, of which {} has a copy", other.unwrap().0.name());
         Ok(())
     }
 }
@@ -135,7 +141,11 @@ impl Invariant for ReplayedOnce {
 
     fn subscribe(on: &mut On<Self>) {
         on.event::<Replayed>(|this, _, Replayed { session, .. }| {
-            ensure!(this.0.insert(*session), "replays the log of session {session}, and somebody has done so before");
+            ensure!(
+                this.0.insert(*session),
+                session,
+                "replays the log of session {session}, and somebody has done so before"
+            );
             Ok(())
         });
     }
@@ -181,7 +191,7 @@ impl Invariant for BoundedStaleness {
             let Some(changes) = this.changes.get(line) else { return Ok(()) };
             // A workload that runs in two phases writes its values twice.
             let change = changes.iter().rfind(|change| change.value == *value);
-            ensure!(change.is_some(), about = "unwritten", "answers {value}, which line {line} never was");
+            ensure!(change.is_some(), about = "unwritten", line, "answers {value}, which line {line} never was");
             let change = change.expect("it is there");
             let age_ns = moment.at_ns - change.replaced_ns.unwrap_or(moment.at_ns);
             // A copy counts by two clocks, of which both may be slow.
@@ -189,14 +199,17 @@ impl Invariant for BoundedStaleness {
             ensure!(
                 age_ns <= most_ns,
                 about = "age",
-                "answers {value}, which was replaced {} ms ago",
-                age_ns / 1_000_000
+                line,
+                "answers {value} for line {line}, which was replaced {} ms ago; the limit is {} ms",
+                age_ns / 1_000_000,
+                most_ns / 1_000_000
             );
             let heard = this.heard.get(&(moment.node, *line)).copied().unwrap_or(0);
             ensure!(
                 change.index >= heard,
                 about = "invalidated",
-                "answers {value} of entry {}, after the invalidation of entry {heard}",
+                line,
+                "answers {value} of entry {} for line {line}, after the invalidation of entry {heard}",
                 change.index
             );
             Ok(())

@@ -37,8 +37,14 @@ impl CopiesListed {
         let Some((_, leases)) = self.lines.get(&line) else { return Ok(()) };
         for (node, until) in self.copies.valid(moment, line) {
             let lease = leases.get(&node);
-            ensure!(lease.is_some(), about = "unlisted", "{} has line {line}, and is not listed", node.name());
-            ensure!(lease >= Some(&until), about = "lease", "{} may use line {line} after its lease", node.name());
+            ensure!(lease.is_some(), about = "unlisted", line, "{} has line {line}, and is not listed", node.name());
+            ensure!(
+                lease >= Some(&until),
+                about = "lease",
+                line,
+                "{} may use line {line} after its lease",
+                node.name()
+            );
         }
         Ok(())
     }
@@ -52,14 +58,14 @@ impl Invariant for CopiesListed {
         on.event::<Holds>(|this, moment, event| this.judge(moment, event.line));
         on.note::<Listed>(|this, moment, Listed { line, owner, leases }| {
             let is_alone = owner.is_none() || leases.len() == 1;
-            ensure!(is_alone, about = "shared", "line {line} has an owner and sharers");
+            ensure!(is_alone, about = "shared", line, "line {line} has an owner and sharers");
             let leases = leases.iter().map(|(node, left)| (*node, expiry(moment, *left))).collect();
             this.lines.insert(*line, (*owner, leases));
             this.judge(moment, *line)
         });
         on.event::<Wrote>(|this, moment, Wrote { line, .. }| {
             let owner = this.lines.get(line).and_then(|(owner, _)| *owner);
-            ensure!(owner == Some(moment.node), about = "owner", "writes line {line}, and is not its owner");
+            ensure!(owner == Some(moment.node), about = "owner", line, "writes line {line}, and is not its owner");
             Ok(())
         });
     }
@@ -85,20 +91,38 @@ impl LocksCover {
         let Locked { sessions, locks, .. } = &self.locked;
         for holders in locks.chunk_by(|one, other| one.0 == other.0) {
             let fits = holders.len() == 1 || holders.iter().all(|(_, _, mode, _)| *mode == Mode::Shared);
-            ensure!(fits, about = "conflict", "these locks conflict: {holders:?}");
+            ensure!(fits, about = "conflict", line = holders[0].0, "these locks conflict: {holders:?}");
         }
-        let leaked = locks.iter().find(|(_, session, ..)| !sessions.contains_key(session));
-        ensure!(leaked.is_none(), about = "leak", "the lock {leaked:?} has no session");
+        for (line, session, ..) in locks {
+            ensure!(
+                sessions.contains_key(session),
+                about = "leak",
+                line,
+                session,
+                "session {session} is gone, and its lock of line {line} is not"
+            );
+        }
         Ok(())
     }
 
     fn judge_logs(&self) -> Result<(), Violation> {
         let Locked { sessions, locks, .. } = &self.locked;
         for (session, dirty) in &self.stored.logs {
-            ensure!(sessions.contains_key(session), about = "leak", "session {session} is gone, and its log is not");
+            ensure!(
+                sessions.contains_key(session),
+                about = "leak",
+                session,
+                "session {session} is gone, and its log is not"
+            );
             for line in dirty {
                 let is_locked = locks.iter().any(|lock| (lock.0, lock.1, lock.2) == (*line, *session, Mode::Exclusive));
-                ensure!(is_locked, about = "dirty", "session {session} has a change of line {line}, and no lock");
+                ensure!(
+                    is_locked,
+                    about = "dirty",
+                    line,
+                    session,
+                    "session {session} has a change of line {line}, and no lock"
+                );
             }
         }
         Ok(())
@@ -108,7 +132,13 @@ impl LocksCover {
         let Locked { sessions, locks, .. } = &self.locked;
         for (node, _) in self.copies.valid(moment, line) {
             let mut holders = locks.iter().filter(|lock| lock.0 == line).filter_map(|lock| sessions.get(&lock.1));
-            ensure!(holders.any(|of| of.0 == node), about = "copy", "{} has line {line}, and no lock", node.name());
+            ensure!(
+                holders.any(|of| of.0 == node),
+                about = "copy",
+                line,
+                "{} has line {line}, and no lock",
+                node.name()
+            );
         }
         Ok(())
     }
@@ -161,7 +191,7 @@ impl Invariant for OneServer {
     fn subscribe(on: &mut On<Self>) {
         on.note::<Asked>(|this, moment, Asked(line)| {
             let server = *this.0.entry((moment.group, *line)).or_insert(moment.node);
-            ensure!(server == moment.node, "is asked for line {line}, which {} has", server.name());
+            ensure!(server == moment.node, line, "is asked for line {line}, which {} has", server.name());
             Ok(())
         });
     }
@@ -181,12 +211,19 @@ impl Invariant for NumbersAscend {
     fn subscribe(on: &mut On<Self>) {
         on.event::<Granted>(|this, _, Granted { line, epoch }| {
             let last = this.grants.insert(*line, *epoch).unwrap_or(0);
-            ensure!(last < *epoch, about = "grant", "grants line {line} with the number {epoch} after {last}");
+            ensure!(last < *epoch, about = "grant", line, "grants line {line} with the number {epoch} after {last}");
             Ok(())
         });
         on.note::<Issued>(|this, moment, Issued(token)| {
             let last = this.tokens.insert(moment.node, token.0).unwrap_or(0);
-            ensure!(last < token.0, about = "token", "gives out the token {} after {last}", token.0);
+            ensure!(
+                last < token.0,
+                about = "token",
+                token,
+                token = last,
+                "gives out the token {} after {last}",
+                token.0
+            );
             Ok(())
         });
     }
