@@ -183,7 +183,12 @@ impl Chunk {
             self.leaving.insert(member);
             observe!(Excluded { index: at.index, handle, server: member });
             let left = self.members.len();
-            always!(left >= least, "dfs.enough-members-stay", "{left} are left, of {least} at least");
+            always!(
+                left >= least,
+                "dfs.enough-members-stay",
+                handle,
+                "chunk {handle} is left with {left} members, and needs {least}"
+            );
         }
     }
 }

@@ -127,10 +127,10 @@ impl ChunkServer {
             Request::Mutate { file, handle, version, id, offset } => {
                 self.mutate((file, handle), version, id, offset).await
             }
-            Request::Read(handle, ..) if !self.may_read(handle) => Reply::Failed,
-            Request::Read(handle, offset, len) => self.read(handle, offset, len).await,
-            Request::Copy(handle, version, ..) if !self.has(handle, version) => Reply::Failed,
-            Request::Copy(handle, _, offset, len) => self.read_piece(handle, offset, len).await,
+            Request::Read { handle, .. } if !self.may_read(handle) => Reply::Failed,
+            Request::Read { handle, offset, len } => self.read(handle, offset, len).await,
+            Request::Copy { handle, version, .. } if !self.has(handle, version) => Reply::Failed,
+            Request::Copy { handle, offset, len, .. } => self.read_piece(handle, offset, len).await,
             Request::Adopt { .. } | Request::Apply { .. } => self.execute(request).await,
         };
         if !buggify!("dfs.reply-dropped") {
@@ -300,7 +300,8 @@ impl ChunkServer {
                 always!(
                     instructions.index > since,
                     "dfs.no-report-is-stale",
-                    "the master knows a later report than the last"
+                    number,
+                    "the master knows a later report than {number}, which is the last"
                 );
                 since = instructions.index;
                 let kept = listed.keys().copied().filter(|handle| !instructions.drop.contains(handle));
@@ -384,7 +385,7 @@ impl ChunkServer {
         from: u32,
         servers: &[NodeId],
     ) -> Option<(Bytes, u32)> {
-        let request = Request::Copy(handle, version, from, self.params.chunk_bytes / PIECES);
+        let request = Request::Copy { handle, version, offset: from, len: self.params.chunk_bytes / PIECES };
         let options = CallOptions::timeout(3 * self.params.attempt()).retry(self.params.attempt());
         for server in servers {
             match rpc::call::<ChunkService>(server.port(PORT), &request, options).await {

@@ -16,7 +16,7 @@ use crate::messages::{ChunkService, PORT, Request};
 use crate::namespace::NameError;
 use crate::record::{Record, len_of, records};
 use crate::server::masters;
-use crate::{Params, messages};
+use crate::{Handle, Params, messages};
 
 /// The pause before another attempt.
 const PAUSE: Pause = Pause::UpTo(Duration::from_millis(20));
@@ -114,6 +114,15 @@ impl Client {
     /// Clears the cache of chunk locations.
     pub fn forget(&mut self) {
         self.located.clear();
+    }
+
+    /// The chunks that hold `len` bytes from an offset on, as far as their locations are cached. After an operation
+    /// on these bytes, they are the chunks that it used.
+    pub(super) fn cached_handles(&self, path: &str, offset: u64, len: usize) -> Vec<Handle> {
+        let chunk = u64::from(self.params.chunk_bytes);
+        let numbers = offset / chunk..(offset + len as u64).div_ceil(chunk);
+        let cached = numbers.filter_map(|nth| self.located.get(&(path.to_owned(), nth as u32)));
+        cached.map(|(_, located)| located.handle).collect()
     }
 
     /// Makes an empty file.
@@ -294,7 +303,7 @@ impl Client {
                 }
             }
             for server in servers {
-                let request = Request::Read(located.handle, from, len);
+                let request = Request::Read { handle: located.handle, offset: from, len };
                 let reply = attempt.call::<ChunkService>(server.port(PORT), &request).await;
                 if let Some(messages::Reply::Data(bytes, len)) = reply {
                     return ControlFlow::Break(Ok((bytes, len)));

@@ -69,10 +69,26 @@ pub enum Request {
         /// The bytes.
         content: Content,
     },
-    /// Reads up to so many bytes of a chunk from an offset on: [`Reply::Data`].
-    Read(Handle, u32, u32),
-    /// As `Read`, of a frozen chunk with this version, for a clone. The reply may end before a corrupt block.
-    Copy(Handle, Version, u32, u32),
+    /// Reads a part of a chunk: [`Reply::Data`].
+    Read {
+        /// The chunk.
+        handle: Handle,
+        /// The first byte, within the chunk.
+        offset: u32,
+        /// The maximum number of bytes.
+        len: u32,
+    },
+    /// As `Read`, of a frozen chunk, for a clone. The reply may end before a corrupt block.
+    Copy {
+        /// The chunk.
+        handle: Handle,
+        /// The version that the replica must have.
+        version: Version,
+        /// The first byte, within the chunk.
+        offset: u32,
+        /// The maximum number of bytes.
+        len: u32,
+    },
 }
 
 /// The bytes of a mutation.

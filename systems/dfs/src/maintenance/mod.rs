@@ -179,7 +179,9 @@ impl Reporting<'_> {
         always!(
             left.len() >= goal && self.servers.zones(left.iter().copied()) >= before.min(goal),
             "dfs.only-surplus-is-dropped",
-            "chunk {handle} was in {before} zones, and is left on {left:?}"
+            handle,
+            "chunk {handle} was in {before} zones, and is left on {:?}",
+            Vec::from_iter(left.iter().map(|server| server.name()))
         );
         chunk.hold = self.at.now;
         Members::observe(self.at, handle, chunk);

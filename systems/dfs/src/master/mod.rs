@@ -188,7 +188,12 @@ impl Master {
             _ => {
                 let members = self.servers.choose(self.policy.replicas, self.policy.chunk_bytes, now, &[], &[]);
                 // Repair would hide a bad choice.
-                always!(!self.is_misplaced(&members), "dfs.new-chunks-are-spread", "{members:?}");
+                always!(
+                    !self.is_misplaced(&members),
+                    "dfs.new-chunks-are-spread",
+                    "places a new chunk on {:?}, although a zone with fewer of its replicas has space",
+                    Vec::from_iter(members.iter().map(|server| server.name()))
+                );
                 members
             }
         }

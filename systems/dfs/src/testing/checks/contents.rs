@@ -4,7 +4,10 @@ use seedbed::check::linearizable::{Operation, Outcome};
 use seedbed::check::{Check, Finished, Verdict, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::history::{Op, OpClass};
+use seedbed::violation;
 use serde::Serialize;
+
+use crate::Handle;
 
 /// An operation on the content of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -48,17 +51,42 @@ pub enum FileOp {
     },
 }
 
-/// What an operation on the content of a file returns.
+/// What an operation on the content of a file returns. No verdict depends on the handles: they link a violation to
+/// the events of the servers, which know chunks but no files.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub enum FileRet {
-    /// Done.
+    /// The snapshot is made.
     Done,
-    /// The values that are in the part, in the order in which they follow each other.
-    Values(Vec<u64>),
-    /// The record is there.
-    At(u64),
+    /// The part is written.
+    Written {
+        /// The chunks that were written.
+        handles: Vec<Handle>,
+    },
+    /// The content of a part.
+    Read {
+        /// The values that are in the part, in the order in which they follow each other.
+        values: Vec<u64>,
+        /// The chunks that were read.
+        handles: Vec<Handle>,
+    },
+    /// The record is appended.
+    Appended {
+        /// Its offset in the file.
+        offset: u64,
+        /// The chunk that was written.
+        handles: Vec<Handle>,
+    },
     /// The records: where each is, its value, and its id.
     Records(Vec<(u64, u64, u64)>),
+}
+
+impl FileRet {
+    fn handles(&self) -> &[Handle] {
+        match self {
+            FileRet::Written { handles } | FileRet::Read { handles, .. } | FileRet::Appended { handles, .. } => handles,
+            FileRet::Done | FileRet::Records(_) => &[],
+        }
+    }
 }
 
 impl Op for FileOp {
@@ -90,22 +118,23 @@ impl Op for FileOp {
     }
 }
 
-/// When an operation began, and when it ended well. One with an unknown outcome has no end.
+/// When an operation began, when it ended well, and which chunks it used. One with an unknown outcome has no end.
 #[derive(Clone, Copy, Debug)]
-struct Span {
+struct Span<'h> {
     invoked: u64,
     ended: Option<u64>,
+    handles: &'h [Handle],
 }
 
-impl Span {
+impl<'h> Span<'h> {
     /// None if the operation had no effect.
-    fn of(operation: &Operation<FileOp, FileRet>) -> Option<Span> {
-        let ended = match operation.outcome {
-            Outcome::Ok { at, .. } => Some(at),
-            Outcome::Failed { .. } => return None,
-            Outcome::Unknown => None,
-        };
-        Some(Span { invoked: operation.invoked, ended })
+    fn of(operation: &'h Operation<FileOp, FileRet>) -> Option<Span<'h>> {
+        let invoked = operation.invoked;
+        match &operation.outcome {
+            Outcome::Ok { at, ret } => Some(Span { invoked, ended: Some(*at), handles: ret.handles() }),
+            Outcome::Failed { .. } => None,
+            Outcome::Unknown => Some(Span { invoked, ended: None, handles: &[] }),
+        }
     }
 
     fn is_before(self, other: Span) -> bool {
@@ -113,12 +142,19 @@ impl Span {
     }
 }
 
+/// Cites these operations, and makes their chunks the subjects of a violation.
+fn witnessed_by(violation: Violation, operations: &[Span]) -> Violation {
+    let handles = operations.iter().flat_map(|span| span.handles);
+    let violation = handles.fold(violation, |violation, handle| violation.with("handle", handle));
+    operations.iter().filter_map(|span| span.ended).fold(violation, Violation::citing)
+}
+
 /// A read returns the last write that was acknowledged before it began, or a concurrent one: each word is a *regular
 /// register* (Lamport, "On Interprocess Communication", 1986). A snapshot counts as a read whose result stays.
 pub struct RegularReads;
 
 /// The writes of a part of a file, by value.
-type Writes = Map<(String, u32), Map<u64, Span>>;
+type Writes<'h> = Map<(String, u32), Map<u64, Span<'h>>>;
 
 impl Check for RegularReads {
     const NAME: &'static str = "regular-reads";
@@ -142,37 +178,50 @@ fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation
         }
     }
     for operation in history {
-        let (FileOp::Read { file, slot, known_ns }, Outcome::Ok { at, ret: FileRet::Values(values) }) =
+        let (FileOp::Read { file, slot, known_ns }, Outcome::Ok { at, ret: FileRet::Read { values, handles } }) =
             (&operation.op, &operation.outcome)
         else {
             continue;
         };
         // A copy has what was there when it was made.
-        let read = Span { invoked: operation.invoked.saturating_sub(*known_ns), ended: Some(*at) };
+        let mut read = Span { invoked: operation.invoked.saturating_sub(*known_ns), ended: Some(*at), handles };
         let mut source = file.clone();
-        let mut read = read;
         // The bound ends a cycle of copies, which an edited export may have.
         for _ in 0..snapshots.len() {
             let Some((from, made)) = source_of(&snapshots, &source) else { break };
             source = from;
-            read = made;
+            read = Span { handles, ..made };
         }
         let none = Map::new();
         let all = writes.get(&(source, *slot)).unwrap_or(&none);
         for value in values {
-            let begin = Span { invoked: 0, ended: Some(0) };
+            let begin = Span { invoked: 0, ended: Some(0), handles: &[] };
             let Some(write) = all.get(value).copied().or((*value == 0).then_some(begin)) else {
-                let text = format!("part {slot} of {file} has {value}, which nobody wrote there");
-                return Err(Violation::about("unwritten", text).at(*at));
+                let violation = violation!(
+                    about = "unwritten",
+                    at = *at,
+                    "part {slot} of {file} has {value}, which nobody wrote there"
+                );
+                return Err(witnessed_by(violation, &[read]));
             };
             if read.is_before(write) {
-                let text = format!("part {slot} of {file} has {value}, which was written after the snapshot");
-                return Err(Violation::about("later", text).at(*at));
+                let violation = violation!(
+                    about = "later",
+                    at = *at,
+                    "part {slot} of {file} has {value}, which was written after the snapshot"
+                );
+                return Err(witnessed_by(violation, &[read, write]));
             }
             let newer = all.iter().find(|(_, other)| write.is_before(**other) && other.is_before(read));
-            if let Some((newer, _)) = newer {
-                let text = format!("part {slot} of {file} has {value}, although {newer} was written there since");
-                return Err(Violation::about("stale", text).at(*at));
+            if let Some((newer, missed)) = newer {
+                let violation = violation!(
+                    about = "stale",
+                    at = *at,
+                    expected = newer,
+                    actual = value,
+                    "a read of part {slot} of {file} missed an acknowledged write"
+                );
+                return Err(witnessed_by(violation, &[read, *missed]));
             }
         }
     }
@@ -181,7 +230,7 @@ fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation
 
 /// The file of which this one is a copy, if it is one, and when that was made. The copy may be in a directory that was
 /// copied.
-fn source_of(snapshots: &Map<&str, (&str, Span)>, file: &str) -> Option<(String, Span)> {
+fn source_of<'h>(snapshots: &Map<&str, (&str, Span<'h>)>, file: &str) -> Option<(String, Span<'h>)> {
     let ends = file.match_indices('/').map(|(at, _)| at).chain([file.len()]);
     ends.map(|end| file.split_at(end)).find_map(|(path, rest)| {
         let (from, made) = snapshots.get(path)?;
@@ -206,7 +255,7 @@ fn records_stay(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation>
     for operation in history {
         let (FileOp::Append { file, value }, Some(span)) = (&operation.op, Span::of(operation)) else { continue };
         let at = match &operation.outcome {
-            Outcome::Ok { ret: FileRet::At(at), .. } => Some(*at),
+            Outcome::Ok { ret: FileRet::Appended { offset, .. }, .. } => Some(*offset),
             _ => None,
         };
         appended.entry(file).or_default().insert(*value, (span, at));
@@ -217,19 +266,24 @@ fn records_stay(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation>
         else {
             continue;
         };
-        let read = Span { invoked: operation.invoked, ended: Some(*at) };
+        let read = Span { invoked: operation.invoked, ended: Some(*at), handles: &[] };
         let none = Map::new();
         let all = appended.get(file.as_str()).unwrap_or(&none);
         if let Some((offset, value, _)) = found.iter().find(|(_, value, _)| !all.contains_key(value)) {
-            let text = format!("{file} has the record {value} at {offset}, which nobody appended");
-            return Err(Violation::about("unwritten", text).at(*at));
+            return Err(violation!(
+                about = "unwritten",
+                at = *at,
+                file,
+                "{file} has the record {value} at {offset}, which nobody appended"
+            ));
         }
         let mut ids = Map::new();
         if let Some((_, value, _)) =
             found.iter().find(|(_, value, id)| ids.insert(value, id).is_some_and(|of| of != id))
         {
-            let text = format!("{file} has the record {value} twice, with different ids");
-            return Err(Violation::about("ids", text).at(*at));
+            let violation =
+                violation!(about = "ids", at = *at, "{file} has the record {value} twice, with different ids");
+            return Err(witnessed_by(violation, &[all[value].0]));
         }
         let places: Set<(u64, u64)> = found.iter().map(|(offset, value, _)| (*offset, *value)).collect();
         for (value, (append, offset)) in all {
@@ -237,8 +291,12 @@ fn records_stay(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation>
                 && append.is_before(read)
                 && !places.contains(&(*offset, *value))
             {
-                let text = format!("{file} does not have the record {value} at {offset}, where it was appended");
-                return Err(Violation::about("lost", text).at(*at));
+                let violation = violation!(
+                    about = "lost",
+                    at = *at,
+                    "{file} does not have the record {value} at {offset}, where it was appended"
+                );
+                return Err(witnessed_by(violation, &[*append]));
             }
         }
     }
@@ -254,12 +312,12 @@ mod tests {
     }
 
     fn write(value: u64, invoked: u64, at: u64) -> Operation<FileOp, FileRet> {
-        done(FileOp::Write { file: "f".into(), slot: 0, value }, invoked, at, FileRet::Done)
+        done(FileOp::Write { file: "f".into(), slot: 0, value }, invoked, at, FileRet::Written { handles: vec![8] })
     }
 
     fn read(file: &str, invoked: u64, values: &[u64]) -> Operation<FileOp, FileRet> {
         let op = FileOp::Read { file: file.into(), slot: 0, known_ns: 5 };
-        done(op, invoked, invoked + 10, FileRet::Values(values.to_vec()))
+        done(op, invoked, invoked + 10, FileRet::Read { values: values.to_vec(), handles: vec![7] })
     }
 
     fn about(verdict: Result<(), Violation>) -> String {
@@ -289,6 +347,15 @@ mod tests {
         }
         history.push(Operation { outcome: Outcome::Unknown, ..write(4, 100, 0) });
         assert_eq!(verdict(&mut history, 900, &[4]), "", "it may still be under way");
+    }
+
+    #[test]
+    fn a_stale_read_names_the_missed_write_and_the_chunks_of_both() {
+        let mentions = regular_reads(&[write(1, 10, 20), read("f", 30, &[0])]).unwrap_err().mentions;
+
+        let subjects = mentions.subjects.iter().map(|subject| format!("{} {}", subject.name, subject.value));
+        assert_eq!(Vec::from_iter(subjects), ["handle 7", "handle 8"]);
+        assert_eq!(mentions.times_ns, [40, 20]);
     }
 
     #[test]
@@ -326,7 +393,7 @@ mod tests {
         let records = |found: &[(u64, u64, u64)]| {
             let found = found.iter().map(|(offset, value, id)| (*offset, *value, *id)).collect();
             let history = [
-                done(append(1), 10, 20, FileRet::At(0)),
+                done(append(1), 10, 20, FileRet::Appended { offset: 0, handles: vec![7] }),
                 Operation { process: 0, op: append(2), invoked: 20, outcome: Outcome::Unknown },
                 done(FileOp::Records { file: "f".into() }, 30, 40, FileRet::Records(found)),
             ];

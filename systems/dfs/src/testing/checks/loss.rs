@@ -4,12 +4,12 @@
 
 use std::ops::Range;
 
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::{Crashed, On};
 use seedbed::fs::{self, Loss};
 use seedbed::system::Protect;
+use seedbed::{NodeId, violation};
 
 use crate::events::{Acked, CloneFailed, Cloning, Dropped, GarbageCollected, Members, Replicas};
 use crate::store::notes::{LeastReplicas, Metadata, Recovered, Stored, Unreadable};
@@ -112,7 +112,7 @@ impl ChunksStay {
         let current = holders.stored.iter().filter(|(_, replica)| replica.version >= *acked);
         let (nodes, corrupt): (Vec<NodeId>, Vec<&[Block]>) =
             current.map(|(node, replica)| (*node, self.corrupt_blocks(handle, *node, replica))).unzip();
-        let lost = |why: String| Err(Violation::about("lost", format!("data of chunk {handle} is lost: {why}")));
+        let lost = |why: String| Err(violation!(about = "lost", handle, "data of chunk {handle} is lost: {why}"));
         let Some(first) = corrupt.first() else { return lost("no server has a replica that is up to date".to_owned()) };
         match first.iter().find(|block| corrupt.iter().all(|blocks| blocks.contains(block))) {
             Some(Range { start, end }) => {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::{Crashed, On};
-use seedbed::{NodeId, ensure};
+use seedbed::{NodeId, ensure, violation};
 
 use crate::events::{Acked, Confirmed, Dropped, GarbageCollected, Replicas};
 use crate::maintenance::IMBALANCE;
@@ -60,9 +60,23 @@ impl Placement {
         let servers: Vec<Server> = audit.servers.iter().enumerate().filter_map(server).collect();
         for Server { node, replicas, .. } in &servers {
             for (handle, Metadata { version, .. }) in *replicas {
-                ensure!(!self.collected.contains(handle), about = "orphan", "{} keeps chunk {handle}", node.name());
+                ensure!(
+                    !self.collected.contains(handle),
+                    about = "orphan",
+                    handle,
+                    "{} keeps the garbage-collected chunk {handle}",
+                    node.name()
+                );
                 let is_stale = self.chunks.get(handle).is_some_and(|acked| version < acked);
-                ensure!(!is_stale, about = "stale", "{} keeps version {version} of chunk {handle}", node.name());
+                ensure!(
+                    !is_stale,
+                    about = "stale",
+                    handle,
+                    expected = self.chunks[handle],
+                    actual = version,
+                    "{} keeps an old version of chunk {handle}",
+                    node.name()
+                );
             }
         }
         for handle in self.chunks.keys().filter(|handle| !self.collected.contains(handle)) {
@@ -92,17 +106,28 @@ fn is_placed(handle: Handle, servers: &[Server], params: &Params) -> Result<(), 
     let place = || format!("chunk {handle} is on [{}]", holders.iter().map(name).collect::<Vec<_>>().join(", "));
     let count = holders.len();
     let goal = params.replicas;
-    ensure!(count <= goal, about = "surplus", "{}, and needs {goal} replicas", place());
+    ensure!(
+        count <= goal,
+        about = "surplus",
+        handle,
+        expected = goal,
+        actual = count,
+        "too many replicas: {}",
+        place()
+    );
     ensure!(
         count == goal || count > 0 && spares.is_empty(),
         about = "missing",
-        "{}, and needs {goal} replicas",
+        handle,
+        expected = goal,
+        actual = count,
+        "too few replicas: {}",
         place()
     );
     let in_zone = |server: &&Server| holders.iter().filter(|holder| holder.zone == server.zone).count();
     let most = holders.iter().map(in_zone).max().unwrap_or(0);
     match spares.iter().find(|spare| in_zone(spare) + 1 < most) {
-        Some(spare) => Err(Violation::about("zones", format!("{}, although {} has space", place(), name(spare)))),
+        Some(spare) => Err(violation!(about = "zones", handle, "{}, although {} has space", place(), name(spare))),
         None => Ok(()),
     }
 }

@@ -40,16 +40,28 @@ impl Invariant for OnAllMembers {
             let none = (0, Map::new());
             let (last, applied) = this.applied.get(&(*handle, *version)).unwrap_or(&none);
             let members = this.members.get(&(*handle, *version)).map_or(&[][..], Vec::as_slice);
-            ensure!(!members.is_empty(), about = "lease", "acknowledges a mutation of chunk {handle} without a lease");
+            ensure!(
+                !members.is_empty(),
+                about = "lease",
+                handle,
+                "acknowledges a mutation of chunk {handle} without a lease"
+            );
             let missing = members.iter().find(|member| last != serial || !applied.contains_key(member));
             let is_same = applied.values().collect::<Set<_>>().len() <= 1;
             ensure!(
                 missing.is_none(),
                 about = "missing",
-                "acknowledges a mutation that {} does not have",
+                handle,
+                "acknowledges mutation {serial} of chunk {handle}, which {} does not have",
                 missing.unwrap().name()
             );
-            ensure!(is_same, about = "differs", "the servers of chunk {handle} have different bytes: {applied:?}");
+            ensure!(
+                is_same,
+                about = "differs",
+                handle,
+                "the servers of chunk {handle} applied mutation {serial} with different offsets or hashes: {:?}",
+                Map::from_iter(applied.iter().map(|(server, bytes)| (server.name(), bytes)))
+            );
             Ok(())
         });
     }
@@ -72,6 +84,7 @@ impl Invariant for OnePrimary {
             ensure!(
                 event.left_ns == 0 || other.is_none(),
                 about = "two",
+                handle = event.handle,
                 "holds the lease of chunk {}, and so does {}",
                 event.handle,
                 other.unwrap().0.name()
@@ -81,7 +94,13 @@ impl Invariant for OnePrimary {
         on.event::<Acked>(|this, moment, event| {
             let until = this.0.get(&event.handle).and_then(|leaders| leaders.get(&moment.node));
             let leads = until.is_some_and(|until| *until > moment.at_ns);
-            ensure!(leads, about = "over", "acknowledges a mutation of chunk {} after its lease", event.handle);
+            ensure!(
+                leads,
+                about = "over",
+                handle = event.handle,
+                "acknowledges a mutation of chunk {} after its lease",
+                event.handle
+            );
             Ok(())
         });
         on.fold::<Crashed>(|this, moment, _| {
@@ -132,6 +151,7 @@ impl Invariant for NothingStaleServed {
             let stale = this.serves.iter().find(is_stale).map(|(server, _)| server.name());
             ensure!(
                 stale.is_none(),
+                handle,
                 "acknowledges a mutation of chunk {handle}, and {} serves a stale replica",
                 stale.unwrap()
             );
@@ -157,8 +177,20 @@ impl Invariant for DamageHasACause {
         on.event::<Damaged>(|this, moment, event| {
             let is_known = !event.lasts || fs::damaged_disk(moment.node);
             let is_left = this.is_verified && this.finished.contains(&event.handle);
-            ensure!(!is_left, about = "left", "finds chunk {} corrupt after a full scrub", event.handle);
-            ensure!(is_known, about = "none", "finds chunk {} corrupt without a disk fault", event.handle);
+            ensure!(
+                !is_left,
+                about = "left",
+                handle = event.handle,
+                "finds chunk {} corrupt after a full scrub",
+                event.handle
+            );
+            ensure!(
+                is_known,
+                about = "none",
+                handle = event.handle,
+                "finds chunk {} corrupt without a disk fault",
+                event.handle
+            );
             Ok(())
         });
         on.fold::<Verified>(|this, _, _| this.is_verified = true);

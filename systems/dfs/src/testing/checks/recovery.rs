@@ -34,8 +34,13 @@ impl ReplicasRecover {
                 allowed.retain(|state| *state == found || found.is_none());
                 continue;
             }
-            ensure!(found.is_none(), about = "state", "recovers chunk {handle} as {found:?}, not as in {allowed:?}");
-            ensure!(is_damaged, about = "lost", "has lost chunk {handle} without a damaged disk: {allowed:?}");
+            ensure!(
+                found.is_none(),
+                about = "state",
+                handle,
+                "recovers chunk {handle} as {found:?}, not as in {allowed:?}"
+            );
+            ensure!(is_damaged, about = "lost", handle, "has lost chunk {handle} without a damaged disk: {allowed:?}");
             allowed.push(None);
         }
         let contents = fs::crash_state(node, Loss::Nothing);
@@ -45,6 +50,8 @@ impl ReplicasRecover {
             ensure!(
                 is_intact || is_damaged,
                 about = "content",
+                handle,
+                path,
                 "recovers chunk {handle}, whose file {path} does not have its length and checksums"
             );
         }

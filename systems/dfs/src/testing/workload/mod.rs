@@ -219,7 +219,11 @@ pub async fn restored(cx: Context<Params>, args: Restored) {
         time::sleep(args.after.duration()).await;
         let mut client = Client::new(&cx.params);
         let within = Duration::from_secs(1);
-        always!(client.is_healthy(within).await, "dfs.replicas-are-restored");
+        always!(
+            client.is_healthy(within).await,
+            "dfs.replicas-are-restored",
+            "the master does not confirm that all chunks are fully replicated"
+        );
         placed(&mut client, within, Audit { is_healed: false, ..audit(&cx) }).await;
     }
 }

@@ -23,11 +23,12 @@ impl Recorded<'_> {
     /// Fills a part of a file with a value.
     pub(super) async fn write(&mut self, file: &str, slot: u32, value: u64) -> Result<FileRet, OpError> {
         let bytes = value.to_le_bytes().repeat(self.slot_bytes / 8);
+        let offset = u64::from(slot) * bytes.len() as u64;
         let write = async {
             metrics::begun(value);
-            self.client.write(file, u64::from(slot) * bytes.len() as u64, &bytes, self.within).await?;
+            self.client.write(file, offset, &bytes, self.within).await?;
             metrics::done(value);
-            Ok(FileRet::Done)
+            Ok(FileRet::Written { handles: self.client.cached_handles(file, offset, bytes.len()) })
         };
         record(self.cx, FileOp::Write { file: file.to_owned(), slot, value }, write).await
     }
@@ -36,9 +37,9 @@ impl Recorded<'_> {
     pub(super) async fn append(&mut self, file: &str, value: u64, times: u64) -> Result<FileRet, OpError> {
         let append = async {
             metrics::begun(value);
-            let at = self.client.append(file, &value.to_le_bytes().repeat(times as usize), self.within).await?;
+            let offset = self.client.append(file, &value.to_le_bytes().repeat(times as usize), self.within).await?;
             metrics::done(value);
-            Ok(FileRet::At(at))
+            Ok(FileRet::Appended { offset, handles: self.client.cached_handles(file, offset, 1) })
         };
         record(self.cx, FileOp::Append { file: file.to_owned(), value }, append).await
     }
@@ -59,7 +60,7 @@ impl Recorded<'_> {
             let word = |word: &[u8]| u64::from_le_bytes(word.try_into().expect("eight bytes"));
             let mut values: Vec<u64> = bytes[skipped..].chunks(8).map(word).collect();
             values.dedup();
-            Ok(FileRet::Values(values))
+            Ok(FileRet::Read { values, handles: self.client.cached_handles(file, from + skipped as u64, len) })
         };
         record(self.cx, FileOp::Read { file: file.to_owned(), slot, known_ns }, read).await
     }
