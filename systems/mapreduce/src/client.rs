@@ -138,7 +138,7 @@ impl Client {
         let finished = retry(deadline, POLL, async || {
             match self.status(job, deadline - time::now()).await {
                 Ok(Some(status)) if status.is_finished => return ControlFlow::Break(status),
-                Ok(None) => always!(false, "mapreduce.jobs-are-known", "nobody knows of job {job}"),
+                Ok(None) => always!(false, "mapreduce.jobs-are-known", job, "nobody knows of job {job}"),
                 Ok(Some(_)) | Err(_) => {}
             }
             ControlFlow::Continue(())

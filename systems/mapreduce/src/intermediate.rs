@@ -62,7 +62,11 @@ pub(super) async fn jobs() -> Vec<JobId> {
     let names = fs::read_dir(DIR).await.unwrap_or_default();
     let job_of = |name: &String| name.split('-').next()?.parse().ok();
     let others = names.iter().filter(|name| job_of(name).is_none()).count();
-    always!(others <= 1, "mapreduce.one-draft", "{others} files are neither outputs nor the one that is being written");
+    always!(
+        others <= 1,
+        "mapreduce.one-draft",
+        "{others} files are no outputs, and only one may be a draft: {names:?}"
+    );
     let mut jobs: Vec<JobId> = names.iter().filter_map(job_of).collect();
     jobs.sort_unstable();
     jobs.dedup();

@@ -91,6 +91,7 @@ impl Worker {
                         always!(
                             false,
                             "mapreduce.no-report-is-stale",
+                            number = self.reports.get(),
                             "the scheduler knows a later report than the last"
                         );
                     }
@@ -142,7 +143,15 @@ impl Worker {
             reachable!("mapreduce: the report of an attempt's end times out");
         }
         let ended = self.working.borrow_mut().take().map(|(attempt, _)| attempt);
-        always!(ended == Some(attempt), "mapreduce.one-task-at-a-time", "{attempt:?} ends, and {ended:?} is under way");
+        always!(
+            ended == Some(attempt),
+            "mapreduce.one-task-at-a-time",
+            task = attempt.task.nth,
+            job = attempt.task.job,
+            expected = attempt,
+            actual = ended,
+            "the attempt that ends is not the one that is under way"
+        );
         self.news.notify_one();
     }
 

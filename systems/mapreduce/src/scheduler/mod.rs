@@ -337,7 +337,14 @@ impl Scheduler {
             );
             let is_elsewhere = task.running.iter().all(|(_, by, _)| *by != worker);
             let is_needed = others == usize::from(is_backup) && is_elsewhere && (is_map || task.done.is_none());
-            always!(is_needed, "mapreduce.no-needless-attempts", "task {nth} is done, or has {others} attempts");
+            always!(
+                is_needed,
+                "mapreduce.no-needless-attempts",
+                task = nth,
+                job = id,
+                "gives task {nth} of job {id} to {}, although it is done or has {others} attempts",
+                worker.name()
+            );
             task.attempts += 1;
             let number = task.attempts;
             task.running.push((number, worker, at.now));
@@ -378,8 +385,12 @@ impl Scheduler {
             always!(
                 is_done,
                 "mapreduce.work-counts",
-                "task {} is done, and its output is with a failed worker",
-                id.nth
+                task = id.nth,
+                job = id.job,
+                "discards attempt {number} of task {} by {}, although the committed output is on the failed {}",
+                id.nth,
+                worker.name(),
+                task.done.as_ref().unwrap().worker.name()
             );
             return;
         }

@@ -26,6 +26,8 @@ pub struct Run {
 /// What a job has done.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct JobResult {
+    /// The number under which the scheduler ran the job.
+    pub job: JobId,
     /// A hash of each file of the output, in order.
     pub output: Vec<u64>,
     /// How many words the job has counted.
@@ -53,20 +55,34 @@ fn same_as_sequential(history: &[Operation<Run, JobResult>]) -> Result<(), Viola
         let (Run { job, expected, words }, Outcome::Ok { at, ret }) = (&operation.op, &operation.outcome) else {
             continue;
         };
-        let files = expected.len();
-        let found = ret.output.len();
+
         let wrong = expected.iter().zip(&ret.output).position(|(one, other)| one != other);
-        let (about, text) = match wrong {
-            Some(wrong) => {
-                ("output", format!("file {wrong} of the output of {job} differs from a sequential execution"))
-            }
-            None if files != found => ("output", format!("{job} has written {found} files instead of {files}")),
-            None if *words != ret.words => {
-                ("counters", format!("{job} has counted {:?} words instead of {words:?}", ret.words))
-            }
-            None => continue,
-        };
-        return Err(Violation::about(about, text).at(*at));
+        ensure!(
+            wrong.is_none(),
+            about = "output",
+            at = *at,
+            job = ret.job,
+            "file {} of the output of {job} differs from a sequential execution",
+            wrong.unwrap()
+        );
+        ensure!(
+            expected.len() == ret.output.len(),
+            about = "output",
+            at = *at,
+            job = ret.job,
+            expected = expected.len(),
+            actual = ret.output.len(),
+            "{job} has written the wrong number of files"
+        );
+        ensure!(
+            *words == ret.words,
+            about = "counters",
+            at = *at,
+            job = ret.job,
+            expected = words,
+            actual = ret.words,
+            "{job} has counted the wrong number of words"
+        );
     }
     Ok(())
 }
@@ -92,7 +108,14 @@ impl Invariant for CommittedOnce {
             // Each replica of the scheduler reports it.
             this.committed.entry((task, event.attempt)).or_insert(event.index);
             let attempts = this.committed.range((task, 0)..=(task, u32::MAX)).count();
-            ensure!(event.is_map || attempts == 1, about = "twice", "reduce task {} was committed twice", event.task);
+            ensure!(
+                event.is_map || attempts == 1,
+                about = "twice",
+                task = event.task,
+                job = event.job,
+                "reduce task {} was committed twice",
+                event.task
+            );
             Ok(())
         });
         on.event::<Fetched>(|this, _, Fetched { job, task, attempt }| {
@@ -100,6 +123,8 @@ impl Invariant for CommittedOnce {
             ensure!(
                 is_committed,
                 about = "fetched",
+                task,
+                job,
                 "uses attempt {attempt} of map task {task}, which is not committed"
             );
             Ok(())
@@ -110,9 +135,11 @@ impl Invariant for CommittedOnce {
             ensure!(
                 is_committed,
                 about = "renamed",
+                task,
+                job,
                 "renames attempt {attempt} of reduce task {task}, which is not committed"
             );
-            ensure!(before.is_none(), about = "renamed", "renames the output of reduce task {task} again");
+            ensure!(before.is_none(), about = "renamed", task, job, "renames the output of reduce task {task} again");
             Ok(())
         });
     }
@@ -145,6 +172,8 @@ impl Invariant for Locality {
             let local = splits.iter().position(|(hosts, is_begun)| !is_begun && hosts.contains(&worker));
             ensure!(
                 local.is_none() || splits[task as usize].0.contains(&worker),
+                task,
+                job,
                 "gives {} the remote split {task} of job {job}, although it has split {}",
                 worker.name(),
                 local.unwrap()
@@ -166,9 +195,9 @@ pub struct OutputsStay {
 impl OutputsStay {
     fn are_durable(&mut self, worker: NodeId) -> Result<(), Violation> {
         self.outputs.retain(|(_, job, ..)| !self.finished.contains(job));
-        for (_, _, path, len) in self.outputs.iter().filter(|(of, ..)| *of == worker) {
+        for (_, job, path, len) in self.outputs.iter().filter(|(of, ..)| *of == worker) {
             let is_durable = fs::survives(worker, path, 0, *len) || fs::damaged_file(worker, path);
-            ensure!(is_durable || fs::damaged_disk(worker), "does not have the map output {path} durably");
+            ensure!(is_durable || fs::damaged_disk(worker), path, job, "does not have the map output {path} durably");
         }
         Ok(())
     }
@@ -216,7 +245,7 @@ mod tests {
     fn each_file_and_the_counters_are_compared() {
         let verdict = |output: &[u64], words| {
             let op = Run { job: "word-count".into(), expected: vec![1, 2], words: Some(9) };
-            let ret = JobResult { output: output.to_vec(), words: Some(words) };
+            let ret = JobResult { job: 1, output: output.to_vec(), words: Some(words) };
             let history = [Operation { process: 0, op, invoked: 0, outcome: Outcome::Ok { at: 5, ret } }];
             same_as_sequential(&history).map_or_else(|violation| violation.about, |()| String::new())
         };

@@ -146,6 +146,7 @@ pub async fn last(cx: Context<Params>, args: Jobs) {
         always!(
             files.is_empty(),
             "mapreduce.failed-is-without-effect",
+            output,
             "a job that has not begun has written {files:?}"
         );
     }
@@ -248,7 +249,14 @@ async fn run(cx: &Context<Params>, client: &mut Client, args: &Jobs, number: u64
     let ran = cx.record(run.clone(), run_once(client, &submission, args, id)).await?;
     if rand::chance(0.2) {
         let again = client.submit(&submission, deadline).await;
-        always!(again.is_err(), "mapreduce.outputs-are-not-overwritten", "{output} has the output of a job");
+        always!(
+            again.is_err(),
+            "mapreduce.outputs-are-not-overwritten",
+            output,
+            job = ran.job,
+            "a second job may write to {output}, which has the output of job {}",
+            ran.job
+        );
     }
     if cx.running() && rand::chance(args.again) {
         for file in client.files.list(&output, deadline).await? {
@@ -265,7 +273,13 @@ async fn run_once(client: &mut Client, job: &Submission<'_>, args: &Jobs, id: u6
     metrics::begun(id);
     let submitted = client.submit(job, deadline).await;
     let is_taken = matches!(submitted, Err(SubmitError::Files(Error::Name(NameError::Exists))));
-    always!(!is_taken || args.same_output, "mapreduce.a-submission-is-one-job", "another job writes to {}", job.output);
+    always!(
+        !is_taken || args.same_output,
+        "mapreduce.a-submission-is-one-job",
+        output = job.output,
+        "another job writes to {}",
+        job.output
+    );
     let submitted = submitted.map_err(OpError::from);
     if submitted == Err(OpError::Failed) && !args.same_output {
         FAILED.with(|failed| failed.borrow_mut().push(job.output.to_owned()));
@@ -277,7 +291,7 @@ async fn run_once(client: &mut Client, job: &Submission<'_>, args: &Jobs, id: u6
     // The job has run, whatever keeps the client from its output.
     let output = read(client, job.output, deadline).await.map_err(|_| OpError::Unknown)?;
     let words = (job.job == "word-count").then(|| status.counters.get("words").copied().unwrap_or(0));
-    Ok(JobResult { output, words })
+    Ok(JobResult { job: number, output, words })
 }
 
 /// A hash of each file in a directory, in the order of their names.
