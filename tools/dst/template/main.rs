@@ -11,10 +11,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::event::On;
 use seedbed::history::Op;
-use seedbed::{Client, Cluster, Manifest, NoArgs, System, event, fs, node, observe, planted, rand, rpc, time};
+use seedbed::{Client, Cluster, Manifest, NoArgs, System, ensure, event, fs, node, observe, planted, rand, rpc, time};
 use serde::{Deserialize, Serialize};
 
 const PORT: u16 = 1;
@@ -157,12 +157,10 @@ impl Invariant for TokensAscend {
     const NAME: &'static str = "tokens-ascend";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<Acquired>(|this, _, event| {
-            let before = std::mem::replace(&mut this.0, event.token);
-            match event.token > before {
-                true => Ok(()),
-                false => Err(Violation::new(format!("the token {} follows {before}", event.token))),
-            }
+        on.event::<Acquired>(|this, _, &Acquired { token }| {
+            let before = std::mem::replace(&mut this.0, token);
+            ensure!(token > before, token, "the token {token} follows {before}");
+            Ok(())
         });
     }
 }
