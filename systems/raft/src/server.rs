@@ -183,7 +183,12 @@ impl Host {
                     Some(mut snapshot) => {
                         let state = snapshot.get().await?;
                         let rest = snapshot.read_up_to(self.params.snapshot_bytes + 1).await?;
-                        always!(rest == padding(self.params.snapshot_bytes), "raft.snapshots-arrive-whole");
+                        always!(
+                            rest == padding(self.params.snapshot_bytes),
+                            "raft.snapshots-arrive-whole",
+                            index,
+                            "the snapshot up to entry {index} has other bytes than were written"
+                        );
                         state
                     }
                 };
@@ -201,7 +206,8 @@ impl Host {
         always!(
             index > self.applied.get() || index == 0,
             "raft.applied-in-order",
-            "{index} after {}",
+            index,
+            "applies entry {index} after entry {}",
             self.applied.get()
         );
         self.applied.set(index);

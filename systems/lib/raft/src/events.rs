@@ -258,7 +258,8 @@ pub(super) fn members_applied(group: GroupId, index: Index, membership: &Members
     observe!(group: group, MembersApplied { index, incoming, outgoing, learners });
 }
 
-fn ids(membership: &Membership) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
+/// The incoming voters, the outgoing voters and the learners.
+pub(crate) fn ids(membership: &Membership) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
     let ids = |ids: &[super::Id]| ids.iter().map(|id| id.0).collect();
     let voters = &membership.voters;
     (ids(voters.incoming.voters()), ids(voters.outgoing.voters()), membership.learners.iter().map(|id| id.0).collect())

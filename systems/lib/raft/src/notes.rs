@@ -1,7 +1,10 @@
 //! What servers report to the checks without a record in the trace: see [`seedbed::event::note`].
 
-use crate::messages::Position;
+use crate::messages::{Position, SnapshotMeta};
 use crate::{Index, Term};
+
+/// A server begins to write a snapshot of its own state.
+pub(crate) struct SnapshotBegun(pub SnapshotMeta);
 
 /// A server continues from the snapshot that ends with this entry: one on its disk, or the leader's.
 pub(crate) struct SnapshotLoaded(pub Position);

@@ -69,7 +69,9 @@ impl<T> Waiting<T> {
     pub fn check_decided(&self, applied: Index) {
         seedbed::always!(
             self.0.first_key_value().is_none_or(|(index, _)| *index > applied),
-            "raft.decided-requests-are-answered"
+            "raft.decided-requests-are-answered",
+            index = self.0.keys().next(),
+            "a request still waits, although the entries up to {applied} are applied"
         );
     }
 

@@ -161,7 +161,7 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
         .found_by("restarts", 17)
         .found_by("swarm", 25);
     m.planted("raft.snapshot-forgets-members")
-        .breaks(["quorums:snapshot", "quorums:disjoint"])
+        .breaks(["quorums:snapshot"])
         .found_by("members", 30)
         .found_by("swarm", 1_500);
     m.planted("raft.snapshot-index-off-by-one").breaks(["same-state"]).found_by("restarts", 12).found_by("swarm", 80);

@@ -6,9 +6,10 @@ use raft::Index;
 use raft::events::Applied;
 use seedbed::check::linearizable::Operation;
 use seedbed::check::ordered::{self, Access};
-use seedbed::check::{Check, Finished, Invariant, Verdict, Violation, Violations};
+use seedbed::check::{Check, Finished, Invariant, Verdict, Violations};
 use seedbed::collections::Map;
 use seedbed::event::On;
+use seedbed::violation;
 
 use super::workload::LogOp;
 use crate::events::Acked;
@@ -26,10 +27,15 @@ impl Invariant for AckedIsApplied {
         });
         on.event::<Acked>(|this, _, event| match this.0.get(&event.index) {
             Some(hash) if *hash == event.hash => Ok(()),
-            Some(_) => {
-                Err(Violation::new(format!("acknowledged another command than the one applied at {}", event.index)))
+            Some(_) => Err(violation!(
+                index = event.index,
+                hash = event.hash,
+                "acknowledged another command than the one applied at {}",
+                event.index
+            )),
+            None => {
+                Err(violation!(index = event.index, "acknowledged a command at {}, where none is applied", event.index))
             }
-            None => Err(Violation::new(format!("acknowledged a command at {}, where none is applied", event.index))),
         });
     }
 }

@@ -19,7 +19,7 @@ use super::{Apply, Raft};
 use crate::core::{ChunkWanted, StoreChunk};
 use crate::events;
 use crate::messages::{Id, Index, Position, SnapshotMeta};
-use crate::notes::SnapshotLoaded;
+use crate::notes::{SnapshotBegun, SnapshotLoaded};
 
 /// The newest snapshot on the disk: its last entry, the offset of the state in its data, and the number of bytes of the
 /// state.
@@ -79,10 +79,9 @@ impl Raft {
             let is_there = index > state.kept.meta.last.index && log.term(index).is_some();
             is_there.then(|| log.snapshot_at(index))
         };
-        match meta {
-            Some(meta) => self.new_snapshot(meta).await.map(Some),
-            None => Ok(None),
-        }
+        let Some(meta) = meta else { return Ok(None) };
+        seedbed::event::note_of(self.group(), SnapshotBegun(meta.clone()));
+        self.new_snapshot(meta).await.map(Some)
     }
 
     async fn new_snapshot(&self, meta: SnapshotMeta) -> Result<NewSnapshot, StorageError> {
@@ -112,7 +111,14 @@ impl Raft {
         let applied = {
             let state = self.0.state.borrow();
             let log = state.core.log();
-            always!(log.snapshot().last == last, "raft.snapshots-shorten-the-log");
+            always!(
+                log.snapshot().last == last,
+                "raft.snapshots-shorten-the-log",
+                index = last.index,
+                expected = last,
+                actual = log.snapshot().last,
+                "the log does not begin after the new snapshot"
+            );
             following::audit(log);
             log.last_applied()
         };

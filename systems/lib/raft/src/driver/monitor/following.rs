@@ -36,16 +36,37 @@ impl LogBefore {
         let commit = self.append.map_or(0, |(new, commit)| commit.min(new.index)).max(self.commit);
         if log.last() != last {
             let is_replaced = self.append.is_some() && log.last().term != last.term;
-            always!(log.contains(last) || is_replaced, "raft.truncates-only-conflicts", "dropped {last:?}");
-            always!(log.durable() < log.last().index, "raft.new-entries-are-not-durable");
+            always!(
+                log.contains(last) || is_replaced,
+                "raft.truncates-only-conflicts",
+                index = last.index,
+                "dropped {last:?} without a conflict"
+            );
+            always!(
+                log.durable() < log.last().index,
+                "raft.new-entries-are-not-durable",
+                index = log.last().index,
+                "counts a new entry as durable before it is written"
+            );
             if is_replaced {
                 audit(log);
             }
         } else if self.is_append {
-            always!(log.commit_index() <= commit, "raft.commits-only-matched-entries");
+            always!(
+                log.commit_index() <= commit,
+                "raft.commits-only-matched-entries",
+                index = log.commit_index(),
+                "commits entry {}, but the leader has confirmed only the entries up to {commit}",
+                log.commit_index()
+            );
         }
         if let Some((new, _)) = self.append {
-            always!(has(log, new) && log.commit_index() >= commit, "raft.accepts-matching-appends", "ignores {new:?}");
+            always!(
+                has(log, new) && log.commit_index() >= commit,
+                "raft.accepts-matching-appends",
+                index = new.index,
+                "ignores an append up to {new:?}, or its commit index {commit}"
+            );
         }
     }
 }
@@ -68,7 +89,10 @@ pub(crate) fn installed(core: &mut Core, meta: SnapshotMeta) -> bool {
     always!(
         !is_newer || found == expected,
         "raft.installs-by-the-rules",
-        "ends with {found:?} instead of {expected:?}"
+        index = core.log().snapshot().last.index,
+        expected,
+        actual = found,
+        "has the wrong last entry or durable index after it installed a snapshot"
     );
     audit(core.log());
     is_newer
@@ -77,10 +101,23 @@ pub(crate) fn installed(core: &mut Core, meta: SnapshotMeta) -> bool {
 /// Compares the log's size and its list of memberships with its entries.
 pub(crate) fn audit(log: &Log) {
     let entries = log.entries_from(log.snapshot().last.index + 1);
-    always!(entries.iter().map(Entry::size).sum::<usize>() == log.bytes(), "raft.log-size-is-exact");
-    let changes = entries.iter().filter(|entry| matches!(entry.payload, Payload::Membership(_)));
+    let bytes: usize = entries.iter().map(Entry::size).sum();
     always!(
-        changes.map(|entry| entry.index).eq(log.memberships().map(|(at, _)| at)),
-        "raft.memberships-are-in-the-log"
+        bytes == log.bytes(),
+        "raft.log-size-is-exact",
+        expected = bytes,
+        actual = log.bytes(),
+        "miscounts the bytes of its log"
+    );
+
+    let is_change = |entry: &&Entry| matches!(entry.payload, Payload::Membership(_));
+    let changes = || entries.iter().filter(is_change).map(|entry| entry.index);
+    let listed = || log.memberships().map(|(at, _)| at);
+    always!(
+        changes().eq(listed()),
+        "raft.memberships-are-in-the-log",
+        expected = Vec::from_iter(changes()),
+        actual = Vec::from_iter(listed()),
+        "lists memberships at other indexes than its log has them"
     );
 }

@@ -68,9 +68,20 @@ impl Leading {
             return;
         }
         let uncommitted = core.log().memberships().filter(|(at, _)| *at > core.log().commit_index()).count();
-        always!(uncommitted <= 1 || core.log().term(index) != Some(self.term), "raft.one-change-at-a-time");
+        always!(
+            uncommitted <= 1 || core.log().term(index) != Some(self.term),
+            "raft.one-change-at-a-time",
+            index,
+            "has {uncommitted} uncommitted memberships"
+        );
         for removed in self.peers.extract_if(.., |peer| !core.membership().has(peer.id)) {
-            always!(core.progress(removed.id).is_none(), "raft.forgets-removed-servers");
+            always!(
+                core.progress(removed.id).is_none(),
+                "raft.forgets-removed-servers",
+                index,
+                "still replicates to server {}, which is no member as of entry {index}",
+                removed.id.0
+            );
         }
         for id in core.membership().members().filter(|&id| id != core.id()) {
             match self.peer(id) {
@@ -107,11 +118,20 @@ impl Leading {
         let now = core.now();
         let election = core.election_ticks();
         let has_contact = self.has_quorum(core, |peer| now - peer.heard_at <= 2 * election);
-        always!(has_contact || !core.config.check_quorum, "raft.steps-down-without-quorum");
+        always!(
+            has_contact || !core.config.check_quorum,
+            "raft.steps-down-without-quorum",
+            term = self.term,
+            "still leads after two election timeouts without replies from a quorum"
+        );
         if !core.is_transferring() {
             self.untransferred_at = now;
         }
-        always!(now - self.untransferred_at <= election, "raft.transfer-ends");
+        always!(
+            now - self.untransferred_at <= election,
+            "raft.transfer-ends",
+            "has been transferring its leadership for more than {election} ticks"
+        );
     }
 
     /// The leader has stepped down at a tick. With a quorum only a failpoint does that: scenarios without failpoints
@@ -134,7 +154,13 @@ impl Leading {
             Body::InstallSnapshotReply { round, .. } => (0, round),
             _ => return,
         };
-        always!(round <= self.round, "raft.replies-echo-rounds", "round {round} was never sent");
+        always!(
+            round <= self.round,
+            "raft.replies-echo-rounds",
+            round,
+            "server {} acknowledges round {round}, which was never sent",
+            message.from.0
+        );
         let sent_at = self.rounds.iter().rfind(|(of, _)| *of == round).map_or(0, |(_, at)| *at);
         if let Some(peer) = self.peer(message.from) {
             peer.heard_at = core.now();
@@ -159,7 +185,14 @@ impl Leading {
                 Body::InstallSnapshot { data, round, .. } => {
                     // A round that began without any peer is first sent to a new one, perhaps with a snapshot.
                     self.round = self.round.max(*round);
-                    always!(data.len() <= core.config.snapshot_chunk.max(TINY), "raft.appends-are-limited");
+                    always!(
+                        data.len() <= core.config.snapshot_chunk.max(TINY),
+                        "raft.appends-are-limited",
+                        round,
+                        "sends server {} a snapshot chunk of {} bytes",
+                        message.to.0,
+                        data.len()
+                    );
                 }
                 Body::TimeoutNow => self.has_sent_timeout_now = true,
                 _ => {}
@@ -173,7 +206,13 @@ impl Leading {
             let log = core.log();
             let last = core.log().last();
             let is_pending = self.commit < last.index && last.term == self.term && log.durable() == last.index;
-            always!(!is_pending || !self.has_quorum(core, |peer| peer.appended == last.index), "raft.commits-in-time");
+            always!(
+                !is_pending || !self.has_quorum(core, |peer| peer.appended == last.index),
+                "raft.commits-in-time",
+                index = last.index,
+                "does not commit entry {}, which a quorum has acknowledged",
+                last.index
+            );
         }
     }
 
@@ -194,7 +233,13 @@ impl Leading {
         }
         if entries.len() > 1 {
             let bytes: usize = entries.iter().map(Entry::size).sum();
-            always!(bytes <= core.config.max_append_bytes, "raft.appends-are-limited", "sends {bytes} bytes");
+            always!(
+                bytes <= core.config.max_append_bytes,
+                "raft.appends-are-limited",
+                index = entries[0].index,
+                "sends server {} an append of {bytes} bytes",
+                to.0
+            );
         }
     }
 
@@ -204,12 +249,24 @@ impl Leading {
         always!(
             log.term(self.commit) == Some(self.term),
             "raft.commits-own-term",
-            "counts the replicas of entry {}",
+            index = self.commit,
+            "commits entry {}, which is of an earlier term, by counting its replicas",
             self.commit
         );
-        if log.membership_index() <= self.commit {
-            always!(membership.voters.has(core.id()), "raft.removed-leader-steps-down");
-            always!(!membership.is_joint(), "raft.leaves-joint-membership");
+        let index = log.membership_index();
+        if index <= self.commit {
+            always!(
+                membership.voters.has(core.id()),
+                "raft.removed-leader-steps-down",
+                index,
+                "still leads, although its removal in entry {index} is committed"
+            );
+            always!(
+                !membership.is_joint(),
+                "raft.leaves-joint-membership",
+                index,
+                "stays in the joint membership of entry {index}, which is committed"
+            );
         }
     }
 
@@ -217,8 +274,15 @@ impl Leading {
     fn answers(&mut self, core: &Core, read: (Id, u64), clock: &dyn Fn() -> u64) {
         // A duplicated request is answered twice, in order.
         let Some(at) = self.reads.iter().position(|(asked, _)| *asked == read) else { return };
-        let (_, round) = self.reads.remove(at);
-        always!(core.log().term(core.log().commit_index()) == Some(self.term), "raft.reads-after-own-commit");
+        let ((_, request), round) = self.reads.remove(at);
+        always!(
+            core.log().term(core.log().commit_index()) == Some(self.term),
+            "raft.reads-after-own-commit",
+            request,
+            index = core.log().commit_index(),
+            "answers a read before it has committed an entry of its term {}",
+            self.term
+        );
         if self.has_quorum(core, |peer| peer.round > round) {
             return;
         }
@@ -233,7 +297,9 @@ impl Leading {
         always!(
             may_lease && self.has_quorum(core, is_bound),
             "raft.reads-are-confirmed",
-            "has neither a quorum after round {round} nor a lease"
+            request,
+            round,
+            "answers a read with neither a quorum after round {round} nor a lease"
         );
     }
 }
@@ -247,16 +313,21 @@ impl Peer {
             "raft.heartbeats-in-time",
             "sent server {id} nothing for {silence} ticks"
         );
-        let progress = core.progress(self.id);
+        let Some(progress) = core.progress(self.id) else {
+            return always!(false, "raft.appends-are-limited", "does not track the appends to its peer, server {id}");
+        };
         always!(
-            progress.is_some_and(|of| of.is_within_window(&core.config)),
+            progress.is_within_window(&core.config),
             "raft.appends-are-limited",
-            "{progress:?}"
+            index = progress.match_index + 1,
+            "has too many appends in flight to server {id}: {progress:?}"
         );
-        let counted = progress.map_or(0, |progress| progress.match_index);
+        let counted = progress.match_index;
         always!(
             (self.appended..=self.matched).contains(&counted),
             "raft.match-is-acknowledged",
+            index = counted,
+            index = self.matched,
             "counts {counted} entries of server {id}, which acknowledged {}",
             self.matched
         );

@@ -74,7 +74,12 @@ impl Monitor {
         let deadline = core.next_deadline();
         core.tick();
         let is_quiet = before == (core.term(), discriminant(core.role())) && core.output.messages.len() == sent;
-        always!(is_quiet || core.now() >= deadline, "raft.acts-at-deadlines");
+        always!(
+            is_quiet || core.now() >= deadline,
+            "raft.acts-at-deadlines",
+            "acts at tick {}, before its deadline at tick {deadline}",
+            core.now()
+        );
         if let Some(leading) = &self.leading
             && leading.term == before.0
             && !core.is_leader()
@@ -93,6 +98,7 @@ impl Monitor {
             always!(
                 waited >= election,
                 "raft.no-early-election",
+                term = before.0,
                 "starts an election {waited} ticks after it heard from its leader or granted its vote: less than {election}"
             );
         }
@@ -109,6 +115,7 @@ impl Monitor {
         always!(
             idle < 2 * election,
             "raft.election-in-time",
+            term = core.term(),
             "has neither heard from a leader nor granted its vote for {idle} ticks, and starts no election"
         );
     }
@@ -145,7 +152,10 @@ impl Monitor {
         log.check(core);
         always!(
             !heard || core.leader() == Some(from) && matches!(core.role(), Role::Follower),
-            "raft.follows-the-leader"
+            "raft.follows-the-leader",
+            term,
+            "does not follow server {}, which leads term {term}",
+            from.0
         );
         let has_vote = asked && (term, Some(from)) == (core.term(), core.voted_for());
         if heard || has_vote && vote != (term, Some(from)) {
@@ -186,7 +196,8 @@ impl Monitor {
                 always!(
                     round == 0 || (term, round) <= self.round,
                     "raft.replies-echo-rounds",
-                    "round {round} of term {term} never arrived"
+                    round,
+                    "acknowledges round {round} of term {term}, which never arrived"
                 );
             }
             if let &Body::AppendEntriesReply { result: Ok(index), .. } = body
@@ -200,7 +211,8 @@ impl Monitor {
         always!(
             acked.term < core.term() || acked.index <= last,
             "raft.keeps-acknowledged-entries",
-            "has {last} of {} entries",
+            index = acked.index,
+            "has acknowledged entry {}, but its log ends at {last}",
             acked.index
         );
     }

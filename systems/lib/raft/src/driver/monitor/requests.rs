@@ -23,10 +23,21 @@ pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), 
     let is_transferring = core.is_transferring();
     let result = core.propose(command);
     // If entries arrived all the time, the next leader would never have all of them.
-    always!(!(is_transferring && result.is_ok()), "raft.no-proposals-during-transfer");
+    always!(
+        !(is_transferring && result.is_ok()),
+        "raft.no-proposals-during-transfer",
+        index = core.log().last().index,
+        "accepts a command while it transfers its leadership"
+    );
     if matches!(result, Ok(_) | Err(ProposeError::Full)) {
         sometimes!(is_full, "raft: a proposal meets the limit of uncommitted bytes");
-        always!(result.is_err() == is_full, "raft.back-pressure-is-exact", "answers {result:?}");
+        always!(
+            result.is_err() == is_full,
+            "raft.back-pressure-is-exact",
+            index = core.log().last().index,
+            "answers {result:?} to a command that {} the limit of {limit} uncommitted bytes",
+            if is_full { "exceeds" } else { "is within" }
+        );
     }
     result
 }
@@ -47,12 +58,22 @@ pub(crate) fn change_membership(core: &mut Core, target: &NewMembers) -> Result<
     let result = core.change_membership(target);
     always!(result.is_ok() || !is_due, "raft.accepts-due-requests", "answers {result:?} to {target:?}");
     let index = result?;
-    always!(is_settled, "raft.one-change-at-a-time");
-    always!(are_caught_up, "raft.new-voters-are-caught-up");
+    always!(
+        is_settled,
+        "raft.one-change-at-a-time",
+        index,
+        "accepts a change before the last one and an entry of its term are committed"
+    );
+    always!(are_caught_up, "raft.new-voters-are-caught-up", index, "accepts {target:?}, in which a new voter lags");
     let new = core.membership().leave_joint();
     let is_as_asked = target.voters.iter().eq(new.voters.incoming.voters())
         && new.learners.iter().eq(target.learners.difference(&target.voters));
-    always!(is_as_asked && !target.voters.is_empty(), "raft.membership-as-asked", "turns {target:?} into {new:?}");
+    always!(
+        is_as_asked && !target.voters.is_empty(),
+        "raft.membership-as-asked",
+        index,
+        "turns {target:?} into {new:?}"
+    );
     Ok(index)
 }
 

@@ -18,6 +18,8 @@ pub(crate) fn start(id: Id, config: Config, restored: Restored) -> Core {
         always!(
             follows,
             "raft.restored-log-is-contiguous",
+            index = entry.index,
+            index = last.index,
             "entry {} of term {} follows {last:?}",
             entry.index,
             entry.term
@@ -28,13 +30,25 @@ pub(crate) fn start(id: Id, config: Config, restored: Restored) -> Core {
             membership = later;
         }
     }
-    always!(hard_state.term >= last.term, "raft.restored-term-covers-the-log", "{hard_state:?} with {last:?}");
+    always!(
+        hard_state.term >= last.term,
+        "raft.restored-term-covers-the-log",
+        term = last.term,
+        "starts in term {}, but its log ends with {last:?}",
+        hard_state.term
+    );
     let expected = (hard_state.term, hard_state.voted_for, last, base.index, base.index, membership.clone());
     let core = Core::new(id, config, restored, Box::new(rand::below));
     let log = core.log();
     let found =
         (core.term(), core.voted_for(), log.last(), log.commit_index(), log.last_applied(), core.membership().clone());
-    always!(found == expected, "raft.starts-with-its-disk", "has {found:?} instead of {expected:?}");
+    always!(
+        found == expected,
+        "raft.starts-with-its-disk",
+        expected,
+        actual = found,
+        "its term, vote, last entry, commit index, applied index and membership are not those on its disk"
+    );
     core
 }
 

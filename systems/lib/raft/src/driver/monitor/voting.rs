@@ -64,7 +64,12 @@ impl Voting {
             self.check_candidacy(core);
         }
         let has_heard = core.is_leader() || self.heard_in == Some(core.term());
-        always!(has_heard || core.leader().is_none(), "raft.follows-the-leader", "names the leader of an earlier term");
+        always!(
+            has_heard || core.leader().is_none(),
+            "raft.follows-the-leader",
+            term = core.term(),
+            "names the leader of an earlier term"
+        );
     }
 
     pub(super) fn stepped(&mut self, core: &Core, before: &Before) {
@@ -72,7 +77,14 @@ impl Voting {
         let is_up_to_date =
             |last: Position| (last.term, last.index) >= (core.log().last().term, core.log().last().index);
         let keeps_vote = core.term() > own_term || before.voted_for.is_none() || core.voted_for() == before.voted_for;
-        always!(keeps_vote, "raft.votes-by-the-rules", "changes its vote within a term");
+        always!(
+            keeps_vote,
+            "raft.votes-by-the-rules",
+            term = own_term,
+            expected = before.voted_for,
+            actual = core.voted_for(),
+            "changes its vote within term {own_term}"
+        );
         let mut expected = term.max(own_term);
         match kind {
             Kind::PreVote(last) => {
@@ -82,13 +94,21 @@ impl Voting {
                 let granted = reply == Some((&Body::PreVoteReply { granted: true }, term));
                 // A refusal is the only way for a pre-candidate to learn the voter's term.
                 let refused = reply == Some((&Body::PreVoteReply { granted: false }, own_term));
-                always!(granted || refused, "raft.votes-by-the-rules", "answers a pre-vote with {reply:?}");
+                always!(granted || refused, "raft.votes-by-the-rules", term, "answers a pre-vote with {reply:?}");
                 always!(
                     !granted || term > own_term && is_up_to_date(last),
                     "raft.votes-by-the-rules",
-                    "grants a pre-vote"
+                    term,
+                    "grants a pre-vote to server {}, whose term or log is behind",
+                    from.0
                 );
-                always!(!granted || !self.is_leased(core, before), "raft.respects-the-lease", "grants a pre-vote");
+                always!(
+                    !granted || !self.is_leased(core, before),
+                    "raft.respects-the-lease",
+                    term,
+                    "grants a pre-vote to server {} during a leader's lease",
+                    from.0
+                );
                 let is_due = term > own_term && is_up_to_date(last) && !self.is_leased(core, before);
                 // A failpoint does this. Scenarios without failpoints forbid it.
                 sometimes!(is_due && !granted, "raft: a pre-vote is refused without a reason");
@@ -106,7 +126,8 @@ impl Voting {
                 return always!(
                     core.term() == own_term,
                     "raft.respects-the-lease",
-                    "follows a candidate to term {term}"
+                    term,
+                    "follows a candidate to term {term} during a leader's lease"
                 );
             }
             Kind::RequestVote { last, .. } if term >= own_term => {
@@ -115,8 +136,12 @@ impl Voting {
                 always!(
                     core.voted_for() == due,
                     "raft.votes-by-the-rules",
-                    "votes for {:?}, not {due:?}",
-                    core.voted_for()
+                    term,
+                    expected = due,
+                    actual = core.voted_for(),
+                    "has the wrong vote after a request of server {} with {last:?}; its own log ends with {:?}",
+                    from.0,
+                    core.log().last()
                 );
             }
             Kind::FromLeader if term >= own_term => (self.heard_at, self.heard_in) = (core.now(), Some(term)),
@@ -126,8 +151,11 @@ impl Voting {
         always!(
             core.term() == expected,
             "raft.follows-terms",
-            "goes from term {own_term} to {} on {kind:?} of term {term}",
-            core.term()
+            term,
+            expected,
+            actual = core.term(),
+            "was in term {own_term}, and is in the wrong one after a message of term {term} from server {} ({kind:?})",
+            from.0
         );
     }
 
@@ -142,7 +170,18 @@ impl Voting {
     /// The server has raised its term by itself.
     fn check_candidacy(&self, core: &Core) {
         let has_pre_votes = is_quorum(core, |id| self.pre_votes.contains(&(core.term(), id)));
-        always!(!core.config.pre_vote || has_pre_votes, "raft.pre-vote-first", "campaigns with {:?}", self.pre_votes);
-        always!(may_campaign(core), "raft.only-voters-campaign");
+        always!(
+            !core.config.pre_vote || has_pre_votes,
+            "raft.pre-vote-first",
+            term = core.term(),
+            "campaigns without a quorum of pre-votes: it has {:?}",
+            self.pre_votes
+        );
+        always!(
+            may_campaign(core),
+            "raft.only-voters-campaign",
+            index = core.log().membership_index(),
+            "campaigns, although it is no voter"
+        );
     }
 }

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use seedbed::check::{Invariant, Violation};
-use seedbed::collections::Map;
+use seedbed::check::Invariant;
+use seedbed::collections::{Map, Set};
 use seedbed::event::On;
-use seedbed::{NodeId, fs};
+use seedbed::{NodeId, fs, violation};
 
-use super::memberships::{Memberships, Voters};
+use super::memberships::{Memberships, Voters, name_of};
 use crate::driver::position_in;
 use crate::events::{Appended, Committed, Compacted, Installed, Members, Wrote};
 use crate::messages::Position;
@@ -62,6 +62,10 @@ impl CommittedOnDisks {
     }
 }
 
+fn names(ids: &Set<u64>) -> String {
+    Vec::from_iter(ids.iter().copied().map(name_of)).join(", ")
+}
+
 impl Invariant for CommittedOnDisks {
     const NAME: &'static str = "committed-on-disks";
 
@@ -82,13 +86,21 @@ impl Invariant for CommittedOnDisks {
             }
             // The latest membership in the leader's log decides, committed or not.
             let Some(voters) = this.memberships.in_force(moment.node) else { return Ok(()) };
-            if voters.decided(|id| this.is_on_disk(NodeId::new(id as u16), event.index, event.term)) {
+            let Committed { index, term, .. } = *event;
+            let has_entry = |id| this.is_on_disk(NodeId::new(id as u16), index, term);
+            if voters.decided(has_entry) {
                 return Ok(());
             }
-            Err(Violation::new(format!(
-                "commits entry {} of term {}, which is not on the disks of a quorum of {voters:?}",
-                event.index, event.term
-            )))
+
+            let all = voters.incoming.iter().chain(&voters.outgoing).copied();
+            let (with, without): (Set<u64>, _) = all.partition(|id| has_entry(*id));
+            Err(violation!(
+                index,
+                "commits entry {index} of term {term} without a quorum of {voters:?}: \
+                 it is on the disks of [{}], and not of [{}]",
+                names(&with),
+                names(&without)
+            ))
         });
     }
 }

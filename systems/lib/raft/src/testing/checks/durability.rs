@@ -1,12 +1,13 @@
 //! The state of each server: votes, terms, indexes and durable entries must survive crashes and never go back.
 
-use seedbed::NodeId;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::{Booted, Crashed, On};
 use seedbed::fs::{self, Loss};
+use seedbed::{NodeId, violation};
 use storage::snapshot;
 
+use super::memberships::name_of;
 use crate::events::{Acted, Appended, BecameLeader, Committed, Compacted, Installed, LogLost, Restored, Voted, Wrote};
 
 /// A server votes for at most one candidate in a term, across all its incarnations (Figure 2, RequestVote RPC), and
@@ -23,16 +24,23 @@ impl Invariant for DurableVote {
             if first == event.candidate {
                 return Ok(());
             }
-            Err(Violation::new(format!(
-                "voted for {} in term {}, in which it had voted for {first}",
-                event.candidate, event.term
-            )))
+            Err(violation!(
+                term = event.term,
+                "voted for {} in term {}, in which it had voted for {}",
+                name_of(event.candidate),
+                event.term,
+                name_of(first)
+            ))
         });
         on.event::<Restored>(|this, moment, event| match this.0.get(&(moment.node, event.term)) {
-            Some(voted) if event.voted_for != Some(*voted) => Err(Violation::new(format!(
-                "restarts in term {} with the vote {:?}, but had voted for {voted}",
-                event.term, event.voted_for
-            ))),
+            Some(voted) if event.voted_for != Some(*voted) => Err(violation!(
+                term = event.term,
+                expected = voted,
+                actual = event.voted_for,
+                "restarts in term {} without its vote for {}",
+                event.term,
+                name_of(*voted)
+            )),
             _ => Ok(()),
         });
     }
@@ -50,7 +58,7 @@ impl Monotonic {
     fn acts(&mut self, node: NodeId, now: u64, what: &str) -> Result<(), Violation> {
         let term = self.terms.entry(node).or_default();
         if now < *term {
-            return Err(Violation::new(format!("{what} in term {now} after it had acted in term {term}")));
+            return Err(violation!(term, "{what} in term {now} after it had acted in term {term}"));
         }
         *term = now;
         Ok(())
@@ -74,7 +82,11 @@ impl Invariant for Monotonic {
         on.event::<Committed>(|this, moment, event| {
             let committed = this.committed.entry(moment.node).or_default();
             if event.index < *committed {
-                return Err(Violation::new(format!("commit index went back from {committed} to {}", event.index)));
+                return Err(violation!(
+                    index = committed,
+                    "commit index went back from {committed} to {}",
+                    event.index
+                ));
             }
             *committed = event.index;
             Ok(())
@@ -99,16 +111,17 @@ impl Invariant for Ordering {
             if snapshot <= applied && applied <= index && index <= last {
                 return Ok(());
             }
-            let text =
-                format!("snapshot {snapshot}, applied {applied}, committed {index}, last {last} are out of order");
-            Err(Violation::new(text))
+            Err(violation!(
+                index,
+                "snapshot {snapshot}, applied {applied}, committed {index}, last {last} are out of order"
+            ))
         });
         on.event::<Compacted>(|_, _, event| {
             if event.index <= event.applied {
                 return Ok(());
             }
             let Compacted { index, applied } = event;
-            Err(Violation::new(format!("compacted the log up to entry {index}, but applied only up to {applied}")))
+            Err(violation!(index, "compacted the log up to entry {index}, but applied only up to {applied}"))
         });
     }
 }
@@ -186,10 +199,12 @@ impl Invariant for Durability {
             let Some(&(index, term)) = this.durable.get(&moment.node) else { return Ok(()) };
             // A log that replaced durable entries ends in a higher term.
             if (event.last_term, event.last) < (term, index) {
-                return Err(Violation::new(format!(
+                return Err(violation!(
+                    index,
                     "restarts with a log up to entry {} of term {}, but had entry {index} of term {term} on its disk",
-                    event.last, event.last_term
-                )));
+                    event.last,
+                    event.last_term
+                ));
             }
             Ok(())
         });
@@ -200,11 +215,12 @@ impl Invariant for Durability {
             if this.is_excused(moment.node) {
                 return Ok(());
             }
-            let text = format!(
+            Err(violation!(
+                about = "forgotten",
                 "reports records {} to {} of its log as lost, but no damage of its disk explains that",
-                event.first, event.last
-            );
-            Err(Violation::about("forgotten", text))
+                event.first,
+                event.last
+            ))
         });
     }
 }

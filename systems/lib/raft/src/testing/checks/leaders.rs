@@ -1,10 +1,10 @@
 //! Election Safety and Leader Completeness, and the selector `leader`.
 
-use seedbed::NodeId;
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::collections::Map;
 use seedbed::event::{Crashed, On};
 use seedbed::system::Selector;
+use seedbed::{NodeId, violation};
 
 use crate::events::{Appended, BecameLeader, Committed, Installed, Restored};
 
@@ -21,7 +21,7 @@ impl Invariant for ElectionSafety {
             if first == moment.node {
                 return Ok(());
             }
-            Err(Violation::new(format!("leads term {}, in which {} was elected", event.term, first.name())))
+            Err(violation!(term = event.term, "leads term {}, in which {} was elected", event.term, first.name()))
         });
     }
 }
@@ -66,10 +66,12 @@ impl Invariant for LeaderCompleteness {
             let (log, snapshot) = this.logs.entry(moment.node).or_default();
             for (&index, &(term, by)) in this.committed.range(*snapshot + 1..) {
                 if by < event.term && log.get(&index) != Some(&term) {
-                    return Err(Violation::new(format!(
+                    return Err(violation!(
+                        index,
+                        term = event.term,
                         "leads term {} without entry {index}, which was committed in term {by}",
                         event.term
-                    )));
+                    ));
                 }
             }
             Ok(())

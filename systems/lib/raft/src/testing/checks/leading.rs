@@ -1,10 +1,11 @@
 //! A leader and a single follower: fast backup of `nextIndex`, and the target of a leadership transfer.
 
-use seedbed::NodeId;
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::collections::Map;
 use seedbed::event::On;
+use seedbed::{NodeId, violation};
 
+use super::memberships::name_of;
 use crate::events::{Installed, NextIndexDecreased, Restored, TimeoutNowSent, Wrote};
 
 /// Fast backup (the end of section 5.3): a diverged follower refuses at most once for each term of its log. After a
@@ -25,10 +26,12 @@ impl Invariant for FastBackup {
             if theirs < before {
                 return Ok(());
             }
-            Err(Violation::new(format!(
-                "probed server {} at entry {}, of its term {theirs}, after a conflict with its term {before}",
-                event.follower, event.refused
-            )))
+            Err(violation!(
+                index = event.refused,
+                "probed {} at entry {}, of its term {theirs}, after a conflict with its term {before}",
+                name_of(event.follower),
+                event.refused
+            ))
         });
     }
 }
@@ -70,10 +73,12 @@ impl Invariant for TransferTargetUpToDate {
             if has >= event.last {
                 return Ok(());
             }
-            Err(Violation::new(format!(
-                "sent TimeoutNow to server {}, whose log ends at {has}; the leader's log ends at {}",
-                event.to, event.last
-            )))
+            Err(violation!(
+                index = event.last,
+                "sent TimeoutNow to {}, whose log ends at {has}; the leader's log ends at {}",
+                target.name(),
+                event.last
+            ))
         });
     }
 }

@@ -1,9 +1,9 @@
 //! Leader Append-Only, Log Matching and State Machine Safety (Figure 3).
 
-use seedbed::NodeId;
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::collections::Map;
 use seedbed::event::{Booted, On};
+use seedbed::{NodeId, violation};
 
 use crate::events::{Appended, Applied, Installed, Restored};
 use crate::messages::Position;
@@ -24,8 +24,11 @@ impl Invariant for LeaderAppendOnly {
             let before = this.0.insert(moment.node, (event.leads, event.index));
             match before {
                 Some((leads, last)) if event.leads > 0 && leads == event.leads && event.index <= last => {
-                    let text = format!("leads term {leads} but replaced entry {} of its log up to {last}", event.index);
-                    Err(Violation::new(text))
+                    Err(violation!(
+                        index = event.index,
+                        "leads term {leads} but replaced entry {} of its log up to {last}",
+                        event.index
+                    ))
                 }
                 _ => Ok(()),
             }
@@ -46,14 +49,16 @@ impl Invariant for LogMatching {
             let Appended { index, term, prev_term, hash, .. } = *event;
             let first = *this.0.entry((index, term)).or_insert((prev_term, hash));
             if first.0 != prev_term {
-                let text = format!(
-                    "entry {index} of term {term} follows one of term {prev_term}, and one of {} elsewhere",
-                    first.0
-                );
-                return Err(Violation::new(text));
+                return Err(violation!(
+                    index,
+                    index = index.checked_sub(1),
+                    expected = first.0,
+                    actual = prev_term,
+                    "entry {index} of term {term} follows an entry of another term than in other logs"
+                ));
             }
             if first.1 != hash {
-                return Err(Violation::new(format!("entry {index} of term {term} has another content elsewhere")));
+                return Err(violation!(index, "entry {index} of term {term} has another content elsewhere"));
             }
             Ok(())
         });
@@ -79,8 +84,13 @@ impl Invariant for StateMachineSafety {
         on.event::<Installed>(|this, moment, event| {
             let applied = this.applied.entry(moment.node).or_default();
             if event.index <= *applied {
-                let text = format!("went back to a snapshot up to {} when it had applied {applied}", event.index);
-                return Err(Violation::about("back", text));
+                return Err(violation!(
+                    about = "back",
+                    index = event.index,
+                    index = applied,
+                    "went back to a snapshot up to {} when it had applied {applied}",
+                    event.index
+                ));
             }
             *applied = event.index;
             Ok(())
@@ -90,25 +100,33 @@ impl Invariant for StateMachineSafety {
             if applied == term && (term > 0 || index == 0) {
                 return Ok(());
             }
-            let text = format!("has a snapshot up to entry {index} of term {term}, which no server has applied");
-            Err(Violation::about("snapshot", text))
+            Err(violation!(
+                about = "snapshot",
+                index,
+                "has a snapshot up to entry {index} of term {term}, which no server has applied"
+            ))
         });
         on.event::<Applied>(|this, moment, event| {
             let Applied { index, term, hash } = *event;
             let applied = this.applied.entry(moment.node).or_default();
             if index != *applied + 1 {
-                let text = format!("applied entry {index} after entry {applied}");
-                return Err(Violation::about("order", text));
+                return Err(violation!(
+                    about = "order",
+                    index,
+                    index = applied,
+                    "applied entry {index} after entry {applied}"
+                ));
             }
             *applied = index;
             let first = *this.entries.entry(index).or_insert((term, hash));
             if first == (term, hash) {
                 return Ok(());
             }
-            Err(Violation::new(format!(
+            Err(violation!(
+                index,
                 "applied an entry of term {term} at index {index}, where another server applied one of term {}",
                 first.0
-            )))
+            ))
         });
     }
 }

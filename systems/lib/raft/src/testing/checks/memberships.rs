@@ -2,9 +2,15 @@
 
 use seedbed::NodeId;
 use seedbed::collections::Map;
+use serde::Serialize;
+
+/// The name of the server with this id.
+pub(super) fn name_of(id: u64) -> String {
+    NodeId::new(id as u16).name()
+}
 
 /// A membership.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Voters {
     /// The voters; in a joint membership the new ones.
     pub incoming: Vec<u64>,

@@ -34,6 +34,7 @@ impl Invariant for CertainOutcomes {
             let said = if is_applied { "applied" } else { "overwritten" };
             ensure!(
                 is_certain,
+                index,
                 "reports entry {index} of term {term} as {said}, which the committed log does not show"
             );
             Ok(())

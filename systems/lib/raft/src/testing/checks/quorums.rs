@@ -3,9 +3,11 @@
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
+use seedbed::{ensure, violation};
 
 use super::memberships::{Memberships, Voters};
-use crate::events::{Appended, BecameLeader, Members, MembersApplied, Voted};
+use crate::events::{Appended, BecameLeader, Members, MembersApplied, Voted, ids};
+use crate::notes::SnapshotBegun;
 
 /// Three properties of quorums:
 /// - `elected`: a leader has the votes of a quorum of the membership in its log;
@@ -17,6 +19,24 @@ pub struct Quorums {
     votes: Map<(u64, u64), Set<u64>>,
     /// The committed memberships by index. The initial membership has index 0.
     committed: Map<u64, Voters>,
+}
+
+impl Quorums {
+    /// Checks the membership of a snapshot that ends at `index`.
+    fn check_snapshot(&mut self, index: u64, voters: &Voters) -> Result<(), Violation> {
+        self.committed.entry(0).or_insert_with(|| voters.clone());
+        let (since, expected) = self.committed.range(..=index).next_back().expect("there is a membership at index 0");
+        ensure!(
+            voters == expected,
+            about = "snapshot",
+            index = since,
+            index,
+            expected,
+            actual = voters,
+            "its snapshot up to entry {index} lacks the membership that was committed in entry {since}"
+        );
+        Ok(())
+    }
 }
 
 impl Invariant for Quorums {
@@ -33,27 +53,22 @@ impl Invariant for Quorums {
             let MembersApplied { index, incoming, outgoing, learners } = event.clone();
             this.committed.insert(index, Voters { incoming, outgoing, learners });
         });
+        on.note::<SnapshotBegun>(|this, _, SnapshotBegun(meta)| {
+            let (incoming, outgoing, learners) = ids(&meta.membership);
+            this.check_snapshot(meta.last.index, &Voters { incoming, outgoing, learners })
+        });
         on.event::<Members>(|this, moment, event| {
             let Members { index, base, incoming, outgoing, learners } = event.clone();
             let voters = Voters { incoming, outgoing, learners };
             if base {
-                let known = this.committed.entry(0).or_insert_with(|| voters.clone());
-                let known = if index > 0 {
-                    this.committed.range(..=index).next_back().map(|(_, of)| of)
-                } else {
-                    Some(&*known)
-                };
-                if known.is_some_and(|known| *known != voters) {
-                    let text =
-                        format!("has {voters:?} as of entry {index}, but the membership committed then is different");
-                    return Err(Violation::about("snapshot", text));
-                }
+                this.check_snapshot(index, &voters)?;
             } else if let Some(before) = this.memberships.in_force(moment.node)
                 && !before.overlaps(&voters)
             {
-                return Err(Violation::about(
-                    "disjoint",
-                    format!("{before:?} and then {voters:?} have disjoint quorums"),
+                return Err(violation!(
+                    about = "disjoint",
+                    index,
+                    "{before:?} and then {voters:?} have disjoint quorums"
                 ));
             }
             this.memberships.has(moment.node, index, base, voters);
@@ -64,9 +79,11 @@ impl Invariant for Quorums {
             let none = Set::new();
             let votes = this.votes.get(&(event.term, me)).unwrap_or(&none);
             match this.memberships.in_force(moment.node) {
-                Some(voters) if !voters.decided(|id| id == me || votes.contains(&id)) => Err(Violation::about(
-                    "elected",
-                    format!("leads term {} with the votes of {votes:?}, not a quorum of {voters:?}", event.term),
+                Some(voters) if !voters.decided(|id| id == me || votes.contains(&id)) => Err(violation!(
+                    about = "elected",
+                    term = event.term,
+                    "leads term {} with the votes of {votes:?}, not a quorum of {voters:?}",
+                    event.term
                 )),
                 _ => Ok(()),
             }
@@ -79,6 +96,8 @@ mod tests {
     use seedbed::observe;
 
     use super::*;
+    use crate::membership::Membership;
+    use crate::messages::{Id, Position, SnapshotMeta};
     use crate::testing::checks::histories::{EventSequence, at, violations_of};
 
     fn members(index: u64, base: bool, incoming: &[u64]) -> impl Fn() + Send + 'static {
@@ -118,5 +137,16 @@ mod tests {
         };
         assert!(violations_of::<Quorums>(history(&[0, 1])).is_empty());
         assert_eq!(violations_of::<Quorums>(history(&[0, 1, 2])), ["quorums:snapshot"]);
+    }
+
+    #[test]
+    fn a_snapshot_is_checked_before_any_server_loads_it() {
+        let history = |servers| -> EventSequence {
+            let membership = Membership::of((0..servers).map(Id));
+            let meta = SnapshotMeta { last: Position { term: 1, index: 9 }, membership };
+            vec![at(0, members(0, true, &[0, 1, 2])), at(0, move || seedbed::event::note(SnapshotBegun(meta.clone())))]
+        };
+        assert!(violations_of::<Quorums>(history(3)).is_empty());
+        assert_eq!(violations_of::<Quorums>(history(2)), ["quorums:snapshot"]);
     }
 }

@@ -1,9 +1,9 @@
 //! Read indexes: see [`FreshReads`].
 
-use seedbed::NodeId;
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::collections::Map;
 use seedbed::event::On;
+use seedbed::{NodeId, violation};
 
 use crate::events::{Committed, ReadIndexReceived, ReadIndexRequested};
 
@@ -27,10 +27,12 @@ impl Invariant for FreshReads {
             this.asked.insert((moment.node, event.request), this.committed);
         });
         on.event::<ReadIndexReceived>(|this, moment, event| match this.asked.remove(&(moment.node, event.request)) {
-            Some(committed) if event.index < committed => Err(Violation::new(format!(
+            Some(committed) if event.index < committed => Err(violation!(
+                request = event.request,
+                index = committed,
                 "reads at index {}, but entry {committed} was committed before the read was requested",
                 event.index
-            ))),
+            )),
             _ => Ok(()),
         });
     }

@@ -1,9 +1,9 @@
 //! Replicated states: see [`SameState`].
 
-use seedbed::check::{Invariant, Violation};
+use seedbed::check::Invariant;
 use seedbed::collections::{Map, Set};
-use seedbed::ensure;
 use seedbed::event::On;
+use seedbed::{ensure, violation};
 
 use crate::events::State;
 use crate::notes::SnapshotState;
@@ -26,6 +26,7 @@ impl Invariant for SameState {
             ensure!(
                 !(is_loaded && is_new),
                 about = "loaded",
+                index,
                 "loads another state than was written after entry {index}"
             );
             Ok(())
@@ -36,10 +37,12 @@ impl Invariant for SameState {
             if first == (count, hash) {
                 return Ok(());
             }
-            Err(Violation::new(format!(
-                "the state after entry {index} has {count} commands and hash {hash:x}; elsewhere it has {} and {:x}",
-                first.0, first.1
-            )))
+            Err(violation!(
+                index,
+                expected = first,
+                actual = (count, hash),
+                "the number of commands and the hash of the state after entry {index} differ from an earlier report"
+            ))
         });
     }
 }
