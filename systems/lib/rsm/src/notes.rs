@@ -6,6 +6,7 @@ use std::time::Duration;
 use raft::{Index, Term};
 use seedbed::GroupId;
 use seedbed::time::Instant;
+use serde::Serialize;
 
 use crate::{Limits, Outcome, Request, Sessions, StateMachine};
 
@@ -27,10 +28,17 @@ impl RequestKind {
             Request::Command(_) => RequestKind::Command,
         }
     }
+
+    pub(crate) fn session(self) -> Option<u64> {
+        match self {
+            RequestKind::Execute { session, .. } => Some(session),
+            _ => None,
+        }
+    }
 }
 
 /// An outcome without its contents.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) enum OutcomeKind {
     Opened(u64),
     Reply,
@@ -61,7 +69,7 @@ pub(crate) struct Step {
 }
 
 /// The result of a [`Step`].
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct After {
     pub got: OutcomeKind,
     pub now: Duration,

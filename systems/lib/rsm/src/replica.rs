@@ -293,7 +293,7 @@ impl<S: StateMachine> Replica<S> {
             return match self.submit(Request::Query(query)).await? {
                 Outcome::Answered(answer) => Ok(answer),
                 other => {
-                    always!(false, "rsm.queries-are-answered", "{other:?}");
+                    always!(false, "rsm.queries-are-answered", "{other:?} is no answer to a query");
                     Err(SubmitError::Unknown)
                 }
             };
@@ -318,7 +318,8 @@ impl<S: StateMachine> Replica<S> {
         always!(
             self.applied() >= index && !self.0.loading.get(),
             "rsm.reads-at-its-index",
-            "{} of {index}",
+            index,
+            "answers a query before its state has reached the read index {index}: it has applied entry {}",
             self.applied()
         );
         Ok(self.0.state.borrow().state().query(&query))
@@ -330,7 +331,12 @@ impl<S: StateMachine> Replica<S> {
         {
             self.0.raft.fail(error);
         }
-        always!(self.0.raft.stopped().is_some(), "rsm.applies-while-raft-runs");
+        always!(
+            self.0.raft.stopped().is_some(),
+            "rsm.applies-while-raft-runs",
+            index = self.applied(),
+            "stops applying entries, although Raft still runs"
+        );
     }
 
     async fn apply_until_it_fails(&self, applies: &mut Applies) -> Result<(), StorageError> {
@@ -383,7 +389,12 @@ impl<S: StateMachine> Replica<S> {
             }
         };
         let before = inner.applied.replace(index);
-        always!(index > before || index == 0, "rsm.applied-in-order", "{index} after {before}");
+        always!(
+            index > before || index == 0,
+            "rsm.applied-in-order",
+            index,
+            "applies entry {index} after entry {before}"
+        );
         let (count, hash) = inner.state.borrow().digest();
         observe!(group: inner.raft.group(), events::State { index, count, hash });
         notes::executed(inner.raft.group(), index, command_of);

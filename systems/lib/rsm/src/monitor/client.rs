@@ -75,7 +75,13 @@ impl ClientMonitor {
 
     pub(crate) fn sends(&mut self, server: Addr, asked: RequestKind) {
         let now = time::now();
-        always!(now < self.deadline, "rsm.no-attempt-after-the-deadline");
+        always!(
+            now < self.deadline,
+            "rsm.no-attempt-after-the-deadline",
+            session = asked.session(),
+            "sends {asked:?} {:?} after its deadline",
+            now - self.deadline
+        );
         if let Some((before, response)) =
             self.last.filter(|(_, response)| !matches!(response, Response::Done(OutcomeKind::Opened(_))))
         {
@@ -83,18 +89,36 @@ impl ClientMonitor {
             always!(
                 is_open && before == asked,
                 "rsm.retries-are-repetitions",
-                "sends {asked:?} after {before:?}: {response:?}"
+                session = before.session(),
+                "sends {asked:?} after {before:?}, whose response was {response:?}"
             );
             self.hasty = if now == self.at && !self.timeouts.pause.is_zero() { self.hasty + 1 } else { 0 };
-            always!(self.hasty < 8, "rsm.retries-pause");
+            always!(
+                self.hasty < 8,
+                "rsm.retries-pause",
+                session = asked.session(),
+                "repeats {asked:?} {} times without a pause",
+                self.hasty
+            );
             sometimes!(now - self.at > self.timeouts.pause + SLACK, "rsm: a client pauses for longer than it should");
         }
         if let RequestKind::Execute { session, number } = asked {
             let is_fresh = self.session.is_some_and(|(id, last, _)| id == session && last < number);
-            always!(is_fresh, "rsm.uses-a-live-session", "sends {asked:?} with the session {:?}", self.session);
+            always!(
+                is_fresh,
+                "rsm.uses-a-live-session",
+                session,
+                "sends {asked:?} with the session {:?}",
+                self.session
+            );
         }
         self.stuck = if self.server.replace(server) == Some(server) && self.servers > 1 { self.stuck + 1 } else { 0 };
-        always!(self.stuck < STREAK, "rsm.tries-other-servers");
+        always!(
+            self.stuck < STREAK,
+            "rsm.tries-other-servers",
+            session = asked.session(),
+            "sends {asked:?} to the same server {STREAK} times"
+        );
         self.last = Some((asked, Response::Nothing));
         self.at = now;
     }
@@ -142,7 +166,14 @@ impl ClientMonitor {
             Some((RequestKind::Execute { .. } | RequestKind::Command, _)) => is_over && error == Some(OpError::Unknown),
             _ => is_over && error.is_some(),
         };
-        always!(is_due, "rsm.results-follow-replies", "ends with {error:?} after {:?}", self.last);
+        always!(
+            is_due,
+            "rsm.results-follow-replies",
+            session = self.last.and_then(|(asked, _)| asked.session()),
+            "returns {:?} after the request and response {:?}",
+            error.map_or(Ok(()), Err),
+            self.last
+        );
     }
 }
 

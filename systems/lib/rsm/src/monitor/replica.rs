@@ -39,7 +39,13 @@ impl SnapshotMonitor {
         let (log, snapshot) = raft.size();
         let durable = raft.snapshot_index();
         let is_settled = self.must.get().is_none_or(|index| index <= durable.max(self.written.get()));
-        always!(is_settled, "rsm.log-is-bounded", "has {log} bytes of entries, and makes no snapshot");
+        always!(
+            is_settled,
+            "rsm.log-is-bounded",
+            index = self.must.get(),
+            index = self.written.get(),
+            "has {log} bytes of entries, and makes no snapshot"
+        );
         let is_free = self.snapshot_bytes > 0 && self.written.get() <= durable;
         let exceeds = |log| is_free && log > self.snapshot_bytes && log > snapshot * self.expansion_percent / 100;
         // A failpoint makes snapshots from a quarter of the bound on.
@@ -49,7 +55,7 @@ impl SnapshotMonitor {
 
     /// The replica has written the state after that entry.
     pub(crate) fn wrote(&self, index: Index) {
-        always!(self.may.get(), "rsm.snapshots-are-due");
+        always!(self.may.get(), "rsm.snapshots-are-due", index, "makes a snapshot at entry {index}, where none is due");
         self.written.set(index);
     }
 }
@@ -58,7 +64,13 @@ impl SnapshotMonitor {
 pub(crate) async fn leading(raft: &Raft, term: Term, applied_term: Term, work: impl Future<Output = ()>) {
     let mut work = pin!(work);
     poll_fn(|cx| {
-        always!(raft.leads() == Some(term) && applied_term == term, "rsm.works-only-as-leader");
+        always!(
+            raft.leads() == Some(term) && applied_term == term,
+            "rsm.works-only-as-leader",
+            term,
+            "works as the leader of term {term}, but leads {:?} and has applied term {applied_term}",
+            raft.leads()
+        );
         work.as_mut().poll(cx)
     })
     .await;
@@ -75,9 +87,19 @@ pub(crate) async fn submit<S: StateMachine>(
     let is_command = matches!(request, Request::Command(_));
     let status = replica.raft().status();
     let result = replica.submit(request).await;
-    always!(result.is_err() || is_command || replica.applied() > applied, "rsm.replies-come-from-the-log");
+    always!(
+        result.is_err() || is_command || replica.applied() > applied,
+        "rsm.replies-come-from-the-log",
+        index = applied + 1,
+        "replies to a request without having applied an entry after {applied}"
+    );
     let error = result.as_ref().err();
-    always!(leads || matches!(error, Some(SubmitError::NotLeader { .. })), "rsm.only-leaders-take-requests");
+    always!(
+        leads || matches!(error, Some(SubmitError::NotLeader { .. })),
+        "rsm.only-leaders-take-requests",
+        term = status.0,
+        "does not redirect a request, although it does not lead"
+    );
     let is_undisturbed = leads && replica.raft().status() == status && replica.raft().stopped().is_none();
     let has_reason = match error {
         Some(SubmitError::NotLeader { .. } | SubmitError::TooLarge) => began.elapsed().is_zero(),
@@ -86,7 +108,7 @@ pub(crate) async fn submit<S: StateMachine>(
         Some(SubmitError::Unknown) => !is_undisturbed || began.elapsed() >= REQUEST_TIMEOUT,
         None => true,
     };
-    always!(has_reason, "rsm.errors-have-reasons", "{error:?} after {:?}", began.elapsed());
+    always!(has_reason, "rsm.errors-have-reasons", "a request ends with {error:?} after {:?}", began.elapsed());
     // A full log and a failpoint are reasons: scenarios without them forbid this. Any slow disk may cause a transfer.
     sometimes!(
         is_undisturbed && !replica.raft().is_transferring() && matches!(error, Some(SubmitError::NotLeader { .. })),

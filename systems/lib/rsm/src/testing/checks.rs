@@ -101,7 +101,14 @@ impl Invariant for SessionRules {
                 this.results.insert(index, (result, this.table));
             }
             let (_, &(expected, _)) = this.results.range(index..).next().expect("there is this entry or a later one");
-            ensure!(after == expected, "entry {index}, {asked:?}, leaves {after:?} instead of {expected:?}");
+            ensure!(
+                after == expected,
+                session = asked.session(),
+                index,
+                expected,
+                actual = after,
+                "entry {index}, {asked:?}, has another result than in the model"
+            );
             Ok(())
         });
         on.note::<Loaded>(|this, _, &Loaded { index, now, table }| {
@@ -110,6 +117,7 @@ impl Invariant for SessionRules {
             ensure!(
                 (now, table) == expected,
                 about = "snapshot",
+                index,
                 "loads other sessions or another time than entry {index} left"
             );
             Ok(())
@@ -140,6 +148,7 @@ impl Invariant for LogTime {
             ensure!(
                 given.is_none_or(|at| at == due),
                 about = "given",
+                index = step.index,
                 "applies a command {given:?} instead of {due:?}"
             );
             Ok(())
@@ -155,10 +164,11 @@ impl Invariant for LogTime {
             ensure!(
                 stamp >= counted.max(applied),
                 about = "slow",
+                term,
                 "proposes the time {stamp:?}; its clock has counted to {counted:?}, and its state to {applied:?}"
             );
             let most = counted.max(this.applied);
-            ensure!(stamp <= most, about = "fast", "proposes the time {stamp:?}; at most {most:?} have passed");
+            ensure!(stamp <= most, about = "fast", term, "proposes the time {stamp:?}; at most {most:?} have passed");
             Ok(())
         });
     }
@@ -184,7 +194,11 @@ impl Invariant for FreshQueries {
                 Queried::Arrived(at) => _ = this.due.entry((moment.node, at)).or_insert(this.applied),
                 Queried::Answered(at, index) => {
                     let due = this.due.remove(&(moment.node, at)).unwrap_or(0);
-                    ensure!(index >= due, "answers after entry {index}, but entry {due} was applied before the query");
+                    ensure!(
+                        index >= due,
+                        index = due,
+                        "answers after entry {index}, but entry {due} was applied before the query"
+                    );
                 }
             }
             Ok(())
