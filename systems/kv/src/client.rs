@@ -51,7 +51,7 @@ impl Client {
         match self.0.execute(command.clone(), deadline).await {
             Ok(reply) => {
                 let fits = command.is_answered_by(reply);
-                always!(fits, "kv.reply-fits", "{reply:?} is no reply to it");
+                always!(fits, "kv.reply-fits", key = command.key(), "{reply:?} is no reply to {command:?}");
                 if fits { reply.result() } else { Err(OpError::Unknown) }
             }
             Err(OpError::Unknown) if planted!("kv.unknown-reported-as-failed") => Err(OpError::Failed),
@@ -74,7 +74,7 @@ impl Client {
             Ok(Answer::Value(value)) if is_get => Ok(StoreRet::Value(value)),
             Ok(Answer::Pairs(pairs)) if !is_get => Ok(StoreRet::Pairs(pairs)),
             Ok(other) => {
-                always!(false, "kv.answer-fits", "{other:?} is no answer to it");
+                always!(false, "kv.answer-fits", "{other:?} is no answer to a {}", if is_get { "get" } else { "scan" });
                 Err(OpError::Failed)
             }
             Err(_) => Err(OpError::Failed),

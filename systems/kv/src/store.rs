@@ -150,16 +150,25 @@ impl Store {
             self.hash ^= hash(&key, old);
             *old = value;
         } else {
-            self.map.insert(key, value);
+            self.map.insert(key.clone(), value);
         }
+        self.check_size("setting", &key);
         done
     }
 
-    /// A wrong size has a symptom only at the limit. The sum is cheap only in a small store.
-    fn check_size(&self) {
+    /// Checks the size after a change of `key`, since a wrong size has a symptom only at the limit. The sum is cheap
+    /// only in a small store.
+    fn check_size(&self, change: &str, key: &str) {
         if self.map.len() <= 32 {
             let sum: usize = self.map.iter().map(|(key, value)| PAIR + key.len() + value.len()).sum();
-            always!(self.bytes == sum, "kv.size-is-exact", "counts {} bytes, and has {sum}", self.bytes);
+            always!(
+                self.bytes == sum,
+                "kv.size-is-exact",
+                key,
+                expected = sum,
+                actual = self.bytes,
+                "miscounts the bytes of the store after {change} `{key}`"
+            );
         }
     }
 }
@@ -175,7 +184,6 @@ impl StateMachine for Store {
     type Answer = Answer;
 
     fn apply(&mut self, _: &At, command: Command) -> Reply {
-        self.check_size();
         match command {
             Command::Put(key, value) => self.set(key, value, Reply::Done),
             Command::Append(key, value) => {
@@ -198,6 +206,7 @@ impl StateMachine for Store {
                 if let Some(value) = &removed {
                     self.bytes -= key.len() + value.len() + if planted!("kv.delete-keeps-overhead") { 0 } else { PAIR };
                     self.hash ^= hash(&key, value);
+                    self.check_size("deleting", &key);
                 }
                 Reply::Deleted(removed.is_some())
             }

@@ -136,7 +136,12 @@ pub async fn boundaries(cx: seedbed::Client<Params>, args: Boundaries) {
         .await;
         is_exact &= found != Err(OpError::Unknown) && began.elapsed() < pace.deadline();
         let expected = model.perform(op.clone());
-        always!(!is_exact || found == expected, "kv.as-the-model", "{op:?} gives {found:?} instead of {expected:?}");
+        always!(
+            !is_exact || found == expected,
+            "kv.as-the-model",
+            key = op.key(),
+            "{op:?} gives {found:?} instead of {expected:?}"
+        );
     };
     pace.run(&cx, one).await;
 }
