@@ -1,5 +1,7 @@
 //! The checks of leases and fencing tokens, as the clients see them.
 
+use std::time::Duration;
+
 use seedbed::check::ordered::{self, Access};
 use seedbed::check::{Check, Finished, Invariant, Verdict, Violation, Violations};
 use seedbed::collections::Map;
@@ -30,10 +32,11 @@ impl Check for TokensAscend {
 #[derive(Default)]
 pub struct MutualExclusion(Map<String, Grant>);
 
-/// The last grant of a lock: its holder, and the latest moment at which the holder may rely on it.
+/// The last grant of a lock: its holder, and the period in which the holder may rely on it.
 struct Grant {
     token: Token,
     holder: NodeId,
+    since_ns: u64,
     until_ns: u64,
 }
 
@@ -44,12 +47,31 @@ impl Invariant for MutualExclusion {
         on.event::<Acquired>(|this, moment, event| {
             // The client's clock may be slow.
             let until_ns = moment.at_ns + (event.left_ns as f64 / (1.0 - CLOCK_DRIFT)) as u64;
-            let now = Grant { token: event.token, holder: moment.node, until_ns };
+            let now = Grant { token: event.token, holder: moment.node, since_ns: moment.at_ns, until_ns };
             let Some(before) = this.0.insert(event.name.clone(), now) else { return Ok(()) };
             let Acquired { name, token, .. } = event;
             let is_over = before.until_ns <= moment.at_ns;
-            ensure!(*token > before.token, about = "token", "the token {token} of `{name}` follows {}", before.token);
-            ensure!(is_over, about = "holder", "holds `{name}`, which {} still holds", before.holder.name());
+            ensure!(
+                *token > before.token,
+                about = "token",
+                name,
+                at = moment.at_ns,
+                citing = before.since_ns,
+                "the token {token} of `{name}` follows the token {} of {}",
+                before.token,
+                before.holder.name()
+            );
+            ensure!(
+                is_over,
+                about = "holder",
+                name,
+                token = before.token,
+                at = moment.at_ns,
+                citing = before.since_ns,
+                "holds `{name}`, which {} still holds for up to {:?}",
+                before.holder.name(),
+                Duration::from_nanos(before.until_ns - moment.at_ns)
+            );
             Ok(())
         });
         on.fold::<Released>(|this, _, event| {
