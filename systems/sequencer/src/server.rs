@@ -41,14 +41,19 @@ fn check_options(replica: &Replica<Numbers>, params: &Params) {
     let config = Config { lease_reads: params.reads == Reads::Lease, ..params.raft.clone() };
     let limits = Limits { idle: params.session_timeout.duration(), sessions: params.max_sessions };
     let found = (replica.raft().config(), replica.reads(), replica.limits());
-    always!(found == (&config, params.reads, limits), "sequencer.options-arrive", "{found:?}");
+    let expected = (&config, params.reads, limits);
+    always!(found == expected, "sequencer.options-arrive", "runs with {found:?} instead of {expected:?}");
 }
 
 async fn expect_freed(state: Weak<()>) {
     // After a pause the first sleep may end before the last users of the state have run.
     time::sleep(RESTART).await;
     time::sleep(RESTART).await;
-    always!(state.strong_count() == 0, "sequencer.closed-replica-is-freed");
+    always!(
+        state.strong_count() == 0,
+        "sequencer.closed-replica-is-freed",
+        "the state of a closed replica is still in memory"
+    );
 }
 
 /// The state of the leader's task.
@@ -64,7 +69,12 @@ async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
     let work = async || {
         let term = replica.raft().status().0;
         let _working = duty.work.clone();
-        always!(duty.term.replace(term) < term, "sequencer.leader-works-once-a-term");
+        always!(
+            duty.term.replace(term) < term,
+            "sequencer.leader-works-once-a-term",
+            term,
+            "begins its work again in term {term}"
+        );
         loop {
             callers::execute(&replica).await;
             if pause.is_zero() {
@@ -74,7 +84,11 @@ async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
         }
     };
     replica.while_leading(work).await;
-    always!(replica.raft().stopped().is_some(), "sequencer.leader-task-stays");
+    always!(
+        replica.raft().stopped().is_some(),
+        "sequencer.leader-task-stays",
+        "the leader's task ends, although Raft still runs"
+    );
 }
 
 async fn monitor(replica: Replica<Numbers>, duty: Rc<Duty>, tasks: Vec<JoinHandle<()>>, starts: Rc<Cell<u32>>) {
@@ -86,12 +100,23 @@ async fn monitor(replica: Replica<Numbers>, duty: Rc<Duty>, tasks: Vec<JoinHandl
         let lingers = Rc::strong_count(&duty.work) > 1 && (!leads || duty.term.get() < term);
         // After a pause the monitor may run before the task.
         wrong = if is_missing || lingers { wrong + 1 } else { 0 };
-        always!(wrong < 3, "sequencer.leader-works", "in term {term}; the work began in term {}", duty.term.get());
+        always!(
+            wrong < 3,
+            "sequencer.leader-works",
+            term,
+            "{} in term {term}; the work last began in term {}",
+            if is_missing { "leads without working" } else { "still works" },
+            duty.term.get()
+        );
         let _ = time::timeout(PERIOD.max(2 * replica.raft().config().tick()), replica.raft().failed()).await;
     }
     drop(replica);
     time::sleep(RESTART).await;
     sometimes!(starts.get() == start, "sequencer: a replica stays stopped");
     time::sleep(PERIOD).await;
-    always!(tasks.iter().all(JoinHandle::is_finished), "sequencer.leader-task-ends");
+    always!(
+        tasks.iter().all(JoinHandle::is_finished),
+        "sequencer.leader-task-ends",
+        "a task still runs after its replica has stopped"
+    );
 }

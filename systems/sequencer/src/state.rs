@@ -45,7 +45,13 @@ impl StateMachine for Numbers {
         };
         let next = self.query(&());
         let number = *self.by_request.entry(request).or_insert(next);
-        always!(number == next || !has_session, "sequencer.executed-once");
+        always!(
+            number == next || !has_session,
+            "sequencer.executed-once",
+            request,
+            index = at.index,
+            "executes request {request:?} again, which already has the number {number}"
+        );
         Ticket { number, echo }
     }
 
@@ -83,7 +89,7 @@ struct OnlyCopy {
 
 fn only_reference() -> Rc<()> {
     let reference = COPIES.with(|copies| copies.borrow().clone());
-    always!(Rc::strong_count(&reference) == 2, "sequencer.one-copy");
+    always!(Rc::strong_count(&reference) == 2, "sequencer.one-copy", "creates a state while another one is in memory");
     reference
 }
 

@@ -67,7 +67,12 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
                     client.command(command, deadline).await?
                 }
             };
-            always!(ticket.echo == echo, "sequencer.reply-fits");
+            always!(
+                ticket.echo == echo,
+                "sequencer.reply-fits",
+                request,
+                "request {request:?} gets the reply to another one"
+            );
             Ok(ticket.number)
         };
         let limit = if rand::chance(args.cancelled) {
@@ -117,7 +122,11 @@ pub(super) async fn bursts(cx: Client<Params>, args: Bursts) {
                     return;
                 }
                 let fits = time::timeout_at(deadline, fits).await.unwrap_or(Err(OpError::Unknown));
-                always!(fits != Ok(false), "sequencer.reply-fits");
+                always!(
+                    fits != Ok(false),
+                    "sequencer.reply-fits",
+                    "a request of a burst gets the reply to another one"
+                );
                 sometimes!(fits.is_err(), "sequencer: a request of a burst fails");
             })
         };
