@@ -87,7 +87,7 @@ impl Client {
             match answer {
                 Ok(Answer::Value(value)) => return ControlFlow::Break(value),
                 Ok(Answer::NotServed(not_served)) => self.not_served(shard, not_served),
-                Ok(other) => always!(false, "shardkv.answer-fits", "{other:?} is no value"),
+                Ok(other) => always!(false, "shardkv.answer-fits", key, "{other:?} is no value"),
                 Err(_) => self.doubt_owner(shard),
             }
             ControlFlow::Continue(())
@@ -111,7 +111,13 @@ impl Client {
             match group.command(request, until).await {
                 Ok(Reply::Executed(reply)) => return ControlFlow::Break(Some(reply)),
                 Ok(Reply::Stale(highest)) => {
-                    always!(highest >= number, "shardkv.stale-names-a-higher-number", "{highest} for {number}");
+                    always!(
+                        highest >= number,
+                        "shardkv.stale-names-a-higher-number",
+                        client = self.id,
+                        shard,
+                        "command {number} is refused as stale, but the highest number is {highest}"
+                    );
                     self.numbers.advance_to(highest);
                     return ControlFlow::Break(None);
                 }
@@ -122,7 +128,9 @@ impl Client {
                         number = self.numbers.next();
                     }
                 }
-                Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no reply to a command"),
+                Ok(other) => {
+                    always!(false, "shardkv.reply-fits", key = command.key(), "{other:?} is no reply to a command")
+                }
                 Err(_) => self.doubt_owner(shard),
             }
             ControlFlow::Continue(())
@@ -131,7 +139,7 @@ impl Client {
         sometimes!(reply == Err(OpError::Unknown), "shardkv: the outcome of a command is unknown");
         let reply = reply?;
         let fits = command.is_answered_by(reply);
-        always!(fits, "shardkv.reply-fits", "{reply:?} is no reply to it");
+        always!(fits, "shardkv.reply-fits", key = command.key(), "{reply:?} is no reply to {command:?}");
         if fits { reply.result() } else { Err(OpError::Unknown) }
     }
 

@@ -210,7 +210,7 @@ impl Group {
             observe!(Refused { config: self.config.number, shard });
             // A client waits for an arriving shard, and looks elsewhere otherwise.
             let fits = (why == Some(NotServed::Arriving)) == (self.config.owner(shard) == Some(self.gid));
-            always!(fits, "shardkv.refusal-fits", "{why:?} for shard {shard} in {:?}", self.config);
+            always!(fits, "shardkv.refusal-fits", shard, "refuses shard {shard} with {why:?} in {:?}", self.config);
         }
         why
     }

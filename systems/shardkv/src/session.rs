@@ -99,7 +99,14 @@ impl Sessions {
             self.end_oldest();
         }
         let sessions = self.table.len();
-        always!(sessions == expected, "shardkv.sessions-bounded", "{sessions} sessions instead of {expected}");
+        always!(
+            sessions == expected,
+            "shardkv.sessions-bounded",
+            client,
+            expected,
+            actual = sessions,
+            "has the wrong number of sessions after a command of client {client}"
+        );
     }
 
     /// The client of the least recently used session, and the idle time of that session.

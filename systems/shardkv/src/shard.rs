@@ -119,7 +119,12 @@ impl Shard {
         limits: Limits,
     ) -> Outcome {
         let idle = self.sessions.oldest(at.now).map_or(Duration::ZERO, |(_, idle)| idle);
-        always!(idle <= limits.idle, "shardkv.idle-sessions-end", "a session has been idle for {idle:?}");
+        always!(
+            idle <= limits.idle,
+            "shardkv.idle-sessions-end",
+            client = self.sessions.oldest(at.now).map(|(client, _)| client),
+            "a session has been idle for {idle:?}"
+        );
         let (reply, outcome) = match self.sessions.seen(client, number) {
             Seen::Stale => return Outcome::Stale(self.sessions.highest()),
             Seen::Answered(reply) => {

@@ -200,11 +200,19 @@ async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -
             Ok(Reply::Refused(Refusal::Overtaken(_))) => {}
             Ok(Reply::Configured(number)) => {
                 let expected = latest.number + 1;
-                always!(number == expected, "shardkv.change-of-latest", "made {number}, decided by {}", latest.number);
+                always!(
+                    number == expected,
+                    "shardkv.change-of-latest",
+                    number,
+                    expected,
+                    actual = number,
+                    "{change:?} was decided by configuration {}, and did not make the next one",
+                    latest.number
+                );
                 // The new configuration must have the requested change.
                 if let Ok(Answer::Config(Some(made))) = controller.query(Query::Numbered(number), deadline).await {
                     let is_made = change.is_made(&latest, &made);
-                    always!(is_made, "shardkv.change-is-made", "{change:?} of {latest:?} made {made:?}");
+                    always!(is_made, "shardkv.change-is-made", number, "{change:?} of {latest:?} made {made:?}");
                 }
                 return true;
             }

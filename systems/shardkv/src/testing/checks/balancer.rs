@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use seedbed::check::Violation;
 use seedbed::collections::Map;
-use seedbed::ensure;
+use seedbed::{ensure, violation};
 
 use crate::config::Config;
 use crate::load::Report;
@@ -54,7 +54,14 @@ impl Balancer {
         for (rate, shard) in rates.iter().zip(0..) {
             let exact = self.rate(shard);
             let is_close = (*rate as f64 - exact).abs() <= WINDOW + 1.0;
-            ensure!(is_close, about = "rate", "shard {shard} has the rate {rate}, and its reports give {exact:.0}");
+            ensure!(
+                is_close,
+                about = "rate",
+                shard,
+                expected = exact.round() as u64,
+                actual = rate,
+                "shard {shard} has another rate than its reports give"
+            );
         }
         Ok(())
     }
@@ -81,8 +88,13 @@ impl Balancer {
         now: Duration,
         chosen: Option<(ShardId, Gid)>,
     ) -> Result<(), Violation> {
+        let moved = chosen.map(|(shard, _)| shard);
+        let choice = || match chosen {
+            Some((shard, to)) => format!("moves shard {shard} to group {to} at {now:?}"),
+            None => format!("moves no shard at {now:?}"),
+        };
         if let Some(obstacle) = self.obstacle(params, config, now) {
-            ensure!(chosen.is_none(), about = "move", "chooses {chosen:?} at {now:?}, and {obstacle}");
+            ensure!(chosen.is_none(), about = "move", shard = moved, "{}, although {obstacle}", choice());
             return Ok(());
         }
         let burden = |shard, gid: Gid| self.rate(shard) / f64::from(config.groups[&gid]);
@@ -109,17 +121,23 @@ impl Balancer {
         ensure!(
             gained.is_some() == chosen.is_some(),
             about = "move",
-            "{chosen:?} at {now:?} is not worth it: {loads:.0?}"
+            shard = moved,
+            "{}, which helps too little with the loads {loads:.0?}",
+            choice()
         );
         for shard in
             (0..config.shards()).filter(|shard| movable(*shard).is_some_and(|gid| loads[&gid] >= least[0] * mean))
         {
             let better = loads.keys().find(|to| gain(shard, **to, rounding) > gained.map(|gained| gained + rounding));
-            ensure!(
-                better.is_none(),
-                about = "move",
-                "chooses {chosen:?} at {now:?}, not {shard} to {better:?}: {loads:.0?}"
-            );
+            if let Some(to) = better {
+                return Err(violation!(
+                    about = "move",
+                    shard,
+                    shard = moved,
+                    "{}, although moving shard {shard} to group {to} helps more with the loads {loads:.0?}",
+                    choice()
+                ));
+            }
         }
         Ok(())
     }

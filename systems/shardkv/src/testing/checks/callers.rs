@@ -41,7 +41,12 @@ impl ClientState {
         // Each of two readings of the clock may round a microsecond away.
         let ticked = self.last.map_or(0, |(last, at)| (last + (now - at).as_micros() as u64).saturating_sub(2));
         let least = wall_us.max(ticked.max(self.above + 1).into());
-        ensure!(i128::from(number) >= least, about = "number", "a command has the number {number}, below {least}");
+        ensure!(
+            i128::from(number) >= least,
+            about = "number",
+            number = self.above,
+            "a command has the number {number}, below {least}"
+        );
         self.last = Some((number, now));
         self.above = number;
         self.is_writing = true;
@@ -67,7 +72,12 @@ impl ClientState {
             _ => executed.as_ref() == Some(result),
         };
         let when = if is_early { "before" } else { "at" };
-        ensure!(fits, about = "result", "returns {result:?} {when} the deadline, and the log has {executed:?}");
+        ensure!(
+            fits,
+            about = "result",
+            number = self.last.map(|(number, _)| number),
+            "returns {result:?} {when} the deadline, and the log has {executed:?}"
+        );
         Ok(())
     }
 }
@@ -81,13 +91,19 @@ impl Invariant for ClientRules {
                 ensure!(
                     this.0.insert(client, ClientState::default()).is_none(),
                     about = "id",
+                    client,
                     "two clients have the id {client}"
                 );
                 Ok(())
             }
             ClientStep::Routes { client, config } => {
                 let known = std::mem::replace(&mut this.0.entry(client).or_default().config, config);
-                ensure!(config >= known, about = "cache", "goes back from configuration {known} to {config}");
+                ensure!(
+                    config >= known,
+                    about = "cache",
+                    number = known,
+                    "goes back from configuration {known} to {config}"
+                );
                 Ok(())
             }
             ClientStep::Numbered { client, number, wall_us, now } => {
@@ -104,9 +120,16 @@ impl Invariant for ClientRules {
             ensure!(
                 number <= last,
                 about = "number",
+                client,
+                number,
                 "client {client} sent command {number}, and began none after {last}"
             );
-            ensure!(!state.failed.contains(&number), about = "result", "command {number} has failed, and is in a log");
+            ensure!(
+                !state.failed.contains(&number),
+                about = "result",
+                number,
+                "command {number} has failed, and is in a log"
+            );
             match step.reply {
                 _ if !state.is_writing || number < last => {}
                 group::Reply::Executed(reply) => state.executed = Some(reply.result()),
@@ -143,6 +166,7 @@ impl Invariant for ChangedOnce {
                         ensure!(
                             replies.iter().any(is_overtaken),
                             about = "anew",
+                            command = last,
                             "retries after {last:?} got {replies:?}"
                         );
                     }
@@ -163,6 +187,7 @@ impl Invariant for ChangedOnce {
                 ensure!(
                     take(&mut this.pending, command),
                     about = "twice",
+                    command,
                     "{command:?} is applied more often than sent"
                 );
                 for (_, replies) in this.actions.values_mut().filter(|(last, _)| last == command) {
@@ -209,11 +234,18 @@ impl Invariant for LoadCountedOnce {
             Ok(())
         });
         on.note::<Reporting>(|this, moment, Reporting { report, now, leads, .. }| {
-            ensure!(*leads, about = "follower", "reports, and does not lead");
+            ensure!(*leads, about = "follower", gid = report.gid, "reports, and does not lead");
             let (ops, since) = this.served.insert(moment.node, (Map::new(), *now)).unwrap_or((Map::new(), *now));
             let millis = (*now - since).as_millis() as u64;
             let is_true = report.ops == ops && report.millis.abs_diff(millis) <= 1;
-            ensure!(is_true, about = "report", "sends {report:?}, and served {ops:?} in {millis} ms");
+            ensure!(
+                is_true,
+                about = "report",
+                gid = report.gid,
+                expected = (&ops, millis),
+                actual = (&report.ops, report.millis),
+                "reports other operations per shard, or other milliseconds, than it has served"
+            );
             this.pending.entry(report.gid).or_default().push(report.clone());
             Ok(())
         });
@@ -222,7 +254,7 @@ impl Invariant for LoadCountedOnce {
                 && this.first.is_first(moment, step.at.index)
             {
                 let was_sent = take(this.pending.entry(report.gid).or_default(), report);
-                ensure!(was_sent, about = "twice", "{report:?} is applied more often than sent");
+                ensure!(was_sent, about = "twice", report, "{report:?} is applied more often than sent");
             }
             Ok(())
         });

@@ -110,8 +110,25 @@ impl ControllerModel {
                 }
             }
         };
-        ensure!(*reply == expected, about = "reply", "{command:?} gets {reply:?} instead of {expected:?}");
-        ensure!(*made == next, about = "change", "{command:?} makes {made:?} instead of {next:?}");
+        ensure!(
+            *reply == expected,
+            about = "reply",
+            command,
+            expected,
+            actual = reply,
+            "entry {}, {command:?}, gets another reply than in the model",
+            at.index
+        );
+        ensure!(
+            *made == next,
+            about = "change",
+            command,
+            number = latest.number,
+            expected = next,
+            actual = made,
+            "entry {}, {command:?}, makes another configuration than in the model",
+            at.index
+        );
         if let Some(next) = next {
             self.push(next);
         }
@@ -126,11 +143,26 @@ impl ControllerModel {
         for (query, answer) in &checked.answers {
             let number = if let Query::Numbered(number) = query { *number } else { latest.number };
             let config = number.checked_sub(1).and_then(|at| self.configs.get(at as usize));
-            ensure!(*answer == Answer::Config(config.cloned()), about = "answer", "{query:?} gets {answer:?}");
+            let expected = Answer::Config(config.cloned());
+            ensure!(
+                *answer == expected,
+                about = "answer",
+                number,
+                expected,
+                actual = answer,
+                "{query:?} gets another answer than in the model"
+            );
         }
         self.balancer.judge_rates(&checked.rates)?;
         let due = checked.moves.first().and_then(|(_, chosen)| *chosen);
-        ensure!(checked.is_due == due.is_some(), about = "look", "the leader does not act on the best move, {due:?}");
+        ensure!(
+            checked.is_due == due.is_some(),
+            about = "look",
+            shard = due.map(|(shard, _)| shard),
+            expected = due.is_some(),
+            actual = checked.is_due,
+            "the leader misjudges whether a move by load is due"
+        );
         checked.moves.iter().try_for_each(|(now, chosen)| self.balancer.judge(&self.params, latest, *now, *chosen))
     }
 }

@@ -14,7 +14,7 @@ use rsm::testing::FirstApply;
 use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::On;
-use seedbed::{GroupId, ensure};
+use seedbed::{GroupId, ensure, violation};
 pub use shards::ShardModel;
 
 use crate::config::{Cause, fewest_moves};
@@ -47,11 +47,12 @@ impl Invariant for OneOwner {
             if is_older && now.1 != before.1 {
                 let group = before.1.name();
                 let config = before.0;
-                let text = format!(
+                return Err(violation!(
+                    shard = event.shard,
                     "executes a command on shard {} by configuration {}, after {group} did by {config}",
-                    event.shard, event.config
-                );
-                return Err(Violation::new(text));
+                    event.shard,
+                    event.config
+                ));
             }
             Ok(())
         });
@@ -76,7 +77,7 @@ impl ServedByOwner {
 
     fn serves(&self, group: GroupId, shard: ShardId, config: u64) -> Result<(), Violation> {
         let has_it = self.since(group, shard, config).is_some();
-        ensure!(has_it, about = "served", "serves shard {shard}, which is not here in configuration {config}");
+        ensure!(has_it, about = "served", shard, "serves shard {shard}, which is not here in configuration {config}");
         Ok(())
     }
 }
@@ -96,7 +97,12 @@ impl Invariant for ServedByOwner {
         on.event::<Refused>(|this, moment, &Refused { config, shard }| {
             // In the configuration of its arrival, a replica that lags may still wait for the shard.
             let stays = this.since(moment.group, shard, config).is_some_and(|since| since < config);
-            ensure!(!stays, about = "refused", "refuses shard {shard}, which configuration {config} does not move");
+            ensure!(
+                !stays,
+                about = "refused",
+                shard,
+                "refuses shard {shard}, which configuration {config} does not move"
+            );
             Ok(())
         });
     }
@@ -117,7 +123,12 @@ impl Invariant for ExecutedOnce {
         on.event::<Served>(|this, moment, &Served { index, shard, client, number, .. }| {
             if this.first.is_first(moment, index) {
                 let before = this.numbers.insert((shard, client), number).unwrap_or(0);
-                ensure!(number > before, "executes command {number} of client {client} after command {before}");
+                ensure!(
+                    number > before,
+                    number,
+                    shard,
+                    "executes command {number} of client {client} on shard {shard} after command {before}"
+                );
             }
             Ok(())
         });
@@ -138,7 +149,15 @@ impl Invariant for Handover {
     fn subscribe(on: &mut On<Self>) {
         on.event::<Released>(|this, _, event| {
             let hash = *this.given_up.entry((event.config, event.shard)).or_insert(event.hash);
-            ensure!(hash == event.hash, about = "contents", "replicas give up other contents of {}", event.shard);
+            ensure!(
+                hash == event.hash,
+                about = "contents",
+                shard = event.shard,
+                expected = hash,
+                actual = event.hash,
+                "gives up shard {} with another hash than an earlier replica",
+                event.shard
+            );
             Ok(())
         });
         on.event::<Installed>(|this, _, event| {
@@ -147,18 +166,31 @@ impl Invariant for Handover {
             match this.given_up.get(&(config, shard)) {
                 // The first configuration: nobody had it.
                 None if hash == 0 && config == 1 => Ok(()),
-                None => Err(Violation::about("nowhere", format!("shard {shard} is installed, but no group sent it"))),
+                None => Err(violation!(
+                    about = "nowhere",
+                    shard,
+                    config,
+                    "shard {shard} is installed, but no group sent it"
+                )),
                 Some(given_up) if *given_up == hash => Ok(()),
-                Some(_) => {
-                    let text =
-                        format!("shard {shard} arrived by configuration {config} with other contents than were sent");
-                    Err(Violation::about("contents", text))
-                }
+                Some(given_up) => Err(violation!(
+                    about = "contents",
+                    shard,
+                    expected = given_up,
+                    actual = hash,
+                    "shard {shard} arrived by configuration {config} with another hash than was sent"
+                )),
             }
         });
         on.event::<GarbageCollected>(|this, _, event| {
             let has_arrived = this.installed.contains(&(event.config, event.shard));
-            ensure!(has_arrived, about = "lost", "deletes shard {}, which has not arrived", event.shard);
+            ensure!(
+                has_arrived,
+                about = "lost",
+                shard = event.shard,
+                "deletes shard {}, which has not arrived",
+                event.shard
+            );
             Ok(())
         });
     }
@@ -180,7 +212,13 @@ impl Invariant for InOrder {
                 return Ok(());
             }
             let before = this.adopted.insert(moment.group, event.config).unwrap_or(0);
-            ensure!(event.config == before + 1, "configuration {} follows {before}", event.config);
+            ensure!(
+                event.config == before + 1,
+                config = before + 1,
+                config = event.config,
+                "configuration {} follows {before}",
+                event.config
+            );
             Ok(())
         });
     }
@@ -200,7 +238,15 @@ impl Invariant for Balanced {
         on.event::<Configured>(|this, _, event| {
             if let Some(known) = this.configs.get(&event.number) {
                 let is_same = known.owners == event.owners;
-                ensure!(is_same, about = "replicas", "replicas differ in configuration {}", event.number);
+                ensure!(
+                    is_same,
+                    about = "replicas",
+                    number = event.number,
+                    expected = known.owners,
+                    actual = event.owners,
+                    "has other owners in configuration {} than an earlier replica",
+                    event.number
+                );
                 return Ok(());
             }
             let before = event.number.checked_sub(1).and_then(|number| this.configs.get(&number));
@@ -223,14 +269,24 @@ fn judge_pins(before: &Configured, now: &Configured) -> Result<(), Violation> {
         Cause::Move => is.len() <= was.len() + 1 && was.iter().chain(&moved).all(|shard| is.contains(shard)),
         _ => is.is_empty(),
     };
-    ensure!(fits, about = "pinned", "{cause:?} moves the shards {moved:?}; {was:?} were pinned, and {is:?} are");
+    ensure!(
+        fits,
+        about = "pinned",
+        number = now.number,
+        number = before.number,
+        "{cause:?} moves the shards {moved:?}; {was:?} were pinned, and {is:?} are"
+    );
     Ok(())
 }
 
 fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation> {
     let total: u64 = now.weights.iter().map(|weight| u64::from(*weight)).sum();
     if let Some(stranger) = now.owners.iter().find(|owner| !now.gids.contains(owner)) {
-        return Err(Violation::about("members", format!("group {stranger} owns a shard, and is no member")));
+        return Err(violation!(
+            about = "members",
+            number = now.number,
+            "group {stranger} owns a shard, and is no member"
+        ));
     }
     if now.cause.balances() {
         for (gid, weight) in now.gids.iter().zip(&now.weights) {
@@ -238,7 +294,12 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
             let least = exact / total;
             let owned = now.owners.iter().filter(|owner| *owner == gid).count();
             let is_share = (least..=exact.div_ceil(total)).contains(&(owned as u64));
-            ensure!(is_share, about = "share", "group {gid} owns {owned} shards, and its share is {least} or one more");
+            ensure!(
+                is_share,
+                about = "share",
+                number = now.number,
+                "group {gid} owns {owned} shards, and its share is {least} or one more"
+            );
         }
     }
     let Some(before) = before else { return Ok(()) };
@@ -253,7 +314,13 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
         }
     };
     let number = now.number;
-    ensure!(fits, about = "moves", "configuration {number} moves {moved} shards, and {needed} would do");
+    ensure!(
+        fits,
+        about = "moves",
+        number,
+        number = before.number,
+        "configuration {number} moves {moved} shards, and {needed} would do"
+    );
     judge_pins(before, now)
 }
 
@@ -290,11 +357,22 @@ impl Invariant for MovesBounded {
                 return Ok(());
             }
             let moving = this.moving.len();
-            ensure!(moving == 0, about = "unsettled", "moves a shard by load while {moving} are migrating");
+            ensure!(
+                moving == 0,
+                about = "unsettled",
+                shard = this.moving.first().map(|(_, shard)| shard),
+                shard = event.shard,
+                "moves a shard by load while {moving} are migrating"
+            );
             this.moved_ns.retain(|at| event.now_ns - at < MINUTE_NS);
             this.moved_ns.push(event.now_ns);
             let moved = this.moved_ns.len() as u64;
-            ensure!(moved <= event.most, "moves {moved} shards by load within a minute");
+            ensure!(
+                moved <= event.most,
+                shard = event.shard,
+                "moves {moved} shards by load within a minute, and may move {}",
+                event.most
+            );
             Ok(())
         });
     }
@@ -324,19 +402,34 @@ impl Invariant for HeldOnce {
                 ensure!(
                     new == Some(&held_for) && (held_for == *gid || old == Some(gid)),
                     about = "stray",
+                    shard,
+                    config,
                     "holds shard {shard} for group {held_for}; configuration {config} moves it from {old:?} to {new:?}"
                 );
             }
             let owned = owners.iter().filter(|owner| *owner == gid);
             let kept = held.iter().filter(|one| one.1 == *gid);
-            ensure!(owned.count() == kept.count(), about = "missing", "holds only {held:?} in configuration {config}");
+            ensure!(
+                owned.count() == kept.count(),
+                about = "missing",
+                config,
+                "holds only {held:?} in configuration {config}, whose owners are {owners:?}"
+            );
             Ok(())
         });
         on.event::<Settled>(|this, _, event| {
             let owners = this.owners.get(&event.config).map_or(&[][..], |owners| owners);
             let owned: Vec<ShardId> =
                 (0..owners.len()).filter(|shard| owners[*shard] == event.gid).map(|shard| shard as ShardId).collect();
-            ensure!(owned == event.held, "group {} owns {owned:?}, and holds {:?}", event.gid, event.held);
+            let is_misplaced = |shard: &&ShardId| owned.contains(shard) != event.held.contains(shard);
+            ensure!(
+                owned == event.held,
+                shard = owned.iter().chain(&event.held).find(is_misplaced),
+                expected = owned,
+                actual = event.held,
+                "group {} holds other shards than it owns",
+                event.gid
+            );
             Ok(())
         });
     }

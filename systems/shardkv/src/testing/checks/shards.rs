@@ -126,9 +126,27 @@ impl ShardModel {
                     let contents = self.shards.entry(shard).or_insert_with(|| Contents::new(&self.params));
                     let reply = contents.execute(&self.params, at, *client, *number, command);
                     let kept = Some((contents.sessions.len(), contents.floor));
-                    ensure!(*sessions == kept, about = "sessions", "sessions and floor are {sessions:?}, not {kept:?}");
+                    ensure!(
+                        *sessions == kept,
+                        about = "sessions",
+                        shard,
+                        client,
+                        expected = kept,
+                        actual = sessions,
+                        "shard {shard} has another number of sessions or another floor after entry {}",
+                        at.index
+                    );
                     let is_same = hash.is_none_or(|hash| hash == contents.store.digest());
-                    ensure!(is_same, about = "contents", "shard {shard} has other keys or values after {command:?}");
+                    ensure!(
+                        is_same,
+                        about = "contents",
+                        key = command.key(),
+                        shard,
+                        expected = contents.store.digest(),
+                        actual = hash,
+                        "the keys and values of shard {shard} have another hash after entry {}, {command:?}",
+                        at.index
+                    );
                     reply
                 }
             },
@@ -154,8 +172,26 @@ impl ShardModel {
                 Reply::Forgotten
             }
         };
-        ensure!(*reply == expected, about = "reply", "{command:?} gets {reply:?} instead of {expected:?}");
+        ensure!(
+            *reply == expected,
+            about = "reply",
+            shard = self.shard_in(command),
+            config = self.groups[gid].config,
+            index = at.index,
+            expected,
+            actual = reply,
+            "entry {}, {command:?}, gets another reply than in the model",
+            at.index
+        );
         Ok(())
+    }
+
+    fn shard_in(&self, command: &Command) -> Option<ShardId> {
+        match command {
+            Command::Execute { command, .. } => Some(shard_of(command.key(), self.params.shards)),
+            Command::Install { shard, .. } | Command::Forget { shard, .. } => Some(*shard),
+            Command::Adopt(_) => None,
+        }
     }
 
     /// The sessions of a chunk keep their idle time, in the log time of the receiver.
@@ -163,14 +199,21 @@ impl ShardModel {
         let pairs: usize = chunk.pairs.iter().map(|(key, value)| store::PAIR + key.len() + value.len()).sum();
         let items = chunk.sessions.len() + chunk.pairs.len();
         let bytes = chunk.sessions.len() * SESSION_BYTES + pairs;
-        ensure!(items <= 1 || bytes <= self.params.chunk_bytes, about = "part", "a chunk has {bytes} bytes");
+        ensure!(
+            items <= 1 || bytes <= self.params.chunk_bytes,
+            about = "part",
+            shard,
+            "a chunk of shard {shard} has {bytes} bytes, and may have {}",
+            self.params.chunk_bytes
+        );
         if let Some(&(sender, gave_up)) = self.senders.get(&shard) {
             let sent = chunk.sent;
             let possible = gave_up..=self.times.get(&sender).copied().unwrap_or(gave_up);
             ensure!(
                 possible.contains(&sent),
                 about = "part",
-                "a chunk is dated {sent:?}, and was sent in {possible:?}"
+                shard,
+                "a chunk of shard {shard} is dated {sent:?}, and was sent in {possible:?}"
             );
         }
         let Some(contents) = self.shards.get_mut(&shard) else { return Ok(()) };
@@ -202,7 +245,14 @@ impl Invariant for ShardModel {
                 return Ok(());
             };
             let settled = owner.is_settled().then_some(owner.config);
-            ensure!(report.config == settled, about = "settled", "sends {report:?}, and is settled in {settled:?}");
+            ensure!(
+                report.config == settled,
+                about = "settled",
+                config = owner.config,
+                expected = settled,
+                actual = report.config,
+                "misreports the configuration in which its group is settled"
+            );
             Ok(())
         });
     }

@@ -138,7 +138,12 @@ pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
         let began = time::now();
         let done = perform(&cx, &mut client, op.clone(), anywhere, pace.deadline()).await;
         let late = began.elapsed().saturating_sub(pace.deadline());
-        always!(!args.punctual || late <= GRACE, "shardkv.deadline-is-kept", "{op:?} returns {late:?} late");
+        always!(
+            !args.punctual || late <= GRACE,
+            "shardkv.deadline-is-kept",
+            key = op.key(),
+            "{op:?} returns {late:?} late"
+        );
         if let (StoreOp::Get { key }, Ok(StoreRet::Value(value))) = (op, done) {
             seen = Some((key, value));
         }

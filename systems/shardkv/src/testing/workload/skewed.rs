@@ -144,6 +144,7 @@ impl Offered {
             always!(
                 sender + noise >= busy.midpoint(1.0) && receiver <= sender + noise,
                 "shardkv.move-helps",
+                shard,
                 "shard {shard} leaves group {from} at {sender:.2} times the mean load, and brings group {to} to {receiver:.2}"
             );
         }
@@ -158,6 +159,8 @@ impl Offered {
             always!(
                 !is_due || !self.config.groups.keys().any(has_room),
                 "shardkv.load-is-balanced",
+                shard,
+                gid = from,
                 "group {from} stays at {sender:.2} times the mean load, and another group has room for its shard {shard}"
             );
         }
