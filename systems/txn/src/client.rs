@@ -168,7 +168,7 @@ impl Transaction<'_> {
         match self.access(Access::Read { key, found: None }).await? {
             Access::Read { found: Some(found), .. } => Ok(found),
             other => {
-                always!(false, "txn.reply-fits", "{other} is no read");
+                always!(false, "txn.reply-fits", key, "{other} is no read");
                 Err(Aborted)
             }
         }

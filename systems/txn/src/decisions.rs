@@ -110,8 +110,11 @@ impl StateMachine for Decisions {
         always!(
             self.commits.len() == expected,
             "txn.commits-are-kept",
-            "{} commits, not {expected}",
-            self.commits.len()
+            txn,
+            expected,
+            actual = self.commits.len(),
+            "remembers the wrong number of commits after entry {}",
+            at.index
         );
         reply
     }

@@ -100,12 +100,18 @@ impl Versions {
 
     /// Garbage-collects the versions that no reader at or after the horizon needs.
     pub fn prune(&mut self, horizon: Ts) {
-        for versions in self.0.values_mut() {
+        for (key, versions) in &mut self.0 {
             let needed = versions.iter().rposition(|(ts, _)| *ts <= horizon).unwrap_or(0);
             let needed = if planted!("txn.needed-version-forgotten") { versions.len() - 1 } else { needed };
             versions.drain(..needed);
             let oldest = versions.first().map_or(0, |(ts, _)| *ts);
-            always!(needed == 0 || oldest <= horizon, "txn.needed-versions-stay", "{oldest} is after {horizon}");
+            always!(
+                needed == 0 || oldest <= horizon,
+                "txn.needed-versions-stay",
+                key,
+                horizon,
+                "the oldest remaining version of key {key}, {oldest}, is after the horizon {horizon}"
+            );
         }
     }
 }

@@ -305,7 +305,12 @@ impl Participant {
                 return;
             }
             Some(Local::Active(_)) | None => {
-                always!(decision.is_none() || txn < self.watermarks.floor, "txn.commits-after-its-vote", "{txn:?}");
+                always!(
+                    decision.is_none() || txn < self.watermarks.floor,
+                    "txn.commits-after-its-vote",
+                    txn,
+                    "is told to commit {txn:?}, on which it has not voted yes"
+                );
                 self.abort(at, txn);
                 self.collect_garbage(watermarks);
                 return;
@@ -429,16 +434,36 @@ impl StateMachine for Participant {
         let newest = self.newest;
         let reply = self.change(at, command);
         let advances = floor <= self.watermarks.floor && horizon <= self.watermarks.horizon && newest <= self.newest;
-        always!(advances, "txn.marks-advance", "{:?} after {floor:?} and {horizon}", self.watermarks);
+        always!(
+            advances,
+            "txn.marks-advance",
+            horizon,
+            index = at.index,
+            "goes back from the floor {floor:?}, the horizon {horizon} and the newest version {newest} to {:?} and {}",
+            self.watermarks,
+            self.newest
+        );
         if floor < self.watermarks.floor {
             reachable!("txn: the floor of transactions advances");
             let left = self.txns.range(..self.watermarks.floor).find(|(_, local)| matches!(local, Local::Finished(_)));
-            always!(left.is_none(), "txn.garbage-is-collected", "{left:?} is kept below {:?}", self.watermarks);
+            always!(
+                left.is_none(),
+                "txn.garbage-is-collected",
+                txn = left.map(|(txn, _)| txn),
+                "{left:?} is kept below {:?}",
+                self.watermarks
+            );
         }
         if horizon < self.watermarks.horizon {
             reachable!("txn: the horizon of versions advances");
             let is_pruned = self.versions.is_pruned(self.watermarks.horizon);
-            always!(is_pruned, "txn.garbage-is-collected", "old versions are kept below {:?}", self.watermarks);
+            always!(
+                is_pruned,
+                "txn.garbage-is-collected",
+                horizon = self.watermarks.horizon,
+                "old versions are kept below {:?}",
+                self.watermarks
+            );
         }
         reply
     }

@@ -3,11 +3,11 @@
 use rsm::testing::FirstApply;
 use seedbed::check::linearizable::Outcome;
 use seedbed::check::transactions::{Access, Key};
-use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
+use seedbed::check::{Check, Finished, Invariant, Verdict};
 use seedbed::collections::{Map, Set};
 use seedbed::event::{Crashed, Moment, On};
 use seedbed::history::{Op, OpClass};
-use seedbed::{NodeId, ensure};
+use seedbed::{NodeId, ensure, violation};
 use serde::Serialize;
 
 use crate::events::{
@@ -64,27 +64,36 @@ impl Invariant for AtomicCommit {
             this.incarnations.insert(event.incarnation);
         });
         on.event::<Committed>(|this, _, event| {
-            this.committed.insert(event.txn, event.ts);
+            let Committed { txn, ts, .. } = *event;
+            this.committed.insert(txn, ts);
             // Whoever asked the later one was told that the transaction is aborted.
             let later = this.incarnations.range(event.txn.incarnation + 1..event.index).next();
-            ensure!(later.is_none(), about = "deposed", "commits {:?} after incarnation {later:?} began", event.txn);
+            if let Some(incarnation) = later {
+                return Err(violation!(
+                    about = "deposed",
+                    txn,
+                    incarnation,
+                    "commits {txn:?} after incarnation {incarnation} began"
+                ));
+            }
             let prepared = this.prepared.get(&event.txn);
             // Readers of earlier snapshots do not wait for it.
             let least = prepared.and_then(|prepared| prepared.values().max()).copied().unwrap_or_default();
-            let txn = event.txn;
-            let ts = event.ts;
             ensure!(
                 ts > least,
                 about = "timestamp",
+                txn,
                 "commits {txn:?} at {ts}, and a participant was promised more than {least}"
             );
             let mut all = event.writers.iter().chain(this.used.get(&txn).into_iter().flatten());
             let missing = all.find(|one| prepared.is_none_or(|prepared| !prepared.contains_key(one)));
-            ensure!(
-                missing.is_none(),
-                about = "votes",
-                "commits {txn:?}, and participant {missing:?} has not voted yes"
-            );
+            if let Some(participant) = missing {
+                return Err(violation!(
+                    about = "votes",
+                    txn,
+                    "commits {txn:?}, and participant {participant} has not voted yes"
+                ));
+            }
             Ok(())
         });
         on.fold::<Released>(|this, _, event| {
@@ -93,12 +102,14 @@ impl Invariant for AtomicCommit {
         on.event::<Ended>(|this, _, event| {
             // Whoever asks later is told that the transaction is aborted.
             let left = event.writers.iter().find(|one| !this.informed.contains(&(event.txn, **one)));
-            ensure!(
-                left.is_none(),
-                about = "forgotten",
-                "forgets {:?}, which participant {left:?} has not acknowledged",
-                event.txn
-            );
+            if let Some(participant) = left {
+                return Err(violation!(
+                    about = "forgotten",
+                    txn = event.txn,
+                    "forgets {:?}, which participant {participant} has not acknowledged",
+                    event.txn
+                ));
+            }
             Ok(())
         });
         on.event::<Decided>(|this, _, event| {
@@ -107,17 +118,24 @@ impl Invariant for AtomicCommit {
             let (first, decision) = *this.decided.entry(txn).or_insert((participant, ts));
             let is_same = decision == ts;
             let word = |ts: Option<Ts>| if ts.is_some() { "commits" } else { "aborts" };
-            ensure!(is_same, about = "differ", "{} {txn:?}, which participant {first} {}", word(ts), word(decision));
+            ensure!(
+                is_same,
+                about = "differ",
+                txn,
+                "{} {txn:?}, which participant {first} {}",
+                word(ts),
+                word(decision)
+            );
             let is_lost = ts.is_none() && this.committed.contains_key(&txn);
-            ensure!(!is_lost, about = "differ", "aborts {txn:?}, which the coordinator has committed");
+            ensure!(!is_lost, about = "differ", txn, "aborts {txn:?}, which the coordinator has committed");
             if this.taken_over.contains(&txn) {
                 return Ok(());
             }
             let is_known = ts.is_none() || this.committed.contains_key(&txn);
-            ensure!(is_known, about = "log", "commits {txn:?}, which is not in the coordinator's log");
+            ensure!(is_known, about = "log", txn, "commits {txn:?}, which is not in the coordinator's log");
             let is_over = this.incarnations.last().is_some_and(|last| txn.incarnation < *last);
             let may_abort = ts.is_some() || this.aborted.contains(&txn) || is_over;
-            ensure!(may_abort, about = "alone", "aborts {txn:?} unilaterally after its yes vote");
+            ensure!(may_abort, about = "alone", txn, "aborts {txn:?} unilaterally after its yes vote");
             Ok(())
         });
     }
@@ -134,7 +152,12 @@ impl Invariant for OldestFirst {
 
     fn subscribe(on: &mut On<Self>) {
         on.event::<DeadlockVictim>(|_, _, DeadlockVictim { txn, age, to, .. }| {
-            ensure!(to <= age, "{txn:?} of age {age:?} is aborted in favour of a transaction of age {to:?}");
+            ensure!(
+                to <= age,
+                txn,
+                txn = to,
+                "{txn:?} of age {age:?} is aborted in favour of a transaction of age {to:?}"
+            );
             Ok(())
         });
     }
@@ -156,6 +179,7 @@ impl Invariant for TwoPhaseLocking {
         on.note::<Accessed>(|this, _, Accessed { index, txn, .. }| {
             ensure!(
                 this.released.get(txn).is_none_or(|at| at > index),
+                txn,
                 "{txn:?} takes a lock after it was wounded or died"
             );
             Ok(())
@@ -220,12 +244,14 @@ impl Invariant for NonBlocking {
             ensure!(
                 latest <= coordinator,
                 about = "fence",
+                txn,
                 "participant {participant} follows coordinator {coordinator} of {txn:?} after {latest}"
             );
             let is_informed = coordinator == 0 || this.informed.contains(&(txn, coordinator));
             ensure!(
                 is_informed,
                 about = "uncertain",
+                txn,
                 "coordinator {coordinator} of {txn:?} commits, and no participant was pre-committed"
             );
             Ok(())
@@ -235,18 +261,20 @@ impl Invariant for NonBlocking {
             let mut voters = this.voters.range((txn, 0)..=(txn, ShardId::MAX));
             let committable = voters.clone().find(|(_, voter)| voter.is_pre_committed && !voter.has_crashed);
             if let Some(((_, other), _)) = committable.filter(|_| ts.is_none()) {
-                return Err(Violation::about(
-                    "committable",
-                    format!("participant {participant} aborts {txn:?}, and {other} is pre-committed"),
+                return Err(violation!(
+                    about = "committable",
+                    txn,
+                    "participant {participant} aborts {txn:?}, and {other} is pre-committed"
                 ));
             }
             // Two-phase commit has no such phase.
             let is_three_phase = voters.clone().any(|(_, voter)| voter.is_pre_committed);
             let uncertain = voters.find(|(_, voter)| !voter.is_pre_committed && !voter.has_crashed);
             if let Some(((_, other), _)) = uncertain.filter(|_| is_three_phase && ts.is_some()) {
-                return Err(Violation::about(
-                    "uncertain",
-                    format!("participant {participant} commits {txn:?}, and {other} is uncertain"),
+                return Err(violation!(
+                    about = "uncertain",
+                    txn,
+                    "participant {participant} commits {txn:?}, and {other} is uncertain"
                 ));
             }
             Ok(())
@@ -277,7 +305,13 @@ impl Invariant for Placement {
                 return Ok(());
             };
             let home = key % this.participants + 1;
-            ensure!(home == u64::from(*participant), "executes `{access}`, whose key is at participant {home}");
+            ensure!(
+                home == u64::from(*participant),
+                key,
+                expected = home,
+                actual = participant,
+                "`{access}` is executed at the wrong participant"
+            );
             Ok(())
         });
     }
@@ -329,11 +363,14 @@ impl Invariant for LocksHeld {
             if takes_lock && this.first.is_first(moment, *index) {
                 this.accessed.entry((*txn, *participant)).or_default().push(access.clone());
                 let holder = this.prepared.get(participant).into_iter().flatten().find(conflicts).map(|one| one.txn);
-                ensure!(
-                    holder.is_none(),
-                    about = "access",
-                    "executes `{access}` of {txn:?} under a lock of {holder:?}"
-                );
+                if let Some(holder) = holder {
+                    return Err(violation!(
+                        about = "access",
+                        txn,
+                        txn = holder,
+                        "executes `{access}` of {txn:?} under a lock of {holder:?}"
+                    ));
+                }
             }
             Ok(())
         });
@@ -345,6 +382,7 @@ impl Invariant for LocksHeld {
                 ensure!(
                     covers(event, &access),
                     about = "unlocked",
+                    txn = event.txn,
                     "votes yes on {:?} without the locks of `{access}`",
                     event.txn
                 );
@@ -355,9 +393,12 @@ impl Invariant for LocksHeld {
                 let other = holder.txn;
                 let written = event.keys.iter().find(|key| uses(holder, key));
                 if let Some(key) = written.or_else(|| holder.keys.iter().find(|key| uses(event, key))) {
-                    return Err(Violation::new(format!(
+                    return Err(violation!(
+                        txn,
+                        txn = other,
+                        key,
                         "votes yes on {txn:?} with key {key}, which {other:?} has locked"
-                    )));
+                    ));
                 }
             }
             holders.push(event.clone());
@@ -412,8 +453,12 @@ impl Check for Conserved {
             if let Outcome::Ok { at, ret: Some((sum, expected)) } = operation.outcome
                 && sum != expected
             {
-                let text = format!("an audit finds {sum} in all accounts, which had {expected} at first");
-                return Ok(Verdict::from(Violation::new(text).at(at)));
+                return Ok(Verdict::from(violation!(
+                    at,
+                    expected,
+                    actual = sum,
+                    "an audit finds another sum than the accounts had at first"
+                )));
             }
         }
         Ok(Verdict::Pass)
