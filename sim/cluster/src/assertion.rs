@@ -1,15 +1,22 @@
 //! An assertion that says what it is about.
 
-use std::panic::Location;
+use std::panic::{self, Location};
 
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::channel;
+use crate::{channel, panics};
 
-/// Asserts a condition like `assert!`, and names what a failure is about.
+/// The payload of the panic with which an assertion leaves an invariant, which then reports it.
+pub(crate) struct Failed {
+    pub message: String,
+    pub fields: Value,
+}
+
+/// Asserts a condition, and names what a failure is about.
 ///
-/// Fields precede the message. `expected` and `actual` are the values that differ. Any other field is a *subject*, such
+/// The condition is followed by fields of the form `name = value`, and then by a message as for `format!`.
+/// The fields `expected` and `actual` are the values that differ. Any other field is a *subject*, such
 /// as a key or an order, and `dst explain` shows the events, messages and disk writes that contain it first. The values
 /// must implement `Serialize`, and are evaluated only if the condition is false.
 ///
@@ -38,6 +45,9 @@ pub fn to_value(value: &(impl Serialize + ?Sized)) -> Value {
 /// Reports a failed assertion.
 #[track_caller]
 pub fn fail(fields: &[(&str, Value)], message: &str) -> ! {
+    if panics::is_catching() {
+        panic::resume_unwind(Box::new(Failed { message: message.to_owned(), fields: json!(fields) }));
+    }
     let place = Location::caller().to_string();
     channel::notify(json!({ "assertion": { "place": place, "message": message, "fields": fields } }));
     panic!("{message}");

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
+use crate::assertion::Failed;
 use crate::{Cluster, Node, channel, panics};
 
 /// The virtual time for which a test waits for an event.
@@ -93,9 +94,15 @@ impl Invariant {
         let Err(panic) = result else { return };
 
         let Event { node, name, value, .. } = event;
-        let message =
-            format!("the invariant at {} fails for {name} {value} of {node}: {}", self.place, panic_message(&*panic));
-        channel::notify(json!({ "violation": { "event": name, "place": self.place.to_string(), "message": message } }));
+        let Failed { message, fields } = match panic.downcast() {
+            Ok(assertion) => *assertion,
+            Err(panic) => Failed { message: panic_message(&*panic).to_owned(), fields: json!([]) },
+        };
+        let place = self.place.to_string();
+        let message = format!("the invariant at {place} fails for {name} {value} of {node}: {message}");
+        channel::notify(
+            json!({ "violation": { "event": name, "place": place, "message": message, "fields": fields } }),
+        );
     }
 }
 

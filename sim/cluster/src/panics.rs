@@ -105,6 +105,11 @@ pub(crate) fn catch(work: impl FnOnce()) -> thread::Result<()> {
     result
 }
 
+/// Whether the running thread is inside [`catch`].
+pub(crate) fn is_catching() -> bool {
+    IS_CATCHING.get()
+}
+
 impl Cluster {
     /// From now on, allows the threads and tasks of the test to panic with a message that contains `text`. The empty
     /// text allows all panics. Any other panic fails the test at once, even if it would be caught.

@@ -3,7 +3,6 @@
 use seedbed::check::Violation;
 use seedbed::event::{self, On};
 use serde_json::Value;
-use toolchains::test::FAILED;
 
 /// Fails the run. The signature is the name under which the system has declared [`oracle`], a colon and `about`, as in
 /// `program:bad-reply`.
@@ -24,8 +23,8 @@ pub(crate) fn report_failed_test(about: &str, assertion: &str, text: String) {
 }
 
 /// As [`report_violation_at`], for an assertion of a test that names its subjects and values.
-pub(crate) fn report_failed_assertion(place: &str, fields: Vec<(String, Value)>, text: String) {
-    let mut violation = Violation { place: Some(place.into()), ..Violation::about(FAILED, text) };
+pub(crate) fn report_failed_assertion(about: &str, place: &str, fields: Vec<(String, Value)>, text: String) {
+    let mut violation = Violation { place: Some(place.into()), ..Violation::about(about, text) };
     for (name, value) in fields {
         violation.mentions.add(&name, value);
     }

@@ -62,6 +62,10 @@ mod failing_tests {
             cluster.invariant(|_, number: u64| assert!(number < 3, "too large"));
             _ = ask(a, "emit 3");
         }
+        fn breaks_an_invariant_with_values(cluster, a) {
+            cluster.invariant(|_, number: u64| seedbed_test::always!(number == 2, actual = number, "odd"));
+            _ = ask(a, "emit 3");
+        }
         // The writes are never synced, so a fault of the swarm can lose one before it is read.
         fn loses_a_write(cluster, a) {
             let history = History::new(Model::Register);
@@ -181,6 +185,8 @@ fn a_violation_or_an_unexercised_declaration_fails_the_test() {
     for (name, error) in [
         ("has_a_panic", "as asked"),
         ("breaks_an_invariant", "fails for u64 3 of a: too large"),
+        ("breaks_an_invariant_with_values", "fails for u64 3 of a: odd"),
+        ("breaks_an_invariant_with_values", "found 3"),
         ("has_an_idle_swarm", "injected no fault"),
         ("misses_its_trigger", "has not happened"),
         ("waits_in_vain", "have emitted 0 of `u64`"),

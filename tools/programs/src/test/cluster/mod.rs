@@ -21,11 +21,11 @@ use seedbed::system::{
 use seedbed::{Time, event, node, task};
 use seedbed_linux::program::{Replies, handle_requests};
 use serde_json::{Value, json};
-use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, protocol_mismatch};
+use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, FAILED, protocol_mismatch};
 
 use super::Params;
 use crate::programs::{CheckSettings, Printed, PrintedHistory};
-use crate::violations::{report_failed_assertion, report_violation, report_violation_at};
+use crate::violations::{report_failed_assertion, report_violation};
 use faults::FaultTargets;
 use nodes::Server;
 use protocol::{Call, Emitted, Faults, Notice, Request};
@@ -104,12 +104,12 @@ impl TestCluster {
             }
             Notice::Assertion { place, message, fields } => {
                 let text = format!("the assertion at {place} fails on {}: {message}", node::this().name());
-                report_failed_assertion(&place, fields, text + &self.last_output());
+                report_failed_assertion(FAILED, &place, fields, text + &self.last_output());
             }
             Notice::Invariant(event) => self.invariants.borrow_mut().push(event),
-            Notice::Violation { event, place, message } => {
+            Notice::Violation { event, place, message, fields } => {
                 with_evidence(|evidence| evidence.of_failure.insert(Witness::Check(format!("{INVARIANT}{event}"))));
-                report_violation_at("invariant", Some(&place), format!("{message}{}", self.last_output()));
+                report_failed_assertion("invariant", &place, fields, message + &self.last_output());
             }
         }
     }

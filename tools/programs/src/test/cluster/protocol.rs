@@ -79,6 +79,8 @@ pub(super) enum Notice {
         event: String,
         place: String,
         message: String,
+        #[serde(default)]
+        fields: Vec<(String, Value)>,
     },
     /// The `always!` at this source line has failed. The fields are its subjects and values, with their names.
     Assertion {
