@@ -142,6 +142,7 @@ impl Store {
         let before = self.map.get(&key).map_or(0, |value| PAIR + key.len() + value.len());
         let after = self.bytes - before + PAIR + key.len() + value.len();
         if value.len() > self.limits.value || after > self.limits.total {
+            self.check_size("refusing", &key);
             return Reply::Refused;
         }
         self.bytes = after;
