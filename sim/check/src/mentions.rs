@@ -16,6 +16,8 @@ pub struct Mentions {
     pub nodes: Vec<String>,
     /// The keys, chunks, shards, log indexes or transactions, in the order in which the check named them.
     pub subjects: Vec<Subject>,
+    /// The [texts](Json::text) of those subjects that have the name `key`.
+    pub keys: Vec<String>,
     /// The value that the check expected.
     pub expected: Option<Json>,
     /// The value that the check found.
@@ -42,25 +44,25 @@ impl Mentions {
             ("expected", value) => self.expected = Some(Json(value)),
             ("actual", value) => self.actual = Some(Json(value)),
             (_, Value::Null) => {}
-            (_, value) => {
-                let subject = Subject { name: name.to_owned(), value: Json(value) };
-                if !self.subjects.contains(&subject) {
-                    self.subjects.push(subject);
-                }
-            }
+            (_, value) => self.add_subject(Subject { name: name.to_owned(), value: Json(value) }),
         }
     }
 
-    /// Adds a subject with the name `key`, unless it is listed, whether as a string or as a number.
+    /// Adds a subject with the name `key`.
     pub fn add_key(&mut self, key: &str) {
-        if self.keys().iter().all(|known| known != key) {
-            self.add(KEY, key.into());
-        }
+        self.add(KEY, key.into());
     }
 
-    /// Returns the [texts](Json::text) of the subjects with the name `key`.
-    pub fn keys(&self) -> Vec<String> {
-        self.subjects.iter().filter(|subject| subject.name == KEY).map(|subject| subject.value.text()).collect()
+    fn add_subject(&mut self, subject: Subject) {
+        // The texts are compared, because a history has its keys as strings even if they are numbers.
+        let text = subject.value.text();
+        if self.subjects.iter().any(|known| known.name == subject.name && known.value.text() == text) {
+            return;
+        }
+        if subject.name == KEY {
+            self.keys.push(text);
+        }
+        self.subjects.push(subject);
     }
 
     /// Describes the expected and the actual value, if there is either. Fields in which two structs agree are left out.
@@ -82,9 +84,10 @@ impl Mentions {
         }
     }
 
-    /// Calls `change` with each string that may come from the code under test.
+    /// Calls `change` with the text of each string and number that may come from the code under test.
     pub fn rewrite_strings(&mut self, change: &dyn Fn(&mut String)) {
-        self.assertion.iter_mut().chain(&mut self.lines).for_each(change);
+        let names = self.subjects.iter_mut().map(|subject| &mut subject.name);
+        names.chain(&mut self.assertion).chain(&mut self.keys).chain(&mut self.lines).for_each(change);
 
         let subjects = self.subjects.iter_mut().map(|subject| &mut subject.value);
         for Json(value) in subjects.chain(&mut self.expected).chain(&mut self.actual) {
@@ -104,7 +107,15 @@ fn rewrite_strings(value: &mut Value, change: &dyn Fn(&mut String)) {
                 fields.insert(name, field);
             }
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        Value::Number(number) => {
+            let digits = number.to_string();
+            let mut changed = digits.clone();
+            change(&mut changed);
+            if changed != digits {
+                *value = Value::String(changed);
+            }
+        }
+        Value::Null | Value::Bool(_) => {}
     }
 }
 

@@ -87,7 +87,7 @@ impl Violation {
     ///
     /// ```
     /// let violation = seedbed_check::Violation::new("a stale read").with("key", "a").with("expected", &5);
-    /// assert_eq!(violation.mentions.keys(), ["a"]);
+    /// assert_eq!(violation.mentions.keys, ["a"]);
     /// ```
     #[must_use]
     pub fn with(mut self, name: &str, value: &(impl Serialize + ?Sized)) -> Violation {

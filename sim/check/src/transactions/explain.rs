@@ -183,7 +183,7 @@ impl Explainer<'_> {
         if !phenomenon.is_cycle() {
             return vec![(*key, *value)];
         }
-        let conflicts = (0..steps.len().min(TRANSACTIONS_SHOWN)).filter_map(|position| self.conflict(position));
+        let conflicts = (0..steps.len()).filter_map(|position| self.conflict(position));
         conflicts.map(|conflict| (conflict.key, conflict.value)).collect()
     }
 

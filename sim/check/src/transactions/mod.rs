@@ -85,6 +85,9 @@ pub use level::{Isolation, Level, Order};
 
 /// A key.
 pub type Key = u64;
+
+/// A cycle can be as long as the history, and its violation names at most this many of its writes.
+const MAX_NAMED_WRITES: usize = 100;
 /// A value, unique among those that are written to its key.
 pub type Value = u64;
 
@@ -261,7 +264,7 @@ impl Report {
             let text = format!("the transactions are not {name}\n{}", anomaly.explanation);
             let details = Some(Box::new(Details::Cycle(anomaly.cycle.clone())));
             let mut violation = Violation::about(anomaly.name(), text).at(anomaly.at.max(first));
-            for (key, value) in &anomaly.writes {
+            for (key, value) in anomaly.writes.iter().take(MAX_NAMED_WRITES) {
                 violation = violation.with("key", key).with("value", value);
             }
             Violation { details, ..violation }

@@ -10,15 +10,15 @@
 /// | `expected = value`, `actual = value` | the values that differ, which are added to the explanation |
 /// | any other `name = value` | a [subject](crate::check::Violation::with), whose history `dst explain` shows first |
 ///
-/// A field `name` is short for `name = name`. Values are borrowed, and must implement `Serialize`. Subjects and `citing`
-/// may be repeated.
+/// A field `name` is short for `name = name`. Values are borrowed, and must implement `Serialize`. Subjects and
+/// `citing` may be repeated.
 ///
 /// ```
 /// let (key, shard) = ("a", 3);
 /// let violation = seedbed::violation!(about = "stale", key, shard, expected = 5, actual = 4, "an old value of {key}");
 ///
 /// assert_eq!(violation.explanation, "an old value of a");
-/// assert_eq!(violation.mentions.keys(), ["a"]);
+/// assert_eq!(violation.mentions.keys, ["a"]);
 /// assert_eq!(violation.mentions.subjects[1].value.0, 3);
 /// ```
 #[macro_export]

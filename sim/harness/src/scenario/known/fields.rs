@@ -52,7 +52,7 @@ impl FieldPattern {
         let FieldPattern(regex) = self;
         let (name, values) = match field {
             FailureField::Nodes => ("nodes", &failure.mentions.nodes),
-            FailureField::Keys => ("keys", &failure.mentions.keys()),
+            FailureField::Keys => ("keys", &failure.mentions.keys),
             FailureField::Lines => ("lines", &failure.mentions.lines),
             FailureField::Explanation if regex.is_match(&failure.explanation) => return None,
             FailureField::Explanation => return Some(format!("an explanation that matches `{regex}`")),

@@ -99,7 +99,7 @@ fn guess(facts: &Facts<'_>) -> Vec<usize> {
     });
     if !mentioned.is_empty() {
         // If the check does not say which write was lost, cite the likeliest one.
-        if mentioned.len() == 1 && (failure.mentions.subjects.is_empty() || facts.run.has_programs()) {
+        if mentioned.len() == 1 {
             mentioned.extend(last_write_before_last_fault(facts));
         }
         return mentioned;

@@ -128,7 +128,9 @@ fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
     let Mentions { subjects, expected, actual, .. } = &facts.failure.mentions;
     // The key of a cited operation is in the messages of all other operations on it.
     let subjects = subjects.iter().filter(|_| facts.cited.is_empty()).map(|subject| &subject.value);
-    let mut texts = Vec::from_iter(subjects.chain(expected).chain(actual).map(Json::text));
+    // A count or a balance is not unique, so it would be found by chance.
+    let values = expected.iter().chain(actual).filter(|value| value.0.is_string());
+    let mut texts = Vec::from_iter(subjects.chain(values).map(Json::text));
     if texts.is_empty() {
         let lines = facts.failure.explanation.lines().map(str::trim_start);
         let sides = lines.filter(|line| line.starts_with("left: ") || line.starts_with("right: "));

@@ -10,7 +10,6 @@ use seedbed::trace::{Kind, Payload, Record};
 
 use super::super::facts::Facts;
 use super::super::groups::{Group, group_and_mix, group_by, singletons};
-use super::super::operations;
 use super::super::steps::{is_disk_operation, is_step};
 use super::super::values::content;
 
@@ -42,12 +41,12 @@ pub(in super::super) fn events(facts: &Facts<'_>) -> Vec<Group> {
 
 /// The kind and the name of an event or an operation, and whether it is on the failing node. What that node was last
 /// told about a subject matters however long ago it was.
-fn type_of<'a>(facts: &Facts<'a>, event: usize) -> (Kind, &'a str, bool) {
+fn type_of<'a>(facts: &'a Facts<'_>, event: usize) -> (Kind, &'a str, bool) {
     let record = &facts.run.records[event];
     let name = match &record.payload {
         Payload::Event(emitted) => emitted.name.as_str(),
         Payload::Message(message) => &message.name,
-        _ => operations::at_event(facts, event).map_or("", |op| &facts.history[op].kind),
+        _ => facts.subjects.operation_kinds.get(&event).map_or("", String::as_str),
     };
     (record.kind, name, record.kind != Kind::Op && is_on_failing_node(facts, record))
 }

@@ -15,6 +15,9 @@ use super::facts::Facts;
 use super::trail;
 use matching::Mention;
 
+/// The histories of more subjects would not fit, and each costs a pass over the run.
+const MAX_SUBJECTS: usize = 8;
+
 /// The subjects of a failure, and where they occur.
 #[derive(Default)]
 pub(super) struct Subjects {
@@ -23,6 +26,8 @@ pub(super) struct Subjects {
     /// The events before the failure that mention a subject, each with its *weight*. That is the sum of the rarities of
     /// its subjects, so a log index counts for more than its term.
     weights: BTreeMap<usize, u32>,
+    /// The kind of operation of each of those events that begins or ends one.
+    operation_kinds: BTreeMap<usize, String>,
 }
 
 impl Subjects {
@@ -33,11 +38,17 @@ impl Subjects {
             mentions.add_key(key);
         }
 
+        mentions.subjects.truncate(MAX_SUBJECTS);
+
         let mut weights = BTreeMap::new();
+        let mut operation_kinds = BTreeMap::new();
         for subject in &mentions.subjects {
             let mut events = Vec::from_iter(facts.latest_events(|record| is_in_record(facts, subject, record)));
-            let operations = facts.history.iter().filter(|line| is_in_operation(subject, line));
-            events.extend(operations.filter_map(|line| last_event_of(facts, line)));
+            for line in facts.history.iter().filter(|line| is_in_operation(subject, line)) {
+                let Some(event) = last_event_of(facts, line) else { continue };
+                events.push(event);
+                operation_kinds.insert(event, line.kind.clone());
+            }
 
             // This is the inverse document frequency.
             let rarity = (2 + facts.failure_event / events.len().max(1)).ilog2();
@@ -48,7 +59,7 @@ impl Subjects {
         if mentions.subjects.is_empty() {
             weights.extend(facts.latest_events(|record| is_about_named_node(facts, record)).map(|event| (event, 1)));
         }
-        Subjects { list: mentions.subjects, weights }
+        Subjects { list: mentions.subjects, weights, operation_kinds }
     }
 
     /// The events that mention a subject, in order. A message counts at its arrival or its loss.
