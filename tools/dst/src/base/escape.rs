@@ -27,6 +27,8 @@ fn escape(text: &str, colors: Colors) -> String {
     let mut rest = text;
     // Whether the current line has had only whitespace so far.
     let mut is_line_start = true;
+    // The number of `#` just before the current character. Colours do not count, as they may be stripped later.
+    let mut hashes = 0;
     while let Some(c) = rest.chars().next() {
         if let Some(length) = color_len(rest) {
             if colors == Colors::Keep {
@@ -41,12 +43,13 @@ fn escape(text: &str, colors: Colors) -> String {
             '\r' => !rest.starts_with('\n'),
             // GitHub obeys `::error::` at the start of a line, and `##[error]` anywhere.
             ':' => is_line_start && rest.starts_with(':') && !rest.starts_with("::"),
-            '[' => escaped.ends_with("##"),
+            '[' => hashes >= 2,
             // XML 1.0, section 2.2, does not allow these characters.
             '\u{fffe}' | '\u{ffff}' => true,
             _ => c.is_control(),
         };
         is_line_start = c == '\n' || (is_line_start && c.is_whitespace());
+        hashes = if c == '#' { hashes + 1 } else { 0 };
         if is_harmful {
             let _ = write!(escaped, "\\u{:04x}", u32::from(c));
         } else {
@@ -77,6 +80,7 @@ mod tests {
             ("a\r::error::b", r"a\u000d::error::b"),
             ("a\n  \x1b[1m::error::b", "a\n  \x1b[1m\\u003a:error::b"),
             ("a ##[error]b", r"a ##\u005berror]b"),
+            ("##\x1b[1m[a]", "##\x1b[1m\\u005ba]"),
         ] {
             assert_eq!(for_terminal(text), escaped);
         }
