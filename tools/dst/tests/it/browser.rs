@@ -157,8 +157,8 @@ impl Drop for Browser {
 
 /// Checks the page of a failing run, which `write_page` writes to the path that it is given.
 ///
-/// The page must open at the failure without errors, its narrative must contain all `phrases`, a click on each sentence
-/// must select its event, and each tab must show something.
+/// The page must open at the failure without errors. Its first view must contain all `phrases`, and show every sentence
+/// without scrolling. A click on a sentence must select its event in both views, and each tab must show something.
 #[track_caller]
 pub(crate) fn assert_page_explains(phrases: &[&str], write_page: impl FnOnce(&str)) {
     let directory = tempfile::tempdir().unwrap();
@@ -166,9 +166,11 @@ pub(crate) fn assert_page_explains(phrases: &[&str], write_page: impl FnOnce(&st
     write_page(&page);
 
     let mut browser = Browser::start();
-    browser.open(&format!("file://{page}"), (1600, 1000), "light");
+    browser.open(&format!("file://{page}"), (1500, 950), "light");
     let observed = browser.value(include_str!("page/narrative.js"));
-    let expected = json!({ "opensAtFailure": true, "drawsEvents": true, "deadSentences": [], "emptyTabs": [] });
+    let expected = json!({
+        "opensAtFailure": true, "drawsEachSentence": true, "cutSentences": [], "deadSentences": [], "emptyTabs": [],
+    });
     assert_eq!(observed["behaviour"], expected);
     crate::dst::assert_has(observed["text"].as_str().unwrap(), phrases);
     assert_eq!(browser.errors, [""; 0]);

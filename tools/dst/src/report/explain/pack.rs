@@ -16,8 +16,9 @@ use seedbed::trace::{Kind, Message, Payload, Record};
 use serde::Serialize;
 
 use super::damage::Damage;
-use super::narrative::opening::Opening;
+use super::narrative::diagram::Diagram;
 use super::narrative::times::with_short_durations;
+use super::series::{self, Series};
 use super::spans::{self, Span};
 use super::{exchange, labels, losses};
 use crate::base::text;
@@ -41,8 +42,8 @@ struct Packed<'a> {
     /// When the run ended.
     end: u64,
     failure: Option<FailedAt>,
-    /// What the page of a failure shows first.
-    opening: Option<&'a Opening>,
+    diagram: Diagram,
+    series: Vec<Series<'a>>,
     /// A caption for each crash that has lost data.
     losses: Vec<Caption>,
     /// Nanoseconds since the event before.
@@ -144,12 +145,12 @@ impl<'a> Strings<'a> {
 }
 
 /// Packs a run, as base64.
-pub(crate) fn pack(run: &Recording, opening: Option<&Opening>) -> std::io::Result<String> {
+pub(crate) fn pack(run: &Recording, diagram: Diagram) -> std::io::Result<String> {
     let labels = labels::by_message(run);
     let mut packer = Packer {
         run,
         labels: &labels,
-        packed: overview(run, opening),
+        packed: overview(run, diagram),
         strings: Strings::default(),
         message_entries: BTreeMap::new(),
         previous_ns: 0,
@@ -160,14 +161,14 @@ pub(crate) fn pack(run: &Recording, opening: Option<&Opening>) -> std::io::Resul
     let packed = Packed { strings: packer.strings.all, ..packer.packed };
 
     let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
-    serde_json::to_writer(&mut gzip, &packed)?;
-    gzip.flush()?;
+    // The encoder is slow if it gets each token in a write of its own.
+    gzip.write_all(&serde_json::to_vec(&packed)?)?;
     let compressed = gzip.finish()?;
     Ok(STANDARD.encode(compressed))
 }
 
 /// Fills in the fields that describe the run as a whole, and leaves the columns empty.
-fn overview<'a>(run: &'a Recording, opening: Option<&'a Opening>) -> Packed<'a> {
+fn overview(run: &Recording, diagram: Diagram) -> Packed<'_> {
     let crashes = losses::crashes(run);
     let mut spans = spans::collect(run);
     for span in &mut spans {
@@ -179,7 +180,8 @@ fn overview<'a>(run: &'a Recording, opening: Option<&'a Opening>) -> Packed<'a> 
         has_programs: run.has_programs(),
         end: run.report.virtual_ns,
         failure: locate_failure(run),
-        opening,
+        diagram,
+        series: series::collect(run),
         losses: crashes.iter().map(|crash| Caption { event: crash.summary, text: crash.caption() }).collect(),
         ops: operations(run),
         spans,
@@ -274,7 +276,7 @@ fn operations(run: &Recording) -> Vec<Op> {
     };
     // The history does not name the events of its operations, so each invocation is found by its time and its node.
     let mut events_by_time_and_node = BTreeMap::new();
-    for (event, record) in run.records.iter().enumerate().filter(|(_, record)| record.kind == Kind::Op) {
+    for (event, record) in run.records.iter().enumerate().filter(|(_, record)| exchange::is_invocation(record)) {
         events_by_time_and_node.entry((record.at_ns, record.node.as_deref())).or_insert(event);
     }
 

@@ -13,9 +13,22 @@ use crate::base::text;
 use crate::exec::recording::Recording;
 
 const PAGE: &str = include_str!("page/page.html");
-const STYLE: &str = include_str!("page/style.css");
-const SCRIPTS: [&str; 3] =
-    [include_str!("page/run.js"), include_str!("page/timeline.js"), include_str!("page/page.js")];
+const NARRATIVE: &str = include_str!("page/narrative.html");
+const STYLE: &str =
+    concat!(include_str!("page/style.css"), include_str!("page/narrative.css"), include_str!("page/replicas.css"));
+/// Each script uses only those before it.
+const SCRIPT: &str = concat!(
+    include_str!("page/run.js"),
+    include_str!("page/replicas.js"),
+    include_str!("page/dom.js"),
+    include_str!("page/timeline.js"),
+    include_str!("page/figures.js"),
+    include_str!("page/diagram-layout.js"),
+    include_str!("page/diagram.js"),
+    include_str!("page/replica-table.js"),
+    include_str!("page/side.js"),
+    include_str!("page/page.js")
+);
 
 /// The number of last events that a page has completely. The limit keeps browsers responsive.
 pub(crate) const MAX_EVENTS: usize = 400_000;
@@ -42,7 +55,7 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
     let tabs = tabs(run, &narrative, likelihood);
     let replay = run.command("replay");
     let title = format!("{verdict} {signature}: {} seed {}", report.scenario, report.seed);
-    let packed_run = pack(run, narrative.opening.as_ref())?;
+    let packed_run = pack(run, narrative.diagram)?;
     let values = [
         ("title", escaped(&title)),
         ("verdict", verdict.to_owned()),
@@ -51,7 +64,7 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
         ("tabs", render_buttons(&tabs)),
         ("panes", render_panes(&tabs)),
         ("style", STYLE.to_owned()),
-        ("script", SCRIPTS.concat()),
+        ("script", SCRIPT.to_owned()),
         ("run", packed_run),
     ];
     Ok(fill_template(PAGE, &values))
@@ -101,13 +114,24 @@ struct Tab {
     content: String,
 }
 
+impl Tab {
+    /// The `id` of the tab's pane. The page's URL names the tab by the part after `tab-`.
+    fn id(&self) -> String {
+        format!("tab-{}", self.title.to_lowercase().replace(' ', "-"))
+    }
+}
+
+/// The title of the tab that shows the timeline alone. The later tabs show their content above it.
+const TIMELINE: &str = "Timeline";
+
 /// The tabs that have anything to show for a run. The page opens on the first.
 fn tabs(run: &Recording, narrative: &Narrative, likelihood: Option<String>) -> Vec<Tab> {
     let report = &run.report;
     let mut tabs = Vec::new();
-    if run.failure().is_some() {
-        tabs.push(Tab { title: "Narrative", content: narrative.html() });
+    if !narrative.diagram.is_empty() {
+        tabs.push(Tab { title: "Narrative", content: fill_template(NARRATIVE, &narrative.html()) });
     }
+    tabs.push(Tab { title: TIMELINE, content: String::new() });
     tabs.push(Tab { title: "Check", content: render_violations(report) });
     if let Some(explanation) = report.violations().find_map(|failure| failure.linearization()) {
         let picture = linearization::html(explanation, &virtual_time);
@@ -123,20 +147,22 @@ fn tabs(run: &Recording, narrative: &Narrative, likelihood: Option<String>) -> V
     tabs.push(Tab { title: "Lost data", content: losses::html(run) });
     tabs.push(Tab { title: "Output", content: output::html(run) });
     tabs.push(Tab { title: "Faults and draws", content: render_faults_and_draws(run) });
-    let is_about_latency = run.failure().map_or(!report.windows.is_empty(), |failure| failure.kind.is_broken_bound());
+    let is_about_latency = run.failure().is_none() && !report.windows.is_empty();
     let position = if is_about_latency { 0 } else { tabs.len() };
     tabs.insert(position, Tab { title: "Latency", content: latency::html(run) });
 
-    tabs.retain(|tab| !tab.content.is_empty());
+    tabs.retain(|tab| tab.title == TIMELINE || !tab.content.is_empty());
     tabs
 }
 
 fn render_buttons(tabs: &[Tab]) -> String {
     let mut html = String::new();
-    for (index, Tab { title, .. }) in tabs.iter().enumerate() {
+    for (index, tab) in tabs.iter().enumerate() {
         let is_selected = index == 0;
         html += &format!(
-            "<button role=\"tab\" aria-selected=\"{is_selected}\" aria-controls=\"pane{index}\">{title}</button>"
+            "<button role=\"tab\" aria-selected=\"{is_selected}\" aria-controls=\"{}\">{}</button>",
+            tab.id(),
+            tab.title
         );
     }
     html
@@ -144,9 +170,9 @@ fn render_buttons(tabs: &[Tab]) -> String {
 
 fn render_panes(tabs: &[Tab]) -> String {
     let mut html = String::new();
-    for (index, Tab { content, .. }) in tabs.iter().enumerate() {
+    for (index, tab) in tabs.iter().enumerate() {
         let hidden = if index == 0 { "" } else { " hidden" };
-        html += &format!("<div class=\"pane\" id=\"pane{index}\" role=\"tabpanel\"{hidden}>{content}</div>\n");
+        html += &format!("<div class=\"pane\" id=\"{}\" role=\"tabpanel\"{hidden}>{}</div>\n", tab.id(), tab.content);
     }
     html
 }

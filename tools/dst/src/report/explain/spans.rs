@@ -36,6 +36,8 @@ pub(crate) struct Span {
     pub text: String,
     /// The event that began it.
     pub event: usize,
+    /// The event that ended it, if any did.
+    pub end_event: Option<usize>,
 }
 
 impl Span {
@@ -88,25 +90,24 @@ impl SpanBuilder<'_> {
     fn add_record(&mut self, event: usize, record: &Record) {
         let run = self.run;
         let node = record.node.as_deref().and_then(|name| run.node(name));
-        let now = record.at_ns;
         match &record.payload {
             Payload::Fault(fault) => self.begin(event, SpanKind::Fault, None, fault.description.clone()),
-            Payload::Undo(fault) => self.end(now, |span| span.fault(run) == Some(fault)),
-            Payload::Boot { .. } => self.end(now, |span| span.matches(SpanKind::Down, node)),
+            Payload::Undo(fault) => self.end(event, |span| span.fault(run) == Some(fault)),
+            Payload::Boot { .. } => self.end(event, |span| span.matches(SpanKind::Down, node)),
             Payload::Down(down) => {
                 // A node that is already down can go down again for another reason. It also loses its role.
-                self.end(now, |span| span.matches(SpanKind::Down, node));
-                self.end(now, |span| span.matches(SpanKind::Role, node));
+                self.end(event, |span| span.matches(SpanKind::Down, node));
+                self.end(event, |span| span.matches(SpanKind::Role, node));
                 let text = if *down == Down::PowerLoss { "crashed".to_owned() } else { record.text.clone() };
                 self.begin(event, SpanKind::Down, node, text);
             }
             Payload::Event(emitted) => match new_role(emitted) {
                 Some(role) => {
-                    self.end(now, |span| span.matches(SpanKind::Role, node));
+                    self.end(event, |span| span.matches(SpanKind::Role, node));
                     self.begin(event, SpanKind::Role, node, role);
                 }
                 // A role also ends when its node reports anything with a later term.
-                None => self.end(now, |span| {
+                None => self.end(event, |span| {
                     span.matches(SpanKind::Role, node) && has_later_term(emitted, &run.records[span.event])
                 }),
             },
@@ -118,14 +119,15 @@ impl SpanBuilder<'_> {
     fn begin(&mut self, event: usize, kind: SpanKind, node: Option<usize>, text: String) {
         let from = self.run.records[event].at_ns;
         self.open.push(self.spans.len());
-        self.spans.push(Span { kind, node, from, to: self.run.report.virtual_ns, text, event });
+        self.spans.push(Span { kind, node, from, to: self.run.report.virtual_ns, text, event, end_event: None });
     }
 
     /// Ends the oldest open span that satisfies a predicate, if there is one.
-    fn end(&mut self, at_ns: u64, predicate: impl Fn(&Span) -> bool) {
+    fn end(&mut self, event: usize, predicate: impl Fn(&Span) -> bool) {
         if let Some(position) = self.open.iter().position(|&index| predicate(&self.spans[index])) {
             let index = self.open.remove(position);
-            self.spans[index].to = at_ns;
+            self.spans[index].to = self.run.records[event].at_ns;
+            self.spans[index].end_event = Some(event);
         }
     }
 }
@@ -137,7 +139,10 @@ fn pauses(run: &Recording, spans: &[Span]) -> Vec<Span> {
         let Some(fault) = span.fault(run).filter(|fault| fault.class == FaultClass::Pause) else { continue };
         for node in fault.nodes().map(|name| run.node(name)) {
             match pauses.iter_mut().rfind(|pause| pause.node == node) {
-                Some(last) if last.to >= span.from => last.to = last.to.max(span.to),
+                Some(last) if last.to >= span.from => {
+                    last.to = last.to.max(span.to);
+                    last.end_event = last.end_event.zip(span.end_event).map(|(one, other)| one.max(other));
+                }
                 _ => pauses.push(Span { kind: SpanKind::Paused, node, text: "paused".to_owned(), ..*span }),
             }
         }

@@ -81,7 +81,8 @@ fn the_page_works_in_a_browser() {
     for (scheme, ground) in [("light", "rgb(255, 255, 255)"), ("dark", "rgb(20, 24, 31)")] {
         browser.open(&url, (1600, 1000), scheme);
         assert_eq!(browser.value("getComputedStyle(document.body).backgroundColor"), ground);
-        // It opens at the failure, which is selected and in view.
+        browser.press("t");
+        // The timeline opens at the failure, which is selected and in view.
         let failure = browser.value("page.run.failure.event");
         assert_eq!(browser.value("page.timeline.selected"), failure);
         assert_eq!(
@@ -96,7 +97,7 @@ fn the_page_works_in_a_browser() {
         browser.press("ArrowLeft");
         assert!(browser.value("page.timeline.selected").as_u64() < failure.as_u64());
         let side = browser.value("document.getElementById('side').innerText");
-        assert!(side.as_str().unwrap().contains("Last observed state of each node"), "{side}");
+        assert!(side.as_str().unwrap().contains("Last reported state"), "{side}");
         browser.press("f");
         assert_eq!(browser.value("page.timeline.selected"), failure);
         // The causes of the failure are those that were counted when the page was written.
@@ -122,6 +123,29 @@ fn the_page_works_in_a_browser() {
         // For whoever changes the page, to look at.
         browser.screenshot(&tmp.join(format!("page-{scheme}-small.png")));
     }
+    assert_eq!(browser.errors, [""; 0]);
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn the_table_of_replicas_follows_the_selection_in_a_browser() {
+    let mut browser = Browser::start();
+    let directory = tempfile::tempdir().unwrap();
+    browser.open(&format!("file://{}", page(directory.path(), &crash()).display()), (1500, 950), "light");
+    let cells = "[...document.querySelectorAll('#replicas .scroll td')].map((cell) => cell.className)";
+    assert_eq!(browser.value(cells), json!(["up", "stale"]));
+
+    browser.value("document.querySelector('#rows li.fault').click()");
+    browser.press("ArrowUp");
+    assert_eq!(browser.value(cells), json!(["up", ""]));
+    browser.value("page.select(page.run.spans.find((span) => span.kind === 'down').event)");
+    assert_eq!(browser.value(cells), json!(["stopped", "stale"]));
+
+    // A click on a value selects the event that has reported it.
+    let value = browser.value("document.querySelector('#replicas td.stale').textContent");
+    browser.value("document.querySelector('#replicas td.stale').click()");
+    let expected = format!("forgetful.stored {{ value: {} }}", value.as_str().unwrap());
+    assert_eq!(browser.value("textOf(page.run, page.timeline.selected)"), expected);
     assert_eq!(browser.errors, [""; 0]);
 }
 
@@ -160,8 +184,8 @@ fn a_frame_of_a_long_run_draws_only_what_fits_the_window_of_a_browser() {
 #[test]
 #[ignore = "needs Node.js: .ci/run browser"]
 fn the_logic_of_the_page_holds_without_a_browser() {
-    let script =
-        ["run.js", "timeline.js"].map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
+    let script = ["run.js", "replicas.js", "timeline.js"]
+        .map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
     let test = include_str!("../page/logic.js");
     let ended = Command::new("node").args(["-e", &(script.concat() + test)]).output().expect("Node.js is installed");
     let printed = [ended.stdout, ended.stderr].concat();

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use super::dst_of;
 use super::program_narratives::assert_in_order;
-use crate::browser::Browser;
+use crate::browser::{Browser, assert_page_explains};
 
 /// A server that stores each value in a file. Its client stores `a` at 100 ms and then other keys, and seals `a` at
 /// 900 ms, which violates the invariant. Two bystanders talk only to each other.
@@ -254,17 +254,35 @@ fn early_events_of_the_same_key_and_file_are_told() {
 
 #[test]
 #[ignore = "needs Chromium: .ci/run browser"]
-fn the_page_opens_on_the_late_message_and_folds_the_bystanders_in_a_browser() {
+fn the_diagram_has_exactly_the_events_and_the_nodes_of_the_narrative_in_a_browser() {
     let mut browser = Browser::start();
     let directory = tempfile::tempdir().unwrap();
     let page = directory.path().join("run.html");
     explain(&directory, DELAY, &format!("-o {}", page.display()));
     browser.open(&format!("file://{}", page.display()), (1600, 1000), "light");
-    let window = "[0 < page.timeline.begin, page.timeline.begin < 1.01e8, page.timeline.end > 9e8]";
-    assert_eq!(browser.value(window), json!([true, true, true]));
-    let lanes = "page.timeline.open.map((node) => page.run.nodes[node])";
-    assert_eq!(browser.value(lanes), json!(["server-0", "client-0"]));
-    browser.value("page.select(page.run.node.indexOf(page.run.nodes.indexOf('bystander-0')))");
-    assert_eq!(browser.value("page.timeline.open.length"), 5);
+    let names = "[...document.querySelectorAll('#heads text')].map((name) => name.textContent)";
+    assert_eq!(browser.value(names), json!(["server-0", "client-0"]));
+
+    let text = narrative(DELAY);
+    let (_, rest) = text.split_once("events that led to the failure\n").unwrap();
+    let lines = Vec::from_iter(rest.lines().take_while(|line| !line.is_empty()).map(|line| line[1..].trim_start()));
+    let rows = "[...document.querySelectorAll('#rows li')].map((row) => row.innerText.replace('\\n', '  '))";
+    assert_eq!(browser.value(rows), json!(lines));
+
+    // The arrow of the late request leads from the client to the server, and begins when it was sent.
+    let late = lines.iter().position(|line| line.contains("after it was sent")).unwrap();
+    browser.value(&format!("var {{ event: arrival, figure }} = page.run.diagram.rows[{late}]"));
+    let ends = "[figure.from, figure.to].map((node) => page.run.nodes[node])";
+    assert_eq!(browser.value(ends), json!(["client-0", "server-0"]));
+    assert_eq!(browser.value("page.run.at[arrival] - page.run.at[figure.sent] >= 5e8"), true);
     assert_eq!(browser.errors, [""; 0]);
+}
+
+#[test]
+#[ignore = "needs Chromium: .ci/run browser"]
+fn a_long_narrative_fits_the_first_view_in_a_browser() {
+    let faults = format!("{DELAY}, {{ every = '30ms', for = '25ms', do.isolate = 'bystander-1' }}");
+    assert_page_explains(&["seals a", "fault: isolate bystander-1"], |page| {
+        explain(&tempfile::tempdir().unwrap(), &faults, &format!("-o {page}"));
+    });
 }

@@ -9,7 +9,6 @@
 use std::fs;
 
 use seedbed_tools::Exit;
-use serde_json::json;
 
 use super::assert_has;
 use super::programs::{CACHE, REDIS, dst_on};
@@ -442,24 +441,20 @@ fn no_shell_is_suggested_on_a_server_that_is_about_to_exit() {
 
 #[test]
 #[ignore = "needs Chromium: .ci/run browser"]
-fn the_page_opens_on_the_damage_and_the_failure_in_a_browser() {
+fn the_timeline_labels_the_damage_and_the_requests_in_a_browser() {
     let mut browser = Browser::start();
     let directory = tempfile::tempdir().unwrap();
-    // Opens the page of a scenario, checks its initial view, and returns the labels that it draws.
+    // Opens the page of a scenario, and returns the labels of its timeline from the first operation to the failure.
     let mut labels = |scenario: &str, name: &str| {
         let file = directory.path().join(name);
         dst_on(scenario, &format!("explain FILE 1 -o {}", file.display())).expect(Exit::Passed);
         browser.open(&format!("file://{}", file.display()), (1600, 1000), "light");
-        let view = "[page.timeline.begin < page.run.ops[0].from, page.run.failure.at < page.timeline.end]";
-        assert_eq!(browser.value(view), json!([true, true]));
+        browser.press("t");
+        browser.value("page.timeline.show(page.run.ops[0].from, page.run.failure.at)");
+        browser.value("page.timeline.zoom(1.1, GUTTER + page.timeline.width / 2)");
 
         let labels = "page.timeline.draw(), page.timeline.labels.map((label) => label.text).join('|')";
-        let drawn = browser.value(labels).as_str().unwrap().to_owned();
-
-        // The key `d` selects the damage, which is the completion of the first operation.
-        browser.press("d");
-        assert_eq!(browser.value("page.run.at[page.timeline.selected] === page.run.ops[0].to"), true);
-        drawn
+        browser.value(labels).as_str().unwrap().to_owned()
     };
 
     let drawn = labels(&failover(), "failover.html");

@@ -36,7 +36,7 @@ fn a_replay_has_the_figures_of_each_window_and_the_page_plots_them() {
 
     dst(&format!("explain {scenario} 0 -o {page}")).expect(Exit::Passed);
     let page = fs::read_to_string(page).unwrap();
-    assert_has(&page, &[r#""pane0">Latency<"#, "<title>isolate server-0", ": ok after ", ">during cut</text>"]);
+    assert_has(&page, &[">Latency<", "<title>isolate server-0", ": ok after ", ">during cut</text>"]);
     assert!(page.contains(": unknown after ") || page.contains(": failed after "));
 }
 

@@ -1,4 +1,4 @@
-// Tests of the functions of the page that need no browser. Node.js runs this file after `run.js` and `timeline.js`.
+// Tests of the functions of the page that need no browser. Node.js runs this file after the scripts that it tests.
 
 const { deepEqual, equal, ok } = require("node:assert/strict");
 const { test } = require("node:test");
@@ -73,4 +73,42 @@ test("a time is printed in seconds with all its digits", () => {
 test("overlapping spans get different rows", () => {
   const spans = stacked([{ from: 0, to: 5 }, { from: 1, to: 2 }, { from: 3, to: 4 }]);
   deepEqual(spans.map((span) => span.row), [0, 1, 1]);
+});
+
+// Three replicas apply entry 1, and db-2 gets another hash. Then db-2 crashes and restarts, and db-0 applies entry 2.
+const applied = (node, events, columns, group = null) => {
+  return { node, group, name: "db.applied", fields: ["index", "hash"], events, columns };
+};
+const cluster = {
+  nodes: ["db-0", "db-1", "db-2", "db-3", "shard-1-0", "client-0"],
+  spans: [{ kind: "down", node: 2, event: 3, end_event: 4 }],
+  series: [
+    applied(0, [0, 4], [["1", "2"], ["a", "c"]]),
+    applied(1, [1], [["1"], ["a"]]),
+    applied(2, [2], [["1"], ["b"]]),
+    applied(4, [5], [["9"], ["z"]]),
+    applied(0, [6], [["9"], ["z"]], "shard-1"),
+  ],
+};
+const appliedAt = (event) => groupState(cluster, replicaGroups(cluster)[0], event)[0];
+
+test("a group has its own nodes, even silent ones, and those that report about it", () => {
+  deepEqual(replicaGroups(cluster).map(({ name, nodes }) => [name, nodes]), [["db", [0, 1, 2, 3]], ["shard-1", [0, 4]]]);
+});
+
+test("a state includes neither later events nor those about other groups", () => {
+  const indices = (event) => appliedAt(event).reports.map((report) => report?.values.get("index"));
+  deepEqual(indices(0), ["1", undefined, undefined, undefined]);
+  deepEqual(indices(6), ["2", "1", "1", undefined]);
+});
+
+test("a later field is shown only if it differs where the first agrees", () => {
+  deepEqual(appliedAt(2).rows[1], { field: "hash", differs: [false, false, true, false], isDetail: false });
+  ok(appliedAt(4).rows[1].isDetail);
+});
+
+test("a report from before a crash is stale even after the restart, and is not compared", () => {
+  deepEqual([2, 3, 4].map((event) => Boolean(currentSpan(cluster, "down", 2, event))), [false, true, false]);
+  deepEqual([2, 3, 4].map((event) => appliedAt(event).reports[2].isStale), [false, true, true]);
+  deepEqual(appliedAt(4).rows[0].differs, [true, true, false, false]);
 });

@@ -1,4 +1,4 @@
-//! The page of `dst explain` for the failures of `dst test` and of cluster tests, in a real browser.
+//! `dst explain` for the failures of `dst test` and of cluster tests: its colours, and its page in a real browser.
 
 use std::process::Command;
 
@@ -10,6 +10,21 @@ const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// The exit code of `cargo test` if a test fails.
 const TEST_FAILED: i32 = 101;
+
+#[test]
+fn colours_change_nothing_else_in_a_narrative() {
+    let directory = tempfile::tempdir().unwrap();
+    let report = run(command("test --seeds 1 -- sh -c false").current_dir(&directory), BUG_FOUND);
+    let (scenario, seed) = failed_run(&report);
+    let mut explain = command(&format!("explain {scenario} {seed} --text"));
+    explain.current_dir(&directory).env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
+
+    let plain = run(&mut explain, PASSED);
+    let coloured = run(explain.env("CLICOLOR_FORCE", "1"), PASSED);
+    assert!(coloured.contains("\x1b[31;1mthe check "), "{coloured:?}");
+    assert_eq!(anstream::adapter::strip_str(&coloured).to_string(), plain);
+    assert_eq!(run(explain.env("NO_COLOR", "1"), PASSED), plain);
+}
 
 #[test]
 #[ignore = "needs Chromium: .ci/run browser"]

@@ -15,8 +15,8 @@
 //! | `application` | the rules for an application with a test suite |
 //! | `calls`, `interactions`, `clues` | the input of the rules for an application |
 //! | `inspection` | the command that looks inside the run |
-//! | `opening` | the window and the nodes that the page shows first |
 //! | `sentences`, `call_sentences`, `values`, `numbers`, `times`, `headline`, `addresses` | the wording |
+//! | `emphasis`, `terminal`, `html`, `diagram` | the presentation in a terminal and on the page |
 
 mod addresses;
 mod application;
@@ -25,45 +25,48 @@ mod calls;
 mod cited;
 mod clues;
 mod deliveries;
+pub(super) mod diagram;
 mod disturbances;
+mod emphasis;
 mod facts;
 mod faults;
 mod groups;
 mod headline;
+mod html;
 mod inspection;
 mod interactions;
 mod interruptions;
 mod logs;
 mod numbers;
-pub(super) mod opening;
 mod operations;
 mod routine;
 mod selection;
 mod sentences;
 mod steps;
 mod subjects;
+mod terminal;
 mod threads;
 pub(super) mod times;
 mod trail;
 mod values;
 
-use seedbed::Stamp;
+use owo_colors::OwoColorize;
+use seedbed::{Outcome, Stamp};
 
-use super::linearization::escaped;
 use crate::base::text;
 use crate::exec::recording::Recording;
 use application::Application;
+use diagram::Diagram;
 use facts::Facts;
 use groups::Group;
 use numbers::LongNumbers;
-use opening::Opening;
 use sentences::Sentence;
 use times::Precision;
 
 /// The narrative of a run.
 #[derive(Default)]
 pub(crate) struct Narrative {
-    /// The verdict, the scenario and the seed.
+    /// The verdict, the scenario and the seed, with colours.
     title: String,
     /// The lines in which the check explains the failure.
     explanation: Vec<String>,
@@ -75,8 +78,8 @@ pub(crate) struct Narrative {
     notes: Vec<String>,
     /// The last lines in a terminal, which refer to the HTML page.
     footer: String,
-    /// The initial view of the HTML page.
-    pub(super) opening: Option<Opening>,
+    /// The places of the sentences in the diagram of the HTML page.
+    pub(super) diagram: Diagram,
 }
 
 impl Narrative {
@@ -86,7 +89,8 @@ impl Narrative {
         let Some(facts) = Facts::gather(run) else {
             let footer =
                 "The run passed, so there is no failure to explain. Omit --text to see the run as an HTML page.";
-            return Narrative { title: format!("PASS: {run_name}"), footer: footer.to_owned(), ..Narrative::default() };
+            let title = format!("{}: {run_name}", terminal::verdict("PASS", Outcome::Pass));
+            return Narrative { title, footer: footer.to_owned(), ..Narrative::default() };
         };
         let application = Application::analyse(&facts);
         let application = application.as_ref();
@@ -98,16 +102,21 @@ impl Narrative {
         let sentences: Vec<Sentence> =
             groups.iter().map(|group| Sentence::new(&facts, application, group, precision, &numbers)).collect();
 
-        let verdict = if facts.has_verdict() { "FAIL" } else { "UNKNOWN" };
+        let signature = &facts.failure.signature;
+        let verdict = if facts.has_verdict() {
+            terminal::verdict(&format!("FAIL {signature}"), Outcome::Fail)
+        } else {
+            terminal::verdict(&format!("UNKNOWN {signature}"), Outcome::Unknown)
+        };
         let all_events = text::count(run.records.len() as u64, "recorded event");
         Narrative {
-            title: format!("{verdict} {} at {}: {run_name}", facts.failure.signature, Stamp(facts.failure.at_ns)),
+            title: format!("{verdict} at {}: {run_name}", Stamp(facts.failure.at_ns)),
             explanation: headline::explanation(&facts, precision),
             headline: headline::lines(&facts, &groups, precision),
             notes: notes(&facts, application, &groups, &sentences, precision),
+            diagram: Diagram::new(&facts, &groups, &sentences),
             sentences,
             footer: format!("An HTML page shows all {all_events}:\n  {}", run.command("explain")),
-            opening: Some(Opening::choose(&facts, &groups)),
         }
     }
 
@@ -122,11 +131,10 @@ impl Narrative {
         }
 
         if let Some(last) = self.sentences.last() {
-            text += "\nevents that led to the failure\n";
+            text += &format!("\n{}\n", "events that led to the failure".bold());
             let width = last.time.len();
             for sentence in &self.sentences {
-                let mark = if sentence.is_loss { "x" } else { " " };
-                text += &format!("{mark}  {:>width$}  {}\n", sentence.time, sentence.text);
+                text += &terminal::line(sentence, width);
             }
         }
 
@@ -137,22 +145,14 @@ impl Narrative {
         text + &format!("{}\n", self.footer)
     }
 
-    /// Renders the narrative for the HTML page, where a click on a sentence selects its event.
-    pub(crate) fn html(&self) -> String {
-        let mut html = "<ol>".to_owned();
-        if !self.headline.is_empty() {
-            html += &format!("<li class=\"head lost\">{}</li>", escaped(&self.headline.join(" ")));
-        }
-        // Only the first lines of the explanation are shown here, since the page has other tabs for its details.
-        for line in self.explanation.iter().take_while(|line| !line.starts_with([' ', '.'])) {
-            html += &format!("<li class=\"head\">{}</li>", escaped(line));
-        }
-        for Sentence { event, time, text, is_loss } in &self.sentences {
-            let class = if *is_loss { " class=\"lost\"" } else { "" };
-            html +=
-                &format!("<li{class} data-event=\"{event}\"><time>{time}</time><span>{}</span></li>", escaped(text));
-        }
-        html + &format!("<li><pre>{}</pre></li></ol>", escaped(&self.notes.join("\n")))
+    /// Renders the parts of the narrative in HTML, with their names in the template `page/narrative.html`.
+    pub(super) fn html(&self) -> [(&'static str, String); 4] {
+        [
+            ("explanation", html::paragraphs(&self.explanation)),
+            ("headline", html::paragraphs(&self.headline)),
+            ("sentences", self.sentences.iter().map(html::item).collect()),
+            ("notes", html::paragraphs(&self.notes)),
+        ]
     }
 }
 

@@ -4,12 +4,14 @@
 //! is about. Their events are described in terms of the operation, as in `client-0 begins get(k)`.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use seedbed::history::{Ended, Line};
 use seedbed::trace::{Kind, Message, Payload, Record};
 
 use super::application::Application;
 use super::disturbances::Disturbance;
+use super::emphasis::{self, Tone};
 use super::facts::Facts;
 use super::groups::Group;
 use super::numbers::LongNumbers;
@@ -28,6 +30,9 @@ pub(super) struct Sentence {
     pub text: String,
     /// Whether a message, a write or unsynced data was lost.
     pub is_loss: bool,
+    pub tone: Tone,
+    /// The byte ranges of `text` that name a subject of the failure.
+    pub subjects: Vec<Range<usize>>,
 }
 
 impl Sentence {
@@ -49,7 +54,7 @@ impl Sentence {
             && let Some(call) = application.calls.iter().find(|call| call.request.event == event || call.end() == event)
         {
             let text = call_sentences::describe_event(application, call, event) + &repetitions(facts, group, precision);
-            return Sentence { event, time, text, is_loss: event == call.end() && call.has_failed() };
+            return Sentence::emphasized(facts, event, time, text, event == call.end() && call.has_failed());
         }
 
         let text = if event == facts.failure_event {
@@ -60,7 +65,12 @@ impl Sentence {
         let is_loss = completes_missed_write(facts, event)
             || record.kind == Kind::Drop
             || matches!(record.payload, Payload::Unsynced(_));
-        Sentence { event, time, text, is_loss }
+        Sentence::emphasized(facts, event, time, text, is_loss)
+    }
+
+    fn emphasized(facts: &Facts<'_>, event: usize, time: String, text: String, is_loss: bool) -> Sentence {
+        let subjects = emphasis::find_subjects(facts, &text);
+        Sentence { event, time, text, is_loss, tone: Tone::of(facts, event, is_loss), subjects }
     }
 }
 

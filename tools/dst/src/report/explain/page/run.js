@@ -8,7 +8,8 @@ function unpack(packed) {
   for (let i = 0, now = 0; i < count; i++) at[i] = now += packed.at[i];
   const run = {
     count, at, nodes: packed.nodes, kinds: packed.kinds, strings: packed.strings, failure: packed.failure,
-    end: packed.end, hasPrograms: packed.has_programs, opening: packed.opening, losses: packed.losses, ops: packed.ops, spans: packed.spans,
+    end: packed.end, hasPrograms: packed.has_programs, losses: packed.losses, ops: packed.ops, spans: packed.spans,
+    diagram: packed.diagram, series: packed.series,
     node: Int16Array.from(packed.node), kind: Uint8Array.from(packed.kind), text: Int32Array.from(packed.text),
     name: Int32Array.from(packed.name), message: Uint32Array.from(packed.message), messages: packed.messages,
   };
@@ -83,6 +84,12 @@ function onNode(run, direction) {
     if (node >= 0) { found[i] = last[node]; last[node] = i; }
   }
   return found;
+}
+
+/** Both ends of a message, or else the node of an event. */
+function nodesOf(run, i) {
+  const at = run.message[i] - 1;
+  return at < 0 ? [run.node[i]] : [run.messages.from[at], run.messages.to[at]];
 }
 
 /** The text of an event, without time and node. */

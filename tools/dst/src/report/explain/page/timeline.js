@@ -1,4 +1,4 @@
-// The drawing. What a frame draws depends on the size of the window, not on the length of the run.
+// The timeline. What a frame draws depends on the size of the window, not on the length of the run.
 
 /** Left of the lanes stand the names. */
 const GUTTER = 104, AXIS = 22, FAULT_ROW = 15, FAULT_ROWS = 5;
@@ -56,12 +56,9 @@ class Timeline {
     this.faults = stacked(run.spans.filter((span) => span.kind === "fault"));
     this.mostFaults = this.faults.reduce((most, fault) => Math.max(most, fault.row + 1), 0);
     this.faultRows = 0;
-    const told = new Set(run.opening?.events), { from, to } = run.arrows;
+    const told = new Set(run.diagram.rows.map((row) => row.event)), { from, to } = run.arrows;
     this.toldArrows = [...to.keys()].filter((k) => told.has(from[k]) || told.has(to[k]));
-    // One lane for one node would save nothing, and without a node of its own a narrative has no bystanders.
-    const others = [...run.nodes.keys()].filter((node) => run.opening?.nodes.length && !run.opening.nodes.includes(node));
-    this.bystanders = new Set(others.length > 1 ? others : []);
-    this.fold(true);
+    this.toldTimes = new Set([...told].map((event) => run.at[event]));
     this.recolour();
     this.squeeze(true);
     this.show(0, run.end);
@@ -73,16 +70,6 @@ class Timeline {
     this.squeezed = squeezed;
     if (this.begin !== undefined) this.show(this.begin, this.end);
   }
-
-  /** Whether the nodes that take no part in the narrative share the last row, which shows only message ends. */
-  fold(folded) {
-    this.folded = folded ? this.bystanders : new Set();
-    this.open = [...this.run.nodes.keys()].filter((node) => !this.isFolded(node));
-    this.row = this.run.nodes.map((_, node) => this.isFolded(node) ? this.open.length : this.open.indexOf(node));
-  }
-
-  isFolded(node) { return this.folded.has(node); }
-  get rows() { return this.open.length + Math.min(this.folded.size, 1); }
 
   /** Takes the colours of the page, which depend on the scheme. */
   recolour() {
@@ -129,7 +116,7 @@ class Timeline {
   x(ns) { return GUTTER + (this.scale.of(ns) - this.from) / (this.to - this.from) * this.width; }
   time(x) { return this.scale.time(this.from + (x - GUTTER) / this.width * (this.to - this.from)); }
   get top() { return AXIS + this.faultRows * FAULT_ROW + 6; }
-  laneY(node) { return this.top + (this.row[node] + 0.5) * this.laneHeight; }
+  laneY(node) { return this.top + (node + 0.5) * this.laneHeight; }
 
   fit(canvas, height) {
     const ratio = window.devicePixelRatio || 1, width = canvas.clientWidth;
@@ -147,7 +134,7 @@ class Timeline {
   }
 
   draw() {
-    const room = this.canvas.parentElement.clientHeight, lanes = this.rows;
+    const room = this.canvas.parentElement.clientHeight, lanes = this.run.nodes.length;
     this.faultRows = Math.min(this.mostFaults, room < 420 ? 2 : FAULT_ROWS);
     this.laneHeight = Math.min(96, Math.max(34, (room - this.top - 2) / lanes));
     this.height = Math.max(room, this.top + lanes * this.laneHeight);
@@ -156,7 +143,7 @@ class Timeline {
     this.hits = [];
     this.labels = [];
     this.arrowsInView = [];
-    this.markedInView = this.marked.filter((op) => !this.isFolded(op.node) && op.to >= this.begin && op.from <= this.end);
+    this.markedInView = this.marked.filter((op) => op.to >= this.begin && op.from <= this.end);
     this.ground(g);
     g.save();
     g.beginPath();
@@ -164,10 +151,10 @@ class Timeline {
     g.clip();
     this.axis(g);
     this.faultBars(g);
-    this.open.forEach((node) => { this.state(g, node); this.operations(g, node); });
+    this.run.nodes.forEach((_, node) => { this.state(g, node); this.operations(g, node); });
     const captions = this.damage(g);
     const dense = !this.messages(g);
-    this.open.forEach((node) => this.marks(g, node, dense));
+    this.run.nodes.forEach((_, node) => this.marks(g, node, dense));
     this.cursor(g);
     captions.forEach((draw) => draw());
     g.restore();
@@ -175,18 +162,24 @@ class Timeline {
     this.drawOverview();
   }
 
+  /** Scrolls to the lane of a node, if not all lanes fit. */
+  reveal(node) {
+    const scroller = this.canvas.parentElement;
+    this.draw();
+    if (node >= 0) scroller.scrollTop = this.laneY(node) - scroller.clientHeight / 2;
+  }
+
   ground(g) {
     g.fillStyle = this.colour.rule;
-    for (let row = 0; row < this.rows; row++) g.fillRect(0, Math.round(this.top + row * this.laneHeight), this.canvas.clientWidth, 1);
+    for (let row = 0; row < this.run.nodes.length; row++) g.fillRect(0, Math.round(this.top + row * this.laneHeight), this.canvas.clientWidth, 1);
   }
 
   names(g) {
     g.font = "600 12px system-ui, sans-serif";
     g.fillStyle = this.colour.ink;
-    for (const node of this.open) g.fillText(this.run.nodes[node], 14, this.laneY(node), GUTTER - 20);
+    for (const node of this.run.nodes.keys()) g.fillText(this.run.nodes[node], 14, this.laneY(node), GUTTER - 20);
     g.font = "11px system-ui, sans-serif";
     g.fillStyle = this.colour.soft;
-    if (this.folded.size) g.fillText(`${this.folded.size} other nodes`, 14, this.laneY([...this.folded][0]), GUTTER - 20);
     if (this.faultRows) g.fillText("faults", 14, AXIS + FAULT_ROW / 2);
   }
 
@@ -260,7 +253,7 @@ class Timeline {
 
   /** The pauses, roles and crashes of a node. */
   state(g, node) {
-    const y = this.top + this.row[node] * this.laneHeight, middle = Math.round(this.laneY(node));
+    const y = this.top + node * this.laneHeight, middle = Math.round(this.laneY(node));
     g.fillStyle = this.colour.faint;
     g.fillRect(GUTTER, middle, this.width, 1);
     for (const span of this.visible(this.paused[node])) this.bar(g, span, y + 1, this.laneHeight - 1, this.colour.paused, null, span.text);
@@ -316,10 +309,10 @@ class Timeline {
    * for a text. Takes their room before the labels of messages can, and returns functions that draw them on top.
    */
   damage(g) {
-    const { run } = this, chosen = run.at[run.opening?.damage];
-    const rank = (op) => op.fate && op.to === chosen ? 0 : op.blamed ? 1 : 2;
+    const { run } = this;
+    const rank = (op) => op.fate && this.toldTimes.has(op.to) ? 0 : op.blamed ? 1 : 2;
     const ops = [...this.markedInView].sort((a, b) => rank(a) - rank(b)).slice(0, 50);
-    const losses = (run.losses ?? []).filter(({ event }) => !this.isFolded(run.node[event]) && run.at[event] >= this.begin && run.at[event] <= this.end).slice(0, 50);
+    const losses = (run.losses ?? []).filter(({ event }) => run.at[event] >= this.begin && run.at[event] <= this.end).slice(0, 50);
     const wanted = [
       ...losses.map(({ event, text }) => ({ text, at: run.at[event], rows: [13, -9].map((by) => this.laneY(run.node[event]) + by) })),
       ...ops.map((op) => ({ text: op.fate ? `${op.fate}: ${op.text}` : op.text, at: op.from, rows: [-9, 28].map((by) => this.laneY(op.node) + by) })),
@@ -339,13 +332,12 @@ class Timeline {
     });
   }
 
-  /** The arrows in view, or `null` if there are too many. Those between folded nodes do not count. */
+  /** The arrows in view, or `null` if there are too many. */
   visibleArrows() {
     const { run } = this, { from, to, earliest } = run.arrows, visible = [];
-    const isFolded = (i) => this.isFolded(run.node[i]) && this.isFolded(run.messages.to[run.message[i] - 1]);
     let steps = 0;
     for (let k = lowerBound(to.length, (i) => run.at[to[i]], this.begin); k < to.length && earliest[k] <= this.end; k++) {
-      if (run.at[from[k]] > this.end || !(this.shown[from[k]] || this.shown[to[k]]) || isFolded(from[k])) {
+      if (run.at[from[k]] > this.end || !(this.shown[from[k]] || this.shown[to[k]])) {
         if (++steps > 20 * MOST_ARROWS) break;
         continue;
       }
@@ -505,7 +497,7 @@ class Timeline {
 
   /** The event nearest to a point, if one is near. */
   at(x, y) {
-    const { run } = this, node = this.open[Math.floor((y - this.top) / this.laneHeight)];
+    const { run } = this, node = Math.floor((y - this.top) / this.laneHeight);
     let best = -1, least = 12;
     const consider = (i, distance) => { if (distance < least) { least = distance; best = i; } };
     const lane = this.lanes[node];
