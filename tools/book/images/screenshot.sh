@@ -23,14 +23,11 @@ cd "$directory"
 "$dst" shrink "$root/scenarios/primary_backup/swarm.toml" 107 --planted pb.stale-read -o small.toml
 "$dst" explain small.toml
 
-# Zoom in on the write and the read that misses it; the times are nanoseconds.
-echo '<script>ready.then(() => page.timeline.show(2_190_000_000, 2_410_000_000))</script>' >>run.html
-
 flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking
   --disable-component-update --disable-sync --disable-lcd-text --hide-scrollbars --user-data-dir="$directory/profile")
 # As root, Chromium does not start with its sandbox.
 [ "$(id -u)" != 0 ] || flags+=(--no-sandbox)
-"$browser" "${flags[@]}" --window-size=1280,740 --virtual-time-budget=5000 \
+"$browser" "${flags[@]}" --window-size=1400,920 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/explain.png" "file://$directory/run.html"
 
 sed -n '/^# redis.toml$/,/^```$/{/^```$/!p}' "$root/README.md" >redis.toml
@@ -38,14 +35,14 @@ rm run.html
 # The page shows commands that begin with `dst` only if that name is in PATH.
 ln -s "$dst" dst
 PATH=$PWD:$PATH dst explain redis.toml 0
-"$browser" "${flags[@]}" --window-size=1280,620 --virtual-time-budget=5000 \
+"$browser" "${flags[@]}" --window-size=1400,720 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/redis.png" "file://$directory/run.html"
 
 sed -n '/^# storm.toml$/,/^```$/{/^```$/!p}' "$root/tools/book/guides/outages.md" >storm.toml
 "$dst" explain storm.toml 0 -o storm.html
 echo '<style>body { height: 900px } .pane, svg { max-height: none !important }</style>' >>storm.html
 "$browser" "${flags[@]}" --window-size=1280,456 --virtual-time-budget=5000 \
-  --screenshot="$root/tools/book/images/latency.png" "file://$directory/storm.html"
+  --screenshot="$root/tools/book/images/latency.png" "file://$directory/storm.html#tab=latency"
 
 # Planted bugs come and go. All sweeps are of one build, so each day's records are given a commit of their own.
 ln -s "$root/scenarios" scenarios
