@@ -15,6 +15,7 @@
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
+mod codecs;
 mod image;
 mod maelstrom;
 mod plugin;

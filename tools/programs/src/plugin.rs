@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use protocols::Codecs;
 use seedbed::host::{CodeMap, DynExecutable, RunningThread};
 use seedbed::scenario::{Draft, Plan};
 use seedbed::{DynSystem, ProgramsPlugin, System};
@@ -11,7 +12,7 @@ use seedbed_linux::program::{self, Executable};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::{maelstrom, programs, test};
+use crate::{codecs, maelstrom, programs, test};
 
 /// Creates a system from the text of its scenario.
 type ReadSystem = fn(&str) -> Box<dyn DynSystem>;
@@ -26,6 +27,12 @@ const SYSTEMS: &[(&str, ReadSystem)] = &[
 /// The argument for `seedbed_tools::plug_in`, which lets a `dst` run programs.
 #[derive(Clone, Copy, Debug)]
 pub struct Plugin;
+
+impl AsRef<dyn Codecs> for Plugin {
+    fn as_ref(&self) -> &(dyn Codecs + 'static) {
+        &codecs::Libraries
+    }
+}
 
 impl ProgramsPlugin for Plugin {
     fn systems(&self) -> Vec<Box<dyn DynSystem>> {

@@ -14,7 +14,6 @@ use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 use super::junit::Test;
-use super::protocols;
 use super::status::Status;
 use super::traffic::{self, Kind, Traffic};
 

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `execution`, `junit` | one execution of the suite, and the parser of its report |
 //! | `traffic` | the requests of the suite, and the calls between services that they cause |
-//! | `protocols`, `status` | the names, classes and statuses of calls, as guessed from their bytes |
+//! | `status` | the part of a reply that an attempt compares with the baseline |
 //! | `marks` | the plugin for pytest, which reports tests and requests within the suite's process |
 //! | `verdict` | the failures of tests and of the application |
 //! | `workloads` | the runs with ordinary faults |
@@ -26,7 +26,6 @@ mod judge;
 mod junit;
 mod marks;
 mod points;
-mod protocols;
 mod status;
 mod traffic;
 mod verdict;

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use check::sort;
+use protocols::Class;
 use seedbed::NodeId;
 use seedbed::attempt::Nodes;
 use seedbed::fault::{self, MessageFault};
 use serde::{Deserialize, Serialize};
 
-use super::protocols::{self, Class};
 use super::traffic::{Key, Message, Traffic};
 
 /// The status with which a proxy reports that it has no reply.
@@ -92,7 +92,7 @@ pub(super) fn list(traffic: &Traffic, nodes: &Nodes, polls: &BTreeSet<&Key>) -> 
     for (index, message) in traffic.messages.iter().enumerate() {
         let Message { key, is_background, .. } = message;
         let call = &traffic.calls[message.call];
-        let class = if *is_background && polls.contains(key) { Class::Routine } else { call.class() };
+        let class = if *is_background && polls.contains(key) { Class::Routine } else { call.decoded.class() };
         let kind = CallKind { caller: key.caller, callee: key.callee, name: call.name() };
         if class == Class::Routine {
             let is_reply = key.reply.is_some();
@@ -110,7 +110,7 @@ pub(super) fn list(traffic: &Traffic, nodes: &Nodes, polls: &BTreeSet<&Key>) -> 
         // An attempt finds the message again by counting the messages with its key from the start of the request.
         let earlier = &traffic.messages[traffic.requests[request].first_message..index];
         let skipped = earlier.iter().filter(|other| other.key == *key).count();
-        let is_http = protocols::http_name(&call.request).is_some();
+        let is_http = call.decoded.is_http1();
         for fault in faults(key, is_http, nodes) {
             let point =
                 Point { request, key: key.clone(), skipped, is_background: *is_background, fault, call: call.name() };

@@ -2,14 +2,13 @@
 
 use std::fmt;
 
+use protocols::{Call, KEPT_BYTES, contains};
 use serde::{Deserialize, Serialize};
-
-use super::protocols::{KEPT_BYTES, contains, http_name, http_status, words};
 
 /// The outcome of a request, as its reply shows it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Status {
-    /// A status of HTTP below 500, or the first word of another reply in text.
+    /// An HTTP status below 500 or its equivalent in gRPC, or the first word of another reply in text.
     Answer(String),
     /// The service has failed to serve.
     Error(String),
@@ -43,20 +42,18 @@ impl Status {
         Status::Error("no reply".to_owned())
     }
 
-    /// The status of a request in any protocol, given the bytes in both directions.
-    pub(super) fn from_bytes(request: &[u8], reply: &[u8]) -> Status {
-        if let Some(name) = http_name(request) {
-            let Some(code) = http_status(reply) else { return Status::no_reply() };
-            return Status::from_http(&name, code, reply);
-        }
-
-        let is_text = str::from_utf8(reply).is_ok_and(|text| !text.is_empty() && !text.contains('\0'));
-        if !is_text {
-            return Status::Unknown;
-        }
-        match words(reply).next() {
-            Some(word) => Status::Answer(format!("`{word}`")),
-            None => Status::Answer("a reply".to_owned()),
+    /// The status of a request in any protocol.
+    pub(super) fn of(call: &Call) -> Status {
+        use protocols::Status as Decoded;
+        match call.status() {
+            Decoded::Http(code) => Status::from_http(&call.name(), code, call.reply()),
+            // The message is left out, since it may have values that differ between executions.
+            Decoded::Grpc { code, .. } if code.is_server_error() => Status::Error(code.to_string()),
+            Decoded::Grpc { code, .. } => Status::Answer(code.to_string()),
+            Decoded::NoReply | Decoded::Reset(_) | Decoded::Refused => Status::no_reply(),
+            text @ Decoded::Text(_) => Status::Answer(text.to_string()),
+            // A test's own query succeeds whatever it finds, so its status says nothing about the application.
+            Decoded::SqlOk | Decoded::SqlError { .. } | Decoded::Unknown => Status::Unknown,
         }
     }
 }
@@ -73,13 +70,6 @@ impl fmt::Display for Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_request_of_http_has_the_status_of_its_response() {
-        let request = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n";
-        assert_eq!(Status::from_bytes(request, b"HTTP/1.0 404 No\r\n"), Status::Answer("404".to_owned()));
-        assert_eq!(Status::from_bytes(request, b""), Status::no_reply());
-    }
 
     #[test]
     fn the_status_of_graphql_depends_on_the_body() {

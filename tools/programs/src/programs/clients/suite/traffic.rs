@@ -1,6 +1,7 @@
 //! Records the traffic of a test suite and of the application, by tapping all writes to TCP connections.
 //!
 //! - A *call* is one exchange on a connection: the bytes of the side that has opened it, and the reply to them.
+//!   [`protocols`] frames the calls. With HTTP/2, one write may belong to several calls, or to none.
 //! - A *request* is a call that the suite itself makes. If the application runs in the process of the suite, the plugin
 //!   for pytest [marks](super::marks) the requests instead, and the calls within them belong to the application.
 //! - A *message* is the first write in either direction of any other call. Faults are injected at messages.
@@ -13,16 +14,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use protocols::{Class, Connection, Content, Part, Side};
 use seedbed::attempt::{self, SeenWrite};
 use seedbed::{Addr, NodeId, history};
 use serde::{Deserialize, Serialize};
 
 use super::junit::Test;
-use super::protocols::{self, KEPT_BYTES};
 use super::status::Status;
-
-/// A request or a reply that exceeds [`KEPT_BYTES`] loses its middle, and keeps this many bytes at its end.
-const TAIL_BYTES: usize = 64;
+use crate::codecs::Libraries;
 
 thread_local! {
     // Each run has a thread of its own.
@@ -37,14 +36,21 @@ pub(super) struct Traffic {
     pub calls: Vec<Call>,
     /// The messages of those calls that are not requests.
     pub messages: Vec<Message>,
-    /// The latest call on each connection, by its caller and its callee.
-    latest: BTreeMap<(Addr, Addr), usize>,
+    /// The connections, by caller and callee.
+    flows: BTreeMap<(Addr, Addr), Flow>,
     /// The marked test that is running, and those that have ended.
     pub test: Option<String>,
     pub ended_tests: Vec<Test>,
     /// Whether the plugin is to wait forever at its next mark.
     pub is_held: bool,
     pub trigger: Trigger,
+}
+
+/// The state of one connection.
+struct Flow {
+    connection: Connection,
+    /// The indices of its calls, by their numbers on the connection.
+    calls: BTreeMap<u64, usize>,
 }
 
 pub(super) struct Request {
@@ -66,9 +72,7 @@ pub(super) enum Kind {
 pub(super) struct Call {
     pub caller: Addr,
     pub callee: Addr,
-    /// The bytes that the caller has sent.
-    pub request: Vec<u8>,
-    pub reply: Vec<u8>,
+    pub decoded: protocols::Call,
     /// The latest statement on its connection that changes rows, since the previous commit.
     pub statement: Option<String>,
     /// Whether the call is a [`Request`] of the suite, as opposed to a call between services.
@@ -93,7 +97,7 @@ pub(super) struct Message {
 pub(super) struct Key {
     pub caller: NodeId,
     pub callee: NodeId,
-    /// The [shape](protocols::shape) of the caller's bytes.
+    /// The [shape](protocols::Call::request_shape) of the caller's bytes.
     request: String,
     /// The shape of the reply, if the message is the reply.
     pub reply: Option<String>,
@@ -138,18 +142,11 @@ pub(super) fn with<T>(work: impl FnOnce(&mut Traffic) -> T) -> T {
 
 /// Records a write, and injects the fault if that is due. [`attempt::halt`] lets the attempt look at the new state.
 fn tap(write: &SeenWrite<'_>) {
-    // `100 Continue` precedes the real response of HTTP.
-    let is_interim = protocols::http_status(write.bytes) == Some(100);
-    if write.from.node == write.to.node || is_interim {
-        return;
-    }
-
-    let has_new_message = with(|traffic| traffic.add_write(write));
-    if !has_new_message {
+    if write.from.node == write.to.node {
         return;
     }
     // A fault can cause further writes, so the traffic must not be borrowed when it is injected.
-    let due_fault = with(Traffic::advance_trigger);
+    let due_fault = with(|traffic| traffic.add_write(write));
     if let Some(inject) = due_fault {
         inject();
         attempt::halt();
@@ -157,29 +154,53 @@ fn tap(write: &SeenWrite<'_>) {
 }
 
 impl Traffic {
-    /// Adds the bytes of a write to its call. Returns whether the write is a new [`Message`].
-    fn add_write(&mut self, write: &SeenWrite<'_>) -> bool {
+    /// Adds the parts of a write to their calls. Returns the function that injects the fault, if that is due now.
+    fn add_write(&mut self, write: &SeenWrite<'_>) -> Option<Box<dyn FnOnce()>> {
         let (caller, callee) = if write.is_reply { (write.to, write.from) } else { (write.from, write.to) };
-        // A call lasts until the caller writes again after a reply.
-        let index = match self.latest.get(&(caller, callee)).copied() {
-            Some(latest) if write.is_reply || self.calls[latest].reply.is_empty() => latest,
-            _ => self.begin_call(caller, callee, write),
-        };
+        let side = if write.is_reply { Side::Callee } else { Side::Caller };
+        let parts = self.flow(caller, callee).connection.read(side, write.bytes);
 
+        let mut due_fault = None;
+        for part in parts.iter().filter(|part| !part.is_routine()) {
+            let Some(number) = part.call else { continue };
+            let index = match self.flow(caller, callee).calls.get(&number) {
+                Some(index) => *index,
+                None => self.begin_call(caller, callee, number, part.side),
+            };
+            let is_message = self.add_part(index, part);
+            if is_message && due_fault.is_none() {
+                due_fault = self.advance_trigger();
+            }
+        }
+        due_fault
+    }
+
+    fn flow(&mut self, caller: Addr, callee: Addr) -> &mut Flow {
+        let new = || Flow { connection: Connection::new(Some(&Libraries)), calls: BTreeMap::new() };
+        self.flows.entry((caller, callee)).or_insert_with(new)
+    }
+
+    /// Adds a part to the call at `index`. Returns whether it is a new [`Message`].
+    fn add_part(&mut self, index: usize, part: &Part) -> bool {
         let call = &mut self.calls[index];
         // A suite that has given up does not see the status.
-        if call.is_from_suite && write.is_reply && !attempt::is_connected(caller, callee) {
+        if call.is_from_suite && part.side == Side::Callee && !attempt::is_connected(call.caller, call.callee) {
             return false;
         }
-        let bytes = if write.is_reply { &mut call.reply } else { &mut call.request };
+        let is_beginning = !call.decoded.has_data_from(part.side);
+        call.decoded.add(part);
+        if is_beginning
+            && part.side == Side::Caller
+            && let Some(statement) = call.decoded.write_statement()
+        {
+            call.statement = Some(statement);
+        }
+
         // Normally only the first write in each direction is a message. But a subscription is one long call, whose
         // reply grows whenever a request publishes something. So the first write after each new request counts too.
-        let is_first = bytes.is_empty() || call.request_count_at_last_write < self.requests.len();
+        let is_data = matches!(part.content, Content::Bytes(_) | Content::Message(_));
+        let is_first = is_beginning || (is_data && call.request_count_at_last_write < self.requests.len());
         call.request_count_at_last_write = self.requests.len();
-        bytes.extend(write.bytes);
-        if bytes.len() > KEPT_BYTES {
-            bytes.drain(KEPT_BYTES - TAIL_BYTES..bytes.len() - TAIL_BYTES);
-        }
 
         if call.is_from_suite {
             attempt::halt();
@@ -187,22 +208,22 @@ impl Traffic {
         }
         let is_message = is_first && !self.requests.is_empty();
         if is_message {
-            self.add_message(index, write);
+            self.add_message(index, part);
         }
         is_message
     }
 
-    /// Records a write as a message of the call at `index`.
-    fn add_message(&mut self, index: usize, write: &SeenWrite<'_>) {
+    /// Records a part as a message of the call at `index`.
+    fn add_message(&mut self, index: usize, part: &Part) {
         let call = &self.calls[index];
-        let mut request = protocols::shape(&call.request);
+        let mut request = call.decoded.request_shape();
         // All commits look alike, so the statement that they commit tells them apart.
-        if call.is_commit()
+        if call.decoded.is_commit()
             && let Some(statement) = &call.statement
         {
             request += statement;
         }
-        let reply = write.is_reply.then(|| protocols::shape(write.bytes));
+        let reply = (part.side == Side::Callee).then(|| protocols::Call::reply_shape(part));
         let message = Message {
             key: Key { caller: call.caller.node, callee: call.callee.node, request, reply },
             call: index,
@@ -213,28 +234,26 @@ impl Traffic {
         self.messages.push(message);
     }
 
-    fn begin_call(&mut self, caller: Addr, callee: Addr, write: &SeenWrite<'_>) -> usize {
+    fn begin_call(&mut self, caller: Addr, callee: Addr, number: u64, first_sender: Side) -> usize {
         let index = self.calls.len();
         // While the suite's own node is serving a marked request, its calls come from the application in that process.
         let is_from_suite = Some(caller.node) == self.client && !self.is_serving(caller.node);
-        if is_from_suite && !write.is_reply {
+        if is_from_suite && first_sender == Side::Caller {
             self.begin_request(Kind::Sent(index));
         }
 
         // Within a transaction, a call inherits the statement of the previous call on its connection.
-        let mut statement = protocols::sql_write(write.bytes);
-        let previous = self.latest.insert((caller, callee), index);
-        if statement.is_none()
-            && let Some(previous) = previous
-            && !self.calls[previous].ends_transaction()
-        {
-            statement = self.calls[previous].statement.clone();
-        }
+        let calls = &mut self.flow(caller, callee).calls;
+        let previous = calls.values().next_back().copied();
+        calls.insert(number, index);
+        let statement = match previous.map(|previous| &self.calls[previous]) {
+            Some(previous) if !previous.decoded.ends_transaction() => previous.statement.clone(),
+            _ => None,
+        };
         self.calls.push(Call {
             caller,
             callee,
-            request: Vec::new(),
-            reply: Vec::new(),
+            decoded: protocols::Call::new(&Libraries),
             statement,
             is_from_suite,
             request_count_at_last_write: 0,
@@ -243,8 +262,8 @@ impl Traffic {
     }
 
     pub(super) fn begin_request(&mut self, kind: Kind) {
-        // An unanswered request overlaps the new one only if it certainly expects a reply. That is known for HTTP and
-        // for marked requests, which alone can have the status `no_reply`.
+        // An unanswered request overlaps the new one only if it certainly expects a reply. That is known for HTTP,
+        // gRPC and marked requests, which alone can have the status `no_reply`.
         let overlaps = self.indices().any(|index| self.is_open(index) && self.status(index) == Status::no_reply());
         self.requests.push(Request { kind, test: self.test.clone(), overlaps, first_message: self.messages.len() });
     }
@@ -281,7 +300,7 @@ impl Traffic {
             return false;
         }
         let is_open_call_to_node = |message: &Message| {
-            message.key.callee == node && !message.is_background && self.calls[message.call].reply.is_empty()
+            message.key.callee == node && !message.is_background && self.calls[message.call].decoded.is_pending()
         };
         let messages = &self.messages[self.requests[latest].first_message..];
         self.server(latest) == node || messages.iter().any(is_open_call_to_node)
@@ -292,8 +311,8 @@ impl Traffic {
         match &self.requests[request].kind {
             Kind::Marked { status, .. } => status.is_none(),
             Kind::Sent(call) => {
-                let Call { caller, callee, reply, .. } = &self.calls[*call];
-                reply.is_empty() && attempt::is_connected(*caller, *callee)
+                let Call { caller, callee, decoded, .. } = &self.calls[*call];
+                decoded.is_pending() && attempt::is_connected(*caller, *callee)
             }
         }
     }
@@ -314,21 +333,21 @@ impl Traffic {
     pub(super) fn name(&self, request: usize) -> String {
         match &self.requests[request].kind {
             Kind::Marked { name, .. } => name.clone(),
-            Kind::Sent(call) => protocols::name(&self.calls[*call].request),
+            Kind::Sent(call) => self.calls[*call].decoded.name(),
         }
     }
 
     pub(super) fn status(&self, request: usize) -> Status {
         match &self.requests[request].kind {
             Kind::Marked { status, .. } => status.clone().unwrap_or_else(Status::no_reply),
-            Kind::Sent(call) => Status::from_bytes(&self.calls[*call].request, &self.calls[*call].reply),
+            Kind::Sent(call) => Status::of(&self.calls[*call].decoded),
         }
     }
 
     pub(super) fn is_write(&self, request: usize) -> bool {
         match self.call_of(request) {
-            Some(call) => call.class() == protocols::Class::Write,
-            None => !protocols::begins_with(self.name(request).as_bytes(), &["GET", "HEAD"]),
+            Some(call) => call.decoded.class() == Class::Write,
+            None => !matches!(self.name(request).to_uppercase().split_once(' '), Some(("GET" | "HEAD", _))),
         }
     }
 
@@ -339,27 +358,13 @@ impl Traffic {
 }
 
 impl Call {
-    pub(super) fn class(&self) -> protocols::Class {
-        protocols::classify(&self.request, &self.reply)
-    }
-
-    fn is_commit(&self) -> bool {
-        protocols::begins_with(&self.request, &["COMMIT"])
-    }
-
-    fn ends_transaction(&self) -> bool {
-        // A reply of PostgreSQL ends with `I` if no transaction is open.
-        let is_autocommit = self.reply.ends_with(b"I") && self.class() == protocols::Class::Write;
-        is_autocommit || protocols::begins_with(&self.request, &["COMMIT", "ROLLBACK"])
-    }
-
     /// A short name. The execution of a prepared statement has only values, so it is named after that statement.
     pub(super) fn name(&self) -> String {
-        let is_write = self.class() == protocols::Class::Write;
+        let is_write = self.decoded.class() == Class::Write;
         match &self.statement {
-            Some(statement) if is_write && self.is_commit() => format!("`COMMIT` of `{statement}`"),
+            Some(statement) if is_write && self.decoded.is_commit() => format!("`COMMIT` of `{statement}`"),
             Some(statement) if is_write => format!("`{statement}`"),
-            _ => format!("`{}`", protocols::name(&self.request)),
+            _ => format!("`{}`", self.decoded.name()),
         }
     }
 }
