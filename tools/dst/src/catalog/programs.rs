@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
+use protocols::Codecs;
 use seedbed::ProgramsPlugin;
 pub(crate) use toolchains::test::NAME as TEST;
 
@@ -26,7 +27,7 @@ const HOST_RUNS_PROGRAMS: bool = cfg!(all(target_os = "linux", target_arch = "x8
 
 /// Who runs the programs of this `dst`.
 enum Provider {
-    Plugin(&'static dyn ProgramsPlugin),
+    Plugin(&'static dyn ProgramsPlugin, &'static dyn Codecs),
     /// The executable that this function builds.
     Delegate(fn() -> io::Result<PathBuf>),
 }
@@ -44,8 +45,8 @@ static STDOUT: OnceLock<File> = OnceLock::new();
 ///     seedbed_tools::main(Vec::new())
 /// }
 /// ```
-pub fn plug_in(programs: &'static dyn ProgramsPlugin) {
-    PROVIDER.get_or_init(|| Provider::Plugin(programs));
+pub fn plug_in(programs: &'static (impl ProgramsPlugin + AsRef<dyn Codecs>)) {
+    PROVIDER.get_or_init(|| Provider::Plugin(programs, programs.as_ref()));
 }
 
 /// Leaves unmodified programs to another `dst`, as an alternative to [`plug_in`].
@@ -65,7 +66,15 @@ pub(crate) fn allow_delegation(stdout: File) {
 /// The plugin, if this executable has it.
 pub(crate) fn plugin() -> Option<&'static dyn ProgramsPlugin> {
     match PROVIDER.get()? {
-        Provider::Plugin(plugin) => Some(*plugin),
+        Provider::Plugin(plugin, _) => Some(*plugin),
+        Provider::Delegate(_) => None,
+    }
+}
+
+/// The decoders for HTTP/2 and gRPC, which come with the plugin.
+pub(crate) fn codecs() -> Option<&'static dyn Codecs> {
+    match PROVIDER.get()? {
+        Provider::Plugin(_, codecs) => Some(*codecs),
         Provider::Delegate(_) => None,
     }
 }

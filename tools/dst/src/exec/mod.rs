@@ -6,12 +6,15 @@
 //! | `subject` | a scenario with its planted bugs, as a task for workers |
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
 //! | `recording`, `divergence` | the events of a run, and the first difference between two runs |
+//! | `segments`, `secrets` | the decoded contents of TCP segments, and the values that are hidden in them |
 //! | `window` | the events that are kept of a long run |
 
 pub(crate) mod batch;
 pub(crate) mod divergence;
 pub(crate) mod pool;
 pub(crate) mod recording;
+mod secrets;
+pub(crate) mod segments;
 pub(crate) mod subject;
 mod window;
 pub(crate) mod worker;

@@ -10,6 +10,8 @@ use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::catalog::programs;
 use crate::exec::batch::Batch;
+use crate::exec::secrets::Secrets;
+use crate::exec::segments::{Reassembler, Segments};
 use crate::exec::window::Window;
 use crate::exec::worker::capture::{Capture, Item, Tracing};
 use crate::exec::worker::death;
@@ -21,6 +23,8 @@ pub(crate) struct Recording {
     pub nodes: Vec<String>,
     /// All events with their causes, including polls and timers.
     pub records: Vec<Record>,
+    /// The parts of calls that the TCP segments carry.
+    pub segments: Segments,
     /// The number of earlier records that were discarded.
     pub dropped: usize,
     /// The report, including the history.
@@ -65,13 +69,16 @@ impl Recording {
         let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
         // The messages and files of programs have no types, so a narrative must search their bytes.
         let has_programs = !task.system.description().executables.is_empty();
-        let trace = Tracing::WithCauses { payloads: payloads || has_suite || has_programs, acks: payloads };
+        let has_payloads = payloads || has_suite || has_programs;
+        let trace = Tracing::WithCauses { payloads: has_payloads, acks: payloads };
         let capture = Capture { trace, history: true, freeze, inputs: false };
 
         let mut window = Window::new(last, has_suite);
+        let codecs = if has_payloads { programs::codecs() } else { None };
+        let mut reassembler = Reassembler::new(codecs, Secrets::of(&plan));
         let mut history = None;
         let mut report = batch.observe(task, seed, &capture, |item| match item {
-            Item::Record(record) => {
+            Item::Record(mut record) => {
                 listener(&record);
                 // A cluster test adds nodes, each of which boots at once.
                 if let (Payload::Boot { .. }, Some(node)) = (&record.payload, &record.node)
@@ -79,7 +86,10 @@ impl Recording {
                 {
                     nodes.push(node.clone());
                 }
-                window.push(record);
+                reassembler.read(&mut record);
+                if let Some(discarded) = window.push(record) {
+                    reassembler.segments.forget(&discarded);
+                }
             }
             Item::History(whole) => history = Some(whole),
         })?;
@@ -91,7 +101,17 @@ impl Recording {
         }
         let of_clients = history.as_mut().and_then(|history| history.recording.take());
         report.history = history.map(|history| history.operations);
-        Ok(Recording { nodes, records, dropped, report, of_clients, has_suite, replay: task.replay_line(seed) })
+        let segments = reassembler.segments;
+        Ok(Recording {
+            nodes,
+            records,
+            segments,
+            dropped,
+            report,
+            of_clients,
+            has_suite,
+            replay: task.replay_line(seed),
+        })
     }
 
     /// The command line that applies a subcommand, such as `replay`, to this run.

@@ -34,13 +34,14 @@ impl Window {
         Window { size, count: 0, last: Numbered::new(), faults: Numbered::new(), reports: Numbered::new(), messages }
     }
 
-    pub(super) fn push(&mut self, record: Record) {
+    /// Adds a record, and returns the one that was discarded to make room.
+    pub(super) fn push(&mut self, record: Record) -> Option<Record> {
         self.last.push_back((self.count, record));
         self.count += 1;
         if self.last.len() <= self.size {
-            return;
+            return None;
         }
-        let Some((index, record)) = self.last.pop_front() else { return };
+        let (index, record) = self.last.pop_front()?;
         let earlier = match (record.kind, &record.payload) {
             (Kind::Phase | Kind::Node | Kind::Fault, _) | (_, Payload::DiskFault { .. } | Payload::Unsynced(_)) => {
                 &mut self.faults
@@ -48,14 +49,15 @@ impl Window {
             (Kind::Op | Kind::Event | Kind::Log, _) => &mut self.reports,
             (_, Payload::Message(_)) => match &mut self.messages {
                 Some(messages) => messages,
-                None => return,
+                None => return Some(record),
             },
-            _ => return,
+            _ => return Some(record),
         };
         earlier.push_back((index, record));
-        if earlier.len() > self.size / 8 {
-            earlier.pop_front();
+        if earlier.len() <= self.size / 8 {
+            return None;
         }
+        earlier.pop_front().map(|(_, record)| record)
     }
 
     /// Removes the records, and returns them with the number of the discarded ones.

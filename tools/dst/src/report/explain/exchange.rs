@@ -1,7 +1,7 @@
 //! The requests and replies of an operation, in readable form.
 //!
 //! There are two sources. A built-in client records each request and reply completely, in a trace record that is called
-//! a *note* here. For a client program, the trace has only an *excerpt* with the first bytes of each TCP segment.
+//! a *note* here. For a client program, they are [decoded](crate::exec::segments) from its TCP segments.
 //!
 //! An *event* is an index into the records of the run. A built-in client has both sources, in this order:
 //!
@@ -14,14 +14,15 @@
 
 use std::collections::BTreeSet;
 
-use seedbed::Addr;
+use protocols::{Content, Part, Status};
 use seedbed::history::Line;
-use seedbed::trace::{Data, Kind, Message, Payload, Record};
+use seedbed::trace::{Kind, Message, Payload, Record};
 
 use crate::exec::recording::Recording;
+use crate::exec::segments::CallId;
 
-/// The excerpts of several segments are joined up to about this many bytes.
-const MAX_JOINED: usize = 64;
+/// The beginning of a request or a reply is sought among this many of the latest ones.
+const MAX_CONCURRENT_CALLS: usize = 8;
 
 /// A request or a reply.
 pub(super) struct RequestOrReply<'a> {
@@ -33,13 +34,39 @@ pub(super) struct RequestOrReply<'a> {
     pub text: String,
     /// The sending of a request's first segment, or the arrival of a reply's.
     pub segment: Option<usize>,
+    /// The calls in its segments, of which HTTP/2 may have several. A note has none.
+    pub calls: BTreeSet<CallId>,
+    /// Each part with the number of its segment, since segments may arrive out of order.
+    parts: Vec<(u64, &'a Part)>,
 }
 
-impl RequestOrReply<'_> {
-    /// Whether this comes from a note, as opposed to excerpts of segments.
+impl<'a> RequestOrReply<'a> {
+    fn new(event: usize, is_request: bool, server: Option<&'a str>) -> Self {
+        RequestOrReply {
+            event,
+            is_request,
+            server,
+            text: String::new(),
+            segment: None,
+            calls: BTreeSet::new(),
+            parts: Vec::new(),
+        }
+    }
+
+    /// Whether this comes from a note, as opposed to segments.
     pub(super) fn is_note(&self) -> bool {
-        // An entry that was made from excerpts has its first segment as its own event.
+        // An entry that was made from segments has its first segment as its own event.
         self.segment != Some(self.event)
+    }
+
+    /// Whether this is the rest of an earlier request or reply. A reset and each further message of a stream stand
+    /// alone, because their times matter.
+    fn continues(&self, earlier: &Self) -> bool {
+        let has = |entry: &Self, test: fn(&Content) -> bool| entry.parts.iter().any(|(_, part)| test(&part.content));
+        let has_message = |entry| has(entry, |content| matches!(content, Content::Message(_)));
+        let is_reset = has(self, |content| matches!(content, Content::Status(Status::Reset(_))));
+        let stands_alone = is_reset || (has_message(self) && has_message(earlier));
+        self.is_request == earlier.is_request && self.calls.is_subset(&earlier.calls) && !stands_alone
     }
 }
 
@@ -79,7 +106,14 @@ pub(super) fn requests_and_replies<'a>(run: &'a Recording, operation: &Line) -> 
             _ => {}
         }
     }
-    if collector.from_notes.is_empty() { collector.from_segments } else { collector.from_notes }
+    if !collector.from_notes.is_empty() {
+        return collector.from_notes;
+    }
+    for entry in &mut collector.from_segments {
+        entry.parts.sort_by_key(|(number, _)| *number);
+        entry.text = run.segments.summarize(entry.parts.iter().map(|(_, part)| *part).collect());
+    }
+    collector.from_segments
 }
 
 /// Collects requests and replies from both sources, and links each note to the segment that has carried it.
@@ -87,28 +121,19 @@ pub(super) fn requests_and_replies<'a>(run: &'a Recording, operation: &Line) -> 
 struct Collector<'a> {
     from_notes: Vec<RequestOrReply<'a>>,
     from_segments: Vec<RequestOrReply<'a>>,
-    seen_segments: BTreeSet<SegmentId>,
-    /// The sender and the receiver of the last new segment.
-    last_addresses: Option<(Addr, Addr)>,
-}
-
-/// Identifies a TCP segment together with its retransmissions.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct SegmentId {
-    from: Addr,
-    to: Addr,
-    seq: u32,
+    /// The message numbers of the segments that were added, so that retransmissions are skipped.
+    seen_segments: BTreeSet<u64>,
 }
 
 impl<'a> Collector<'a> {
     fn add_request_note(&mut self, event: usize, server: Option<&'a str>, text: &str) {
-        self.from_notes.push(RequestOrReply { event, is_request: true, server, text: text.to_owned(), segment: None });
+        self.from_notes.push(RequestOrReply { text: text.to_owned(), ..RequestOrReply::new(event, true, server) });
     }
 
     fn add_reply_note(&mut self, event: usize, text: &str) {
         let request = self.from_notes.last();
         let server = request.and_then(|request| request.server);
-        let mut reply = RequestOrReply { event, is_request: false, server, text: text.to_owned(), segment: None };
+        let mut reply = RequestOrReply { text: text.to_owned(), ..RequestOrReply::new(event, false, server) };
 
         // The last segments have carried this reply if they have arrived since the request.
         if let Some(last) = self.from_segments.last()
@@ -123,8 +148,9 @@ impl<'a> Collector<'a> {
 
     /// Adds a message that the client has sent or received, if it is a TCP segment with data.
     fn add_segment(&mut self, run: &'a Recording, event: usize, message: &Message) {
-        let Some(segment) = message.segment else { return };
-        let Some(text) = excerpt(message) else { return };
+        if !has_data(message) {
+            return;
+        }
         let is_request = run.records[event].kind == Kind::Send;
         let peer = if is_request { message.to } else { message.from };
         let server = Some(run.nodes[peer.node.index()].as_str());
@@ -138,33 +164,23 @@ impl<'a> Collector<'a> {
             note.server = note.server.or(server);
         }
 
-        let is_new = self.seen_segments.insert(SegmentId { from: message.from, to: message.to, seq: segment.seq });
-        if !is_new {
+        let mut entry = RequestOrReply { segment: Some(event), ..RequestOrReply::new(event, is_request, server) };
+        for carried in run.segments.originals(message) {
+            let is_new = self.seen_segments.insert(carried.number);
+            for part in carried.parts.iter().filter(|part| is_new && !part.is_routine()) {
+                entry.calls.extend(carried.call_of(part));
+                entry.parts.push((carried.number, part));
+            }
+        }
+        if entry.parts.is_empty() {
             return;
         }
-        // Consecutive segments in one direction of one connection form one request or reply.
-        let addresses = Some((message.from, message.to));
-        let is_continuation = self.last_addresses == addresses;
-        self.last_addresses = addresses;
-        match self.from_segments.last_mut() {
-            Some(last) if is_continuation => append_excerpt(&mut last.text, text),
-            _ => self.from_segments.push(RequestOrReply {
-                event,
-                is_request,
-                server,
-                text: text.to_owned(),
-                segment: Some(event),
-            }),
+        // The segments of concurrent calls may lie in between.
+        let mut recent = self.from_segments.iter_mut().rev().take(MAX_CONCURRENT_CALLS);
+        match recent.find(|earlier| !earlier.calls.is_disjoint(&entry.calls)) {
+            Some(last) if entry.continues(last) => last.parts.extend(entry.parts),
+            _ => self.from_segments.push(entry),
         }
-    }
-}
-
-/// Appends a quoted excerpt to the previous one, since a program may write a request in many small pieces. Nothing is
-/// appended if the previous excerpt was truncated, and so does not end with a quote, or if it is long enough already.
-fn append_excerpt(text: &mut String, next: &str) {
-    if text.len() < MAX_JOINED && text.ends_with('"') {
-        text.pop();
-        text.push_str(next.strip_prefix('"').unwrap_or(next));
     }
 }
 
@@ -188,16 +204,24 @@ pub(super) fn is_control(message: &Message) -> bool {
     message.segment.is_some_and(|segment| segment.len == 0)
 }
 
-/// The first bytes of a segment, in quotes. `None` for a segment without data, and for any other message.
-pub(super) fn excerpt(message: &Message) -> Option<&str> {
-    let data = message.data.as_deref()?;
-    match data.parts().first() {
-        Some((_, Data::Verbatim(text))) if message.segment.is_some() => Some(text),
-        _ => None,
-    }
+/// Whether a message is a TCP segment with data.
+pub(super) fn has_data(message: &Message) -> bool {
+    message.segment.is_some_and(|segment| segment.len > 0)
+}
+
+/// Whether a segment belongs to HTTP/2, so that its name and content are decoded.
+pub(super) fn is_decoded(run: &Recording, message: &Message) -> bool {
+    run.segments.parts(message).iter().any(|part| part.endpoint.is_some() || part.call.is_none())
 }
 
 /// Whether a record is the start of an operation.
 pub(super) fn is_invocation(record: &Record) -> bool {
     matches!(record.payload, Payload::Invocation { .. })
+}
+
+/// Whether the receiver of a message sends a reset directly after its arrival, as it does if the socket is closed.
+pub(super) fn is_answered_by_reset(records: &[Record], arrival: usize, message: &Message) -> bool {
+    let Some(next) = records.get(arrival + 1) else { return false };
+    let Some(answer) = next.message() else { return false };
+    next.kind == Kind::Send && answer.to == message.from && answer.segment.is_some_and(|segment| segment.is_reset())
 }

@@ -115,13 +115,13 @@ fn a_narrative_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
         "but client-0's get { key: \"k\" }, answered by server-0 at ",
         "monitor-0 becomes watcher",
         "fault: isolate monitor-0 for 10.0ms",
-        r#"client-0 sends "*3\r\n$3\r\nSET"#,
-        r#"server-0 answers client-0: "+OK\r\n""#,
+        "client-0 sends `SET k a`",
+        "server-0 answers client-0: +OK",
         "this is the missed write",
         "fault: kill server-0 for 5.00ms",
         "monitor-0 prints to stdout: starting the failover",
         "monitor-0 becomes leader",
-        r#"server-0 answers client-0: "$-1\r\n""#,
+        "server-0 answers client-0: $-1",
         "10.0.0.2 is server-0",
     ];
     assert_in_order(&narrative, &parts);
@@ -187,7 +187,7 @@ fn requests_on_two_connections_are_not_joined() {
         exec 4<>/dev/tcp/server-0/6379; printf retry >&4; sleep 0.01
         event ok read nil";
     let narrative = narrative(&format!("{CACHE}{}", client("model = 'register'", script)));
-    assert_in_order(&narrative, &[r#"client-0 sends "first""#, r#"client-0 sends "retry""#]);
+    assert_in_order(&narrative, &["client-0 sends `first`", "client-0 sends `retry`"]);
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn dst(directory: &tempfile::TempDir, line: &str) -> Ended {
 #[test]
 fn a_narrative_names_the_segments_that_begin_a_request_and_a_reply() {
     let narrative = dst(&tempfile::tempdir().unwrap(), "explain @/s.toml 1 --text").out;
-    for told in [r#"sends "GET /value HTTP/1.1\r\n\r\n" to server-0"#, r#"answers client-0: "HTTP/1.1 200 OK"#] {
+    for told in ["sends `GET /value HTTP/1.1` to server-0", "answers client-0: HTTP/1.1 200 OK"] {
         assert!(narrative.contains(told), "{told}: {narrative}");
     }
     assert!(

@@ -15,8 +15,15 @@ const MAX_ALONE_BYTES: usize = 165;
 /// The maximum number of missing calls that are listed.
 const MAX_MISSING_CALLS: usize = 5;
 
+/// Describes the requests or replies that begin at `event`, if any. One HTTP/2 segment may have several.
+pub(super) fn describe_event(application: &Application<'_>, event: usize) -> Option<String> {
+    let calls = application.calls.iter().filter(|call| call.request.event == event || call.end() == event);
+    let sentences = Vec::from_iter(calls.map(|call| describe_transfer(application, call, event)));
+    if sentences.is_empty() { None } else { Some(sentences.join("; ")) }
+}
+
 /// Describes the request or the reply of a call, whichever is sent at `event`.
-pub(super) fn describe_event(application: &Application<'_>, call: &Call, event: usize) -> String {
+fn describe_transfer(application: &Application<'_>, call: &Call, event: usize) -> String {
     let facts = application.facts;
     let caller = facts.node_name(call.caller);
     let callee = facts.node_name(call.callee);

@@ -119,7 +119,8 @@ fn find_logins(calls: &[Call]) -> BTreeSet<usize> {
     }
 
     let login_shapes = &leading_shapes - &following_shapes;
-    let calls_with_successor = calls.iter().filter_map(|call| call.previous);
+    // HTTP/2 has no login. The first call on a new connection is often the retry that explains the failure.
+    let calls_with_successor = calls.iter().filter(|call| !call.is_stream()).filter_map(|call| call.previous);
     calls_with_successor.filter(|&index| login_shapes.contains(&shape(&calls[index].request.text))).collect()
 }
 

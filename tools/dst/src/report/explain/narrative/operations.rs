@@ -88,7 +88,10 @@ fn latest_messages(facts: &Facts<'_>, op: usize) -> Vec<Group> {
 
     // Only their contents tell the requests of a client's concurrent operations apart.
     if is_interleaved(facts, line) {
-        exchanged.retain(|message| mentions_operation(&message.text, line));
+        // A reply often repeats nothing of its request, but it belongs to the same call.
+        let requests = exchanged.iter().filter(|message| message.is_request && mentions_operation(&message.text, line));
+        let calls = requests.flat_map(|request| request.calls.clone()).collect();
+        exchanged.retain(|message| mentions_operation(&message.text, line) || !message.calls.is_disjoint(&calls));
     }
     singletons(exchanged.iter().rev().map(|message| message.event))
 }

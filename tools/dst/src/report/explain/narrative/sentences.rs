@@ -51,10 +51,10 @@ impl Sentence {
         let time = precision.format(if is_broken_bound { facts.failure.at_ns } else { record.at_ns });
 
         if let Some(application) = application
-            && let Some(call) = application.calls.iter().find(|call| call.request.event == event || call.end() == event)
+            && let Some(text) = call_sentences::describe_event(application, event)
         {
-            let text = call_sentences::describe_event(application, call, event) + &repetitions(facts, group, precision);
-            return Sentence::emphasized(facts, event, time, text, event == call.end() && call.has_failed());
+            let is_loss = application.calls.iter().any(|call| event == call.end() && call.has_failed());
+            return Sentence::emphasized(facts, event, time, text + &repetitions(facts, group, precision), is_loss);
         }
 
         let text = if event == facts.failure_event {
@@ -200,12 +200,13 @@ fn describe_request_or_reply(facts: &Facts<'_>, event: usize) -> Option<String> 
 
     let text = clip_value(&message.text);
     if !message.is_request {
-        Some(format!("{server} answers {client}: {text}"))
-    } else if message.is_note() {
-        Some(format!("{client} sends `{text}` to {server}"))
+        let records = &facts.run.records;
+        let is_lost =
+            records[event].message().is_some_and(|reply| exchange::is_answered_by_reset(records, event, reply));
+        let remark = if is_lost { "; the reply is lost, since the connection is closed" } else { "" };
+        Some(format!("{server} answers {client}: {text}{remark}"))
     } else {
-        // The excerpt of a segment has its own quotes.
-        Some(format!("{client} sends {text} to {server}"))
+        Some(format!("{client} sends `{text}` to {server}"))
     }
 }
 
@@ -214,9 +215,12 @@ fn describe_message(facts: &Facts<'_>, event: usize, message: &Message, numbers:
     let record = &facts.run.records[event];
     let from = facts.node_name(message.from);
     let to = facts.node_name(message.to);
-    let what = match exchange::excerpt(message) {
-        Some(_) => format!("data `{}`", labels::segment_label(message)),
-        None => clip_value(&numbers.shorten(&content(facts, record))),
+    let what = if exchange::is_decoded(facts.run, message) {
+        format!("`{}`", clip_value(&message.content))
+    } else if exchange::has_data(message) {
+        format!("data `{}`", labels::segment_label(facts.run, message))
+    } else {
+        clip_value(&numbers.shorten(&content(facts, record)))
     };
     match (&message.lost, facts.disturbances.get(&event)) {
         (Some(why), _) if *why == "lost" => format!("{from}'s {what} to {to} is lost"),

@@ -44,7 +44,7 @@ impl<'f> Application<'f> {
         if !facts.run.has_suite {
             return None;
         }
-        let calls = calls::recover(&facts.run.records[..facts.failure_event]);
+        let calls = calls::recover(&facts.run.records[..facts.failure_event], &facts.run.segments);
         let interactions = interactions::divide(facts, &calls);
         if interactions.is_empty() {
             return None;
