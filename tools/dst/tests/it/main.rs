@@ -6,6 +6,7 @@
 //! | [`dst`] | each command, called as a function |
 //! | [`browser`] | a headless Chromium, for pages |
 //! | [`layers`] | the imports of the source |
+//! | [`protocols`] | the decoding of calls |
 //! | [`workers`] | sweeps in processes, over a system that misbehaves |
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the host's own files")]
@@ -13,4 +14,6 @@
 mod browser;
 mod dst;
 mod layers;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod protocols;
 mod workers;

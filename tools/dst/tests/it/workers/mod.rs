@@ -20,6 +20,8 @@ mod endings;
 mod explain;
 mod forks;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod grpc;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod host;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod images;
