@@ -34,14 +34,6 @@ impl Tone {
     }
 }
 
-/// The byte ranges in which the text of a sentence names a subject of the failure.
-pub(super) fn find_subjects(facts: &Facts<'_>, text: &str) -> Vec<Range<usize>> {
-    let is_in_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-');
-    let matches = facts.failure.mentions.keys.iter().flat_map(|key| text.match_indices(key.as_str()));
-    let ranges = matches.map(|(start, key)| start..start + key.len());
-    ranges.filter(|at| !text[..at.start].ends_with(is_in_word) && !text[at.end..].starts_with(is_in_word)).collect()
-}
-
 /// A part of the text of a sentence.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Part<'a> {

@@ -9,7 +9,7 @@ use seedbed::trace::{FaultClass, Kind, Payload, Record};
 use super::facts::Facts;
 use super::faults;
 use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
-use super::steps::{is_disk_operation, is_step};
+use super::steps::{has_contents, is_disk_operation, is_step};
 use crate::report::explain::spans::{Span, SpanKind};
 
 /// The maximum number of sentences for each kind of event on each side of a fault.
@@ -58,7 +58,9 @@ fn around(facts: &Facts<'_>, span: &Span) -> Vec<Group> {
 fn is_activity(facts: &Facts<'_>, record: &Record) -> bool {
     match record.kind {
         Kind::Recv | Kind::Event => is_step(facts, record),
-        Kind::Drop => record.message().is_some_and(|message| message.segment.is_some_and(|segment| segment.len > 0)),
+        Kind::Drop => {
+            record.message().is_some_and(|message| has_contents(facts, message)) && !facts.routine.contains(record)
+        }
         _ => matches!(&record.payload, Payload::Output { line, .. } if !line.trim().is_empty()),
     }
 }

@@ -1,8 +1,8 @@
 //! Fills a narrative with events, by applying the rules in order of priority.
 //!
 //! Each rule proposes groups of events, the most informative first. The number of groups that are taken from each rule
-//! is limited, which leaves room for the later rules. For example, `add_up_to(18, history::events(facts))` spends
-//! at most 18 sentences on the history of the failure's subjects.
+//! is limited, which leaves room for the later rules. For example, `add_up_to(10, trail::steps(facts))` spends
+//! at most ten sentences on the trail of a failing value.
 //!
 //! The numbers in this file are such budgets of sentences. They add up to more than a narrative holds, so the order of
 //! the calls decides which rules are left out when it is full.
@@ -75,7 +75,7 @@ impl Selection<'_, '_> {
         }
         self.add_up_to(10, trail::steps(facts));
         self.add_up_to(4, history::file_operations(facts));
-        self.add_up_to(18, history::events(facts));
+        self.add_up_to(if facts.run.has_programs() { 8 } else { 18 }, history::events(facts));
 
         self.add_effects_of_faults(if is_shrunk { 5 } else { 3 });
         if !facts.subjects.have_history() && facts.trail.is_empty() {
@@ -115,6 +115,7 @@ impl Selection<'_, '_> {
         let is_emitted = |name: &str| name != CLUSTER_BEGAN && !name.starts_with("sim.");
         let emitted = facts.latest_events(|record| record.event().is_some_and(|event| is_emitted(&event.name)));
         self.add_up_to(5, singletons(emitted));
+        self.add_up_to(8, interruptions::around_faults(facts));
         self.add_up_to(12, logs::test_output(facts));
         self.add_up_to(12, operations::exchanges(facts));
     }

@@ -11,7 +11,7 @@ use seedbed::trace::{Kind, Message, Payload, Record};
 
 use super::application::Application;
 use super::disturbances::Disturbance;
-use super::emphasis::{self, Tone};
+use super::emphasis::Tone;
 use super::facts::Facts;
 use super::groups::Group;
 use super::numbers::LongNumbers;
@@ -69,7 +69,7 @@ impl Sentence {
     }
 
     fn emphasized(facts: &Facts<'_>, event: usize, time: String, text: String, is_loss: bool) -> Sentence {
-        let subjects = emphasis::find_subjects(facts, &text);
+        let subjects = facts.subjects.ranges_in(&text);
         Sentence { event, time, text, is_loss, tone: Tone::of(facts, event, is_loss), subjects }
     }
 }

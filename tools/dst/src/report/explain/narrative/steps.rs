@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 
 use check::sort;
-use seedbed::trace::{Kind, Payload, Record};
+use seedbed::trace::{Kind, Message, Payload, Record};
 
 use super::facts::Facts;
 use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
@@ -37,13 +37,19 @@ pub(super) fn is_step(facts: &Facts<'_>, record: &Record) -> bool {
         return false;
     }
     let Some(event) = record.event() else {
-        return record.kind != Kind::Drop && record.message().is_some_and(|message| !exchange::is_control(message));
+        return record.kind != Kind::Drop && record.message().is_some_and(|message| has_contents(facts, message));
     };
     // If the check observes no events, all layers count.
     let layer = layer(&event.name);
     let observed = &facts.failure.subscriptions;
     // The simulator's own events repeat the faults.
     layer != "sim." && (observed.is_empty() || observed.iter().any(|name| name.starts_with(layer)))
+}
+
+/// Whether a message does more than maintain its connection, as an ACK or a PING of HTTP/2 does.
+pub(super) fn has_contents(facts: &Facts<'_>, message: &Message) -> bool {
+    let parts = facts.run.segments.parts(message);
+    !exchange::is_control(message) && (parts.is_empty() || parts.iter().any(|part| !part.is_routine()))
 }
 
 fn is_related_step(facts: &Facts<'_>, record: &Record) -> bool {

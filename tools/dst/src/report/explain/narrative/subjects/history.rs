@@ -24,7 +24,7 @@ pub(in super::super) fn events(facts: &Facts<'_>) -> Vec<Group> {
     let records = &facts.run.records;
     let events = facts.subjects.events().filter(|&event| match records[event].kind {
         Kind::Event => is_step(facts, &records[event]),
-        _ => true,
+        _ => !facts.unobservable.contains(&event),
     });
     let mut groups = fold_repetitions(facts, events);
     groups.sort_by_cached_key(|group| (Reverse(facts.subjects.weight(group[0])), distance(facts, group)));

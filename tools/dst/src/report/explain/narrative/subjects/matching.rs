@@ -18,7 +18,11 @@ pub(super) enum Mention {
 
 /// Searches a value for a subject.
 pub(super) fn find(subject: &Subject, data: &Data) -> Mention {
-    search(subject, data, false)
+    match (data, &subject.value.0) {
+        // A gRPC message has no schema, so it is decoded only to text, in which strings have their quotes.
+        (Data::Verbatim(text), Value::String(_)) if text.contains(&subject.value.to_string()) => Mention::Direct,
+        _ => search(subject, data, false),
+    }
 }
 
 /// Whether a value has a field with exactly the name of a subject, whatever that field holds.
@@ -72,7 +76,7 @@ fn is_equal(subject: &Subject, data: &Data, is_named: bool) -> bool {
 }
 
 /// Whether a field or a variant has the name of a subject, perhaps in the plural or beside other words.
-fn has_name(field: &str, subject: &Subject) -> bool {
+pub(super) fn has_name(field: &str, subject: &Subject) -> bool {
     let is_name = |word: &str| {
         let forms = [Some(word), word.strip_suffix('s'), word.strip_suffix("es")];
         forms.into_iter().flatten().any(|form| form.eq_ignore_ascii_case(&subject.name))

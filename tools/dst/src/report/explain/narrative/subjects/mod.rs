@@ -3,8 +3,10 @@
 
 pub(super) mod history;
 mod matching;
+mod spelling;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use seedbed::check::Subject;
 use seedbed::history::Line;
@@ -81,6 +83,11 @@ impl Subjects {
     pub(super) fn rule_out(&self, record: &Record) -> bool {
         let data = record.event().map(|event| &event.data).or_else(|| record.message()?.data.as_deref());
         data.is_some_and(|data| !self.occur_in(data) && self.list.iter().any(|it| matching::has_field(it, data)))
+    }
+
+    /// The byte ranges in which the text of a sentence names a subject.
+    pub(super) fn ranges_in(&self, text: &str) -> Vec<Range<usize>> {
+        self.list.iter().flat_map(|subject| spelling::find(subject, text)).collect()
     }
 
     /// Whether a value has a subject in it, even within encoded bytes.
