@@ -13,6 +13,7 @@ use super::{cited, trail};
 use crate::catalog::programs;
 use crate::exec::recording::Recording;
 use crate::report::explain::damage::Damage;
+use crate::report::explain::exchange::{self, RequestOrReply};
 use crate::report::explain::spans::{self, Span, SpanKind};
 
 /// A failure, and what its run shows about it. Events are indices into the run's records, and operations into
@@ -21,6 +22,8 @@ pub(super) struct Facts<'a> {
     pub run: &'a Recording,
     pub failure: &'a Failure,
     pub history: &'a [Line],
+    /// The requests and replies of the cited operations. They are kept, since a whole test may be one operation.
+    pub exchanged: Vec<RequestOrReply<'a>>,
     /// The index of the failure's event.
     pub failure_event: usize,
     /// The node on which the failure was detected. A liveness failure has none.
@@ -58,6 +61,7 @@ impl<'a> Facts<'a> {
             run,
             failure,
             history,
+            exchanged: Vec::new(),
             failure_event,
             failing_node,
             clients: history.iter().map(|line| &*line.node).collect(),
@@ -78,7 +82,9 @@ impl<'a> Facts<'a> {
         facts.subjects = Subjects::find(&facts);
         facts.routine = Routine::find(&facts);
         facts.trail = trail::find(&facts);
-        Some(facts)
+
+        let exchanged = facts.cited.iter().flat_map(|&op| exchange::requests_and_replies(run, &history[op])).collect();
+        Some(Facts { exchanged, ..facts })
     }
 
     /// The events before the failure with their records, the earliest first.

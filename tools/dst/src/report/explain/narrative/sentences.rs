@@ -193,8 +193,7 @@ fn describe_request_or_reply(facts: &Facts<'_>, event: usize) -> Option<String> 
     if facts.disturbances.contains_key(&event) {
         return None;
     }
-    let mut messages = facts.cited.iter().flat_map(|&op| exchange::requests_and_replies(facts.run, &facts.history[op]));
-    let message = messages.find(|message| message.event == event)?;
+    let message = facts.exchanged.iter().find(|message| message.event == event)?;
     let client = facts.run.records[event].node.as_deref()?;
     let server = message.server?;
 
