@@ -9,7 +9,7 @@ use toml::{Table, Value};
 
 use super::observations::Observations;
 use super::passes::firings;
-use super::values::{drop_defaults, edited, unwrap_singletons};
+use super::values::{drop_defaults, unwrap_singletons};
 use crate::base::text::count;
 use crate::catalog::registry::Entry;
 
@@ -110,9 +110,7 @@ impl Case {
 
     /// The parameters of the system.
     pub(crate) fn params(&self) -> Table {
-        let mut params = self.file.system.clone();
-        params.remove("name");
-        params
+        params(&self.file.system)
     }
 
     /// The number of faults or of listed preemptions, for the progress bar.
@@ -143,35 +141,9 @@ impl Case {
         }
     }
 
-    /// A copy of the case, with an edit of its scenario.
-    pub(crate) fn with(&self, edit: impl FnOnce(&mut ScenarioFile)) -> Case {
-        let mut case = self.clone();
-        edit(&mut case.file);
-        case
-    }
-
     /// A copy of the case with another seed.
     pub(crate) fn with_seed(&self, seed: u64) -> Case {
         Case { seed, ..self.clone() }
-    }
-
-    /// A copy of the case, with other settings in one table.
-    pub(crate) fn with_section(&self, section: Section, settings: Table) -> Case {
-        let mut case = self.clone();
-        *case.section_mut(section) = settings;
-        case
-    }
-
-    /// All variants of the case in which `edit` has replaced one value in the `do` of one fault.
-    pub(crate) fn with_faults(&self, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Case> {
-        let mut all = Vec::new();
-        for (index, fault) in self.file.faults.iter().enumerate() {
-            for mut what in edited(&fault.what, edit) {
-                unwrap_singletons(&mut what);
-                all.push(self.with(|file| file.faults[index].what = what));
-            }
-        }
-        all
     }
 
     /// The table `[replay]`, with the seed and the planted bugs.
@@ -181,26 +153,32 @@ impl Case {
 
     /// The scenario as it is run and written, without `[replay]`.
     pub(crate) fn to_file(&self, suggested: &[Suggested]) -> ScenarioFile {
-        ScenarioFile { workloads: self.workloads_to_write(suggested), ..self.file.clone() }
+        ScenarioFile { workloads: workloads_to_write(&self.file.workloads, suggested), ..self.file.clone() }
     }
+}
 
-    /// The workloads that the file must list. Suggested workloads are implied, so an empty phase needs a disabled
-    /// entry.
-    pub(crate) fn workloads_to_write(&self, suggested: &[Suggested]) -> Vec<WorkloadEntry> {
-        let mut written = Vec::new();
-        for phase in [Phase::Setup, Phase::Main, Phase::Final] {
-            let own: Vec<_> = self.file.workloads.iter().filter(|it| it.phase == phase).cloned().collect();
-            let implied: Vec<_> = suggested.iter().filter(|it| it.phase == phase).map(WorkloadEntry::from).collect();
-            if own == implied {
-                continue;
-            }
-            if own.is_empty() {
-                written.push(WorkloadEntry { enabled: Some(false.into()), ..implied[0].clone() });
-            }
-            written.extend(own);
+/// The workloads that a file must list. Suggested workloads are implied, so an empty phase needs a disabled entry.
+pub(super) fn workloads_to_write(workloads: &[WorkloadEntry], suggested: &[Suggested]) -> Vec<WorkloadEntry> {
+    let mut written = Vec::new();
+    for phase in [Phase::Setup, Phase::Main, Phase::Final] {
+        let own: Vec<_> = workloads.iter().filter(|it| it.phase == phase).cloned().collect();
+        let implied: Vec<_> = suggested.iter().filter(|it| it.phase == phase).map(WorkloadEntry::from).collect();
+        if own == implied {
+            continue;
         }
-        written
+        if own.is_empty() {
+            written.push(WorkloadEntry { enabled: Some(false.into()), ..implied[0].clone() });
+        }
+        written.extend(own);
     }
+    written
+}
+
+/// The parameters in a table `[system]`.
+pub(super) fn params(system: &Table) -> Table {
+    let mut params = system.clone();
+    params.remove("name");
+    params
 }
 
 /// Prepares a frozen fault for shrinking. An event is counted from the beginning of the main phase, instead of from a

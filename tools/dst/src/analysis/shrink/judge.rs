@@ -10,6 +10,7 @@ use anyhow::{Result, anyhow};
 use seedbed::{Report, Scenario};
 use twox_hash::XxHash3_128;
 
+use super::candidate::Candidate;
 use super::case::Case;
 use super::observations::Observations;
 use super::size::Size;
@@ -19,8 +20,12 @@ use crate::exec::batch::Batch;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
-/// The number of candidates that are prepared at once.
-const BATCH: usize = 16;
+/// The number of scenarios that are built at once for each of several jobs. With only one, a job would be idle until
+/// the slowest run has ended.
+const SCENARIOS_PER_JOB: usize = 2;
+
+/// The maximum number of scenarios that are built at once. Each worker parses all of them.
+const MAX_SCENARIOS: usize = 16;
 
 /// The file name of a candidate in error messages.
 const PATH: &str = "candidate.toml";
@@ -43,18 +48,36 @@ pub(crate) struct Judge<'a> {
     pub left: u64,
     /// The end of the time that `--for` allows.
     pub deadline: Option<Instant>,
-    /// Hashes of the candidates that did not reproduce the failure.
-    pub rejected: BTreeSet<u128>,
+    /// The runs that did not reproduce the failure.
+    pub rejected: BTreeSet<RunId>,
 }
 
-/// A case that is ready to be run.
-struct Candidate<'a> {
-    /// Its position among the proposed cases.
-    index: usize,
-    /// The hash of its run, as in [`Judge::rejected`].
+/// Identifies the run of a candidate, whichever pass has proposed it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RunId {
+    /// The hash of the scenario and the planted bugs.
     hash: u128,
-    case: &'a Case,
+    seed: u64,
+}
+
+/// A candidate that has reproduced the failure.
+pub(crate) struct Accepted {
+    /// Its position among the proposed candidates.
+    pub index: usize,
+    /// The case that it has led to.
+    pub case: Case,
+    /// The run of that case.
+    pub report: Report,
+    id: RunId,
     scenario: Scenario,
+}
+
+/// An edit that has been built, and is ready to run with one or more seeds.
+struct Built {
+    case: Case,
+    scenario: Scenario,
+    /// Its runs, each with its position among the proposed candidates.
+    runs: Vec<(usize, RunId)>,
 }
 
 /// The reason why a search ends early.
@@ -82,104 +105,138 @@ impl Judge<'_> {
         }
     }
 
-    /// Returns the index and the report of the first candidate that fails as the original did. A candidate does not
-    /// count if it also fails without its planted bugs, because its failure then has another cause.
+    /// Returns the first candidate for `base` that fails as the original did. A candidate does not count if it also
+    /// fails without its planted bugs, because its failure then has another cause.
     ///
     /// # Errors
     ///
     /// If the runs cannot be made.
-    pub(crate) fn first(&mut self, candidates: &[Case]) -> Result<Option<(usize, Report)>> {
+    pub(crate) fn first(&mut self, base: &Case, candidates: &[Candidate]) -> Result<Option<Accepted>> {
         let mut from = 0;
-        while let Some((nth, report)) = self.first_failing(&candidates[from..], None)? {
-            let index = from + nth;
-            let case = &candidates[index];
-            let without_bugs = Case { planted: Vec::new(), ..case.clone() };
-            let has_other_cause = !case.planted.is_empty() && self.reproduce(&without_bugs)?.is_some();
-            if !has_other_cause {
+        while let Some(mut accepted) = self.first_failing(base, &candidates[from..], None)? {
+            accepted.index += from;
+            if !self.has_other_cause(&accepted)? {
                 // An interruption may have prevented the run without the bugs.
-                return Ok(if self.batch.stop.is_interrupted() { None } else { Some((index, report)) });
+                return Ok(if self.batch.stop.is_interrupted() { None } else { Some(accepted) });
             }
-            let (_, hash) = self.text_and_hash(case);
-            self.rejected.insert(hash);
-            from = index + 1;
+            self.rejected.insert(accepted.id);
+            from = accepted.index + 1;
         }
         Ok(None)
     }
 
-    /// Returns the index and the report of the first candidate that fails as the original did, whatever the cause. If
-    /// `world` is given, the run must also have that `world` digest.
+    fn has_other_cause(&self, accepted: &Accepted) -> Result<bool> {
+        if accepted.case.planted.is_empty() {
+            return Ok(false);
+        }
+        let without_bugs = Task::new(accepted.scenario.clone(), self.entry.system, Vec::new());
+        Ok(!self.reproductions(without_bugs, accepted.case.seed, 0..1)?.is_empty())
+    }
+
+    /// Returns the first candidate for `base` that fails as the original did, whatever the cause. If `world` is given,
+    /// the run must also have that `world` digest.
     ///
     /// # Errors
     ///
     /// If the runs cannot be made.
     pub(crate) fn first_failing(
         &mut self,
-        candidates: &[Case],
+        base: &Case,
+        candidates: &[Candidate],
         world: Option<&str>,
-    ) -> Result<Option<(usize, Report)>> {
-        let mut remaining = candidates.iter().enumerate();
+    ) -> Result<Option<Accepted>> {
+        let numbered = Vec::from_iter(candidates.iter().enumerate());
+        let mut edits = numbered.chunk_by(|(_, one), (_, next)| one.shares_edit(next));
+        let mut seen = BTreeSet::new();
         loop {
-            let mut batch = self.next_batch(&mut remaining);
+            let mut batch = Vec::new();
+            while batch.len() < self.batch_size()
+                && self.cutoff().is_none()
+                && let Some(same_edit) = edits.next()
+            {
+                batch.extend(self.build(base, same_edit, &mut seen));
+            }
             if batch.is_empty() || self.cutoff().is_some() {
                 return Ok(None);
             }
-            batch.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
-            if let Some(found) = self.judge_batch(&batch, world)? {
-                return Ok(Some(found));
+            if let Some(accepted) = self.judge_batch(&batch, world)? {
+                return Ok(Some(accepted));
             }
         }
     }
 
-    /// Takes up to [`BATCH`] cases that are valid, distinct, and not known to pass.
-    fn next_batch<'c>(&self, cases: &mut impl Iterator<Item = (usize, &'c Case)>) -> Vec<Candidate<'c>> {
-        let mut batch: Vec<Candidate<'c>> = Vec::new();
-        while batch.len() < BATCH
-            && let Some((index, case)) = cases.next()
-        {
-            let (text, hash) = self.text_and_hash(case);
-            let is_new = !self.rejected.contains(&hash) && batch.iter().all(|other| other.hash != hash);
-            if is_new && let Ok(scenario) = Scenario::parse(PATH, &text) {
-                batch.push(Candidate { index, hash, case, scenario });
-            }
-        }
-        batch
+    /// The number of scenarios to build at once. Those after an accepted one are wasted, and parsing a scenario with
+    /// hundreds of faults takes as long as running it.
+    fn batch_size(&self) -> usize {
+        let for_jobs = if self.batch.jobs == 1 { 1 } else { SCENARIOS_PER_JOB.saturating_mul(self.batch.jobs) };
+        for_jobs.min(MAX_SCENARIOS).min(usize::try_from(self.left).unwrap_or(usize::MAX))
     }
 
-    /// Runs candidates until one is accepted, and returns its index and its report.
-    fn judge_batch(&mut self, batch: &[Candidate<'_>], world: Option<&str>) -> Result<Option<(usize, Report)>> {
-        let tasks: Vec<Task<'_>> = batch.iter().map(|it| self.task(it.case, it.scenario.clone())).collect();
-        let runs: Vec<Run> =
-            batch.iter().enumerate().map(|(scenario, it)| Run { scenario, seed: it.case.seed }).collect();
-        let mut found = None;
-        let mut judged = 0;
+    /// Builds the scenario of candidates that differ only in their seeds, and adds their runs to `seen`. Returns `None`
+    /// if the scenario is invalid, or if all these runs have been seen or rejected before.
+    fn build(&self, base: &Case, same_edit: &[(usize, &Candidate)], seen: &mut BTreeSet<RunId>) -> Option<Built> {
+        let (_, first) = same_edit.first()?;
+        let case = first.build(base);
+        let text = case.to_file(&self.entry.description.suggested).to_string();
+        let hash = XxHash3_128::oneshot(format!("{:?}{text}", case.planted).as_bytes());
+        let mut runs = Vec::new();
+        for (index, candidate) in same_edit {
+            let id = RunId { hash, seed: candidate.seed(base) };
+            let is_new = seen.insert(id);
+            if is_new && !self.rejected.contains(&id) {
+                runs.push((*index, id));
+            }
+        }
+        if runs.is_empty() {
+            return None;
+        }
+        let scenario = Scenario::parse(PATH, &text).ok()?;
+        Some(Built { case, scenario, runs })
+    }
+
+    /// Runs candidates until one is accepted, or the search is cut off.
+    fn judge_batch(&mut self, batch: &[Built], world: Option<&str>) -> Result<Option<Accepted>> {
+        let mut tasks = Vec::new();
+        let mut runs = Vec::new();
+        let mut candidates = Vec::new();
+        for (scenario, built) in batch.iter().enumerate() {
+            tasks.push(Task::new(built.scenario.clone(), self.entry.system, built.case.planted.clone()));
+            runs.extend(built.runs.iter().map(|(_, id)| Run { scenario, seed: id.seed }));
+            candidates.extend_from_slice(&built.runs);
+        }
+        runs.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
+
+        let mut accepted = None;
         self.batch.run(&tasks, &runs, |nth, report| {
-            judged = nth + 1;
-            let accepted = report.filter(|report| {
-                self.reproduces(report)
-                    && self.fits(batch[nth].case, report)
-                    && world.is_none_or(|world| report.world == world)
-            });
-            found = accepted.map(|report| (batch[nth].index, *report));
-            if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            let Built { case, scenario, .. } = &batch[runs[nth].scenario];
+            let (index, id) = candidates[nth];
+            self.left -= 1;
+            self.progress.made(1);
+            if let Some(report) = report
+                && self.reproduces(&report)
+                && self.fits(case, &report)
+                && world.is_none_or(|world| report.world == world)
+            {
+                let case = case.with_seed(id.seed);
+                accepted = Some(Accepted { index, case, report: *report, id, scenario: scenario.clone() });
+                return ControlFlow::Break(());
+            }
+            // A candidate that was refused only for its digest may still be accepted later.
+            if world.is_none() {
+                self.rejected.insert(id);
+            }
+            if self.cutoff().is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        self.left -= judged as u64;
-        self.progress.made(judged as u64);
-        // A candidate that was refused only for its digest may still be accepted later.
-        if world.is_none() {
-            let rejected = if found.is_some() { judged - 1 } else { judged };
-            self.rejected.extend(batch[..rejected].iter().map(|candidate| candidate.hash));
-        }
-        Ok(found)
+        Ok(accepted)
     }
 
-    /// For each case, how many of the next `seeds` seeds reproduce the failure. These runs do not count against the
-    /// limit.
+    /// How many of the next `seeds` seeds reproduce the failure. These runs do not count against the limit.
     ///
     /// # Errors
     ///
     /// If the runs cannot be made.
-    pub(crate) fn rates(&self, cases: &[Case], seeds: u64) -> Result<Vec<u64>> {
-        Ok(self.reproductions(cases, 1..seeds + 1)?.iter().map(|reports| reports.len() as u64).collect())
+    pub(crate) fn rate(&self, case: &Case, seeds: u64) -> Result<u64> {
+        Ok(self.reproductions(self.task(case)?, case.seed, 1..seeds + 1)?.len() as u64)
     }
 
     /// Runs one case, and returns its report if it reproduces the failure. The run does not count against the limit.
@@ -188,25 +245,18 @@ impl Judge<'_> {
     ///
     /// If the run cannot be made.
     pub(crate) fn reproduce(&self, case: &Case) -> Result<Option<Report>> {
-        let mut reports = self.reproductions(std::slice::from_ref(case), 0..1)?;
-        Ok(reports[0].pop())
+        Ok(self.reproductions(self.task(case)?, case.seed, 0..1)?.pop())
     }
 
-    /// Runs each case with its seed plus each of `offsets`. Returns, for each case, the reports of the runs that
-    /// reproduce the failure.
-    fn reproductions(&self, cases: &[Case], offsets: Range<u64>) -> Result<Vec<Vec<Report>>> {
-        let mut found = vec![Vec::new(); cases.len()];
-        let mut tasks = Vec::new();
-        let mut runs = Vec::new();
-        for (index, case) in cases.iter().enumerate() {
-            tasks.push(self.task(case, self.scenario(case)?));
-            runs.extend(offsets.clone().map(|offset| Run { scenario: index, seed: case.seed.wrapping_add(offset) }));
-        }
-        self.batch.run(&tasks, &runs, |nth, report| {
+    /// Runs a task with `seed` plus each of `offsets`, and returns the reports of the runs that reproduce the failure.
+    fn reproductions(&self, task: Task<'_>, seed: u64, offsets: Range<u64>) -> Result<Vec<Report>> {
+        let runs = Vec::from_iter(offsets.map(|offset| Run { scenario: 0, seed: seed.wrapping_add(offset) }));
+        let mut found = Vec::new();
+        self.batch.run(&[task], &runs, |_, report| {
             if let Some(report) = report
                 && self.reproduces(&report)
             {
-                found[runs[nth].scenario].push(*report);
+                found.push(*report);
             }
             ControlFlow::Continue(())
         })?;
@@ -219,7 +269,7 @@ impl Judge<'_> {
     ///
     /// If the run cannot be made.
     pub(crate) fn observations(&self, case: &Case) -> Result<Observations> {
-        let observations = self.batch.with_runner(&[self.task(case, self.scenario(case)?)], |runner| {
+        let observations = self.batch.with_runner(&[self.task(case)?], |runner| {
             Observations::record(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
         });
         // After an interruption nothing is tried any more.
@@ -237,19 +287,10 @@ impl Judge<'_> {
         self.bound.is_none_or(|bound| Size::of(case, report, self.entry).is_within(&bound))
     }
 
-    /// The scenario of a case that is known to be valid.
-    fn scenario(&self, case: &Case) -> Result<Scenario> {
-        case.to_file(&self.entry.description.suggested).to_scenario(PATH).map_err(|error| anyhow!("{error}"))
-    }
-
-    /// The text of a case's scenario, and a hash of its run.
-    fn text_and_hash(&self, case: &Case) -> (String, u128) {
-        let text = case.to_file(&self.entry.description.suggested).to_string();
-        let hash = XxHash3_128::oneshot(format!("{}{text}", case.replay()).as_bytes());
-        (text, hash)
-    }
-
-    fn task(&self, case: &Case, scenario: Scenario) -> Task<'_> {
-        Task::new(scenario, self.entry.system, case.planted.clone())
+    /// The task of a case that is known to be valid.
+    fn task(&self, case: &Case) -> Result<Task<'_>> {
+        let file = case.to_file(&self.entry.description.suggested);
+        let scenario = file.to_scenario(PATH).map_err(|error| anyhow!("{error}"))?;
+        Ok(Task::new(scenario, self.entry.system, case.planted.clone()))
     }
 }

@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `case` | the scenario under reduction |
+//! | `candidate` | a proposed simplification of a case |
 //! | `values` | edits of the TOML values in a scenario |
 //! | `search` | the order of the passes |
 //! | `passes` | the ways to simplify a case |
@@ -14,6 +15,7 @@
 //!
 //! Candidates are evaluated in their order, so the result is the same with any number of jobs.
 
+mod candidate;
 pub(crate) mod case;
 pub(crate) mod judge;
 mod observations;

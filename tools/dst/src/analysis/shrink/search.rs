@@ -8,6 +8,7 @@ use seedbed::Report;
 use toml::Value;
 
 use super::Original;
+use super::candidate::Candidate;
 use super::case::Case;
 use super::judge::{Cutoff, Judge};
 use super::passes::{self, Context, Pass};
@@ -86,7 +87,7 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
     let mut necessity = None;
     if judge.cutoff().or(exploration_cutoff).is_none() {
         judge.progress.now("measuring failure rates".to_owned());
-        let measured = triggers::necessity(&mut judge, &case)?;
+        let measured = triggers::necessity(&judge, &case)?;
         if !judge.batch.stop.is_interrupted() {
             necessity = Some(measured);
         }
@@ -99,10 +100,11 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
 fn first_case(original: &Original, judge: &mut Judge<'_>) -> Result<(Case, Report)> {
     let own = &original.case;
     let limit = judge.left;
-    for offset in 0..=OTHER_SEEDS {
-        let case = own.with_seed(own.seed.wrapping_add(offset));
-        if let Some((_, report)) = judge.first_failing(std::slice::from_ref(&case), None)? {
-            return Ok((case, report));
+    let candidates = Candidate::unchanged().with_seed_offsets(0..=OTHER_SEEDS);
+    // The original seed nearly always fails, so the others are not begun beside it.
+    for candidate in candidates {
+        if let Some(accepted) = judge.first_failing(own, &[candidate], None)? {
+            return Ok((accepted.case, accepted.report));
         }
     }
     // If the search has ended before any candidate was run, nothing speaks against the original.
@@ -155,8 +157,8 @@ impl Search<'_> {
             let mut alone = triggers::alone(&self.judge, &self.case)?;
             // Half of the budget is reserved for the later passes.
             alone.truncate(usize::try_from(self.judge.left / 2).unwrap_or(usize::MAX));
-            if let Some((taken, report)) = self.judge.first(&alone)? {
-                self.take(alone.swap_remove(taken), report);
+            if let Some(accepted) = self.judge.first(&self.case, &alone)? {
+                self.take(accepted.case, accepted.report);
                 self.reduce(&passes::all())?;
             }
         }
@@ -181,10 +183,10 @@ impl Search<'_> {
         let reserve = (self.judge.left + self.withheld) / 4;
         let mut seed = drawn.seed;
         while drawn.file.preemptions.is_none() && listed(&best_case) > ENOUGH_PREEMPTIONS && self.judge.left > reserve {
-            let others: Vec<Case> = (1..=SEEDS_PER_RESTART).map(|n| drawn.with_seed(seed.wrapping_add(n))).collect();
-            let Some((taken, report)) = self.judge.first(&others)? else { break };
-            seed = others[taken].seed;
-            self.take(others[taken].clone(), report);
+            let others = Candidate::unchanged().with_seed_offsets(1..=SEEDS_PER_RESTART);
+            let Some(accepted) = self.judge.first(&drawn.with_seed(seed), &others)? else { break };
+            seed = accepted.case.seed;
+            self.take(accepted.case, accepted.report);
             self.reduce(&passes::preemptions::quick())?;
             if self.case.file.preemptions.is_some() && listed(&self.case) < listed(&best_case) {
                 best_case = self.case.clone();
@@ -223,13 +225,13 @@ impl Search<'_> {
     fn round(&mut self, passes: &[Pass]) -> Result<()> {
         for pass in passes {
             let mut from = 0;
-            loop {
+            while self.judge.cutoff().is_none() {
                 let context = Context { entry: self.judge.entry, report: &self.report };
                 let proposed = pass(&self.case, &context);
                 let rest = proposed.get(from..).unwrap_or_default();
-                let Some((taken, report)) = self.judge.first(rest)? else { break };
-                self.take(rest[taken].clone(), report);
-                from += taken;
+                let Some(accepted) = self.judge.first(&self.case, rest)? else { break };
+                self.take(accepted.case, accepted.report);
+                from += accepted.index;
             }
         }
         Ok(())
@@ -276,13 +278,14 @@ impl Search<'_> {
             }
         };
         let mut from = 0;
-        loop {
-            let proposed = self.case.with_faults(&by_role);
+        while self.judge.cutoff().is_none() {
+            let proposed = passes::faults::edit_each(&self.case, &by_role);
             let rest = proposed.get(from..).unwrap_or_default();
             let world = self.report.world.clone();
-            let Some((taken, report)) = self.judge.first_failing(rest, Some(&world))? else { return Ok(()) };
-            self.take(rest[taken].clone(), report);
-            from += taken;
+            let Some(accepted) = self.judge.first_failing(&self.case, rest, Some(&world))? else { break };
+            self.take(accepted.case, accepted.report);
+            from += accepted.index;
         }
+        Ok(())
     }
 }

@@ -25,8 +25,8 @@ impl Size {
             // The faults of a cluster test are not in its scenario.
             faults: if case.file.faults.is_empty() { report.faults.len() } else { case.file.faults.len() } as u64,
             preemptions: report.programs.preemptions.len() as u64,
-            nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len() as u64),
-            clients: nodes::clients(case, entry) as u64,
+            nodes: nodes::of(&case.file.system, entry).map_or(0, |nodes| nodes.len() as u64),
+            clients: nodes::clients(&case.file.system, entry) as u64,
             operations: work::operations(report),
             virtual_ns: report.virtual_ns,
         }

@@ -11,9 +11,10 @@ use seedbed::system::NodeSpec;
 use seedbed::{Report, Time};
 use toml::Value;
 
+use super::candidate::Candidate;
 use super::case::Case;
 use super::judge::Judge;
-use super::passes::nodes;
+use super::passes::{faults, nodes};
 use super::values::{rename, without_each};
 
 /// The number of seeds over which a failure rate is measured.
@@ -44,12 +45,13 @@ pub(crate) struct Necessity {
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub(crate) fn necessity(judge: &mut Judge<'_>, case: &Case) -> Result<Necessity> {
-    let without = without_each(&case.file.faults).map(|faults| case.with(|file| file.faults = faults));
-    let cases: Vec<Case> = std::iter::once(case.clone()).chain(without).collect();
-    let mut rates = judge.rates(&cases, SEEDS)?;
-    let with = rates.remove(0);
-    Ok(Necessity { with, without: rates })
+pub(crate) fn necessity(judge: &Judge<'_>, case: &Case) -> Result<Necessity> {
+    let with = judge.rate(case, SEEDS)?;
+    let mut without = Vec::new();
+    for others in without_each(&case.file.faults).take_while(|_| !judge.batch.stop.is_interrupted()) {
+        without.push(judge.rate(&faults::replaced_by(others).build(case), SEEDS)?);
+    }
+    Ok(Necessity { with, without })
 }
 
 /// Candidates with a single fault and an event trigger. One fault at the right moment may replace several timed faults.
@@ -57,13 +59,12 @@ pub(crate) fn necessity(judge: &mut Judge<'_>, case: &Case) -> Result<Necessity>
 /// # Errors
 ///
 /// If the run cannot be made.
-pub(crate) fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
+pub(crate) fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Candidate>> {
     let mut all = Vec::new();
     for index in 0..case.file.faults.len().min(MAX_FAULTS) {
         let Some(at) = time_of(&case.file.faults[index]) else { continue };
         for variant in by_event(judge, case, index, at)? {
-            let alone = variant.with(|file| file.faults = vec![file.faults[index].clone()]);
-            all.extend((0..ALONE_SEEDS).map(|n| alone.with_seed(case.seed.wrapping_add(n))));
+            all.extend(faults::replaced_by(vec![variant]).with_seed_offsets(0..ALONE_SEEDS));
         }
     }
     Ok(all)
@@ -85,17 +86,20 @@ pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut
         // These lists begin with the current case, and get each variant that still fails with its seed.
         let mut failing = vec![case.clone()];
         let mut reports = vec![report.clone()];
-        let mut untried = by_event(judge, case, index, at)?;
-        while let Some((taken, report)) = judge.first(&untried)? {
-            reports.push(report);
-            failing.push(untried.remove(taken));
-            untried.drain(..taken);
+        let mut untried = Vec::new();
+        for variant in by_event(judge, case, index, at)? {
+            untried.push(Candidate::of_file(move |file| file.faults[index] = variant.clone()));
+        }
+        while let Some(accepted) = judge.first(case, &untried)? {
+            reports.push(accepted.report);
+            failing.push(accepted.case);
+            untried.drain(..=accepted.index);
         }
         if failing.len() == 1 {
             continue;
         }
 
-        let rates = judge.rates(&failing, SEEDS)?;
+        let rates = failing.iter().map(|case| judge.rate(case, SEEDS)).collect::<Result<Vec<u64>>>()?;
         // The first candidate wins a tie.
         let best = (0..rates.len()).max_by_key(|&nth| (rates[nth], Reverse(nth))).expect("there are several cases");
         if rates[best] >= rates[0] + MIN_GAIN {
@@ -112,11 +116,11 @@ fn time_of(fault: &FaultEntry) -> Option<u64> {
     if fault.when.is_some() { None } else { fault.at.map(Time::nanos) }
 }
 
-/// Returns the variants of the case in which the fault at `index` follows one of the last events before its time `at`.
+/// Returns the variants of the fault at `index` that follow one of the last events before its time `at`.
 /// Events on the first node that the fault hits come first, and then events on any node.
-fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec<Case>> {
+fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec<FaultEntry>> {
     let observations = judge.observations(case)?;
-    let nodes = nodes::of(case, judge.entry).unwrap_or_default();
+    let nodes = nodes::of(&case.file.system, judge.entry).unwrap_or_default();
     let now = observations.main_ns + at;
     // Each trigger has its distance from the fault, and the node that the fault can call `self`.
     let mut triggers = Vec::new();
@@ -134,8 +138,7 @@ fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec
         // The first occurrence of the event is the simpler trigger, so it is tried before the exact one.
         let first = When { nth: None, ..when.clone() };
         for when in [first, when] {
-            let mut case = case.clone();
-            let fault = &mut case.file.faults[index];
+            let mut fault = case.file.faults[index].clone();
             fault.at = None;
             fault.when = Some(when);
             if gap > 0 {
@@ -144,8 +147,8 @@ fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec
             if let Some(node) = &node {
                 rename(&mut fault.what, node, "self");
             }
-            if !all.contains(&case) {
-                all.push(case);
+            if !all.contains(&fault) {
+                all.push(fault);
             }
         }
     }

@@ -9,6 +9,8 @@ use seedbed::Time;
 use seedbed::scenario::FaultEntry;
 
 use super::Context;
+use super::faults::replaced_by;
+use crate::analysis::shrink::candidate::Candidate;
 use crate::analysis::shrink::case::Case;
 
 /// The maximum number of faults in a candidate. A case with no more than these is left to the other passes.
@@ -21,7 +23,7 @@ const SEEDS: usize = 24;
 const EARLY_NS: u64 = 500_000_000;
 
 /// Keeps only the last faults, and tries each such case with many seeds.
-pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Case> {
+pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     if case.file.faults.len() <= FEW {
         return Vec::new();
     }
@@ -34,9 +36,8 @@ pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Case> {
     // The lists take turns, so that one that cannot fail does not use up the runs of the others.
     let mut all = Vec::new();
     for round in 0..SEEDS {
-        let seed = case.seed.wrapping_add(round as u64);
         for faults in lists.iter().filter(|faults| round.is_multiple_of(faults.len())) {
-            all.push(Case { seed, ..case.with(|file| file.faults = faults.clone()) });
+            all.push(replaced_by(faults.clone()).with_seed_offset(round as u64));
         }
     }
     all

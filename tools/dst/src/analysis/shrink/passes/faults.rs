@@ -7,11 +7,13 @@
 //! A *case* is a scenario with a seed. A pass returns simpler *candidates* for a failing case, in the order in which
 //! they are tried, and the first that still fails replaces the case.
 
+use seedbed::scenario::FaultEntry;
 use toml::Value;
 
 use super::{Context, Pass, halvings};
+use crate::analysis::shrink::candidate::Candidate;
 use crate::analysis::shrink::case::Case;
-use crate::analysis::shrink::values::without_each;
+use crate::analysis::shrink::values::{edited, unwrap_singletons, without_each};
 
 /// The size of the largest chunk, in faults.
 const MAX_CHUNK: usize = 256;
@@ -27,7 +29,7 @@ pub(super) fn remove_all() -> Pass {
         if case.file.faults.is_empty() {
             return Vec::new();
         }
-        vec![case.with(|file| file.faults.clear())]
+        vec![Candidate::of_file(|file| file.faults.clear())]
     })
 }
 
@@ -43,9 +45,9 @@ pub(super) fn remove_chunks(size: usize) -> Pass {
         let mut candidates = Vec::new();
         for start in (0..count).step_by(size).rev() {
             let end = count.min(start + size);
-            let mut candidate = case.clone();
-            candidate.file.faults.drain(start..end);
-            candidates.push(candidate);
+            candidates.push(Candidate::of_file(move |file| {
+                file.faults.drain(start..end);
+            }));
         }
         candidates
     })
@@ -54,22 +56,33 @@ pub(super) fn remove_chunks(size: usize) -> Pass {
 /// Tries each candidate of another pass with this many other seeds, since a fault may be needed only by chance.
 pub(super) fn other_seeds(pass: Pass, seeds: u64) -> Pass {
     Box::new(move |case, context| {
-        let mut candidates = Vec::new();
-        for candidate in pass(case, context) {
-            for offset in 1..=seeds {
-                candidates.push(candidate.with_seed(candidate.seed.wrapping_add(offset)));
-            }
-        }
-        candidates
+        pass(case, context).iter().flat_map(|candidate| candidate.with_seed_offsets(1..=seeds)).collect()
     })
 }
 
 /// Leaves out single nodes of a fault that hits several.
-pub(super) fn targets(case: &Case, _: &Context<'_>) -> Vec<Case> {
-    case.with_faults(&|value| match value {
+pub(super) fn targets(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
+    edit_each(case, &|value| match value {
         Value::Array(names) if names.len() > 1 && names.iter().all(Value::is_str) => {
             without_each(names).map(Value::Array).collect()
         }
         _ => Vec::new(),
     })
+}
+
+/// All candidates in which `edit` has replaced one value in the `do` of one fault.
+pub(crate) fn edit_each(case: &Case, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Candidate> {
+    let mut all = Vec::new();
+    for (index, fault) in case.file.faults.iter().enumerate() {
+        for mut what in edited(&fault.what, edit) {
+            unwrap_singletons(&mut what);
+            all.push(Candidate::of_file(move |file| file.faults[index].what = what.clone()));
+        }
+    }
+    all
+}
+
+/// The candidate that has only these faults.
+pub(crate) fn replaced_by(faults: Vec<FaultEntry>) -> Candidate {
+    Candidate::of_file(move |file| file.faults.clone_from(&faults))
 }

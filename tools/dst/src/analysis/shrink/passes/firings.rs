@@ -8,6 +8,7 @@ use seedbed::scenario::ScenarioFile;
 use toml::Value;
 
 use super::{Pass, halvings};
+use crate::analysis::shrink::candidate::Candidate;
 
 /// The key in `[run]`.
 pub(crate) const KEY: &str = "firings";
@@ -37,10 +38,11 @@ fn remove_chunks(size: usize) -> Pass {
         let mut candidates = Vec::new();
         for start in (0..firings.len()).step_by(size).rev() {
             let end = firings.len().min(start + size);
-            let remaining = [&firings[..start], &firings[end..]].concat();
-            let mut candidate = case.clone();
-            candidate.file.run.insert(KEY.to_owned(), remaining.into());
-            candidates.push(candidate);
+            candidates.push(Candidate::of_file(move |file| {
+                let mut remaining = listed(file).to_vec();
+                remaining.drain(start..end);
+                file.run.insert(KEY.to_owned(), remaining.into());
+            }));
         }
         candidates
     })

@@ -14,7 +14,7 @@
 //! | `times` | digits of times and numbers, and the length of faults |
 
 mod afresh;
-mod faults;
+pub(crate) mod faults;
 pub(crate) mod firings;
 pub(crate) mod nodes;
 mod planted;
@@ -25,6 +25,7 @@ pub(crate) mod work;
 
 use seedbed::Report;
 
+use super::candidate::Candidate;
 use super::case::Case;
 use crate::catalog::registry::Entry;
 
@@ -38,7 +39,7 @@ pub(crate) struct Context<'a> {
 
 /// A way to make a case simpler. It proposes simpler cases, in the order to try. After accepting candidate n, the
 /// search asks again and continues at index n, since the earlier candidates were rejected.
-pub(crate) type Pass = Box<dyn Fn(&Case, &Context<'_>) -> Vec<Case>>;
+pub(crate) type Pass = Box<dyn Fn(&Case, &Context<'_>) -> Vec<Candidate>>;
 
 /// The sizes of chunks, from `largest` down to 1.
 fn halvings(largest: usize) -> impl Iterator<Item = usize> {

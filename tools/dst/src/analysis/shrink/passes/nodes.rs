@@ -3,52 +3,63 @@
 use std::collections::BTreeSet;
 
 use check::sort;
-use seedbed::scenario::{FaultEntry, WorkloadEntry};
+use seedbed::scenario::{FaultEntry, ScenarioFile, WorkloadEntry};
 use seedbed::system::NodeSpec;
 use toml::{Table, Value};
 
 use super::Context;
-use crate::analysis::shrink::case::{Case, Section};
+use crate::analysis::shrink::candidate::Candidate;
+use crate::analysis::shrink::case::{Case, params};
 use crate::analysis::shrink::values::{edit_as_value, rename, unwrap_singletons};
 use crate::catalog::registry::Entry;
 
 /// Lowers each parameter that counts nodes. This removes the nodes with the highest numbers.
-pub(super) fn fewer(case: &Case, context: &Context<'_>) -> Vec<Case> {
-    let remove =
-        |(smaller, gone): (Case, Vec<NodeSpec>)| without(&smaller, &gone.into_iter().map(|node| node.name).collect());
-    smaller_clusters(case, context.entry).into_iter().map(remove).collect()
+pub(super) fn fewer(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
+    let mut all = Vec::new();
+    for (system, gone) in smaller_clusters(case, context.entry) {
+        let gone: BTreeSet<String> = gone.into_iter().map(|node| node.name).collect();
+        all.push(Candidate::of_file(move |file| {
+            file.system.clone_from(&system);
+            remove(file, &gone);
+        }));
+    }
+    all
 }
 
 /// Removes a node other than the last of its role. The last node takes the number of the removed one, and keeps its own
 /// faults.
-pub(super) fn renumber(case: &Case, context: &Context<'_>) -> Vec<Case> {
+pub(super) fn renumber(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let mut all = Vec::new();
-    for (smaller, gone) in smaller_clusters(case, context.entry) {
+    for (system, gone) in smaller_clusters(case, context.entry) {
         let [last] = &gone[..] else { continue };
-        for node in of(&smaller, context.entry).into_iter().flatten().filter(|node| node.role == last.role) {
-            let case = without(&smaller, &BTreeSet::from([node.name.clone()]));
-            all.push(edit_targets(&case, &|mut value| {
-                rename(&mut value, &last.name, &node.name);
-                Some(value)
+        for node in of(&system, context.entry).into_iter().flatten().filter(|node| node.role == last.role) {
+            let system = system.clone();
+            let last_name = last.name.clone();
+            all.push(Candidate::of_file(move |file| {
+                file.system.clone_from(&system);
+                remove(file, &BTreeSet::from([node.name.clone()]));
+                edit_targets(file, &|mut value| {
+                    rename(&mut value, &last_name, &node.name);
+                    Some(value)
+                });
             }));
         }
     }
     all
 }
 
-/// The variants of the case with one lower parameter and fewer nodes, each with the removed nodes.
-fn smaller_clusters(case: &Case, entry: &Entry<'_>) -> Vec<(Case, Vec<NodeSpec>)> {
+/// The variants of `[system]` with one lower parameter and fewer nodes, each with the removed nodes.
+fn smaller_clusters(case: &Case, entry: &Entry<'_>) -> Vec<(Table, Vec<NodeSpec>)> {
     let Ok(instance) = entry.system.instantiate(case.params()) else { return Vec::new() };
     let before = instance.nodes();
     // Without a client the scenario would be vacuous once the bug is fixed.
-    let min_clients = clients(case, entry).min(1);
+    let min_clients = clients(&case.file.system, entry).min(1);
     let mut all = Vec::new();
     for system in lowered(&case.file.system, &instance.params()) {
-        let smaller = case.with_section(Section::System, system);
-        let Some(after) = of(&smaller, entry) else { continue };
-        if after.len() < before.len() && clients(&smaller, entry) >= min_clients {
+        let Some(after) = of(&system, entry) else { continue };
+        if after.len() < before.len() && clients(&system, entry) >= min_clients {
             let gone = before.iter().filter(|node| after.iter().all(|kept| kept.name != node.name));
-            all.push((smaller, gone.cloned().collect()));
+            all.push((system, gone.cloned().collect()));
         }
     }
     all
@@ -84,31 +95,31 @@ fn lower(count: i64) -> Vec<i64> {
     all
 }
 
-/// The nodes of a case. `None` if the system rejects its parameters.
-pub(crate) fn of(case: &Case, entry: &Entry<'_>) -> Option<Vec<NodeSpec>> {
-    Some(entry.system.instantiate(case.params()).ok()?.nodes())
+/// The nodes of a table `[system]`. `None` if the system rejects its parameters.
+pub(crate) fn of(system: &Table, entry: &Entry<'_>) -> Option<Vec<NodeSpec>> {
+    Some(entry.system.instantiate(params(system)).ok()?.nodes())
 }
 
-/// The number of clients of a case.
-pub(crate) fn clients(case: &Case, entry: &Entry<'_>) -> usize {
-    entry.system.instantiate(case.params()).map_or(0, |instance| {
+/// The number of clients of a table `[system]`.
+pub(crate) fn clients(system: &Table, entry: &Entry<'_>) -> usize {
+    entry.system.instantiate(params(system)).map_or(0, |instance| {
         let role = instance.client_role();
         instance.nodes().iter().filter(|node| Some(&node.role) == role.as_ref()).count()
     })
 }
 
-/// The case without these nodes, and without the faults and workloads that need them.
-fn without(case: &Case, gone: &BTreeSet<String>) -> Case {
-    edit_targets(case, &|value| {
+/// Removes these nodes from all targets, and the faults and workloads that need them.
+fn remove(file: &mut ScenarioFile, gone: &BTreeSet<String>) {
+    edit_targets(file, &|value| {
         let mut left = without_nodes(&value, gone)?;
         unwrap_singletons(&mut left);
         Some(left)
-    })
+    });
 }
 
 /// Applies an edit to each part of the faults and workloads that can name nodes. An entry is removed if the edit of one
 /// of its parts gives `None`.
-fn edit_targets(case: &Case, edit: &dyn Fn(Value) -> Option<Value>) -> Case {
+fn edit_targets(file: &mut ScenarioFile, edit: &dyn Fn(Value) -> Option<Value>) {
     let edit_fault = |mut fault: FaultEntry| {
         fault.what = edit(fault.what)?;
         if let Some(when) = &mut fault.when {
@@ -123,10 +134,8 @@ fn edit_targets(case: &Case, edit: &dyn Fn(Value) -> Option<Value>) -> Case {
         }
         Some(workload)
     };
-    case.with(|file| {
-        file.faults = file.faults.drain(..).filter_map(edit_fault).collect();
-        file.workloads = file.workloads.drain(..).filter_map(edit_workload).collect();
-    })
+    file.faults = file.faults.drain(..).filter_map(edit_fault).collect();
+    file.workloads = file.workloads.drain(..).filter_map(edit_workload).collect();
 }
 
 /// The value without the removed nodes. `None` if too few nodes remain in it.

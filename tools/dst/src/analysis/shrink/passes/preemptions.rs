@@ -19,7 +19,8 @@ use toml::Value;
 
 use super::faults::other_seeds;
 use super::{Context, Pass, halvings};
-use crate::analysis::shrink::case::Case;
+use crate::analysis::shrink::candidate::Candidate;
+use crate::analysis::shrink::case::{Case, Section};
 
 /// The number of seeds with which a failure is sought again once it has breakpoints.
 const SEEDS_WITH_BREAKPOINTS: u64 = 32;
@@ -101,9 +102,15 @@ fn listed_preemptions(case: &Case) -> &[ListedPreemption] {
     case.file.preemptions.as_deref().unwrap_or_default()
 }
 
-/// A copy of the case that lists these preemptions.
-fn with_preemptions(case: &Case, preemptions: impl IntoIterator<Item = ListedPreemption>) -> Case {
-    case.with(|file| file.preemptions = Some(preemptions.into_iter().collect()))
+/// The candidate that lists these preemptions.
+fn with_preemptions(preemptions: impl IntoIterator<Item = ListedPreemption>) -> Candidate {
+    let preemptions = Vec::from_iter(preemptions);
+    edit_list(move |listed| listed.clone_from(&preemptions))
+}
+
+/// The candidate that edits the list of preemptions.
+fn edit_list(edit: impl Fn(&mut Vec<ListedPreemption>) + 'static) -> Candidate {
+    Candidate::of_file(move |file| edit(file.preemptions.get_or_insert_default()))
 }
 
 /// The sites of a list, beginning with the one that was hit last, since a failure soon follows its race.
@@ -121,7 +128,7 @@ fn latest_sites(listed: &[ListedPreemption]) -> Vec<&str> {
 
 /// Sets breakpoints in a failure that needs the schedule but no fault. Without them threads are preempted after a
 /// number of steps, which cannot be listed.
-fn set_breakpoints(case: &Case, context: &Context<'_>) -> Vec<Case> {
+fn set_breakpoints(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let run = &case.file.run;
     let has_programs = context.report.has_programs();
     let needs_schedule = run.get("schedule").and_then(Value::as_str) != Some("fifo");
@@ -129,48 +136,48 @@ fn set_breakpoints(case: &Case, context: &Context<'_>) -> Vec<Case> {
     if !has_programs || !needs_schedule || has_sites || !case.file.faults.is_empty() {
         return Vec::new();
     }
-    let mut case = case.clone();
-    case.file.run.insert("breakpoints".to_owned(), Value::Float(1.0));
-    (0..SEEDS_WITH_BREAKPOINTS).map(|n| case.with_seed(case.seed.wrapping_add(n))).collect()
+    let mut run = run.clone();
+    run.insert("breakpoints".to_owned(), Value::Float(1.0));
+    Candidate::of_section(Section::Run, run).with_seed_offsets(0..SEEDS_WITH_BREAKPOINTS)
 }
 
 /// Replaces drawn preemptions by a list: first by an empty one, and then by all that the seed has drawn. From an
 /// existing list, it removes the entries that have not occurred.
-fn write_as_list(case: &Case, context: &Context<'_>) -> Vec<Case> {
+fn write_as_list(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let drawn = &context.report.programs.preemptions;
     match &case.file.preemptions {
-        None if !drawn.is_empty() => vec![with_preemptions(case, []), with_preemptions(case, drawn.clone())],
+        None if !drawn.is_empty() => vec![with_preemptions([]), with_preemptions(drawn.clone())],
         // Removing entries that have not occurred has no effect on the run.
-        Some(listed) if drawn.len() < listed.len() => vec![with_preemptions(case, drawn.clone())],
+        Some(listed) if drawn.len() < listed.len() => vec![with_preemptions(drawn.clone())],
         _ => Vec::new(),
     }
 }
 
 /// Removes the last preemptions: half of them, or a quarter, and so on. The run before them stays as it is, so the list
 /// ends up with the race at its end.
-fn keep_prefix(case: &Case, _: &Context<'_>) -> Vec<Case> {
+fn keep_prefix(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let listed = listed_preemptions(case);
     let mut candidates = Vec::new();
     let mut removed = listed.len() / 2;
     while removed > 0 {
-        candidates.push(with_preemptions(case, listed[..listed.len() - removed].to_vec()));
+        candidates.push(edit_list(move |listed| listed.truncate(listed.len() - removed)));
         removed /= 2;
     }
     candidates
 }
 
 /// Keeps only one of the last preemptions, which is all that most races need.
-fn keep_single(case: &Case, _: &Context<'_>) -> Vec<Case> {
+fn keep_single(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let listed = listed_preemptions(case);
     if listed.len() <= 1 {
         return Vec::new();
     }
-    listed.iter().rev().take(2 * MAX_PER_RACE).map(|preemption| with_preemptions(case, [preemption.clone()])).collect()
+    listed.iter().rev().take(2 * MAX_PER_RACE).map(|preemption| with_preemptions([preemption.clone()])).collect()
 }
 
 /// Keeps one of a few preemptions, and moves it to one of the first hits of its site. Another preemption may have
 /// served only to let the threads reach that site in another order.
-fn move_to_early_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
+fn move_to_early_hit(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let listed = listed_preemptions(case);
     if !(2..=MAX_PER_RACE).contains(&listed.len()) {
         return Vec::new();
@@ -178,7 +185,7 @@ fn move_to_early_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let mut candidates = Vec::new();
     for preemption in listed.iter().rev() {
         for hit in 1..=EARLY_HITS {
-            candidates.push(with_preemptions(case, [ListedPreemption { hit, ..preemption.clone() }]));
+            candidates.push(with_preemptions([ListedPreemption { hit, ..preemption.clone() }]));
         }
     }
     candidates
@@ -188,7 +195,7 @@ fn move_to_early_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
 ///
 /// If the race is at that site, such a run almost always fails. Without this pass, the search may settle on a site that
 /// only shifts the timing, and that needs many preemptions to do so.
-fn preempt_every_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
+fn preempt_every_hit(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let listed = listed_preemptions(case);
     if listed.len() <= MAX_PER_RACE {
         return Vec::new();
@@ -197,25 +204,25 @@ fn preempt_every_hit(case: &Case, _: &Context<'_>) -> Vec<Case> {
     let mut candidates = Vec::new();
     for last in last_of_sites(listed, MAX_SITES) {
         let preemptions = hits_around(last).map(|hit| ListedPreemption { hit, lasts, ..last.clone() });
-        candidates.push(with_preemptions(case, preemptions));
+        candidates.push(with_preemptions(preemptions));
     }
     candidates
 }
 
 /// Keeps only one of the last sites.
-fn keep_one_site(case: &Case, _: &Context<'_>) -> Vec<Case> {
+fn keep_one_site(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let listed = listed_preemptions(case);
     let mut candidates = Vec::new();
     for last in last_of_sites(listed, SUSPECTS) {
         let at_site = listed.iter().filter(|entry| entry.at == last.at);
-        candidates.push(with_preemptions(case, at_site.cloned()));
+        candidates.push(with_preemptions(at_site.cloned()));
     }
     candidates
 }
 
 /// Gives up the run, and looks for the race afresh at some of the last sites: with other hits, lengths and seeds.
 /// Each candidate, or *trial*, takes a random subset of these sites, and draws new preemptions for them.
-fn search_afresh(case: &Case, _: &Context<'_>) -> Vec<Case> {
+fn search_afresh(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let listed = listed_preemptions(case);
     if listed.len() <= MAX_PER_RACE {
         return Vec::new();
@@ -234,8 +241,7 @@ fn search_afresh(case: &Case, _: &Context<'_>) -> Vec<Case> {
         for last in chosen {
             preemptions.extend(draw_around(last, &mut draws));
         }
-        let seed = case.seed.wrapping_add((trial / TRIALS_PER_SEED) as u64);
-        candidates.push(Case { seed, ..with_preemptions(case, preemptions) });
+        candidates.push(with_preemptions(preemptions).with_seed_offset((trial / TRIALS_PER_SEED) as u64));
     }
     candidates
 }
@@ -287,8 +293,8 @@ fn remove_sites(size: usize) -> Pass {
         // The earliest sites, which are the least suspicious, are at the end of `sites` and are removed first.
         let mut candidates = Vec::new();
         for removed in sites.rchunks(size) {
-            let remaining = listed.iter().filter(|entry| !removed.contains(&&*entry.at));
-            candidates.push(with_preemptions(case, remaining.cloned()));
+            let removed: BTreeSet<String> = removed.iter().map(|site| (*site).to_owned()).collect();
+            candidates.push(edit_list(move |listed| listed.retain(|entry| !removed.contains(&*entry.at))));
         }
         candidates
     })
@@ -297,7 +303,7 @@ fn remove_sites(size: usize) -> Pass {
 /// Removes this many consecutive preemptions. Late ones go first, since that leaves the run before them as it is.
 pub(super) fn remove_chunks(size: usize) -> Pass {
     Box::new(move |case, _| {
-        /// Each candidate is a copy of the list, and a search has only a few hundred runs.
+        /// A search has only a few hundred runs, which one pass must not use up.
         const MAX_CANDIDATES: usize = 128;
         let listed = listed_preemptions(case);
         if size > listed.len() {
@@ -307,7 +313,9 @@ pub(super) fn remove_chunks(size: usize) -> Pass {
         let mut candidates = Vec::new();
         for start in (0..listed.len()).step_by(size).rev().take(MAX_CANDIDATES) {
             let end = listed.len().min(start + size);
-            candidates.push(with_preemptions(case, [&listed[..start], &listed[end..]].concat()));
+            candidates.push(edit_list(move |listed| {
+                listed.drain(start..end);
+            }));
         }
         candidates
     })

@@ -7,35 +7,25 @@
 use toml::{Table, Value};
 
 use super::firings;
-use super::{Context, nodes};
+use super::{Context, nodes, work};
+use crate::analysis::shrink::candidate::Candidate;
 use crate::analysis::shrink::case::{Case, Section};
 use crate::catalog::programs;
 
 /// Resets settings to their defaults: whole tables first, then single keys.
-pub(super) fn reset(case: &Case, context: &Context<'_>) -> Vec<Case> {
+pub(super) fn reset(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let mut all = reset_sections(case, context);
     all.extend(reset_workloads(case));
     all
 }
 
 /// Resets the settings in tables such as `[run]` and `[network]`.
-fn reset_sections(case: &Case, context: &Context<'_>) -> Vec<Case> {
+fn reset_sections(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let runs_programs = programs::SYSTEMS.contains(&context.entry.description.name.as_str());
-    let mut all = Vec::new();
-    for section in Section::ALL {
-        // Without one of its arguments a program is another system, which may fail for another reason.
-        if section == Section::System && runs_programs {
-            continue;
-        }
-        for table in simpler_tables(section, case.section(section)) {
-            all.push(case.with_section(section, table));
-        }
-    }
 
     // A default must not bring back more nodes. A case whose nodes cannot be determined counts as the largest.
-    let node_count = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
-    let nodes_before = node_count(case);
-    all.retain(|simpler| node_count(simpler) <= nodes_before);
+    let node_count = |system: &Table| nodes::of(system, context.entry).map_or(usize::MAX, |nodes| nodes.len());
+    let nodes_before = node_count(&case.file.system);
 
     // Without its list of firings, a cluster test would get all its faults back.
     let mut kept_keys = vec![firings::KEY];
@@ -43,25 +33,38 @@ fn reset_sections(case: &Case, context: &Context<'_>) -> Vec<Case> {
         // The defaults are too small for a test that no longer fails, and so runs to its end.
         kept_keys.extend(["quiet", "event_budget"]);
     }
-    for key in kept_keys {
-        all.retain(|simpler| simpler.file.run.get(key) == case.file.run.get(key));
+
+    let mut all = Vec::new();
+    for section in Section::ALL {
+        for table in simpler_tables(section, case.section(section)) {
+            let is_allowed = match section {
+                // Without one of its arguments a program is another system, which may fail for another reason.
+                Section::System if runs_programs => false,
+                Section::System => node_count(&table) <= nodes_before,
+                Section::Run => kept_keys.iter().all(|key| table.get(*key) == case.file.run.get(*key)),
+                Section::Network | Section::Disk | Section::CrashStates => true,
+            };
+            if is_allowed {
+                all.push(Candidate::of_section(section, table));
+            }
+        }
     }
     all
 }
 
 /// Resets single settings of the workloads.
-fn reset_workloads(case: &Case) -> Vec<Case> {
+fn reset_workloads(case: &Case) -> Vec<Candidate> {
     let mut all = Vec::new();
     for (index, workload) in case.file.workloads.iter().enumerate() {
         if workload.restart {
-            all.push(case.with(|file| file.workloads[index].restart = false));
+            all.push(Candidate::of_file(move |file| file.workloads[index].restart = false));
         }
         if workload.on.is_some() {
-            all.push(case.with(|file| file.workloads[index].on = None));
+            all.push(Candidate::of_file(move |file| file.workloads[index].on = None));
         }
         // The passes in `work` set `ops` and `omit`, so these must stay.
         for key in workload.args.keys().filter(|key| !["ops", "omit"].contains(&key.as_str())) {
-            all.push(case.with(|file| file.workloads[index].args = without(&workload.args, key)));
+            all.push(work::with_args(index, without(&workload.args, key)));
         }
     }
     all
@@ -112,7 +115,7 @@ fn is_pinned(section: Section, key: &str, value: &Value) -> bool {
 }
 
 /// Removes randomness from the latency and the schedule.
-pub(super) fn no_jitter(case: &Case, _: &Context<'_>) -> Vec<Case> {
+pub(super) fn no_jitter(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let settings = [
         (Section::Network, "latency", Value::Table(toml::toml! { constant = "1ms" })),
         (Section::Run, "schedule", Value::from("fifo")),
@@ -124,7 +127,7 @@ pub(super) fn no_jitter(case: &Case, _: &Context<'_>) -> Vec<Case> {
         // A constant latency and the `fifo` schedule are exactly the values that are pinned.
         let was_without_jitter = previous.is_some_and(|previous| is_pinned(section, key, &previous));
         if !was_without_jitter {
-            all.push(case.with_section(section, table));
+            all.push(Candidate::of_section(section, table));
         }
     }
     all

@@ -7,7 +7,8 @@ use seedbed::Time;
 use seedbed::scenario::{Every, FaultEntry, When};
 use toml::Value;
 
-use super::Context;
+use super::{Context, faults};
+use crate::analysis::shrink::candidate::Candidate;
 use crate::analysis::shrink::case::{Case, Section};
 use crate::analysis::shrink::values::edited;
 
@@ -58,41 +59,44 @@ impl Key {
 
 /// Rounds the times of the faults, first all at once and then each alone. It also tries each fault without `for`, so
 /// that the fault lasts until the heal.
-pub(super) fn round(case: &Case, _: &Context<'_>) -> Vec<Case> {
+pub(super) fn round(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let mut all = round_together(case);
     all.extend(round_separately(case));
     all
 }
 
 /// Returns a candidate for each unit, in which all times are rounded to that unit.
-pub(super) fn round_together(case: &Case) -> Vec<Case> {
+pub(super) fn round_together(case: &Case) -> Vec<Candidate> {
     let mut all = Vec::new();
     for unit in UNITS {
-        let mut whole = case.clone();
-        for fault in &mut whole.file.faults {
-            for key in Key::ALL {
-                if let Some(ns) = key.rounded(fault, unit) {
-                    key.set(fault, ns);
-                }
-            }
-        }
-        if whole != *case {
-            all.push(whole);
+        let can_be_rounded = |fault: &FaultEntry| Key::ALL.iter().any(|key| key.rounded(fault, unit).is_some());
+        if case.file.faults.iter().any(can_be_rounded) {
+            all.push(Candidate::of_file(move |file| round_to(&mut file.faults, unit)));
         }
     }
     all
 }
 
+fn round_to(faults: &mut [FaultEntry], unit: u64) {
+    for fault in faults {
+        for key in Key::ALL {
+            if let Some(ns) = key.rounded(fault, unit) {
+                key.set(fault, ns);
+            }
+        }
+    }
+}
+
 /// Returns candidates that each change one time of one fault.
-fn round_separately(case: &Case) -> Vec<Case> {
+fn round_separately(case: &Case) -> Vec<Candidate> {
     let mut all = Vec::new();
     for (index, fault) in case.file.faults.iter().enumerate() {
         if fault.lasts.is_some() {
-            all.push(case.with(|file| file.faults[index].lasts = None));
+            all.push(Candidate::of_file(move |file| file.faults[index].lasts = None));
         }
         for key in Key::ALL {
             for ns in UNITS.into_iter().filter_map(|unit| key.rounded(fault, unit)) {
-                all.push(case.with(|file| key.set(&mut file.faults[index], ns)));
+                all.push(Candidate::of_file(move |file| key.set(&mut file.faults[index], ns)));
             }
         }
     }
@@ -103,12 +107,12 @@ fn round_separately(case: &Case) -> Vec<Case> {
 const DURATIONS: [u64; 4] = [1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
 
 /// Shortens the faults whose end the failure needs.
-pub(super) fn durations(case: &Case, _: &Context<'_>) -> Vec<Case> {
+pub(super) fn durations(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     let mut all = Vec::new();
     for (index, fault) in case.file.faults.iter().enumerate() {
         let Some(current) = Key::For.get(fault) else { continue };
         for shorter in DURATIONS.into_iter().filter(|ns| *ns < current) {
-            all.push(case.with(|file| Key::For.set(&mut file.faults[index], shorter)));
+            all.push(Candidate::of_file(move |file| Key::For.set(&mut file.faults[index], shorter)));
         }
     }
     all
@@ -124,20 +128,20 @@ const OCCURRENCES: [u64; 6] = [1, 2, 3, 5, 10, 20];
 
 /// Rounds numbers such as probabilities to one digit, or to two, and lets faults follow the first event instead of a
 /// later one.
-pub(super) fn numbers(case: &Case, _: &Context<'_>) -> Vec<Case> {
-    let mut all = case.with_faults(&rounded_floats);
+pub(super) fn numbers(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
+    let mut all = faults::edit_each(case, &rounded_floats);
     for (index, fault) in case.file.faults.iter().enumerate() {
         let Some(when) = &fault.when else { continue };
         let Some(nth) = when.nth else { continue };
         for earlier in OCCURRENCES.into_iter().filter(|earlier| *earlier < nth) {
             let when = When { nth: (earlier > 1).then_some(earlier), ..when.clone() };
-            all.push(case.with(|file| file.faults[index].when = Some(when)));
+            all.push(Candidate::of_file(move |file| file.faults[index].when = Some(when.clone())));
         }
     }
     for section in Section::ALL {
         let settings = Value::Table(case.section(section).clone());
         for table in edited(&settings, &rounded_floats) {
-            all.push(case.with_section(section, table.try_into().expect("it was a table")));
+            all.push(Candidate::of_section(section, table.try_into().expect("it was a table")));
         }
     }
     all

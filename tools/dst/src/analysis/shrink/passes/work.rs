@@ -4,31 +4,31 @@
 //! they are tried, and the first that still fails replaces the case.
 
 use check::sort;
-use seedbed::scenario::RunTable;
+use seedbed::scenario::{FaultEntry, RunTable, ScenarioFile};
 use seedbed::{Report, Time};
 use toml::Value;
 
 use super::{Context, halvings};
-use crate::analysis::shrink::case::Case;
+use crate::analysis::shrink::candidate::Candidate;
+use crate::analysis::shrink::case::{Case, workloads_to_write};
 use crate::analysis::shrink::values::without_each;
 
 /// Leaves out single workloads.
 ///
 /// A system suggests default workloads, which a file need not list. Removing one of those takes an entry that disables
 /// it, and makes the file longer. So a candidate must have fewer entries to write than before, or none.
-pub(super) fn workloads(case: &Case, context: &Context<'_>) -> Vec<Case> {
+pub(super) fn workloads(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     // The last workload stays: a run without operations is vacuous.
     if case.file.workloads.len() < 2 {
         return Vec::new();
     }
     let suggested = &context.entry.description.suggested;
-    let written_before = case.workloads_to_write(suggested).len();
+    let written_before = workloads_to_write(&case.file.workloads, suggested).len();
     let mut all = Vec::new();
     for workloads in without_each(&case.file.workloads).rev() {
-        let candidate = case.with(|file| file.workloads = workloads);
-        let written = candidate.workloads_to_write(suggested).len();
+        let written = workloads_to_write(&workloads, suggested).len();
         if written < written_before || written == 0 {
-            all.push(candidate);
+            all.push(Candidate::of_file(move |file| file.workloads.clone_from(&workloads)));
         }
     }
     all
@@ -38,7 +38,7 @@ pub(super) fn workloads(case: &Case, context: &Context<'_>) -> Vec<Case> {
 const OPERATIONS: [i64; 10] = [1, 2, 3, 5, 8, 12, 20, 35, 60, 100];
 
 /// Ends a client's workload after fewer operations, where the workload has `ops` among its arguments.
-pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Case> {
+pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
 
     let mut all = Vec::new();
@@ -51,7 +51,7 @@ pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Case> 
             if instance.workload_args(&workload.name, args.clone()).is_err() {
                 break;
             }
-            all.push(case.with(|file| file.workloads[index].args = args));
+            all.push(with_args(index, args));
         }
     }
     all
@@ -59,7 +59,7 @@ pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Case> 
 
 /// Leaves out chunks of the operations of a workload that has `omit` among its arguments. That argument lists the
 /// positions of the operations to skip.
-pub(super) fn omitted_operations(case: &Case, context: &Context<'_>) -> Vec<Case> {
+pub(super) fn omitted_operations(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
     let mut all = Vec::new();
     for (index, workload) in case.file.workloads.iter().enumerate() {
@@ -77,10 +77,15 @@ pub(super) fn omitted_operations(case: &Case, context: &Context<'_>) -> Vec<Case
             if instance.workload_args(&workload.name, args.clone()).is_err() {
                 break;
             }
-            all.push(case.with(|file| file.workloads[index].args = args));
+            all.push(with_args(index, args));
         }
     }
     all
+}
+
+/// The candidate in which the workload at `index` has these arguments.
+pub(super) fn with_args(index: usize, args: toml::Table) -> Candidate {
+    Candidate::of_file(move |file| file.workloads[index].args.clone_from(&args))
 }
 
 /// An upper bound on the operations of a workload: its argument `ops`, or all operations of the run if `ops` is missing
@@ -103,29 +108,29 @@ const NS_PER_MS: u64 = 1_000_000;
 const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 20_000];
 
 /// Shortens the main phase, with and without scaling the times of the faults.
-pub(super) fn main_phase(case: &Case, _: &Context<'_>) -> Vec<Case> {
+pub(super) fn main_phase(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
+    let old_length_ns = main_ns(case);
     let mut all = Vec::new();
     for length_ns in shorter_lengths(case) {
-        let unscaled = with_main(case, length_ns);
-        let scaled = with_scaled_faults(unscaled.clone(), main_ns(case), length_ns);
-        if scaled == unscaled {
-            all.push(unscaled);
-        } else {
-            all.extend([unscaled, scaled]);
+        all.push(Candidate::of_file(move |file| set_main(file, length_ns)));
+        if case.file.faults.iter().any(|fault| fault.at.is_some_and(|at| at.nanos() > 0)) {
+            all.push(Candidate::of_file(move |file| {
+                set_main(file, length_ns);
+                scale_times(&mut file.faults, old_length_ns, length_ns);
+            }));
         }
     }
     all
 }
 
 /// Moves the faults so that they keep their relative positions when the main phase changes its length.
-fn with_scaled_faults(mut case: Case, old_length_ns: u64, new_length_ns: u64) -> Case {
-    for fault in &mut case.file.faults {
+fn scale_times(faults: &mut [FaultEntry], old_length_ns: u64, new_length_ns: u64) {
+    for fault in faults {
         let Some(at) = fault.at else { continue };
         let scaled_ns = (u128::from(at.nanos()) * u128::from(new_length_ns) / u128::from(old_length_ns)) as u64;
         // Whole milliseconds are precise enough for a guess.
         fault.at = Some(Time::from_nanos(scaled_ns / NS_PER_MS * NS_PER_MS));
     }
-    case
 }
 
 /// Ends the main phase earlier, and removes the faults that would begin after its end.
@@ -133,18 +138,20 @@ fn with_scaled_faults(mut case: Case, old_length_ns: u64, new_length_ns: u64) ->
 /// A violation in the history may be detected only at the end of a run, however early it has occurred. If only the
 /// later faults were removed, more operations would complete, and the search might reject the run as too large. So the
 /// faults and the time in which they occur are removed together.
-pub(super) fn truncation(case: &Case, _: &Context<'_>) -> Vec<Case> {
+pub(super) fn truncation(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     truncations(case)
 }
 
-fn truncations(case: &Case) -> Vec<Case> {
+fn truncations(case: &Case) -> Vec<Candidate> {
     let mut all = Vec::new();
     for length_ns in shorter_lengths(case) {
-        let mut candidate = with_main(case, length_ns);
-        candidate.file.faults.retain(|fault| fault.at.is_none_or(|at| at.nanos() < length_ns));
+        let is_kept = move |fault: &FaultEntry| fault.at.is_none_or(|at| at.nanos() < length_ns);
         // Other passes try the candidates that keep no fault or all faults.
-        if (1..case.file.faults.len()).contains(&candidate.file.faults.len()) {
-            all.push(candidate);
+        if case.file.faults.iter().any(is_kept) && !case.file.faults.iter().all(is_kept) {
+            all.push(Candidate::of_file(move |file| {
+                set_main(file, length_ns);
+                file.faults.retain(is_kept);
+            }));
         }
     }
     all
@@ -162,24 +169,21 @@ fn shorter_lengths(case: &Case) -> impl Iterator<Item = u64> {
     LENGTHS.into_iter().map(|ms| ms * NS_PER_MS).filter(move |ns| *ns < current)
 }
 
-/// A copy of the case whose main phase has this length.
-fn with_main(case: &Case, ns: u64) -> Case {
-    let mut case = case.clone();
-    case.file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
-    case
+/// Sets the length of the main phase.
+fn set_main(file: &mut ScenarioFile, ns: u64) {
+    file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
 }
 
 #[cfg(test)]
 mod tests {
-    use seedbed::scenario::ScenarioFile;
-
     use super::*;
 
     #[test]
     fn a_truncation_keeps_the_faults_that_begin_before_its_end() {
         let faults = ["700ms", "1s", "2500ms"].map(|at| format!("{{ at = '{at}', do.crash = 'server-0' }}")).join(",");
         let file = ScenarioFile::read("in.toml", &format!("run.main = '4s'\nfault = [{faults}]")).unwrap();
-        let all = truncations(&Case { seed: 0, planted: Vec::new(), file });
+        let base = Case { seed: 0, planted: Vec::new(), file };
+        let all = Vec::from_iter(truncations(&base).iter().map(|candidate| candidate.build(&base)));
         let sizes = Vec::from_iter(all.iter().map(|case| (main_ns(case) / 1_000_000, case.file.faults.len())));
         // Each pair is a length in milliseconds and a number of faults. 500 ms would keep no fault, and 3 s all three.
         assert_eq!(sizes, [(1_000, 1), (2_000, 2)]);
