@@ -65,7 +65,10 @@ fn removable(shrunk: &Json) -> Vec<String> {
         let operations: u64 =
             ["ops_ok", "ops_failed", "ops_unknown"].iter().filter_map(|name| report.counters.get(*name)).sum();
         let is_within = |measure: &str, size: u64| shrunk["before"][measure].as_u64().is_none_or(|most| size <= most);
-        let is_small = is_within("operations", operations) && is_within("virtual_ns", report.virtual_ns);
+        let faults = table.get("fault").and_then(Value::as_array).map_or(0, Vec::len) as u64;
+        let has_fewer_faults = shrunk["before"]["faults"].as_u64().is_some_and(|before| faults < before);
+        let is_small =
+            has_fewer_faults || (is_within("operations", operations) && is_within("virtual_ns", report.virtual_ns));
         (is_small && report.failure?.matches(shrunk["identity"].as_str().unwrap())).then_some(is_vacuous)
     };
     let scenario: Table = shrunk["scenario"].as_str().unwrap().parse().unwrap();

@@ -46,7 +46,8 @@ pub(crate) struct ShrinkArgs {
 const EXAMPLES: &str = "\
 This command searches for the smallest scenario that fails in the same way as the given run. It first removes \
 planted bugs that the failure does not need, then faults, nodes, clients and operations, and finally simplifies \
-times, settings, preemptions and numbers. The result is never larger than the original run.
+times, settings, preemptions and numbers. The result is longer than the original run only if it has fewer \
+faults or preemptions.
 
 A candidate is accepted only if its first violation has the same identity as the original failure, for example a \
 panic at the same line, or the same kind of operation that cannot be linearized.

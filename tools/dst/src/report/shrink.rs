@@ -103,7 +103,7 @@ impl Output<'_> {
         let disabled = self.original.case.planted.iter().filter(|bug| !case.planted.contains(bug));
         let mut notes: Vec<String> = disabled.map(note).collect();
         let (before, after) = self.sizes();
-        // Without its other faults, the run of a broken bound is expected to complete more operations.
+        // The search does not try to shorten the run of a broken bound.
         if !after.is_within(&before) && case.file.expect.windows.is_empty() {
             let larger = "the run is larger without the exact timing of its faults, and no smaller one was found";
             notes.push(larger.to_owned());

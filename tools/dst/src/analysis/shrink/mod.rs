@@ -10,7 +10,7 @@
 //! | `triggers` | event triggers in place of times, and the necessity of each fault |
 //! | `observations` | the events of a run that can trigger a fault |
 //! | `planted` | the planted bugs that the failure needs |
-//! | `size` | the measures in which the result must not exceed the original |
+//! | `size` | the measures by which the result is compared with the original |
 //! | `judge` | runs candidates and checks whether they reproduce the failure |
 //!
 //! Candidates are evaluated in their order, so the result is the same with any number of jobs.

@@ -73,8 +73,6 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
     let mut search = Search { case, report, judge, original: size, fallback, patience: limit / 4, withheld: 0 };
 
     let exploration_cutoff = if search.report.violations().next().is_some_and(|it| it.kind.is_broken_bound()) {
-        // Each removed fault lets more operations complete, so the size of the run is no limit here.
-        search.patience = limit;
         search.reduce(&passes::for_bound())?;
         search.name_by_role()?;
         None

@@ -135,9 +135,8 @@ fn scale_times(faults: &mut [FaultEntry], old_length_ns: u64, new_length_ns: u64
 
 /// Ends the main phase earlier, and removes the faults that would begin after its end.
 ///
-/// A violation in the history may be detected only at the end of a run, however early it has occurred. If only the
-/// later faults were removed, more operations would complete, and the search might reject the run as too large. So the
-/// faults and the time in which they occur are removed together.
+/// A violation in the history may be detected only at the end of a run, however early it has occurred. Removing the
+/// later faults together with the time in which they occur makes all further runs cheaper.
 pub(super) fn truncation(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     truncations(case)
 }
