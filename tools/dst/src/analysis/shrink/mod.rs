@@ -47,6 +47,9 @@ use search::Shrunk;
 /// The default of `--max-runs`.
 const DEFAULT_RUNS: u64 = 400;
 
+/// The default for a run with many faults, whose search begins by removing whole kinds of them with other seeds.
+const DEFAULT_RUNS_OF_MANY_FAULTS: u64 = 600;
+
 /// The default for a short run with preemptions at sites. Shrinking a race takes several attempts, and so more runs.
 const DEFAULT_RUNS_OF_RACE: u64 = 2000;
 
@@ -67,11 +70,9 @@ pub(crate) fn smallest(
     time: Option<Duration>,
 ) -> Result<(Original, Shrunk)> {
     let deadline = time.and_then(|time| Instant::now().checked_add(time));
-    let Report { events, programs, .. } = &failing.report;
-    let is_short_race = !programs.preemptions.is_empty() && events + programs.breakpoint_hits <= MAX_WORK_OF_RACE;
-    let limit = limit.unwrap_or(if is_short_race { DEFAULT_RUNS_OF_RACE } else { DEFAULT_RUNS });
+    let limit = limit.unwrap_or_else(|| default_runs(&failing));
     // An attempt has only one fault, and any change of its setup would give its number to another point.
-    let limit = if programs.points.is_some() { 0 } else { limit };
+    let limit = if failing.report.programs.points.is_some() { 0 } else { limit };
 
     // The search starts from the run with only the planted bugs that its failure needs.
     let Needed { task, innocent } = planted::needed(subject, &failing, batch)?;
@@ -96,6 +97,19 @@ pub(crate) fn smallest(
     };
     let shrunk = search::smallest(&original, start, judge)?;
     Ok((original, Shrunk { innocent, ..shrunk }))
+}
+
+/// The number of candidates that are allowed without `--max-runs`.
+fn default_runs(failing: &FailingRun) -> u64 {
+    let Report { events, programs, .. } = &failing.report;
+    let is_short_race = !programs.preemptions.is_empty() && events + programs.breakpoint_hits <= MAX_WORK_OF_RACE;
+    if is_short_race {
+        DEFAULT_RUNS_OF_RACE
+    } else if failing.frozen.faults.len() > passes::FEW_FAULTS {
+        DEFAULT_RUNS_OF_MANY_FAULTS
+    } else {
+        DEFAULT_RUNS
+    }
 }
 
 /// The run before shrinking.

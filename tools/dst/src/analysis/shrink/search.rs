@@ -1,7 +1,8 @@
 //! The order in which the passes are applied, and the division of the budget of runs among them.
 //!
-//! The search first tries simpler cases with the same seed, then other seeds, and then event triggers and role names. A
-//! case is *1-minimal* if the failure is lost without any single fault, node or preemption.
+//! The search first removes whole kinds of fault. It then tries simpler cases with the same seed, other seeds, and
+//! finally event triggers and role names. A case is *1-minimal* if the failure is lost without any single fault, node
+//! or preemption.
 
 use anyhow::Result;
 use seedbed::Report;
@@ -146,7 +147,7 @@ impl Search<'_> {
     /// Tries all passes, other seeds and event triggers. Rounding costs many runs per fault, so it waits until few
     /// faults remain.
     fn explore(&mut self) -> Result<()> {
-        self.round(&passes::opening())?;
+        self.round(&passes::opening(&self.case, self.judge.left))?;
         self.reduce(&passes::structural())?;
         self.reduce(&passes::with_other_seeds())?;
         self.reduce_preemptions()?;

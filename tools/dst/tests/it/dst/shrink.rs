@@ -87,6 +87,29 @@ fn shrinking_removes_all_that_the_failure_does_not_need() {
     dst(&format!("{} {}", replay(&small), run["seed"])).expect(Exit::Passed);
 }
 
+/// The crash is hidden among many pauses, without which the clients complete more operations.
+const NOISY: &str = r#"
+system = { name = "forgetful", clients = 3 }
+run = { main = "3s", max_down = "all" }
+workload = [{ name = "mixed", args = { reads = 0.9 } }]
+fault = [
+    { every = "100ms", for = "70ms", do = { pause = "client" } },
+    { at = "1550ms", for = "10ms", do = { crash = "server-0" } },
+]
+"#;
+
+#[test]
+fn a_needless_kind_of_fault_is_removed_at_once_although_the_run_grows() {
+    let (_directory, scenario) = stormy();
+    fs::write(&scenario, NOISY).unwrap();
+    // The candidates have all faults, no fault, and no pause.
+    let shrunk = dst(&format!("shrink {scenario} 5 --max-runs 3 --json")).expect(Exit::Passed).last();
+    let size = |when: &str, measure: &str| shrunk[when][measure].as_u64().unwrap();
+    assert!(size("before", "faults") > 10, "{shrunk}");
+    assert_eq!(size("after", "faults"), 1, "{shrunk}");
+    assert!(size("after", "operations") > size("before", "operations"), "{shrunk}");
+}
+
 #[test]
 fn the_file_system_is_kept() {
     let (directory, scenario) = stormy();

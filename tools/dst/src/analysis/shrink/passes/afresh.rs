@@ -8,13 +8,11 @@
 use seedbed::Time;
 use seedbed::scenario::FaultEntry;
 
-use super::Context;
 use super::faults::replaced_by;
+use super::kinds::kind_of;
+use super::{Context, FEW_FAULTS};
 use crate::analysis::shrink::candidate::Candidate;
 use crate::analysis::shrink::case::Case;
-
-/// The maximum number of faults in a candidate. A case with no more than these is left to the other passes.
-const FEW: usize = 5;
 
 /// The number of seeds for a candidate with one fault. A candidate with n faults gets an n-th of them.
 const SEEDS: usize = 24;
@@ -24,7 +22,7 @@ const EARLY_NS: u64 = 500_000_000;
 
 /// Keeps only the last faults, and tries each such case with many seeds.
 pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
-    if case.file.faults.len() <= FEW {
+    if case.file.faults.len() <= FEW_FAULTS {
         return Vec::new();
     }
     let mut lists: Vec<Vec<FaultEntry>> = Vec::new();
@@ -48,14 +46,10 @@ pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
 fn suspects(faults: &[FaultEntry]) -> Vec<Vec<FaultEntry>> {
     let last = |faults: &[FaultEntry], count: usize| faults[faults.len().saturating_sub(count)..].to_vec();
     let is_last_of_its_kind =
-        |index: &usize| faults[index + 1..].iter().all(|later| kind(later) != kind(&faults[*index]));
+        |index: &usize| faults[index + 1..].iter().all(|later| kind_of(later) != kind_of(&faults[*index]));
     let kinds: Vec<FaultEntry> =
         (0..faults.len()).filter(is_last_of_its_kind).map(|index| faults[index].clone()).collect();
-    vec![last(faults, 1), last(faults, 2), last(faults, 3), last(&kinds, FEW)]
-}
-
-fn kind(fault: &FaultEntry) -> Option<&String> {
-    fault.what.as_table()?.keys().next()
+    vec![last(faults, 1), last(faults, 2), last(faults, 3), last(&kinds, FEW_FAULTS)]
 }
 
 /// The variants of a list of faults. In each but the last, the faults are moved earlier, and one of them lasts to the

@@ -18,6 +18,20 @@ use crate::analysis::shrink::values::{edited, unwrap_singletons, without_each};
 /// The size of the largest chunk, in faults.
 const MAX_CHUNK: usize = 256;
 
+/// The maximum number of chunks in a coarse pass.
+const MAX_COARSE_CHUNKS: usize = 16;
+
+/// Removes chunks of halving size, for as long as they are few. Many chunks remain only if almost any removal loses the
+/// failure, and the runs are then better spent on other seeds.
+pub(super) fn coarse_passes() -> impl Iterator<Item = Pass> {
+    halvings(MAX_CHUNK).map(|size| -> Pass {
+        Box::new(move |case, context| {
+            let candidates = remove_chunks(size)(case, context);
+            if size == MAX_CHUNK || candidates.len() <= MAX_COARSE_CHUNKS { candidates } else { Vec::new() }
+        })
+    })
+}
+
 /// Removes all faults, then chunks of halving size, down to single faults.
 pub(super) fn passes() -> impl Iterator<Item = Pass> {
     std::iter::once(remove_all()).chain(halvings(MAX_CHUNK).map(remove_chunks))

@@ -4,6 +4,7 @@
 //! | module | removes |
 //! |---|---|
 //! | `planted` | planted bugs, if several are left |
+//! | `kinds` | all faults of one kind, with many other seeds |
 //! | `faults` | faults, many at a time and then each |
 //! | `afresh` | all but a few faults, with many other seeds |
 //! | `nodes` | nodes and clients |
@@ -16,6 +17,7 @@
 mod afresh;
 pub(crate) mod faults;
 pub(crate) mod firings;
+mod kinds;
 pub(crate) mod nodes;
 mod planted;
 pub(crate) mod preemptions;
@@ -28,6 +30,16 @@ use seedbed::Report;
 use super::candidate::Candidate;
 use super::case::Case;
 use crate::catalog::registry::Entry;
+
+/// A case with at most this many faults is left to the passes that remove them one by one.
+pub(super) const FEW_FAULTS: usize = 5;
+
+/// The first attempt to remove a kind of fault gets the budget divided by this number, which is 24 seeds by default.
+/// The attempt must be short, because it is wasted on each kind that the failure needs.
+const FIRST_ATTEMPT_DIVISOR: u64 = 20;
+
+/// The same for the second attempt, which is made if many faults have survived the removal of chunks.
+const SECOND_ATTEMPT_DIVISOR: u64 = 5;
 
 /// The context of the current case.
 pub(crate) struct Context<'a> {
@@ -47,10 +59,15 @@ fn halvings(largest: usize) -> impl Iterator<Item = usize> {
 }
 
 /// The passes that come first. The later passes fit the case ever more closely to its seed, so that other seeds would
-/// no longer fail.
-pub(crate) fn opening() -> Vec<Pass> {
-    let mut all: Vec<Pass> = vec![Box::new(planted::switch_off), Box::new(work::truncation)];
-    all.extend(faults::passes());
+/// no longer fail. `budget` is the number of runs that are left.
+pub(crate) fn opening(case: &Case, budget: u64) -> Vec<Pass> {
+    let mut all: Vec<Pass> = vec![Box::new(planted::switch_off), faults::remove_all()];
+    all.extend(kinds::passes(case, budget.div_ceil(FIRST_ATTEMPT_DIVISOR)));
+    all.push(Box::new(|case, _| firings::remove_rules(case)));
+    all.push(Box::new(work::truncation));
+    all.extend(faults::coarse_passes());
+    all.extend(kinds::passes(case, budget.div_ceil(SECOND_ATTEMPT_DIVISOR)));
+    all.extend(faults::coarse_passes());
     all.extend(firings::passes());
     all.push(Box::new(afresh::afresh));
     all
