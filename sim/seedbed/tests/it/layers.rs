@@ -85,9 +85,10 @@ fn imports_point_downwards() {
 #[test]
 fn the_imports_of_the_system_for_programs_point_downwards() {
     let root_file = source_directory("../tools/programs").join("programs/mod.rs");
-    // The modules `violations` and `image` lie below all built-in systems, and import nothing of theirs.
+    // The modules `violations`, `codecs` and `image` lie below all built-in systems, and import nothing of theirs.
     let edit = |code: String| {
         code.replace("crate::violations", "violations")
+            .replace("crate::codecs", "codecs")
             .replace("crate::image", "image")
             .replace("crate::programs::", "crate::")
     };
