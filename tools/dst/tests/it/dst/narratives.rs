@@ -243,6 +243,14 @@ fn the_traffic_of_an_unrelated_component_is_only_counted() {
 }
 
 #[test]
+fn a_message_about_the_subject_is_told_with_its_reply() {
+    let narrative = narrative("");
+    let mut later = narrative.lines().skip_while(|line| !line.contains(r#"shelf.stored { key: "a" }"#));
+    let reply = later.nth(1).unwrap();
+    assert!(reply.contains(" 0.10") && reply.contains("server-0 sends"), "{narrative}");
+}
+
+#[test]
 fn early_events_of_the_same_key_and_file_are_told() {
     let narrative = narrative("");
     let parts = [r#"receives Store { key: "a" }"#, "disk: ", "file-a", r#"reports shelf.stored { key: "a" }"#, "fails"];

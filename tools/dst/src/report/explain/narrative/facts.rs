@@ -151,6 +151,18 @@ impl<'a> Facts<'a> {
         matches!(self.run.report.outcome, seedbed::Outcome::Pass | seedbed::Outcome::Fail)
     }
 
+    /// Whether an operation is the whole body of a cluster test, which says nothing about where its failure lies.
+    pub(super) fn is_test_body(&self, op: usize) -> bool {
+        self.run.report.system == programs::TEST
+            && !self.is_single_node_test()
+            && self.history[op].kind == programs::TEST
+    }
+
+    /// Whether the failure cites particular operations of clients.
+    pub(super) fn has_witnesses(&self) -> bool {
+        self.cited.iter().any(|&op| !self.is_test_body(op))
+    }
+
     /// Whether the run is one of `dst test`, whose only node is the test.
     pub(super) fn is_single_node_test(&self) -> bool {
         self.run.report.system == programs::TEST && self.run.nodes.len() == 1

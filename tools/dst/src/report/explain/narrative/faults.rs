@@ -21,8 +21,8 @@ use crate::report::explain::spans::Span;
 pub(super) const FEW_FAULTS: usize = 6;
 /// More faults than this would fill the narrative. Only a run that has not been shrunk has so many.
 pub(super) const MAX_FAULTS: usize = 20;
-/// Up to this many failpoints in a run are few, and so are this many firings of one.
-const FEW_FAILPOINTS: usize = 3;
+/// A failpoint that fires at most this often is rare.
+const FEW_FIRINGS: usize = 3;
 /// The maximum number of commands and outputs that are selected for the actions on programs.
 const MAX_ACTION_NOTES: usize = 4;
 /// The maximum number of requests that are selected for each action of a native system.
@@ -109,8 +109,8 @@ pub(super) fn consequences(facts: &Facts<'_>) -> Vec<Group> {
     let mut by_name = group_by(effects, |&event| effect_name(&records[event]));
 
     // Among many failpoints, one that fires all the time does not explain this moment.
-    if by_name.iter().filter(|group| is_failpoint(&records[group[0]])).count() > FEW_FAILPOINTS {
-        by_name.retain(|group| !is_failpoint(&records[group[0]]) || group.len() <= FEW_FAILPOINTS);
+    if by_name.iter().filter(|group| is_failpoint(&records[group[0]])).count() > FEW_FAULTS {
+        by_name.retain(|group| !is_failpoint(&records[group[0]]) || group.len() <= FEW_FIRINGS);
     }
     interleave(&[lost_files(facts, crashes), by_name], MAX_FAULTS)
 }
@@ -126,7 +126,7 @@ fn effect_name(record: &Record) -> Option<&str> {
 }
 
 /// Mutations are recorded like failpoints. They do not count, because a narrative must not give planted bugs away.
-fn is_failpoint(record: &Record) -> bool {
+pub(super) fn is_failpoint(record: &Record) -> bool {
     record.kind == Kind::Fault && record.node.is_some() && Mutation::named(&record.text).is_none()
 }
 

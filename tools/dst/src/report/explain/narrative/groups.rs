@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use seedbed::trace::{Kind, Record};
+use seedbed::trace::Kind;
 
 use super::facts::Facts;
 use super::values::content;
@@ -47,7 +47,7 @@ pub(super) fn group_and_mix(
     max_per_type: usize,
 ) -> Vec<Group> {
     let groups = group_by(events, |&event| SentenceKey::new(facts, event));
-    let by_type = group_by(groups, |group| EventType::new(facts, &facts.run.records[group[0]]));
+    let by_type = group_by(groups, |group| EventType::new(facts, group[0]));
     interleave(&by_type, max_per_type)
 }
 
@@ -56,6 +56,7 @@ pub(super) fn group_and_mix(
 struct SentenceKey {
     kind: Kind,
     is_on_failing_node: bool,
+    involves_client: bool,
     is_disturbed: bool,
     content: String,
 }
@@ -66,6 +67,7 @@ impl SentenceKey {
         SentenceKey {
             kind: record.kind,
             is_on_failing_node: record.node.as_deref() == facts.failing_node,
+            involves_client: involves_client(facts, event),
             is_disturbed: facts.disturbances.contains_key(&event),
             content: content(facts, record),
         }
@@ -75,14 +77,19 @@ impl SentenceKey {
 /// Events have the same type if they differ only in their values, as all arrivals of `AppendEntries` do.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum EventType {
-    Message { kind: Kind, name: String },
+    Message { kind: Kind, name: String, involves_client: bool },
     Other { kind: Kind, is_on_failing_node: bool, shape: String },
 }
 
 impl EventType {
-    fn new(facts: &Facts<'_>, record: &Record) -> EventType {
+    fn new(facts: &Facts<'_>, event: usize) -> EventType {
+        let record = &facts.run.records[event];
         match record.message() {
-            Some(message) => EventType::Message { kind: record.kind, name: message.name.clone() },
+            Some(message) => EventType::Message {
+                kind: record.kind,
+                name: message.name.clone(),
+                involves_client: involves_client(facts, event),
+            },
             None => EventType::Other {
                 kind: record.kind,
                 is_on_failing_node: record.node.as_deref() == facts.failing_node,
@@ -90,6 +97,11 @@ impl EventType {
             },
         }
     }
+}
+
+/// The same request means something else if a server makes it.
+fn involves_client(facts: &Facts<'_>, event: usize) -> bool {
+    facts.nodes_of(event).iter().any(|node| facts.clients.contains(node))
 }
 
 /// The *shape* of a text: its words that contain no digit. Occurrences of the same log message usually have the same

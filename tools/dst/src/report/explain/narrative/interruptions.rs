@@ -5,19 +5,21 @@
 //! and each group becomes one sentence.
 
 use seedbed::trace::{FaultClass, Kind, Payload, Record};
+use toolchains::test::CLUSTER_BEGAN;
 
 use super::facts::Facts;
-use super::faults;
-use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
+use super::groups::{Group, group_by, interleave, shape};
 use super::steps::{has_contents, is_disk_operation, is_step};
+use super::values::content;
+use super::{faults, logs};
 use crate::report::explain::spans::{Span, SpanKind};
 
 /// The maximum number of sentences for each kind of event on each side of a fault.
-const MAX_PER_KIND: usize = 4;
+const MAX_PER_KIND: usize = 8;
 /// The number of events of each kind, on each side of a fault, from which those are chosen.
-const NEARBY: usize = 12;
+const NEARBY: usize = 16;
 
-/// What the targets of the nearest faults did last before each, and first after it.
+/// What the targets of the nearest faults did last before each, first after it, and first after its end.
 pub(super) fn around_faults(facts: &Facts<'_>) -> Vec<Group> {
     let nearest = faults::by_distance(facts).into_iter().take(faults::FEW_FAULTS);
     let by_fault = Vec::from_iter(nearest.map(|fault| around(facts, fault)));
@@ -51,31 +53,38 @@ fn around(facts: &Facts<'_>, span: &Span) -> Vec<Group> {
 
     let mut lists = nearest_of_each_kind(facts, before);
     lists.extend(nearest_of_each_kind(facts, after));
+    let end = records.partition_point(|record| record.at_ns < span.to).max(span.event);
+    lists.extend(nearest_of_each_kind(facts, (end..facts.failure_event).filter(is_affected)));
     interleave(&lists, MAX_PER_KIND)
 }
 
 /// Whether a record is an event, a line of output, or the arrival or the loss of data.
 fn is_activity(facts: &Facts<'_>, record: &Record) -> bool {
     match record.kind {
-        Kind::Recv | Kind::Event => is_step(facts, record),
+        Kind::Recv => is_step(facts, record),
+        Kind::Event => is_step(facts, record) && record.event().is_some_and(|event| event.name != CLUSTER_BEGAN),
         Kind::Drop => {
             record.message().is_some_and(|message| has_contents(facts, message)) && !facts.routine.contains(record)
         }
-        _ => matches!(&record.payload, Payload::Output { line, .. } if !line.trim().is_empty()),
+        _ => matches!(&record.payload, Payload::Output { line, .. } if logs::is_own_line(facts, record, line)),
     }
 }
 
 /// One list for each kind of record. `events` begin next to the fault.
 fn nearest_of_each_kind(facts: &Facts<'_>, events: impl Iterator<Item = usize>) -> Vec<Vec<Group>> {
+    let shape_of = |&event: &usize| (facts.nodes_of(event), shape(&facts.run.records[event].text));
     let mut lists = Vec::new();
     for mut of_kind in group_by(events, |&event| facts.run.records[event].kind) {
         of_kind.truncate(NEARBY);
         lists.push(match facts.run.records[of_kind[0]].kind {
-            // Their exact order decides what survives a crash.
-            Kind::Disk => singletons(of_kind),
+            // The order of disk operations decides what survives a crash, so only neighbours share a sentence.
+            Kind::Disk => of_kind.chunk_by(|one, next| shape_of(one) == shape_of(next)).map(<[_]>::to_vec).collect(),
             // TCP sends the same data again.
             Kind::Drop => group_by(of_kind, |&event| facts.nodes_of(event)),
-            _ => group_and_mix(facts, of_kind, MAX_PER_KIND),
+            Kind::Recv => {
+                group_by(of_kind, |&event| (facts.nodes_of(event), content(facts, &facts.run.records[event])))
+            }
+            _ => group_by(of_kind, shape_of),
         });
     }
     lists

@@ -39,6 +39,19 @@ pub(super) fn test_output(facts: &Facts<'_>) -> Vec<Group> {
     singletons(own.into_iter().rev())
 }
 
+/// The lines of a cluster test and its nodes, the latest first. Those of one shape on one node share a sentence.
+pub(super) fn cluster_output(facts: &Facts<'_>) -> Vec<Group> {
+    let records = &facts.run.records;
+    let lines = facts.latest_events(|record| line(record).is_some_and(|line| is_own_line(facts, record, line)));
+    group_by(lines, |&event| (&records[event].node, line(&records[event]).map(shape)))
+}
+
+/// Whether a line comes neither from libtest nor from the test's panic, which the explanation has already.
+pub(super) fn is_own_line(facts: &Facts<'_>, record: &Record, line: &str) -> bool {
+    let is_quoted = facts.is_on_client(record) && output::is_stderr(record) && facts.failure.explanation.contains(line);
+    !line.trim().is_empty() && !is_quoted && OutputParts::default().of(line) == OutputPart::Own
+}
+
 /// The last lines of each node, one of each shape, beginning with the failing node. A server that cannot serve often
 /// says why, and repeats it.
 ///

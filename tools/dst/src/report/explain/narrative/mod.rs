@@ -11,7 +11,8 @@
 //! | `subjects`, `routine` | the history of what the failure is about, and the traffic that is unrelated to it |
 //! | `selection` | the order of the rules, and the number of sentences that each may add |
 //! | `groups` | similar events, which share a sentence |
-//! | `faults`, `deliveries`, `operations`, `interruptions`, `steps`, `logs`, `threads`, `trail` | the rules |
+//! | `faults`, `deliveries`, `operations`, `steps`, `logs`, `threads`, `trail` | the rules |
+//! | `interruptions`, `responses` | the rules for what surrounds a fault or a selected message |
 //! | `application` | the rules for an application with a test suite |
 //! | `calls`, `interactions`, `clues` | the input of the rules for an application |
 //! | `inspection` | the command that looks inside the run |
@@ -39,6 +40,7 @@ mod interruptions;
 mod logs;
 mod numbers;
 mod operations;
+mod responses;
 mod routine;
 mod selection;
 mod sentences;

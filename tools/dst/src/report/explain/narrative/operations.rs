@@ -25,10 +25,11 @@ const MAX_PER_MESSAGE_TYPE: usize = 2;
 /// its last request and reply. Output is rare and thus informative, whereas every operation has requests.
 pub(super) fn outlines(facts: &Facts<'_>) -> Vec<Group> {
     let mut groups = Vec::new();
-    for &op in &facts.cited {
+    let witnesses = Vec::from_iter(facts.cited.iter().copied().filter(|&op| !facts.is_test_body(op)));
+    for &op in &witnesses {
         groups.extend(singletons(boundaries(facts, op)));
     }
-    for &op in &facts.cited {
+    for &op in &witnesses {
         groups.extend(singletons(stderr_lines(facts, op).into_iter().take(OUTLINE_LINES)));
     }
     for &op in &facts.cited {

@@ -1,8 +1,9 @@
 //! Finds the *routine* traffic of the components that are not under suspicion, such as Raft's below a key-value store.
 //!
 //! A *component* consists of the events with one prefix, such as `raft.`, or of the messages to and from one port. It
-//! is under suspicion if it mentions a subject of the failure, if the failed check belongs to it, or if clients talk to
-//! it. Of any other component, only the rare types of event remain, such as an election or a snapshot.
+//! is under suspicion if it mentions a subject of the failure, if the failed check belongs to it, if it has the name of
+//! the system, or if clients talk to it. Of any other component, only the rare types of event remain, such as an
+//! election or a snapshot.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,7 @@ use check::sort;
 use seedbed::trace::{Kind, Payload, Record};
 
 use super::facts::Facts;
-use super::steps::layer;
+use super::steps::{SIMULATOR, layer};
 use crate::base::text;
 
 /// A type of event or message that occurs more often than this is routine.
@@ -34,7 +35,10 @@ impl<'a> Routine<'a> {
     pub(super) fn find(facts: &Facts<'a>) -> Routine<'a> {
         let with_subject = facts.subjects.events().filter_map(|event| type_of(&facts.run.records[event]));
         let mut suspects = BTreeSet::from_iter(with_subject.map(|(component, _)| component));
-        // Without a subject, nothing clears a component.
+        let has_subjects = !suspects.is_empty();
+        let mut layers = facts.records_in_order().filter_map(|(_, record)| Some(layer(&record.event()?.name)));
+        let own_layer = layers.find(|layer| layer.strip_suffix('.') == Some(&facts.run.report.system));
+        suspects.extend(own_layer.map(Component::Layer));
         if suspects.is_empty() || facts.run.has_programs() {
             return Routine::default();
         }
@@ -45,7 +49,8 @@ impl<'a> Routine<'a> {
         for (_, record) in facts.records_in_order().filter(|(_, it)| matches!(it.kind, Kind::Send | Kind::Event)) {
             let Some((component, name)) = type_of(record) else { continue };
             *counts.entry((component, name)).or_default() += 1;
-            if facts.is_on_client(record) {
+            // Only a subject tells the messages of the system from those of its libraries.
+            if facts.is_on_client(record) || (record.kind == Kind::Send && !has_subjects) {
                 suspects.insert(component);
             }
         }
@@ -72,7 +77,7 @@ impl<'a> Routine<'a> {
 /// The component and the name of an event or a message.
 fn type_of(record: &Record) -> Option<(Component<'_>, &str)> {
     match &record.payload {
-        Payload::Event(event) if layer(&event.name) != "sim." => {
+        Payload::Event(event) if layer(&event.name) != SIMULATOR => {
             Some((Component::Layer(layer(&event.name)), &event.name))
         }
         // The other end has an ephemeral port, which is higher.

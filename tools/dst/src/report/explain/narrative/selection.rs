@@ -19,7 +19,8 @@ use super::faults::FEW_FAULTS;
 use super::groups::{Group, singletons};
 use super::interactions::Interaction;
 use super::subjects::history;
-use super::{deliveries, faults, interruptions, logs, operations, steps, threads, trail};
+use super::values::content;
+use super::{deliveries, faults, interruptions, logs, operations, responses, steps, threads, trail};
 use crate::catalog::programs;
 
 /// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
@@ -78,11 +79,11 @@ impl Selection<'_, '_> {
         self.add_up_to(if facts.run.has_programs() { 8 } else { 18 }, history::events(facts));
 
         self.add_effects_of_faults(if is_shrunk { 5 } else { 3 });
-        if !facts.subjects.have_history() && facts.trail.is_empty() {
-            self.add_up_to(
-                if is_shrunk && facts.cited.is_empty() { 18 } else { 6 },
-                interruptions::around_faults(facts),
-            );
+        self.unfold_last_repetitions(3);
+        self.add_up_to(4, responses::to_arrivals(facts, &self.leads()));
+        if !facts.subjects.have_history() && facts.trail.is_empty() && facts.damage.is_none() {
+            let is_only_lead = is_shrunk && !facts.has_witnesses();
+            self.add_up_to(if is_only_lead { 14 } else { 6 }, interruptions::around_faults(facts));
         }
 
         if facts.is_single_node_test() {
@@ -116,8 +117,11 @@ impl Selection<'_, '_> {
         let emitted = facts.latest_events(|record| record.event().is_some_and(|event| is_emitted(&event.name)));
         self.add_up_to(5, singletons(emitted));
         self.add_up_to(8, interruptions::around_faults(facts));
-        self.add_up_to(12, logs::test_output(facts));
-        self.add_up_to(12, operations::exchanges(facts));
+        self.add_up_to(4, logs::cluster_output(facts));
+        self.add_up_to(12, interruptions::around_faults(facts));
+        self.add_up_to(8, logs::cluster_output(facts));
+        let has_lead = facts.faults().next().is_some() && !facts.has_witnesses();
+        self.add_up_to(if has_lead { 4 } else { 12 }, operations::exchanges(facts));
     }
 
     fn fill_for_programs(&mut self) {
@@ -134,15 +138,40 @@ impl Selection<'_, '_> {
         let facts = self.facts;
         self.add_up_to(2, steps::observed_events(facts));
         self.add_up_to(4, steps::causal_chain(facts));
+        self.add_up_to(5, steps::final_disk_operations(facts));
 
         // The role of a node is more relevant the more often the narrative has mentioned the node so far.
         let mentioned = Vec::from_iter(self.groups.keys().flat_map(|event| facts.nodes_of(*event)));
         self.add_up_to(3, steps::roles(facts, |node| mentioned.iter().filter(|name| **name == node).count()));
 
         self.add_up_to(6, operations::exchanges(facts));
-        self.add_up_to(4, steps::reactions(facts));
+        self.add_up_to(if facts.failing_node.is_none() { 10 } else { 4 }, steps::reactions(facts));
         self.add_up_to(4, history::events(facts));
-        self.add_up_to(if facts.subjects.have_history() { 6 } else { 14 }, steps::last_steps_of_suspects(facts));
+        self.add_up_to(14, steps::last_steps_of_suspects(facts));
+        // A history shows a wrong result long after the wrong step.
+        if !facts.is_from_history_checker() {
+            self.add_up_to(MAX_SENTENCES, steps::final_sequence(facts));
+        }
+    }
+
+    /// The selected events that have a subject or a failing value in them, the latest first.
+    fn leads(&self) -> Vec<usize> {
+        let is_lead = |event: &usize| self.facts.subjects.weight(*event) > 0 || self.facts.trail.contains_key(event);
+        self.groups.keys().copied().rev().filter(is_lead).collect()
+    }
+
+    /// Gives up to `count` messages a sentence for their last repetition, if other leads precede it. A late retry can
+    /// undo those, so its place in the order must be visible.
+    fn unfold_last_repetitions(&mut self, count: usize) {
+        let limit = self.capacity.min(self.groups.len() + count);
+        let leads = self.leads();
+        for &first in leads.iter().filter(|&&event| self.facts.run.records[event].kind == Kind::Recv) {
+            let last = *self.groups[&first].last().expect("a group has an event");
+            if self.groups.len() < limit && leads.iter().any(|&other| first < other && other < last) {
+                self.groups.entry(first).and_modify(|group| _ = group.pop());
+                self.groups.entry(last).or_insert(vec![last]);
+            }
+        }
     }
 
     /// Applies the rules for an attempt, which is a run of a test suite with a single fault in a known interaction.
@@ -221,7 +250,14 @@ impl Selection<'_, '_> {
         if facts.disturbances.contains_key(&event) {
             // A loss or a delay gets a sentence even if the sending has one. The rest of the group is not marked as
             // covered: those messages differ in their contents, so another rule may still select one of them.
-            self.groups.entry(event).or_insert(group);
+            let content_of = |event: usize| content(facts, &facts.run.records[event]);
+            let is_counted = |other: &Group| {
+                let is_disturbed = facts.disturbances.contains_key(&other[0]);
+                is_disturbed && other.contains(&event) && content_of(other[0]) == content_of(event)
+            };
+            if !self.groups.values().any(is_counted) {
+                self.groups.entry(event).or_insert(group);
+            }
         } else if is_new {
             self.covered.extend(group.iter().map(|&similar| canonical_event(facts, similar)));
             self.groups.entry(event).or_insert(group);

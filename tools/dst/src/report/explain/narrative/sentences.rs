@@ -224,6 +224,9 @@ fn describe_message(facts: &Facts<'_>, event: usize, message: &Message, numbers:
     match (&message.lost, facts.disturbances.get(&event)) {
         (Some(why), _) if *why == "lost" => format!("{from}'s {what} to {to} is lost"),
         (Some(why), _) => format!("{from}'s {what} to {to} is lost: {why}"),
+        _ if record.kind == Kind::Recv && exchange::is_answered_by_reset(&facts.run.records, event, message) => {
+            format!("{from}'s {what} to {to} is lost, since the connection is closed")
+        }
         (None, Some(disturbance)) => {
             format!("{to} receives {what} from {from}{}", circumstances(facts, record, disturbance))
         }

@@ -10,6 +10,7 @@
 use std::cmp::Reverse;
 
 use check::sort;
+use protocols::{Content, Part};
 use seedbed::trace::{Kind, Message, Payload, Record};
 
 use super::facts::Facts;
@@ -17,6 +18,8 @@ use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
 use crate::report::explain::exchange;
 use crate::report::explain::spans::{Span, SpanKind};
 
+/// The [layer] of the simulator's own events.
+pub(super) const SIMULATOR: &str = "sim.";
 /// How many of the last steps of a node, or of a chain of causes, count as recent.
 const RECENT: usize = 24;
 /// How many of the last steps of a chain count as direct causes.
@@ -41,15 +44,17 @@ pub(super) fn is_step(facts: &Facts<'_>, record: &Record) -> bool {
     };
     // If the check observes no events, all layers count.
     let layer = layer(&event.name);
-    let observed = &facts.failure.subscriptions;
+    let mut observed = facts.failure.subscriptions.iter().filter(|name| !name.starts_with(SIMULATOR)).peekable();
     // The simulator's own events repeat the faults.
-    layer != "sim." && (observed.is_empty() || observed.iter().any(|name| name.starts_with(layer)))
+    layer != SIMULATOR && (observed.peek().is_none() || observed.any(|name| name.starts_with(layer)))
 }
 
 /// Whether a message does more than maintain its connection, as an ACK or a PING of HTTP/2 does.
 pub(super) fn has_contents(facts: &Facts<'_>, message: &Message) -> bool {
     let parts = facts.run.segments.parts(message);
-    !exchange::is_control(message) && (parts.is_empty() || parts.iter().any(|part| !part.is_routine()))
+    // The next part of a call repeats the method that its headers name.
+    let is_content = |part: &Part| !part.is_routine() && !matches!(part.content, Content::Request);
+    !exchange::is_control(message) && (parts.is_empty() || parts.into_iter().any(is_content))
 }
 
 fn is_related_step(facts: &Facts<'_>, record: &Record) -> bool {
@@ -98,13 +103,15 @@ fn latest_cause(records: &[Record], event: usize) -> Option<usize> {
 /// The last event of each name since the first fault, those that are rarest in the run first. They show how the system
 /// has reacted, even if the failure shows far from there.
 pub(super) fn reactions(facts: &Facts<'_>) -> Vec<Group> {
-    let Some(first_fault) = facts.faults().next() else { return Vec::new() };
+    // A system that is stuck may have taken its wrong step at any time.
+    let since = if facts.failing_node.is_none() { Some(0) } else { facts.faults().next().map(|fault| fault.event) };
+    let Some(since) = since else { return Vec::new() };
     let events = facts.latest_events(|record| record.kind == Kind::Event && is_related_step(facts, record));
     let mut by_name = group_by(events, |&event| facts.run.records[event].event().map(|emitted| &emitted.name));
     sort::by_key(&mut by_name, Vec::len);
 
     let last_of_each_name = by_name.iter().map(|events| events[0]);
-    singletons(last_of_each_name.filter(|&event| event > first_fault.event))
+    singletons(last_of_each_name.filter(|&event| event > since))
 }
 
 /// The last steps of each type on the suspected nodes. A liveness failure has no node, so it gets the last steps of the
@@ -117,6 +124,24 @@ pub(super) fn last_steps_of_suspects(facts: &Facts<'_>) -> Vec<Group> {
     let suspects = suspected_nodes(facts, failing_node);
     let by_node = Vec::from_iter(suspects.into_iter().map(|node| last_steps_on_node(facts, node)));
     interleave(&by_node, RECENT)
+}
+
+/// The last steps of the failing node without any gaps, whatever they are about. They show a step that is missing.
+pub(super) fn final_sequence(facts: &Facts<'_>) -> Vec<Group> {
+    singletons(final_records(facts).filter(|&event| facts.run.records[event].kind != Kind::Disk))
+}
+
+/// The disk operations among the last steps of the failing node.
+pub(super) fn final_disk_operations(facts: &Facts<'_>) -> Vec<Group> {
+    singletons(final_records(facts).take(RECENT / 3).filter(|&event| facts.run.records[event].kind == Kind::Disk))
+}
+
+fn final_records(facts: &Facts<'_>) -> impl Iterator<Item = usize> {
+    let node = facts.failing_node.and_then(|node| suspected_nodes(facts, node).first().copied());
+    let records = facts.latest_events(move |record| {
+        node.is_some() && record.node.as_deref() == node && (is_disk_operation(record) || is_step(facts, record))
+    });
+    records.take(RECENT)
 }
 
 /// The nodes that are suspected of the failure: as a rule the failing node, and the nodes that the failure names.

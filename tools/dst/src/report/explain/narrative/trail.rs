@@ -58,6 +58,8 @@ struct SentenceKey<'a> {
     kind: Kind,
     nodes: Vec<&'a str>,
     value: &'a str,
+    /// The method, if the protocol is decoded.
+    name: Option<&'a str>,
 }
 
 /// The classes of events in a trail, the most informative first.
@@ -77,6 +79,7 @@ pub(super) fn steps(facts: &Facts<'_>) -> Vec<Group> {
         kind: facts.run.records[event].kind,
         nodes: facts.nodes_of(event),
         value: &facts.trail[&event],
+        name: facts.run.records[event].message().map(|message| message.name.as_str()),
     });
     sort::by_key(&mut groups, |group| priority(facts, group[0]));
     groups
@@ -119,7 +122,7 @@ fn values_of_operations(facts: &Facts<'_>) -> Vec<FailingValue> {
     values
 }
 
-/// The subjects and values of an assertion, or else the first string on each side of a failed `assert_eq!`. On a single
+/// The subjects and values of an assertion, or else the strings that differ in a failed `assert_eq!`. On a single
 /// node, these have nowhere to travel.
 fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
     if facts.run.nodes.len() == 1 {
@@ -127,16 +130,28 @@ fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
     }
     let Mentions { subjects, expected, actual, .. } = &facts.failure.mentions;
     // The key of a cited operation is in the messages of all other operations on it.
-    let subjects = subjects.iter().filter(|_| facts.cited.is_empty()).map(|subject| &subject.value);
+    let subjects = subjects.iter().filter(|_| !facts.has_witnesses()).map(|subject| &subject.value);
     // A count or a balance is not unique, so it would be found by chance.
     let values = expected.iter().chain(actual).filter(|value| value.0.is_string());
     let mut texts = Vec::from_iter(subjects.chain(values).map(Json::text));
     if texts.is_empty() {
-        let lines = facts.failure.explanation.lines().map(str::trim_start);
-        let sides = lines.filter(|line| line.starts_with("left: ") || line.starts_with("right: "));
-        texts.extend(sides.filter_map(|side| side.split('"').nth(1)).map(str::to_owned));
+        texts = differing_strings(&facts.failure.explanation);
     }
     texts.into_iter().map(|text| FailingValue { text, since_ns: START_OF_RUN_NS }).collect()
+}
+
+/// For each side of a failed `assert_eq!`, its first string that the other side lacks.
+fn differing_strings(explanation: &str) -> Vec<String> {
+    let [left, right] = ["left: ", "right: "].map(|label| {
+        let side = explanation.lines().find_map(|line| line.trim_start().strip_prefix(label));
+        Vec::from_iter(side.unwrap_or_default().split('"').skip(1).step_by(2))
+    });
+    // A string that one side has twice is lacking once on the other.
+    let first_extra = |own: &[&str], other: &[&str]| {
+        let count = |strings: &[&str], text: &str| strings.iter().filter(|it| **it == text).count();
+        own.iter().find(|text| count(own, text) > count(other, text)).map(|text| (*text).to_owned())
+    };
+    [first_extra(&left, &right), first_extra(&right, &left)].into_iter().flatten().collect()
 }
 
 /// The strings and numbers within a value, as text.
@@ -239,7 +254,13 @@ pub(super) fn contains(bytes: &[u8], value: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::contains;
+    use super::{contains, differing_strings};
+
+    #[test]
+    fn an_assertion_is_about_the_strings_in_which_its_sides_differ() {
+        let explanation = "failed\n  left: [\"a\", \"b\", \"b\"]\n right: [\"a\", \"b\", \"c\"]";
+        assert_eq!(differing_strings(explanation), ["b", "c"]);
+    }
 
     #[test]
     fn only_a_long_value_is_found_within_a_word() {

@@ -79,7 +79,7 @@ fn fold_repetitions(facts: &Facts<'_>, events: impl Iterator<Item = usize>) -> V
         let mut nodes = facts.nodes_of(event).into_iter();
         let operation = nodes.find_map(|node| invocations.range((node, 0)..=(node, record.at_ns)).next_back());
         // What the failing node has done must not hide behind what another replica did earlier.
-        let is_own = record.kind == Kind::Event && is_on_failing_node(facts, record);
+        let is_own = is_on_failing_node(facts, record);
         // Nor must what a node does again after a fault.
         let faults_before = facts.spans.partition_point(|span| span.event < event);
         let period = (record.kind == Kind::Event).then_some(faults_before);
