@@ -15,10 +15,10 @@ pub(crate) struct Failed {
 
 /// Asserts a condition, and names what a failure is about.
 ///
-/// The condition is followed by fields of the form `name = value`, and then by a message as for `format!`.
-/// The fields `expected` and `actual` are the values that differ. Any other field is a *subject*, such
-/// as a key or an order, and `dst explain` shows the events, messages and disk writes that contain it first. The values
-/// must implement `Serialize`, and are evaluated only if the condition is false.
+/// The condition is followed by fields of the form `name = value`, and then by a message as for `format!`. The fields
+/// `expected` and `actual` are the values that differ. Any other field is a *subject*, such as a key or an order, and
+/// `dst explain` shows the events, messages and disk writes that contain it first. The values must implement
+/// `Serialize`, and are evaluated only if the condition is false.
 ///
 /// A failure ends the run at once, whether it occurs in the test, in a node or in an invariant. Outside a cluster test,
 /// it panics.

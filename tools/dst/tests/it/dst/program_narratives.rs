@@ -334,7 +334,8 @@ fn a_lack_of_progress_has_the_lines_that_the_servers_repeat() {
     // The server never listens, so the client makes no progress. It prints 3 lines about the quorum, and 27 ticks.
     let scenario = server("server", script) + "[system.roles.client]\nconnect.port = 80\n";
     let narrative = narrative(&scenario);
-    let parts = ["FAIL liveness:", "stdout: no quorum in term 3 (2 more from 1.0", "stdout: tick 9 (26 more from "];
+    let parts =
+        ["FAIL liveness:", "stdout: no quorum in term 3 (2 similar from 1.0", "stdout: tick 9 (26 similar from "];
     assert_in_order(&narrative, &parts);
     assert!(!narrative.contains("the main thread"), "{narrative}");
 

@@ -25,6 +25,9 @@ const MAX_ATTEMPTS_BYTES: usize = 200;
 /// The number of lines with which the explanation of a linearizability violation summarises it.
 const SUMMARY_LINES: usize = 2;
 
+/// The start of the line with which a failed cluster test introduces the output of a node.
+const LAST_OUTPUT: &str = "the last output of ";
+
 /// The lines of the check's explanation that the narrative repeats.
 pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
     let failure = facts.failure;
@@ -48,6 +51,12 @@ pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String
         }
         let stacks = kept..lines.len();
         omit(&mut lines, stacks, " with the stacks and output of the programs");
+    } else if lines.len() > MAX_EXPLANATION_LINES
+        && let Some(output) = lines.iter().position(|line| line.starts_with(LAST_OUTPUT))
+    {
+        // If only its end were cut, an earlier line would look like the last one.
+        let rest = output.min(MAX_EXPLANATION_LINES)..lines.len();
+        omit(&mut lines, rest, "");
     } else {
         // A linearizability violation has a summary, then the legal operations, and the illegal ones last. So its
         // middle is omitted, whereas other explanations lose their end.
@@ -69,6 +78,12 @@ fn omit(lines: &mut Vec<String>, range: Range<usize>, remark: &str) {
 /// Describes the missed write, and says which faults and preemptions the timeline omits.
 pub(super) fn lines(facts: &Facts<'_>, timeline: &[Group], precision: Precision) -> Vec<String> {
     let mut lines = describe_damage(facts, precision);
+
+    // Another check may describe the same wrong step better.
+    let mut later = facts.run.report.later_failures.iter();
+    if let Some(twin) = later.find(|it| it.at_ns == facts.failure.at_ns && it.mentions.comparison().is_some()) {
+        lines.push(format!("`{}` fails at the same time: {}", twin.signature, clip_value(&twin.explanation)));
+    }
 
     let omitted_faults = facts.faults().filter(|fault| timeline.iter().all(|group| group[0] != fault.event)).count();
     if omitted_faults > 0 {

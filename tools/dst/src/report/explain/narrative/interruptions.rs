@@ -41,10 +41,7 @@ fn around(facts: &Facts<'_>, span: &Span) -> Vec<Group> {
         }
         match (&fault.targets[..], &facts.nodes_of(event)[..]) {
             // A fault between nodes affects only the messages that cross it.
-            (sides @ [_, _, ..], [from, to]) => {
-                let sides_of = |node: &str| Vec::from_iter(sides.iter().map(|side| side.iter().any(|it| it == node)));
-                targets.contains(from) && targets.contains(to) && sides_of(from) != sides_of(to)
-            }
+            (sides @ [_, _, ..], [from, to]) => crosses(sides, from, to),
             (_, nodes) => nodes.iter().any(|node| targets.contains(node)),
         }
     };
@@ -56,6 +53,13 @@ fn around(facts: &Facts<'_>, span: &Span) -> Vec<Group> {
     let end = records.partition_point(|record| record.at_ns < span.to).max(span.event);
     lists.extend(nearest_of_each_kind(facts, (end..facts.failure_event).filter(is_affected)));
     interleave(&lists, MAX_PER_KIND)
+}
+
+/// Whether two nodes are on different sides. The ends of a fault on links may overlap, and may even be equal.
+fn crosses(sides: &[Vec<String>], from: &str, to: &str) -> bool {
+    let sides_of =
+        |node: &str| Vec::from_iter((0..sides.len()).filter(|&side| sides[side].iter().any(|it| it == node)));
+    sides_of(from).iter().any(|one| sides_of(to).iter().any(|other| one != other))
 }
 
 /// Whether a record is an event, a line of output, or the arrival or the loss of data.
@@ -88,4 +92,16 @@ fn nearest_of_each_kind(facts: &Facts<'_>, events: impl Iterator<Item = usize>) 
         });
     }
     lists
+}
+
+#[cfg(test)]
+mod tests {
+    use super::crosses;
+
+    #[test]
+    fn a_fault_on_all_links_affects_each_and_a_partition_only_those_across_it() {
+        let sides = |lists: [&str; 2]| lists.map(|list| Vec::from_iter(list.split(' ').map(str::to_owned)));
+        assert!(crosses(&sides(["a b", "a b"]), "a", "b"));
+        assert_eq!(["b", "c", "d"].map(|to| crosses(&sides(["a b", "c"]), "a", to)), [false, true, false]);
+    }
 }

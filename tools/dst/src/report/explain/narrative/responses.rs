@@ -1,5 +1,5 @@
-//! The rule for what a server did with a message that the narrative shows. The message alone does not tell whether it
-//! was obeyed, refused or ignored.
+//! The rules for what a server did with a message that the narrative shows. The message alone does not tell whether
+//! it was obeyed, refused or ignored.
 //!
 //! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
 //! and each group becomes one sentence.
@@ -8,12 +8,33 @@ use seedbed::trace::Kind;
 
 use super::facts::Facts;
 use super::faults::is_failpoint;
-use super::groups::{Group, singletons};
-use super::steps::has_contents;
+use super::groups::{Group, interleave, singletons};
+use super::steps::{has_contents, is_disk_operation};
+
+/// The maximum number of calls and disk operations that are selected for one request.
+const MAX_STEPS: usize = 6;
 
 /// The replies to those of the events that are arrivals at servers, and the failpoints that fired in their place.
 pub(super) fn to_arrivals(facts: &Facts<'_>, events: &[usize]) -> Vec<Group> {
     singletons(events.iter().filter_map(|&event| response(facts, event)))
+}
+
+/// The calls and disk operations of servers between those arrivals and their replies. A program reports no events, so
+/// only these show how it has handled a request.
+pub(super) fn handling(facts: &Facts<'_>, events: &[usize]) -> Vec<Group> {
+    let records = &facts.run.records;
+    let mut by_request = Vec::new();
+    for &arrival in events {
+        let Some(reply) = response(facts, arrival) else { continue };
+        let steps = (arrival + 1..reply).filter(|event| {
+            let record = &records[*event];
+            let is_call =
+                record.message().is_some_and(|it| has_contents(facts, it)) && !facts.unobservable.contains(event);
+            record.node == records[arrival].node && (is_call || is_disk_operation(record))
+        });
+        by_request.push(singletons(steps.take(MAX_STEPS)));
+    }
+    interleave(&by_request, MAX_STEPS)
 }
 
 fn response(facts: &Facts<'_>, arrival: usize) -> Option<usize> {

@@ -116,6 +116,7 @@ impl Selection<'_, '_> {
         let is_emitted = |name: &str| name != CLUSTER_BEGAN && !name.starts_with("sim.");
         let emitted = facts.latest_events(|record| record.event().is_some_and(|event| is_emitted(&event.name)));
         self.add_up_to(5, singletons(emitted));
+        self.add_up_to(8, responses::handling(facts, &self.leads()));
         self.add_up_to(8, interruptions::around_faults(facts));
         self.add_up_to(4, logs::cluster_output(facts));
         self.add_up_to(12, interruptions::around_faults(facts));
@@ -138,7 +139,7 @@ impl Selection<'_, '_> {
         let facts = self.facts;
         self.add_up_to(2, steps::observed_events(facts));
         self.add_up_to(4, steps::causal_chain(facts));
-        self.add_up_to(5, steps::final_disk_operations(facts));
+        self.add_up_to(6, steps::final_disk_operations(facts));
 
         // The role of a node is more relevant the more often the narrative has mentioned the node so far.
         let mentioned = Vec::from_iter(self.groups.keys().flat_map(|event| facts.nodes_of(*event)));

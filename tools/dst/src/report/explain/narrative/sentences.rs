@@ -64,12 +64,16 @@ impl Sentence {
         };
         let is_loss = completes_missed_write(facts, event)
             || record.kind == Kind::Drop
+            || is_refused(facts, event)
             || matches!(record.payload, Payload::Unsynced(_));
         Sentence::emphasized(facts, event, time, text, is_loss)
     }
 
     fn emphasized(facts: &Facts<'_>, event: usize, time: String, text: String, is_loss: bool) -> Sentence {
-        let subjects = facts.subjects.ranges_in(&text);
+        let mut subjects = facts.subjects.ranges_in(&text);
+        if let Some(value) = facts.trail.get(&event) {
+            subjects.extend(text.match_indices(value).map(|(start, _)| start..start + value.len()));
+        }
         Sentence { event, time, text, is_loss, tone: Tone::of(facts, event, is_loss), subjects }
     }
 }
@@ -199,14 +203,18 @@ fn describe_request_or_reply(facts: &Facts<'_>, event: usize) -> Option<String> 
 
     let text = clip_value(&message.text);
     if !message.is_request {
-        let records = &facts.run.records;
-        let is_lost =
-            records[event].message().is_some_and(|reply| exchange::is_answered_by_reset(records, event, reply));
-        let remark = if is_lost { "; the reply is lost, since the connection is closed" } else { "" };
+        let remark = if is_refused(facts, event) { "; the reply is lost, since the connection is closed" } else { "" };
         Some(format!("{server} answers {client}: {text}{remark}"))
     } else {
         Some(format!("{client} sends `{text}` to {server}"))
     }
+}
+
+/// Whether an event is the arrival of a segment at a closed socket.
+fn is_refused(facts: &Facts<'_>, event: usize) -> bool {
+    let records = &facts.run.records;
+    let arrived = records[event].message().filter(|_| records[event].kind == Kind::Recv);
+    arrived.is_some_and(|message| exchange::is_answered_by_reset(records, event, message))
 }
 
 /// Describes the sending, the arrival or the loss of a message.
@@ -224,7 +232,7 @@ fn describe_message(facts: &Facts<'_>, event: usize, message: &Message, numbers:
     match (&message.lost, facts.disturbances.get(&event)) {
         (Some(why), _) if *why == "lost" => format!("{from}'s {what} to {to} is lost"),
         (Some(why), _) => format!("{from}'s {what} to {to} is lost: {why}"),
-        _ if record.kind == Kind::Recv && exchange::is_answered_by_reset(&facts.run.records, event, message) => {
+        _ if is_refused(facts, event) => {
             format!("{from}'s {what} to {to} is lost, since the connection is closed")
         }
         (None, Some(disturbance)) => {
@@ -270,9 +278,10 @@ fn repetitions(facts: &Facts<'_>, group: &Group, precision: Precision) -> String
 
     let from = precision.format(facts.run.records[first].at_ns);
     let to = precision.format(facts.run.records[last].at_ns);
-    if from == to {
-        format!(" ({} more at {from})", similar.len())
-    } else {
-        format!(" ({} more from {from} to {to})", similar.len())
-    }
+    // Lines about other orders, or writes at other offsets, must not look like duplicates.
+    let record = &facts.run.records[group[0]];
+    let may_differ = matches!(record.kind, Kind::Log | Kind::Disk);
+    let differs = may_differ && similar.iter().any(|&event| facts.run.records[event].text != record.text);
+    let count = format!("{} {}", similar.len(), if differs { "similar" } else { "more" });
+    if from == to { format!(" ({count} at {from})") } else { format!(" ({count} from {from} to {to})") }
 }

@@ -126,22 +126,27 @@ pub(super) fn last_steps_of_suspects(facts: &Facts<'_>) -> Vec<Group> {
     interleave(&by_node, RECENT)
 }
 
-/// The last steps of the failing node without any gaps, whatever they are about. They show a step that is missing.
+/// The last steps of the suspected nodes without any gaps, whatever they are about. They show a step that is missing.
 pub(super) fn final_sequence(facts: &Facts<'_>) -> Vec<Group> {
-    singletons(final_records(facts).filter(|&event| facts.run.records[event].kind != Kind::Disk))
+    singletons(final_records(facts, RECENT).into_iter().filter(|&event| facts.run.records[event].kind != Kind::Disk))
 }
 
-/// The disk operations among the last steps of the failing node.
+/// The disk operations among the very last steps of the suspected nodes.
 pub(super) fn final_disk_operations(facts: &Facts<'_>) -> Vec<Group> {
-    singletons(final_records(facts).take(RECENT / 3).filter(|&event| facts.run.records[event].kind == Kind::Disk))
+    let records = final_records(facts, RECENT / 3);
+    singletons(records.into_iter().filter(|&event| facts.run.records[event].kind == Kind::Disk))
 }
 
-fn final_records(facts: &Facts<'_>) -> impl Iterator<Item = usize> {
-    let node = facts.failing_node.and_then(|node| suspected_nodes(facts, node).first().copied());
-    let records = facts.latest_events(move |record| {
-        node.is_some() && record.node.as_deref() == node && (is_disk_operation(record) || is_step(facts, record))
-    });
-    records.take(RECENT)
+/// The last `count` steps and disk operations of each suspected node, interleaved.
+fn final_records(facts: &Facts<'_>, count: usize) -> Vec<usize> {
+    let mut by_node = Vec::new();
+    for node in facts.failing_node.map(|node| suspected_nodes(facts, node)).unwrap_or_default() {
+        let records = facts.latest_events(|record| {
+            record.node.as_deref() == Some(node) && (is_disk_operation(record) || is_step(facts, record))
+        });
+        by_node.push(Vec::from_iter(records.take(count)));
+    }
+    interleave(&by_node, count)
 }
 
 /// The nodes that are suspected of the failure: as a rule the failing node, and the nodes that the failure names.

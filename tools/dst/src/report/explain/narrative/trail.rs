@@ -16,9 +16,12 @@ use serde_json::Value;
 
 use super::facts::Facts;
 use super::groups::{Group, group_by};
+use crate::report::explain::spans::SpanKind;
 
 /// A shorter value would be found by chance.
 pub(super) const MIN_LENGTH: usize = 3;
+/// The smallest expected or actual number that is followed.
+const MIN_NUMBER: u64 = 1000;
 /// From this length on, a value also counts within a longer word, as it is in padding or in a binary format.
 const UNMISTAKABLE_LENGTH: usize = 8;
 
@@ -58,6 +61,8 @@ struct SentenceKey<'a> {
     kind: Kind,
     nodes: Vec<&'a str>,
     value: &'a str,
+    /// What a node does again after a crash is no mere repetition.
+    crashes_before: usize,
     /// The method, if the protocol is decoded.
     name: Option<&'a str>,
 }
@@ -79,10 +84,16 @@ pub(super) fn steps(facts: &Facts<'_>) -> Vec<Group> {
         kind: facts.run.records[event].kind,
         nodes: facts.nodes_of(event),
         value: &facts.trail[&event],
+        crashes_before: crashes_before(facts, event),
         name: facts.run.records[event].message().map(|message| message.name.as_str()),
     });
     sort::by_key(&mut groups, |group| priority(facts, group[0]));
     groups
+}
+
+fn crashes_before(facts: &Facts<'_>, event: usize) -> usize {
+    let node = facts.run.records[event].node.as_deref().and_then(|name| facts.run.node(name));
+    facts.spans.iter().filter(|span| span.kind == SpanKind::Down && span.node == node && span.event < event).count()
 }
 
 fn priority(facts: &Facts<'_>, event: usize) -> Priority {
@@ -131,8 +142,9 @@ fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
     let Mentions { subjects, expected, actual, .. } = &facts.failure.mentions;
     // The key of a cited operation is in the messages of all other operations on it.
     let subjects = subjects.iter().filter(|_| !facts.has_witnesses()).map(|subject| &subject.value);
-    // A count or a balance is not unique, so it would be found by chance.
-    let values = expected.iter().chain(actual).filter(|value| value.0.is_string());
+    // A small count or a status would be found by chance.
+    let values =
+        expected.iter().chain(actual).filter(|value| value.0.is_string() || value.0.as_u64() >= Some(MIN_NUMBER));
     let mut texts = Vec::from_iter(subjects.chain(values).map(Json::text));
     if texts.is_empty() {
         texts = differing_strings(&facts.failure.explanation);

@@ -24,6 +24,8 @@ pub(in super::super) fn events(facts: &Facts<'_>) -> Vec<Group> {
     let records = &facts.run.records;
     let events = facts.subjects.events().filter(|&event| match records[event].kind {
         Kind::Event => is_step(facts, &records[event]),
+        // A history checker has cited the operations that matter.
+        Kind::Op => !facts.is_from_history_checker(),
         _ => !facts.unobservable.contains(&event),
     });
     let mut groups = fold_repetitions(facts, events);
@@ -66,6 +68,10 @@ fn cost(facts: &Facts<'_>, group: &Group, rank: usize, top_weight: u32) -> usize
     }
     if 2 * facts.subjects.weight(group[0]) < top_weight {
         cost *= 2;
+    }
+    // Up to the missed write, the history was still right.
+    if facts.damage.is_some() && record.at_ns < facts.damaged_ns() {
+        cost *= 4;
     }
     cost
 }
