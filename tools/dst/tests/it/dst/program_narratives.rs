@@ -459,7 +459,7 @@ fn the_timeline_labels_the_damage_and_the_requests_in_a_browser() {
     };
 
     let drawn = labels(&failover(), "failover.html");
-    assert_has(&drawn, &["missed: put { key: \"k\"", "SET $1 k $1 a", "+OK"]);
+    assert_has(&drawn, &["missed: put { key: \"k\"", "SET k a", "+OK"]);
     assert!(!drawn.contains("SYN") && !drawn.contains("Data"), "{drawn}");
     let drawn = labels(&power_loss(), "power.html");
     assert_has(&drawn, &["unsynced bytes of /index"]);
