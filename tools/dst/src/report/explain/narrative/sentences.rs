@@ -282,6 +282,10 @@ fn repetitions(facts: &Facts<'_>, group: &Group, precision: Precision) -> String
     let record = &facts.run.records[group[0]];
     let may_differ = matches!(record.kind, Kind::Log | Kind::Disk);
     let differs = may_differ && similar.iter().any(|&event| facts.run.records[event].text != record.text);
-    let count = format!("{} {}", similar.len(), if differs { "similar" } else { "more" });
+    let mut count = format!("{} {}", similar.len(), if differs { "similar" } else { "more" });
+    // Nor must a failpoint on several nodes look like that of one.
+    if record.kind == Kind::Fault && !other_nodes.is_empty() {
+        count += &format!(", also on {},", Vec::from_iter(other_nodes).join(", "));
+    }
     if from == to { format!(" ({count} at {from})") } else { format!(" ({count} from {from} to {to})") }
 }
