@@ -7,10 +7,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::base::NodeId;
 use crate::base::content;
 use crate::base::data::Data;
 use crate::base::message_type::MessageType;
+use crate::base::{Addr, NodeId};
 
 /// Something that happens on a node.
 #[derive(Clone, Copy)]
@@ -40,6 +40,10 @@ pub enum Occurrence<'a> {
 pub struct SeenMessage<'a> {
     /// The node at the other end.
     pub peer: NodeId,
+    /// The sender with its port.
+    pub from: Addr,
+    /// The receiver with its port.
+    pub to: Addr,
     /// The type, unless the bytes did not come from the codec.
     pub message_type: Option<MessageType>,
     /// The bytes.
@@ -59,6 +63,8 @@ pub struct SeenCall {
     pub name: &'static str,
     /// Those of [`Watch::paths`] that match a file or a directory on which it acts.
     pub patterns: Vec<String>,
+    /// The absolute path of the first file on which it acts. It is known only with [`Watch::call_paths`].
+    pub path: Option<String>,
 }
 
 /// Receives each occurrence with its node. It is called with the world released, and may inject faults.
@@ -77,6 +83,8 @@ pub struct Watch {
     pub replies: bool,
     /// The system calls to announce.
     pub syscalls: Vec<String>,
+    /// Whether the listener reads the paths of system calls.
+    pub call_paths: bool,
     /// The patterns of paths against which system calls are matched.
     pub paths: Vec<String>,
     /// The functions to announce.
@@ -95,11 +103,13 @@ impl Watch {
                 }
             }
         }
-        let Watch { sends, deliveries, message_fields, replies, syscalls, paths, functions, first_calls } = other;
+        let Watch { sends, deliveries, message_fields, replies, syscalls, call_paths, paths, functions, first_calls } =
+            other;
         self.sends |= sends;
         self.deliveries |= deliveries;
         self.message_fields |= message_fields;
         self.replies |= replies;
+        self.call_paths |= call_paths;
         unite(&mut self.paths, paths);
         unite(&mut self.syscalls, syscalls);
         unite(&mut self.functions, functions);

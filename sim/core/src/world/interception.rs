@@ -322,11 +322,11 @@ fn announce(intercepted: Intercepted, stage: Stage) -> Option<Intercepted> {
 
     expose_to_faults(Some(intercepted), || match stage {
         Stage::Sent => {
-            let seen = SeenMessage { peer: to.node, message_type, bytes: &bytes };
+            let seen = SeenMessage { peer: to.node, from, to, message_type, bytes: &bytes };
             announce_occurrence(from.node, Occurrence::Sent(&seen));
         }
         Stage::Delivered => {
-            let seen = SeenMessage { peer: from.node, message_type, bytes: &bytes };
+            let seen = SeenMessage { peer: from.node, from, to, message_type, bytes: &bytes };
             announce_occurrence(to.node, Occurrence::Delivered(&seen));
         }
     })

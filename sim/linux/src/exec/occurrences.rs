@@ -64,7 +64,9 @@ pub(super) fn watched_calls(thread: &Thread, call: Sysno, args: [usize; 6]) -> V
         if !patterns.is_empty() {
             patterns = operands(thread, call, args, equivalent.descriptor).matching(thread, patterns);
         }
-        watched.push(SeenCall { name, patterns });
+        let needs_path = world::with(|world| world.listeners.watch.call_paths);
+        let path = if needs_path { operands(thread, call, args, equivalent.descriptor).first_path() } else { None };
+        watched.push(SeenCall { name, patterns, path });
     }
     watched
 }

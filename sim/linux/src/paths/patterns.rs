@@ -62,6 +62,12 @@ impl Operands {
         self.resolved.extend(path_of_file(file).as_deref().map(normalize));
     }
 
+    /// The absolute path of the first file, if possible as the program has named it.
+    pub(crate) fn first_path(&self) -> Option<String> {
+        let path = self.named.first().or(self.resolved.first())?;
+        Some(format!("/{path}"))
+    }
+
     fn last_link(&self) -> LastLink {
         if self.keeps_links { LastLink::Keep } else { LastLink::Follow }
     }
