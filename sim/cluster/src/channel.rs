@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader, Write};
 use serde_json::{Value, json};
 
 /// The version of the protocol.
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
 
 const DEVICE: &str = "/dev/seedbed";
 
@@ -43,20 +43,20 @@ pub(crate) fn notify(notice: Value) {
 }
 
 /// Sends a request, and waits for its reply. An error describes a mistake of the test.
-fn try_call(call: Value) -> Result<Value, String> {
+pub(crate) fn request(request: Value) -> Result<Value, String> {
     CHANNEL.with(|channel| {
         let channel = channel.as_ref().ok_or("expected a call within `#[seedbed_test::cluster]`")?;
-        send(channel, &json!({ "call": call }));
+        send(channel, &request);
         let mut reply = String::new();
         channel.borrow_mut().read_line(&mut reply).expect("the device can be read");
         serde_json::from_str(&reply).expect("the simulator replies with a result")
     })
 }
 
-/// As [`try_call`], but a mistake is a panic at the caller's line.
+/// Makes a call, and waits for its reply. A mistake is a panic at the caller's line.
 #[track_caller]
 pub(crate) fn call(call: Value) -> Value {
-    match try_call(call) {
+    match request(json!({ "call": call })) {
         Ok(value) => value,
         Err(mistake) => panic!("{mistake}"),
     }

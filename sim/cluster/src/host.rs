@@ -1,6 +1,7 @@
 //! What a cluster test does under `cargo test`: it asks `dst` to run this executable in the simulator.
 
 use std::env;
+use std::io::{self, Write};
 use std::ops::Range;
 use std::process::Command;
 
@@ -22,7 +23,13 @@ const INSTALL: &str =
 /// Runs the test in the simulator and prints the report. Unwinds if the test has not passed.
 pub(crate) fn run(test: &Test) {
     match simulate(test) {
-        Ok(output) => print!("{output}"),
+        Ok(output) if shows_output() => print!("{output}"),
+        // These few lines say what the pass covers. libtest would hide them if they were printed by a macro.
+        Ok(notes) => {
+            let (_, name) = test.crate_and_name();
+            let lines = String::from_iter(notes.lines().map(|line| format!("{name}: {line}\n")));
+            _ = io::stderr().write_all(lines.as_bytes());
+        }
         Err(report) => {
             println!("{report}");
             // A panic would add its own place and backtrace, which say nothing about the failure.

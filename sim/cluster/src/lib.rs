@@ -38,6 +38,7 @@
 
 #[doc(hidden)]
 pub mod assertion;
+mod cancel;
 mod channel;
 mod cluster;
 mod entry;
@@ -45,12 +46,14 @@ mod events;
 mod faults;
 mod history;
 mod host;
+mod marks;
 mod node;
 mod panics;
 mod settings;
 mod trigger;
 mod window;
 
+pub use cancel::{Cancelled, cancellable};
 pub use cluster::Cluster;
 pub use entry::Outcome;
 #[doc(hidden)]
@@ -58,6 +61,7 @@ pub use entry::Test;
 pub use events::emit;
 pub use faults::{Fault, Injector};
 pub use history::{History, Model, Operation};
+pub use marks::PartError;
 pub use node::{Node, Nodes};
 /// Turns a function that takes a [`Cluster`] into a test. It may be `async`, and may return a `Result`.
 ///
@@ -65,6 +69,6 @@ pub use node::{Node, Nodes};
 /// number, `DST_SEED` chooses the first seed, and `DST` is the path of `dst` if that is not in `PATH`. On other hosts
 /// than x86-64 Linux with glibc, the test is ignored.
 pub use seedbed_test_macros::cluster;
-pub use settings::{Disk, DnsAnswer, Link, MessageFault, Swarm};
+pub use settings::{Disk, DnsAnswer, FaultPoints, Link, MessageFault, Swarm};
 pub use trigger::Trigger;
 pub use window::{Limit, Times, Window};

@@ -110,6 +110,8 @@ settings! {
         partitions: bool => Value::from,
         /// Lost, duplicated, reordered and delayed packets, and connections that are reset or closed.
         bad_links: bool => Value::from,
+        /// Futures that are dropped at an await, if they are [`cancellable`](crate::cancellable).
+        cancellations: bool => Value::from,
         /// Slow and stalled disks.
         slow_disks: bool => Value::from,
         /// Failing writes and syncs. [Supervise](crate::Cluster::supervise) nodes that panic or exit then.
@@ -124,6 +126,40 @@ settings! {
         drift_ppm: u32 => Value::from,
         /// The largest offset of a wall clock.
         clock_offset: Duration => time,
+    }
+}
+
+settings! {
+    /// The kinds of fault of [`Cluster::fault_points`](crate::Cluster::fault_points). All are on by default.
+    ///
+    /// ```
+    /// # use seedbed_test::{Cluster, FaultPoints, Node};
+    /// # fn test(cluster: Cluster, database: Node) {
+    /// cluster.fault_points(FaultPoints::new().spare(database).cancellations(false));
+    /// # }
+    /// ```
+    FaultPoints {
+        /// Power losses, at each message and after each change of a file. Turn them off for a service without a disk.
+        crashes: bool => Value::from,
+        /// Messages that are lost or late.
+        bad_links: bool => Value::from,
+        /// Calls on files that fail with `EIO`.
+        disk_errors: bool => Value::from,
+        /// Futures that are dropped at an await, if they are [`cancellable`](crate::cancellable).
+        cancellations: bool => Value::from,
+        /// The longest delay of a message, 40 seconds by default. It should exceed the timeouts of the system.
+        delay: Duration => time,
+    }
+}
+
+impl FaultPoints {
+    /// Exempts nodes from power losses, disk errors and cancellations. Their messages to and from other nodes can still
+    /// be lost or late.
+    pub fn spare(mut self, nodes: impl crate::Nodes) -> FaultPoints {
+        if let Value::Array(spared) = self.0.entry("spare").or_insert(json!([])) {
+            spared.extend(nodes.names().into_iter().map(Value::from));
+        }
+        self
     }
 }
 

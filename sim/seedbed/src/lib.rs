@@ -197,7 +197,7 @@ pub use seedbed_core::{
     trace, violation,
 };
 #[doc(hidden)]
-pub use seedbed_harness::{Branch, BreakAt, Snapshots, Unreached, Usage, attempt, control, tally};
+pub use seedbed_harness::{Branch, BreakAt, Snapshots, Unreached, Usage, attempt, control, fault_points, tally};
 pub use seedbed_harness::{
     Client, Cluster, DynSystem, Manifest, Measured, NoArgs, Obligation, Outcome, Planned, ProgramsPlugin,
     ProgramsReport, Report, Reseed, RunError, RunOptions, Scenario, Stream, System, is_mostly_vacuous, main_begins,

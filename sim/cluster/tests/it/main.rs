@@ -1,5 +1,6 @@
 //! Cluster tests of a small server. They need `dst`, which `.ci/run cluster` builds and names.
 
+mod fault_points;
 mod faults;
 mod liveness;
 mod nodes;

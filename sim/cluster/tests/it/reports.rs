@@ -8,8 +8,8 @@ use std::env;
 use std::process::Command;
 
 // The exit codes of `dst`, and that of libtest after a failure.
-const SUCCESS: i32 = 0;
-const BUG_FOUND: i32 = 1;
+pub(crate) const SUCCESS: i32 = 0;
+pub(crate) const BUG_FOUND: i32 = 1;
 const BAD_INPUT: i32 = 2;
 const TEST_FAILED: i32 = 101;
 
@@ -82,7 +82,7 @@ mod failing_tests {
 
 /// Runs a command that must exit with `code`, and returns its standard output followed by its standard error.
 #[track_caller]
-fn output(command: &mut Command, code: i32) -> String {
+pub(crate) fn output(command: &mut Command, code: i32) -> String {
     let output = command.output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{command:?}\n{text}");
@@ -102,7 +102,7 @@ pub(crate) fn assert_fails(path: &str, parts: &[&str]) {
 }
 
 #[track_caller]
-fn failure_at(path: &str, variables: &[(&str, &str)]) -> String {
+pub(crate) fn failure_at(path: &str, variables: &[(&str, &str)]) -> String {
     let mut test = Command::new(env::current_exe().unwrap());
     test.args(["--ignored", "--exact", path]).envs(variables.iter().copied());
     output(&mut test, TEST_FAILED)
@@ -110,19 +110,19 @@ fn failure_at(path: &str, variables: &[(&str, &str)]) -> String {
 
 /// Runs `dst` with the arguments in `line`, in the root of the workspace. It must exit with `code`.
 #[track_caller]
-fn dst(line: &str, code: i32) -> String {
+pub(crate) fn dst(line: &str, code: i32) -> String {
     let mut dst = Command::new(env::var_os("DST").unwrap_or("dst".into()));
     output(dst.args(line.split(' ')).current_dir("../.."), code)
 }
 
 /// The arguments of the replay line in a report. They end with `@DIGEST`.
-fn replay_arguments(report: &str) -> &str {
+pub(crate) fn replay_arguments(report: &str) -> &str {
     let (_, rest) = report.split_once(" replay ").expect(report);
     rest.lines().next().unwrap()
 }
 
 #[track_caller]
-fn assert_contains(text: &str, parts: &[&str]) {
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "expected `{part}` in:\n{text}");
     }

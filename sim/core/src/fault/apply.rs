@@ -44,7 +44,10 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
     });
 
     match fault {
-        Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
+        Fault::Crash(nodes) => {
+            let state = world::with(|world| world.faults.crash_state.take());
+            world::crash_into(nodes, Crash::Power, state.as_ref());
+        }
         Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
         Fault::Readdress(nodes) => {
             world::crash(nodes, Crash::Process);
@@ -144,7 +147,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         Fault::Reconfigure { nodes, temporary: true, .. } => reconfigure(nodes, hooks),
         // These faults have no duration.
         Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::Reconfigure { .. } | Fault::Action { .. } => {}
-        Fault::Reset { .. } | Fault::Errno(_) | Fault::SnapshotDisk(_) => {}
+        Fault::Reset { .. } | Fault::Errno(_) | Fault::Cancel(_) | Fault::SnapshotDisk(_) => {}
         _ => switch(id, fault, Switch::Off),
     }
 }
@@ -207,6 +210,7 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
                     call.error = Some(name.clone());
                 }
             }
+            Fault::Cancel(_) => world.faults.cancellable = None,
             // The remaining faults act on each of their nodes separately.
             _ => {
                 for &node in fault.targets().into_iter().flatten() {

@@ -19,6 +19,9 @@ fn describe_with(world: &World, fault: &Fault<Vec<NodeId>>, message: Option<&Fau
     if let (Fault::Errno(errno), Some(call)) = (fault, &world.faults.call) {
         return format!("errno {errno} from {} on {}", call.name, world.name_of(call.node));
     }
+    if let (Fault::Cancel(_), Some((node, place))) = (fault, &world.faults.cancellable) {
+        return format!("cancel the future of {place} on {}", world.name_of(*node));
+    }
     fault.describe(|nodes| {
         nodes
             .iter()
@@ -71,6 +74,7 @@ impl<N> Fault<N> {
             | Fault::RestoreDisk(nodes)
             | Fault::Pause(nodes)
             | Fault::Preempt(nodes)
+            | Fault::Cancel(nodes)
             | Fault::Ring(nodes)
             | Fault::DiskStall(nodes)
             | Fault::AbortJournal(nodes)

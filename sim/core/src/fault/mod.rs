@@ -129,6 +129,9 @@ pub enum Fault<N> {
     /// Fails the one system call that has triggered the rule, whose `when` must have `syscall_entry`. The value is the
     /// name of an error that Linux could return there, such as `ENOSPC`.
     Errno(String),
+    /// In a cluster test, drops the cancellable future whose event `test.await` has triggered the rule, if it is on one
+    /// of these nodes.
+    Cancel(N),
     /// Skews the nodes' clocks. The wall clock is stepped by `offset`, and both the wall clock and the monotonic clock
     /// drift by `drift_ppm`. When the fault is undone, the rate and the wall clock are corrected, but the monotonic
     /// clock keeps the time that it gained or lost.
@@ -294,6 +297,7 @@ impl<N> Fault<N> {
             Fault::Reset { .. } => "reset",
             Fault::Dns { .. } => "dns",
             Fault::Errno(_) => "errno",
+            Fault::Cancel(_) => "cancel",
             Fault::Clock { .. } => "clock",
             Fault::SlowCpu { .. } => "slow_cpu",
             Fault::Disk { .. } => "disk",
@@ -310,7 +314,7 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 33] = [
+    pub const NAMES: [&'static str; 34] = [
         "crash",
         "kill",
         "terminate",
@@ -332,6 +336,7 @@ impl<N> Fault<N> {
         "reset",
         "dns",
         "errno",
+        "cancel",
         "clock",
         "slow_cpu",
         "disk",
@@ -360,6 +365,7 @@ impl<N> Fault<N> {
             | Fault::RestoreDisk(nodes)
             | Fault::Pause(nodes)
             | Fault::Preempt(nodes)
+            | Fault::Cancel(nodes)
             | Fault::Ring(nodes)
             | Fault::Isolate(nodes)
             | Fault::Dns { nodes, .. }
@@ -422,6 +428,7 @@ impl<N> Fault<N> {
             Fault::Reset { from, to } => Fault::Reset { from: rename(from), to: rename(to) },
             Fault::Dns { nodes, answer } => Fault::Dns { nodes: rename(nodes), answer },
             Fault::Errno(name) => Fault::Errno(name),
+            Fault::Cancel(nodes) => Fault::Cancel(rename(nodes)),
             Fault::Failpoints(points) => Fault::Failpoints(points),
             Fault::Load(factor) => Fault::Load(factor),
         }
@@ -441,6 +448,7 @@ impl<N> Fault<N> {
                 )
                 | Fault::Reset { .. }
                 | Fault::Errno(_)
+                | Fault::Cancel(_)
                 | Fault::Action { .. }
                 | Fault::BitRot { .. }
                 | Fault::BadSectors { .. }

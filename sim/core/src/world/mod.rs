@@ -89,7 +89,7 @@ pub use runaway::Traffic;
 
 use crate::base::seed::Seed;
 use crate::base::{Date, Effects, NodeId, content};
-use crate::devices::disk::DiskConfig;
+use crate::devices::disk::{ChosenState, DiskConfig};
 use crate::devices::net::{LinkConfig, Net};
 use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy, PreemptionPlan, Preemptions};
 use crate::observation::errnos::EnteredCall;
@@ -213,6 +213,12 @@ pub struct Faults {
     pub injected: u32,
     /// The system call whose entry is being announced.
     pub call: Option<EnteredCall>,
+    /// The node and the source line of the future whose await is being announced. The fault `cancel` removes it.
+    pub cancellable: Option<(NodeId, String)>,
+    /// The state that the next fault `crash` leaves, in place of a drawn one.
+    pub crash_state: Option<ChosenState>,
+    /// A node, and the one incarnation of it that is restarted after an exit or a panic even without a supervisor.
+    pub may_exit: Option<(NodeId, u32)>,
     /// The factor of the fault `load`.
     pub(crate) load: load::Load,
     /// Whether the current poll has had an event or an invocation.

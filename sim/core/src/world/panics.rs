@@ -170,7 +170,8 @@ pub(super) fn in_task(panic: &Panic) {
 /// A node panicked. That fails the run, unless the node has a supervisor: the driver kills it and starts it again.
 pub fn end(world: &mut World, node: NodeId, failure: Failure) {
     world.record(node, Kind::Panic, |_| failure.explanation.clone());
-    if world.node(node).is_supervised {
+    let may_exit = world.faults.may_exit == Some((node, world.kernel.incarnation(node)));
+    if world.node(node).is_supervised || may_exit {
         world.effects.panics_restarted += 1;
         return world.restart_later(node, failure.explanation);
     }

@@ -223,6 +223,17 @@ impl World {
         self.connections(&|a, b| a.node != b.node && from.contains(&a.node) && to.contains(&b.node))
     }
 
+    /// The local and the remote address of each TCP connection from a node to another node.
+    pub fn connections_of(&self, node: NodeId) -> Vec<(Addr, Addr)> {
+        let connected = self.nodes[node.index()].net_stack.tcp.iter().flat_map(|tcp| tcp.stack.connected());
+        let mut connections = Vec::new();
+        for (_, port, peer) in connected {
+            let other = self.node_at(peer.ip()).filter(|other| *other != node);
+            connections.extend(other.map(|other| (node.port(port), other.port(peer.port()))));
+        }
+        connections
+    }
+
     /// The ports of a node on which a TCP socket listens, or to which a UDP socket is bound.
     pub fn open_ports(&self, node: NodeId) -> Vec<u16> {
         let node = &self.nodes[node.index()];

@@ -27,15 +27,16 @@
 //! | D | The moving snapshot itself leaves `part_from_others`, runs the suite to request 5, and forks there. |
 
 use std::cell::{Cell, RefCell};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed_core::api::time::nanos;
 use seedbed_core::base::failure::Requirement;
-use seedbed_core::base::{Addr, Failure, FailureKind, NodeId, Phase, Time};
+use seedbed_core::base::{Addr, Failure, FailureKind, NodeId, Phase};
 use seedbed_core::fault::Fault;
 use seedbed_core::programs::HostFiles;
-use seedbed_core::world::{self, Crash, Passthrough};
+use seedbed_core::world::{self, Crash};
 pub use seedbed_core::world::{SeenWrite, Tap, set_tap};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -43,9 +44,8 @@ use serde::{Deserialize, Serialize};
 use super::prepare::Prepared;
 use super::reseed::Reseed;
 pub use super::snapshots::note_progress;
-use super::snapshots::{self, Assignment, AtRequest};
+use super::snapshots::{self, Assignment, AtRequest, Lookahead};
 use super::{Scope, phases};
-use crate::document::from_toml;
 use crate::scenario::ScenarioError;
 use crate::scenario::point::PointTable;
 use crate::scenario::target::Targets;
@@ -270,14 +270,13 @@ impl Attempt<'_, '_> {
     /// Returns a function that injects the fault. It must be called from a [`Tap`], which is shown each write to a TCP
     /// connection. The fault then acts on that write.
     pub fn prepare_fault(&self, fault: &Fault<Vec<String>>, lasts: Duration) -> Box<dyn FnOnce()> {
-        let _passthrough = Passthrough::begin();
-        let mut rule = toml::toml! { name = NAME };
-        rule.insert("do".to_owned(), toml::Value::try_from(fault).expect("a fault can be written as TOML"));
-        rule.insert("for".to_owned(), Time::new(lasts).to_string().into());
-        let rule = from_toml(rule).expect("the rule is valid");
-
+        let fault = fault.clone();
         let injector = Rc::downgrade(&self.prepared.injector);
-        Box::new(move || injector.upgrade().expect("the run is in progress").fire_at_write(rule))
+        Box::new(move || {
+            let injector = injector.upgrade().expect("the run is in progress");
+            let rule = injector.reserve_rule(NAME);
+            injector.fire_reserved(rule, &fault, lasts);
+        })
     }
 
     /// Does `work` in a forked copy of the process, and returns its result. The run itself stays as it is.
@@ -290,33 +289,22 @@ impl Attempt<'_, '_> {
         &mut self,
         work: impl Fn(&Self) -> Option<T>,
     ) -> Result<T, RunOver> {
-        let mut in_child = || self.work_in_child(&work);
-        let Some(message) = snapshots::look_ahead(&self.prepared.run.worker, &mut in_child) else {
-            // The run repeats the work, so that its own trace and report show what went wrong.
-            work(self);
-            let why = "a forked copy of the run has died, or has exceeded --timeout or --memory";
-            fail(FailureKind::Undecided { check: NAME.to_owned() }, why);
-            return Err(RunOver);
-        };
-        let (result, files) = bincode::deserialize(&message).expect("the child is the same executable");
-        self.files.include(&files);
-        Ok(result)
-    }
-
-    /// Does the work of a lookahead in the forked process. Returns its result and the host files that it has read,
-    /// serialized for the parent.
-    fn work_in_child<T: Serialize>(&self, work: &impl Fn(&Self) -> Option<T>) -> Option<Vec<u8>> {
-        // Dropping the recorder could flush records that the parent has too.
-        std::mem::forget(world::with(|world| world.kernel.recorder.take()));
-        self.prepared.injector.cancel_stop();
-        // The parent knows the files that were read so far, and freeing the list would copy its pages.
-        std::mem::forget(world::with(|world| std::mem::take(&mut world.host.files)));
-
-        let result = work(self)?;
-        if world::with(|world| world.host.error.is_some()) {
-            return None;
+        match self.prepared.fork_lookahead() {
+            Lookahead::InChild => {
+                let result = catch_unwind(AssertUnwindSafe(|| work(self)));
+                snapshots::end_lookahead(result.ok().flatten())
+            }
+            Lookahead::Ended(result, files) => {
+                self.files.include(&files);
+                Ok(result)
+            }
+            Lookahead::Failed => {
+                // The run repeats the work, so that its own trace and report show what went wrong.
+                work(self);
+                fail_for_lost_lookahead();
+                Err(RunOver)
+            }
         }
-        world::with(|world| bincode::serialize(&(result, &world.host.files)).ok())
     }
 
     /// Ends the setup, and begins the attempt. For each point, `point_requests` has the position of its request among
@@ -396,7 +384,7 @@ impl Attempt<'_, '_> {
     pub fn give_up(&mut self, why: &str) {
         // The notes mark the run as an attempt, even if it has not begun.
         self.prepared.attempt.get_or_insert_default();
-        fail(FailureKind::Vacuous(Requirement::OfCheck(NAME.to_owned())), why);
+        fail_as_vacuous(why);
     }
 }
 
@@ -410,6 +398,17 @@ fn point_index(number: u64, points: usize) -> usize {
 fn request_of(assignment: &Assignment, point_requests: &[usize]) -> usize {
     let number = assignment.point.expect("the snapshot of an attempt serves only attempts");
     point_requests[point_index(number, point_requests.len())]
+}
+
+/// Ends the run as one that has tested nothing, with the signature `vacuous:point`.
+pub fn fail_as_vacuous(why: &str) {
+    fail(FailureKind::Vacuous(Requirement::OfCheck(NAME.to_owned())), why);
+}
+
+/// Ends the run without a verdict, because a lookahead had no result.
+pub(super) fn fail_for_lost_lookahead() {
+    let why = "a forked copy of the run has died, or has exceeded --timeout or --memory";
+    fail(FailureKind::Undecided { check: NAME.to_owned() }, why);
 }
 
 /// Fails the run, unless it has failed already.

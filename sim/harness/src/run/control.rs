@@ -25,12 +25,12 @@ thread_local! {
 
 /// Access to a run between two of its steps.
 pub struct Control<'a> {
-    prepared: &'a Prepared<'a>,
+    pub(super) prepared: &'a Prepared<'a>,
 }
 
 /// The rules of one call of [`Control::inject`].
 #[derive(Clone)]
-pub struct Rules(Range<usize>);
+pub struct Rules(pub(super) Range<usize>);
 
 /// Who has chosen the faults of a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,8 +119,9 @@ impl Control<'_> {
         number: usize,
         choice: Choice,
     ) -> Result<Rules, ScenarioError> {
-        let Prepared { run, injector, .. } = self.prepared;
-        let seed = Seed(run.seed).key(Purpose::Nemesis, "request").draw(0, number as u64).0;
+        let injector = &self.prepared.injector;
+        // Faults within a shared setup must not depend on the run's own seed.
+        let seed = world::with(|world| world.seed).key(Purpose::Nemesis, "request").draw(0, number as u64).0;
 
         // Planning normally precedes the run, and must not see or disturb the simulated C library.
         let passthrough = Passthrough::begin();

@@ -16,6 +16,7 @@
 //! - `snapshots` skips the part of a run that an earlier run of the same worker has executed already.
 //! - `branch` stops a run at a given moment, so that the user can look inside a node.
 //! - `attempt` replaces the phases after the setup by a test suite with one fault.
+//! - `mark` lets a cluster test say where its setup ends, and `fault_points` injects one fault into such a test.
 
 pub mod attempt;
 pub(crate) mod branch;
@@ -23,11 +24,13 @@ mod clients;
 pub mod control;
 mod crash_states;
 mod ended;
+pub mod fault_points;
 pub(crate) mod injector;
 mod interim;
 mod judge;
 mod known;
 mod liveness;
+mod mark;
 pub(crate) mod obligations;
 mod open_loop;
 pub(crate) mod options;

@@ -21,7 +21,7 @@ use super::clients::{Clients, Running};
 use super::ended::Ended;
 use super::liveness::{await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
-use super::{Scope, snapshots};
+use super::{Scope, fault_points, snapshots};
 use crate::scenario::when::{Trigger, prefix_in};
 use crate::scenario::{self, Diagnostic, FaultRule, ScenarioError};
 use crate::system;
@@ -50,6 +50,8 @@ impl<'a> Prepared<'a> {
             healed_ns = self.run_later_phases(&clients)?;
         }
 
+        fault_points::finish();
+        self.finish_mark()?;
         // A cluster test may have added nodes.
         self.nodes = self.injector.nodes();
         if let Some(problem) = system::setup::take_refusal() {
@@ -116,7 +118,10 @@ impl<'a> Prepared<'a> {
     /// Ends the part of the run that it may share with other runs. A snapshot is taken here, and its children continue
     /// from here, each as a different run.
     fn reach_main_phase(&mut self) -> Result<(), ScenarioError> {
-        if let Some(assignment) = snapshots::at_main_phase() {
+        if self.run.shares_up_to_mark() {
+            return Ok(());
+        }
+        if let Some(assignment) = snapshots::at_end_of_setup() {
             self.continue_as(&assignment)?;
         }
         if self.run.shares_setup() {

@@ -17,6 +17,7 @@ use seedbed_core::world::{self, Config, Passthrough, World};
 use super::crash_states::{Points, PowerLoss};
 use super::injector::{Injector, watch_of};
 use super::interim::Interim;
+use super::mark::Mark;
 use super::open_loop::OpenLoop;
 use super::options::{Variant, Worker};
 use super::snapshots::Assignment;
@@ -56,6 +57,7 @@ pub(super) struct Prepared<'a> {
     pub setup_cpu: Duration,
     /// Present if the run has turned out to be an attempt.
     pub attempt: Option<attempt::Notes>,
+    pub mark: RefCell<Mark>,
 }
 
 impl Prepared<'_> {
@@ -64,9 +66,15 @@ impl Prepared<'_> {
         self.points.as_ref()?.loss()
     }
 
-    /// Turns this run into another one with the same setup. Only a process forked for a snapshot does this. The new
-    /// scenario and plan are leaked, because they must live as long as the ones that they replace.
+    /// Turns this run into another one with the same setup. Only a process forked for a snapshot does this.
     pub(super) fn continue_as(&mut self, assignment: &Assignment) -> Result<(), ScenarioError> {
+        self.adopt_inputs(assignment)?;
+        self.injector.plan(&self.run.plan, Seed(self.run.seed));
+        Ok(())
+    }
+
+    /// Replaces the scenario, the seed and the plan. The new ones are leaked, because they must live as long as the old.
+    pub(super) fn adopt_inputs(&mut self, assignment: &Assignment) -> Result<(), ScenarioError> {
         // Runs are usually planned outside of the simulator, where a system may look at the host.
         let passthrough = Passthrough::begin();
         let draft = Draft::new(assignment.source.clone());
@@ -79,7 +87,6 @@ impl Prepared<'_> {
         // An option of the run may have replaced the file system.
         run.plan.disk = self.run.plan.disk;
         run.check(self.instance.as_ref(), &self.nodes)?;
-        self.injector.plan(&run.plan, Seed(run.seed));
         self.run = Box::leak(Box::new(run));
         Ok(())
     }
@@ -113,7 +120,12 @@ impl<'a> Run<'a> {
         self.plan.run.seeds_per_setup > 1
     }
 
-    /// The seed of the world until the main phase begins.
+    /// Whether that setup lasts until a [mark](super::mark).
+    pub(super) fn shares_up_to_mark(&self) -> bool {
+        self.shares_setup() && self.description.marks_end_of_setup
+    }
+
+    /// The seed of the world until the setup ends.
     pub(super) fn setup_seed(&self) -> u64 {
         scenario::setup_seed(self.seed, self.plan.run.seeds_per_setup)
     }
@@ -206,6 +218,7 @@ impl<'a> Run<'a> {
             points,
             setup_cpu,
             attempt: None,
+            mark: RefCell::new(Mark::of(self)),
         })
     }
 

@@ -169,6 +169,12 @@ pub struct ProgramsReport {
     /// The points of the test suite, if the run has tried one of them.
     #[doc(hidden)]
     pub points: Option<super::attempt::Points>,
+    /// The fault points of a cluster test, if the run has listed them.
+    #[doc(hidden)]
+    pub fault_points: Option<super::fault_points::Listed>,
+    /// Whether the swarm of a cluster test has disturbed it, if it has one.
+    #[doc(hidden)]
+    pub is_disturbed: Option<bool>,
 }
 
 /// What was measured during a run, and may differ when it is repeated.
@@ -186,6 +192,12 @@ pub struct Measured {
 }
 
 impl ProgramsReport {
+    /// Whether the seed has chosen one of a list of points. Any change to the run would give it another one.
+    #[doc(hidden)]
+    pub fn has_points(&self) -> bool {
+        self.points.is_some() || self.fault_points.is_some()
+    }
+
     /// Takes what is known at the end of the phases. The other fields also depend on the checks.
     pub(super) fn at_end(world: &mut World) -> ProgramsReport {
         let files = std::mem::take(&mut world.host.files);
@@ -244,6 +256,7 @@ impl Judged<'_> {
         if let Some(loss) = loss {
             loss.mention_in(&mut report);
         }
+        super::fault_points::mention_in(&mut report);
         Executed { report, has_skipped_smoke_test: crate::system::setup::has_skipped_smoke_test(), start_error, noted }
     }
 
@@ -314,6 +327,7 @@ impl Judged<'_> {
     fn take_programs_report(&mut self) -> ProgramsReport {
         let mut programs = std::mem::take(&mut self.ended.programs);
         programs.releases = releases();
+        programs.is_disturbed = self.ended.prepared.injector.is_disturbed_by_draws();
         programs.unmatched_replies = self.ended.finished.history.unmatched_replies();
         if let Some(notes) = &mut self.ended.prepared.attempt {
             programs.points = notes.points.take();

@@ -33,6 +33,9 @@ pub struct Description {
     /// Whether its runs may continue from [snapshots](crate::Manifest::allow_snapshots).
     #[serde(skip)]
     pub(crate) allows_snapshots: bool,
+    /// Whether a workload [marks](crate::Manifest::mark_end_of_setup) the end of the part that seeds share.
+    #[serde(skip)]
+    pub(crate) marks_end_of_setup: bool,
     /// The schemas from which swarms draw settings. They are kept because validation generates dozens of swarms.
     #[serde(skip)]
     pub(crate) inlined_schemas: OnceLock<Schemas>,

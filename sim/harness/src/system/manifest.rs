@@ -174,6 +174,14 @@ impl<S: System> Manifest<S> {
         self
     }
 
+    /// Lets the seeds of `seeds_per_setup` share their run up to a mark that a workload sets through
+    /// [`Control`](crate::control::Control), and not only up to the main phase.
+    #[doc(hidden)]
+    pub fn mark_end_of_setup(&mut self) -> &mut Self {
+        self.shared.description.marks_end_of_setup = true;
+        self
+    }
+
     /// Declares a file or a directory on the host that programs mount. If it
     /// does not exist, the tools report an error before the first run.
     pub fn mount(&mut self, path: impl Into<PathBuf>) -> &mut Self {

@@ -24,10 +24,16 @@ pub const TIMED_OUT: &str = "timeout";
 pub const LEAKED: &str = "leak";
 
 /// The version of the protocol between `dst` and the crate `seedbed-test`.
-pub const CLUSTER_PROTOCOL: u32 = 1;
+pub const CLUSTER_PROTOCOL: u32 = 2;
 
 /// The event with which a cluster test begins.
 pub const CLUSTER_BEGAN: &str = "test.cluster";
+
+/// The event with which a cluster test ends the part that its seeds can share.
+pub const SETUP_ENDED: &str = "test.setup_ended";
+
+/// The event with which a cluster test begins a part with fault points.
+pub const FAULT_POINTS_BEGAN: &str = "test.fault_points";
 
 /// The error for a test whose crate `seedbed-test` has another version of the protocol.
 pub fn protocol_mismatch(found: u32) -> String {

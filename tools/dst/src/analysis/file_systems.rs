@@ -51,7 +51,8 @@ impl Suspect {
         if !is_bug {
             return None;
         }
-        let first_loss_ns = report.first_loss_ns?;
+        // Another file system has other crash states, and so would give the seed another fault point.
+        let first_loss_ns = report.first_loss_ns.filter(|_| report.programs.fault_points.is_none())?;
         let has_states = report.counters.get(STATES_ENUMERATED).is_some_and(|&states| states > 0);
         Some(Suspect { seed: report.seed, scenario, first_loss_ns, has_states })
     }

@@ -8,6 +8,7 @@ use std::thread;
 
 use anyhow::Result;
 use seedbed::Report;
+use seedbed::fault_points::SEEDS_PER_BASELINE;
 
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
@@ -173,9 +174,16 @@ struct SetupId {
     number: u64,
 }
 
+/// The fault points of a cluster test all share one setup. A worker takes this many at a time, so that others can help.
+const FAULT_POINTS_PER_WORKER: u64 = 50;
+
 /// The setup of each run.
 fn shared_setups(tasks: &[Task<'_>], runs: &[Run]) -> Vec<SetupId> {
-    let seeds_per_setup = Vec::from_iter(tasks.iter().map(|task| task.scenario.draft().seeds_per_setup()));
+    let group_size = |task: &Task<'_>| match task.scenario.draft().seeds_per_setup() {
+        SEEDS_PER_BASELINE => FAULT_POINTS_PER_WORKER,
+        seeds => seeds,
+    };
+    let seeds_per_setup = Vec::from_iter(tasks.iter().map(group_size));
     runs.iter()
         .map(|run| SetupId { scenario: run.scenario, number: run.seed / seeds_per_setup[run.scenario] })
         .collect()

@@ -118,7 +118,7 @@ impl Output<'_> {
         Some(match self.shrunk.cutoff? {
             Cutoff::Interrupt => format!("the search was interrupted after {runs}"),
             // Nothing can be removed from an attempt.
-            Cutoff::Runs if self.original.report.programs.points.is_some() => return None,
+            Cutoff::Runs if self.original.report.programs.has_points() => return None,
             Cutoff::Runs => format!("the search was cut short by --max-runs {limit}, so try a higher limit"),
             Cutoff::Time => format!("the search ran out of time after {runs}, see --for"),
         })

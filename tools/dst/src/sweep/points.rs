@@ -43,6 +43,10 @@ fn display_name(request: &SuiteRequest) -> String {
 
 impl TriedPoints {
     pub(super) fn add_run(&mut self, report: &Report) {
+        if let Some(of_cluster_test) = report.programs.fault_points {
+            self.total = self.total.max(of_cluster_test.total);
+            self.tried.extend(of_cluster_test.tried);
+        }
         let Some(points) = &report.programs.points else { return };
         // `request_of` has one entry for each point.
         self.total = self.total.max(points.request_of.len());

@@ -38,6 +38,8 @@ impl Features {
             "failpoints" => false,
             // It only prepares a `restore_disk`.
             "snapshot_disk" => false,
+            // It needs a future that a cluster test has marked.
+            "cancel" => false,
             _ => true,
         };
         // A built-in system declares the operations of all its models, of which a scenario can use only a few.

@@ -24,7 +24,7 @@ use seedbed_linux::program::{Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
 use toolchains::test::runner::Runner;
-use toolchains::test::{CLUSTER_BEGAN, NAME, START, places, variables};
+use toolchains::test::{CLUSTER_BEGAN, FAULT_POINTS_BEGAN, NAME, SETUP_ENDED, START, places, variables};
 
 use crate::programs::{HistoryFitsModel, HistoryIsLinearizable, Printed, TransactionsAreIsolated};
 use crate::violations;
@@ -94,6 +94,9 @@ pub(crate) struct Params {
     /// Whether a Go test passes although it leaves goroutines blocked. Each such run counts as an excuse.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     allow_leaks: bool,
+    /// Whether the seeds try the fault points of a cluster test. This needs `seeds_per_setup = 100_000`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    fault_points: bool,
 }
 
 impl System for Test {
@@ -106,7 +109,9 @@ impl System for Test {
         m.workload(START, start).allow_snapshots();
 
         // Only cluster tests have events, and a history to check.
-        m.named_event(CLUSTER_BEGAN, &[], false);
+        for event in [CLUSTER_BEGAN, SETUP_ENDED, FAULT_POINTS_BEGAN, cluster::AWAIT] {
+            m.named_event(event, &[], false);
+        }
         m.named_event(cluster::EVENT, &["name".to_owned(), "with".to_owned()], false);
         m.ops::<Printed>()
             .check::<cluster::HistoryHasOperations>()
@@ -126,6 +131,9 @@ impl System for Test {
         let env = env.iter().map(|(name, value)| (name.clone(), expand(value)));
         let go = GoCommand::new(project, flags, env);
 
+        if *runner == Runner::Cargo {
+            m.mark_end_of_setup();
+        }
         for helper in helpers {
             m.executable(Executable::go_helper(go.clone(), &expand(helper)));
         }

@@ -285,7 +285,7 @@ impl Disk {
     }
 
     /// Makes everything durable at once. That completes the syncs in progress.
-    pub(crate) fn sync_all(&mut self) {
+    pub fn sync_all(&mut self) {
         self.namespace.commit_all(|_| true);
         for inode in self.namespace.inodes().values() {
             let mut content = inode.content.borrow_mut();

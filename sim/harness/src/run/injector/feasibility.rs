@@ -35,6 +35,10 @@ impl Injector {
                 check_errno(errno)?;
                 Ok(fault)
             }
+            Fault::Cancel(nodes) => match world::with(|world| world.faults.cancellable.clone()) {
+                Some((node, _)) if nodes.contains(&node) => Ok(Fault::Cancel(vec![node])),
+                _ => Err("no cancellable future of a cluster test was at an await".to_owned()),
+            },
             Fault::Reset { from, to } if world::with(|world| world.connections_between(from, to).is_empty()) => {
                 Err(unmatched.unwrap_or_else(|| "there was no TCP connection between the nodes".to_owned()))
             }

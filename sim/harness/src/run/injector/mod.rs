@@ -52,6 +52,7 @@ use seedbed_core::base::seed::{Purpose, Seed};
 use seedbed_core::base::{Failure, FailureKind, NodeId};
 use seedbed_core::fault::SystemHooks;
 use seedbed_core::kernel::Stop;
+use seedbed_core::observation::occurrence::{OccurrenceListener, Watch};
 use seedbed_core::world::{self, Crash};
 use targets::FiringMatch;
 
@@ -83,6 +84,8 @@ pub(super) struct Injector {
     stop_ns: Cell<Option<u64>>,
     /// The parameters that faults have replaced, oldest first.
     reconfigurations: RefCell<Vec<parameters::Reconfiguration>>,
+    /// A listener for occurrences beside the triggers, with those that it needs.
+    observer: RefCell<Option<(Watch, OccurrenceListener)>>,
     state: RefCell<State>,
 }
 
@@ -107,6 +110,7 @@ impl Injector {
             performed_reseed: Cell::new(None),
             stop_ns: Cell::new(None),
             reconfigurations: RefCell::default(),
+            observer: RefCell::default(),
             state: RefCell::default(),
         });
         injector.plan(plan, seed);
@@ -132,6 +136,22 @@ impl Injector {
         if let Some(performed) = self.performed_reseed.get() {
             self.reseed_world(performed);
         }
+    }
+
+    /// As [`Injector::leave_shared_setup`], for a cluster test, which may yet add nodes and rules.
+    pub(super) fn leave_marked_setup(&self) {
+        world::with(|world| world.seed = self.seed.get());
+        self.leave_shared_setup();
+    }
+
+    /// Replaces the run's own seed, from which nothing has been drawn yet.
+    pub(super) fn set_seed(&self, seed: Seed) {
+        self.seed.set(seed);
+    }
+
+    /// Lets a lookahead run as it would without the reseeding of the options.
+    pub(super) fn cancel_reseeding(&self) {
+        self.pending_reseed.set(None);
     }
 
     pub(super) fn reseed_world(&self, reseed: Reseed) {

@@ -85,7 +85,11 @@ impl Injector {
                 rule.matchers[edge as usize].calls = watch.syscalls;
             }
         }
-        if watching.is_empty() {
+        let (observed, observer) = self.observer.borrow().clone().unzip();
+        if let Some(observed) = observed {
+            all.add(&observed);
+            world::watch(all.clone());
+        } else if watching.is_empty() {
             world::listen_to_occurrences(all, None);
             return;
         }
@@ -94,9 +98,19 @@ impl Injector {
         let listener = move |node: NodeId, occurrence: Occurrence<'_>| {
             if let Some(injector) = injector.upgrade() {
                 injector.handle_occurrence(&watching, node, occurrence);
+                if let Some(observer) = &observer
+                    && !injector.state.borrow().is_applying
+                {
+                    observer(node, occurrence);
+                }
             }
         };
         world::listen_to_occurrences(all, Some(Rc::new(listener) as OccurrenceListener));
+    }
+
+    pub(crate) fn set_observer(self: &Rc<Self>, observer: Option<(Watch, OccurrenceListener)>) {
+        self.observer.replace(observer);
+        self.subscribe_to_occurrences();
     }
 
     /// Offers an occurrence to each of the `watching` triggers, which are given by the index of their rule and their

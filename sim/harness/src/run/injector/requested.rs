@@ -6,17 +6,19 @@
 
 use std::ops::Range;
 use std::rc::Rc;
+use std::time::Duration;
 
-use seedbed_core::base::NodeId;
 use seedbed_core::base::seed::{Draw, Seed};
-use seedbed_core::fault::SystemHooks;
-use seedbed_core::world::{self, Crash};
+use seedbed_core::base::{NodeId, Time};
+use seedbed_core::fault::{Fault, SystemHooks};
+use seedbed_core::world::{self, Crash, Passthrough};
 
 use super::agenda::State;
 use super::fire::FiringPoint;
 use super::log::summarize;
 use super::targets::Involved;
 use super::{Injector, Origin, Rule, watch_of};
+use crate::document::from_toml;
 use crate::scenario::roster::Roster;
 use crate::scenario::target::Targets;
 use crate::scenario::{FaultRule, Plan};
@@ -60,8 +62,7 @@ impl Injector {
         }
 
         let mut state = self.state.borrow_mut();
-        state.in_main = true;
-        state.main_ends = u64::MAX;
+        state.reopen_main();
         let first = state.rules.len();
         for mut rule in Rule::from_entries(&plan.faults, seed) {
             rule.origin = origin;
@@ -89,19 +90,30 @@ impl Injector {
         self.state.borrow_mut().rules.clear();
     }
 
-    /// Adds a rule and fires it at once, ignoring its trigger. It is called from an attempt's tap, which is shown each
-    /// write to a TCP connection, and the fault acts on that write.
-    pub(crate) fn fire_at_write(&self, rule: FaultRule) {
-        let mut rule = Rule::from_entries(&[rule], self.seed.get()).remove(0);
+    /// Reserves the place of a rule that [`Injector::fire_reserved`] may fire later, and returns its index.
+    pub(crate) fn reserve_rule(&self, name: &str) -> usize {
+        // Nothing schedules this rule, so its fault does not matter.
+        let entry = rule_for(name, &Fault::Crash(vec!["all".to_owned()]), Duration::ZERO);
+        let mut rule = Rule::from_entries(&[entry], self.seed.get()).remove(0);
         let mut state = self.state.borrow_mut();
+        state.reopen_main();
         let index = state.rules.len();
         rule.origin = Origin::Call;
         rule.involved.rule = index;
         state.rules.push(rule);
+        index
+    }
+
+    /// Injects a fault at once. It is called while a message, a system call or an await is announced, and the fault
+    /// acts on that.
+    pub(crate) fn fire_reserved(&self, index: usize, fault: &Fault<Vec<String>>, lasts: Duration) {
+        let mut state = self.state.borrow_mut();
+        let rule = &mut state.rules[index];
+        rule.entry = rule_for(&rule.name, fault, lasts);
         state.is_at_occurrence = true;
         drop(state);
 
-        // A frozen run does not list this fault, so the trigger that would find the write again can be empty.
+        // A frozen run does not list this fault, so the trigger that would find its moment again can be empty.
         self.fire(index, FiringPoint::Match(&toml::Table::new()), None);
         self.state.borrow_mut().is_at_occurrence = false;
     }
@@ -187,6 +199,17 @@ impl Injector {
         self.undo(id);
     }
 
+    /// If a cluster test has drawn rules, returns whether any of their faults has disturbed it.
+    pub(crate) fn is_disturbed_by_draws(&self) -> Option<bool> {
+        let state = self.state.borrow();
+        let drawn = state.rules.iter().enumerate().filter(|(_, rule)| matches!(rule.origin, Origin::Draws(_)));
+        let has_disturbed = |(index, rule): (usize, &Rule)| {
+            let faults = state.injected.iter().filter(|it| it.rule == index && is_disturbing(&it.fault));
+            faults.count() as u64 > rule.idle
+        };
+        drawn.map(has_disturbed).max()
+    }
+
     /// Returns the value of `firings` in `[run]` that repeats this run, if a cluster test has drawn rules.
     pub(crate) fn drawn_firings(&self) -> Option<Vec<String>> {
         let state = self.state.borrow();
@@ -195,7 +218,31 @@ impl Injector {
     }
 }
 
+/// A rule without a time and without a trigger.
+fn rule_for(name: &str, fault: &Fault<Vec<String>>, lasts: Duration) -> FaultRule {
+    let _passthrough = Passthrough::begin();
+    let mut rule = toml::toml! { name = name };
+    rule.insert("do".to_owned(), toml::Value::try_from(fault).expect("a fault can be written as TOML"));
+    rule.insert("for".to_owned(), Time::new(lasts).to_string().into());
+    from_toml(rule).expect("the rule is valid")
+}
+
+/// Whether a fault does more than to change a speed or a clock.
+fn is_disturbing(fault: &Fault<Vec<NodeId>>) -> bool {
+    match fault {
+        Fault::Link { .. } | Fault::Disk { .. } => fault.evidence().is_some(),
+        Fault::SlowCpu { .. } | Fault::Clock { .. } => false,
+        _ => true,
+    }
+}
+
 impl State {
+    /// Lets faults fire without an end. A cluster test runs after the main phase of its scenario.
+    fn reopen_main(&mut self) {
+        self.in_main = true;
+        self.main_ends = u64::MAX;
+    }
+
     /// Returns whether `firings` in `[run]` allows this round of a rule, and records the firing if so. The shrinker
     /// removes drawn faults from a cluster test by removing their names, such as `0/swarm-crash/2`, from that list.
     pub(super) fn admit_firing(&mut self, index: usize, round: u64) -> bool {

@@ -8,14 +8,17 @@
 //! fork of the worker must therefore tell the worker when that changes.
 
 use std::cell::Cell;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use seedbed_core::world::Passthrough;
-use seedbed_core::world::snapshot::{Child, Forked, Usage, fork};
+use seedbed_core::programs::HostFiles;
+use seedbed_core::world::snapshot::{Child, Forked, Parent, Usage, fork};
+use seedbed_core::world::{self, Passthrough};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::process::{ROLE, Role};
 use super::{Reply, encode};
 use crate::run::options::Worker;
+use crate::run::prepare::Prepared;
 
 /// The message by which a lookahead renews its limit of CPU time. No result is empty.
 const PROGRESS: &[u8] = &[];
@@ -25,29 +28,57 @@ thread_local! {
     pub(in crate::run) static ON_PROGRESS: Cell<Option<fn()>> = const { Cell::new(None) };
 }
 
-/// Calls `work` in a forked child, and returns its result. Returns `None` if `work` does, or if the child dies or
-/// exceeds the limits of a run.
-pub(in crate::run) fn look_ahead(worker: &Worker, work: &mut dyn FnMut() -> Option<Vec<u8>>) -> Option<Vec<u8>> {
-    // The fork must reach the host, and not the simulated C library.
-    let passthrough = Passthrough::begin();
-    let forked = fork().ok()?;
-    let parent = match forked {
-        Forked::InParent(child) => return await_result(&child, worker),
-        Forked::InChild(parent) => parent,
-    };
+/// The result of [`Prepared::fork_lookahead`] in each of the two processes.
+pub(in crate::run) enum Lookahead<T> {
+    /// This process is the child, which must end with [`end_lookahead`].
+    InChild,
+    /// The child has ended with this result, and has read these files of the host.
+    Ended(T, HostFiles),
+    /// The child had no result, or it died or exceeded the limits of a run.
+    Failed,
+}
 
-    // Only the child gets here.
-    parent.die_with();
-    // The inherited role may hold the connection to another parent, and dropping a connection ends the process.
-    std::mem::forget(ROLE.replace(Role::Lookahead(parent)));
-    drop(passthrough);
+impl Prepared<'_> {
+    /// Forks the process. The call returns in the child, and then in the parent once the child has ended.
+    pub(in crate::run) fn fork_lookahead<T: DeserializeOwned>(&self) -> Lookahead<T> {
+        // The fork must reach the host, and not the simulated C library.
+        let _passthrough = Passthrough::begin();
+        match fork() {
+            Ok(Forked::InChild(parent)) => {
+                self.become_lookahead(parent);
+                Lookahead::InChild
+            }
+            Ok(Forked::InParent(child)) => {
+                let Some(message) = await_result(&child, &self.run.worker) else { return Lookahead::Failed };
+                let (result, files) = bincode::deserialize(&message).expect("the child is the same executable");
+                Lookahead::Ended(result, files)
+            }
+            Err(_) => Lookahead::Failed,
+        }
+    }
 
-    let result = catch_unwind(AssertUnwindSafe(work));
+    fn become_lookahead(&self, parent: Parent) {
+        parent.die_with();
+        // The inherited role may hold the connection to another parent, and dropping a connection ends the process.
+        std::mem::forget(ROLE.replace(Role::Lookahead(parent)));
+        // Dropping the recorder could flush records that the parent has too.
+        std::mem::forget(world::with(|world| world.kernel.recorder.take()));
+        // The parent knows the files that were read so far, and freeing the list would copy its pages.
+        std::mem::forget(world::with(|world| std::mem::take(&mut world.host.files)));
+        self.injector.cancel_stop();
+    }
+}
+
+/// Sends the result of a lookahead to its parent, and ends the process.
+pub(in crate::run) fn end_lookahead(result: Option<impl Serialize>) -> ! {
     let _passthrough = Passthrough::begin();
     let Role::Lookahead(parent) = ROLE.take() else { unreachable!("a lookahead keeps its role") };
-    if let Ok(Some(result)) = result {
-        assert!(result != PROGRESS, "a result would be mistaken for progress");
-        parent.send(&result);
+    if let Some(result) = result
+        && world::with(|world| world.host.error.is_none())
+        && let Ok(message) = world::with(|world| bincode::serialize(&(result, &world.host.files)))
+    {
+        assert!(message != PROGRESS, "a result would be mistaken for progress");
+        parent.send(&message);
     }
     parent.exit()
 }

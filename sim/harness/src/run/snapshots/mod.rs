@@ -8,7 +8,8 @@
 //! then. There are three such moments:
 //!
 //! - The beginning of the main phase, for runs with the same setup. They may differ in their faults, their workloads
-//!   and the length of that phase.
+//!   and the length of that phase. A cluster test instead ends its setup at a [mark](super::mark), and its runs differ
+//!   only in their seeds.
 //! - Just before a [reseeding](super::reseed), for runs with the same scenario and seed. They differ in when they
 //!   switch to new random draws, and to which.
 //! - After a test suite has run without faults, for [attempts](super::attempt) with the same setup. They differ in the
@@ -32,11 +33,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub use lookahead::note_progress;
-pub(super) use lookahead::{ON_PROGRESS, look_ahead};
+pub(super) use lookahead::{Lookahead, ON_PROGRESS, end_lookahead};
 use origin::Moment;
 pub(super) use origin::Origin;
 pub(super) use process::{
-    AtRequest, after_baseline, at_main_phase, at_request, at_reseeding, become_continuation, end_if_child, take_at,
+    AtRequest, after_baseline, at_end_of_setup, at_request, at_reseeding, become_continuation, end_if_child, take_at,
 };
 use seedbed_core::world::snapshot::Child;
 pub use seedbed_core::world::snapshot::Usage;

@@ -25,8 +25,8 @@ pub(in crate::run) struct Origin {
 
 #[derive(Clone)]
 pub(super) enum Moment {
-    /// The main phase is about to begin. The run has prepared for triggers that wait for these occurrences.
-    MainPhase(Watch),
+    /// The setup has just ended. The run has prepared for triggers that wait for these occurrences.
+    EndOfSetup(Watch),
     /// The run is about to be reseeded at this virtual time.
     Reseeding(u64),
 }
@@ -47,7 +47,13 @@ impl Origin {
                 key += &format!("{:?}", (run.scenario.path(), run.scenario.source(), run.seed));
                 Moment::Reseeding(reseed.at_ns)
             }
-            None => Moment::MainPhase(watch_of(&run.plan.faults)),
+            // By the time of a mark, the run has read all of its plan, and its rules have drawn from its own seed.
+            None if run.shares_up_to_mark() && !run.plan.faults.is_empty() => return None,
+            None if run.shares_up_to_mark() => {
+                key += &format!("{:?}", (run.scenario.source(), &run.plan.draws));
+                Moment::EndOfSetup(Watch::default())
+            }
+            None => Moment::EndOfSetup(watch_of(&run.plan.faults)),
         };
         Some(Origin { key: XxHash3_128::oneshot(key.as_bytes()), moment, is_attempt })
     }
@@ -56,7 +62,7 @@ impl Origin {
     pub(super) fn leads_to(&self, other: &Origin) -> bool {
         self.key == other.key
             && match (&self.moment, &other.moment) {
-                (Moment::MainPhase(prepared), Moment::MainPhase(needed)) => prepared.covers(needed),
+                (Moment::EndOfSetup(prepared), Moment::EndOfSetup(needed)) => prepared.covers(needed),
                 (Moment::Reseeding(now), Moment::Reseeding(then)) => now <= then,
                 _ => false,
             }
@@ -64,7 +70,9 @@ impl Origin {
 
     /// Also prepares for the triggers of the later seeds that share the setup of a run.
     pub(super) fn for_all_seeds_of(mut self, run: &Run<'_>) -> Origin {
-        if let Moment::MainPhase(watch) = &mut self.moment {
+        if let Moment::EndOfSetup(watch) = &mut self.moment
+            && !run.shares_up_to_mark()
+        {
             let end = run.setup_seed().saturating_add(run.plan.run.seeds_per_setup);
             let seeds = (run.seed..end).skip(1).take(MAX_LOOKAHEAD as usize);
             let plans = seeds.filter_map(|seed| run.scenario.plan_for(run.system, &run.description, seed).ok());
@@ -76,7 +84,7 @@ impl Origin {
     /// The occurrences that the run must prepare for, beside those of its own triggers.
     pub(in crate::run) fn watch(&self) -> Watch {
         match &self.moment {
-            Moment::MainPhase(watch) => watch.clone(),
+            Moment::EndOfSetup(watch) => watch.clone(),
             Moment::Reseeding(_) => Watch::default(),
         }
     }

@@ -56,9 +56,9 @@ pub(in crate::run) fn take_at(snapshots: Arc<Snapshots>, origin: Origin) {
     ROLE.set(Role::Worker(snapshots, origin));
 }
 
-/// Called at the beginning of the main phase. In a continuation, it returns the assigned run.
-pub(in crate::run) fn at_main_phase() -> Option<Assignment> {
-    let is_due = |role: &Role| matches!(role, Role::Worker(_, Origin { moment: Moment::MainPhase(_), .. }));
+/// Called at the end of the setup. In a continuation, it returns the assigned run.
+pub(in crate::run) fn at_end_of_setup() -> Option<Assignment> {
+    let is_due = |role: &Role| matches!(role, Role::Worker(_, Origin { moment: Moment::EndOfSetup(_), .. }));
     if ROLE.with_borrow(is_due) { reach_moment() } else { None }
 }
 

@@ -72,7 +72,7 @@ pub(crate) fn smallest(
     let deadline = time.and_then(|time| Instant::now().checked_add(time));
     let limit = limit.unwrap_or_else(|| default_runs(&failing));
     // An attempt has only one fault, and any change of its setup would give its number to another point.
-    let limit = if failing.report.programs.points.is_some() { 0 } else { limit };
+    let limit = if failing.report.programs.has_points() { 0 } else { limit };
 
     // The search starts from the run with only the planted bugs that its failure needs.
     let Needed { task, innocent } = planted::needed(subject, &failing, batch)?;

@@ -151,7 +151,7 @@ impl<'a> Retest<'a> {
         let seeds = &Seeds::for_bug(subject, &bug, self.batch)?;
         let before = match saved_seed {
             Some(_) => Before { rate: Rate::of_bug(&bug), needed: None },
-            None => self.before(subject, &mut bug, seeds.points())?,
+            None => self.before(subject, &mut bug, seeds)?,
         };
 
         // Step 3: search today's code.

@@ -28,8 +28,9 @@ pub(super) struct Before {
 }
 
 impl Retest<'_> {
-    /// Determines the rate of the bug. `points` is today's number of points of its request, if it has one.
-    pub(super) fn before(&self, today: &RunSubject<'_>, bug: &mut Replay, points: u64) -> Result<Before> {
+    /// Determines the rate of the bug. `seeds` are those of today's code.
+    pub(super) fn before(&self, today: &RunSubject<'_>, bug: &mut Replay, seeds: &Seeds) -> Result<Before> {
+        let points = seeds.points();
         let mut rate = Rate::of_bug(bug);
         if bug.request.is_some() {
             // The sweep has mostly tried other points. The rate at the bug's own point says how many rounds it needs.
@@ -48,7 +49,12 @@ impl Retest<'_> {
             rate += measured;
             independent += measured;
         }
-        Ok(Before { rate, needed: independent.seeds_to_refute() })
+        let needed = independent.seeds_to_refute().map(|needed| match seeds {
+            // However frequent the bug was, what remains of it may lie at a single point.
+            Seeds::FaultPoints { total } => needed.next_multiple_of(*total),
+            _ => needed,
+        });
+        Ok(Before { rate, needed })
     }
 
     /// Runs the old code until `wanted` seeds have failed. That also refines the record of the bug: the faults that all

@@ -40,6 +40,7 @@ impl Style for JsonStyle {
             "wall_seconds": test.took.as_secs_f64(),
             "failures": test.bugs,
             "warnings": test.warnings,
+            "fault_points": test.fault_points,
             "notes": test.caveats,
             "excuses": test.excuses,
             "output": test.output,

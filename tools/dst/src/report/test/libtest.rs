@@ -26,8 +26,11 @@ impl Style for LibtestStyle {
     fn line(&self, test: &TestResult) -> String {
         let status = match &test.status {
             TestStatus::Passed if !test.warnings.is_empty() => format!("ok, with {}", "warnings".yellow()),
-            TestStatus::Passed if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs, "seed")),
-            TestStatus::Passed => "ok".green().to_string(),
+            TestStatus::Passed => match test.fault_points {
+                Some(points) => format!("{}, {points}", "ok".green()),
+                None if test.is_cut => format!("{}, with {}", "ok".green(), count(test.runs, "seed")),
+                None => "ok".green().to_string(),
+            },
             TestStatus::Ignored => "ignored".yellow().to_string(),
             TestStatus::Skipped(why) => format!("{}, {why}", "skipped".yellow()),
             TestStatus::Unknown => format!("{}, {}", "UNKNOWN".yellow(), describe_problems(test)),

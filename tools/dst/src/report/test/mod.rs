@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use seedbed::Report;
+use seedbed::fault_points::SEEDS_PER_BASELINE;
 use serde::Serialize;
 use toolchains::test::is_test_leak;
 
@@ -87,12 +88,16 @@ impl Counts {
 
 /// Relates a number of seeds to all seeds of a test, as in `3 of 20 seeds`.
 fn share(test: &TestResult, seeds: u64) -> String {
-    format!("{seeds} of {}", count(test.runs, "seed"))
+    match test.fault_points {
+        Some(points) if points.tried > 0 => format!("{seeds} of {}", count(points.tried, "fault point")),
+        _ => format!("{seeds} of {}", count(test.runs, "seed")),
+    }
 }
 
 /// Describes a failure: its explanation, notes on what it depends on, and the command that replays it.
 fn describe(test: &TestResult, failure: &Failure) -> String {
-    let Failure { seed, replay, .. } = failure;
+    let replay = &failure.replay;
+    let seed = if test.fault_points.is_some() { failure.seed / SEEDS_PER_BASELINE } else { failure.seed };
     // The name of the node on which every test runs would tell the user nothing.
     let explanation = failure.explanation.trim_start_matches("test-0: ");
     let mut text = format!("seed {seed}: {explanation}\n\n{}", failure.note_lines());

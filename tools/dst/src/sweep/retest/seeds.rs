@@ -7,7 +7,8 @@
 use std::ops::ControlFlow;
 
 use anyhow::Result;
-use seedbed::attempt::Points;
+use seedbed::Report;
+use seedbed::fault_points::SEEDS_PER_BASELINE;
 use seedbed::scenario::Replay;
 
 use crate::exec::batch::Batch;
@@ -22,6 +23,8 @@ pub(crate) enum Seeds {
     /// Those that try the `chosen` ones of a suite's `total` points, in one round of each `stride`. The attempts of one
     /// setup are the same up to their faults, so a point is never tried twice with one setup.
     Points { per_period: u64, total: u64, chosen: Vec<u64>, stride: u64 },
+    /// Those that try the fault points of a cluster test: `total` of each baseline, which is as many as the first has.
+    FaultPoints { total: u64 },
 }
 
 impl Seeds {
@@ -34,6 +37,11 @@ impl Seeds {
     pub(crate) fn for_bug(subject: &RunSubject<'_>, bug: &Replay, batch: &Batch) -> Result<Seeds> {
         let per_period = points_per_period(subject);
         let per_setup = subject.loaded.scenario.draft().seeds_per_setup();
+        if per_setup == SEEDS_PER_BASELINE
+            && let Some(listed) = first_report(subject, batch)?.and_then(|report| report.programs.fault_points)
+        {
+            return Ok(Seeds::FaultPoints { total: listed.total.max(1) as u64 });
+        }
         let Some(request) = &bug.request else {
             // With `points = 3`, the wanted seeds are 3, 7, 11 and so on. If 10 seeds share a setup, the stride is 12,
             // which gives 3, 15 and 27.
@@ -42,12 +50,7 @@ impl Seeds {
             return Ok(Seeds::Ordinary { period, stride });
         };
 
-        // The report of seed 0 lists all points.
-        let mut points = Points::default();
-        batch.run(&[subject.task()], &[Run { scenario: 0, seed: 0 }], |_, report| {
-            points = report.and_then(|report| report.programs.points).unwrap_or_default();
-            ControlFlow::Continue(())
-        })?;
+        let points = first_report(subject, batch)?.and_then(|report| report.programs.points).unwrap_or_default();
         let of_request = (0..).zip(&points.request_of).filter(|(_, index)| points.requests[**index].name == *request);
         let chosen = of_request.map(|(point, _)| point).filter(|_| per_period > 0).collect();
         let total = points.request_of.len() as u64;
@@ -64,10 +67,10 @@ impl Seeds {
         }
     }
 
-    /// The number of points in a round, which is 0 for ordinary seeds.
+    /// The number of points of the bug's request, which is 0 without one.
     pub(crate) fn points(&self) -> u64 {
         match self {
-            Seeds::Ordinary { .. } => 0,
+            Seeds::Ordinary { .. } | Seeds::FaultPoints { .. } => 0,
             Seeds::Points { chosen, .. } => chosen.len() as u64,
         }
     }
@@ -76,6 +79,10 @@ impl Seeds {
     pub(super) fn nth(&self, first: u64, n: u64) -> Option<u64> {
         match self {
             Seeds::Ordinary { period, stride } => Some(first.next_multiple_of(*period) + period - 1 + n * stride),
+            Seeds::FaultPoints { total } => {
+                let baseline = first / SEEDS_PER_BASELINE + n / total;
+                Some(baseline * SEEDS_PER_BASELINE + 1 + n % total)
+            }
             Seeds::Points { per_period, total, chosen, stride } => {
                 let round = n.checked_div(self.points())? * stride + first / total;
                 let number = round * total + chosen[(n % self.points()) as usize];
@@ -84,6 +91,16 @@ impl Seeds {
             }
         }
     }
+}
+
+/// The report of seed 0, which lists all points.
+fn first_report(subject: &RunSubject<'_>, batch: &Batch) -> Result<Option<Box<Report>>> {
+    let mut first = None;
+    batch.run(&[subject.task()], &[Run { scenario: 0, seed: 0 }], |_, report| {
+        first = report;
+        ControlFlow::Continue(())
+    })?;
+    Ok(first)
 }
 
 /// The value of `points` in the swarm of an application, and 0 for any other scenario.

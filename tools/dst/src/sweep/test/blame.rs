@@ -4,6 +4,7 @@
 //! A run is reduced in two ways. If several tests ran together, only those that the failure needs are kept. If the
 //! failure needs a *stall*, a long suspension of one thread, that stall is made as short as possible.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -177,7 +178,9 @@ impl<'a> TestDriver<'a> {
 
         // Delays on the loopback interface are blamed if all of several failing seeds had them. That cannot be known
         // for a subset of the tests, whose search has stopped at its first failing seed.
-        let delayed_loopback = failed.len() >= MIN_FAILURES_TO_BLAME_DELAYS
+        // Seeds that share a start also share that draw.
+        let starts = BTreeSet::from_iter(failed.iter().map(|report| report.seed / case.sharing.seeds()));
+        let delayed_loopback = starts.len() >= MIN_FAILURES_TO_BLAME_DELAYS
             && failed.iter().all(|report| has_delayed_loopback(&task, report));
 
         let best = failed.into_iter().min_by_key(|report| Drawbacks::new(report, identity, &task));
@@ -270,7 +273,8 @@ impl Needs {
                 tests.join(", ")
             )),
         }
-        if depends_on_seed && programs.preemptions.len() > 1 && self.stall.is_none() {
+        let can_shrink = self.stall.is_none() && programs.fault_points.is_none();
+        if depends_on_seed && programs.preemptions.len() > 1 && can_shrink {
             notes.push("`shrink` in place of `replay` finds the preemptions that the failure needs".to_owned());
         }
         if !programs.declined.is_empty() {

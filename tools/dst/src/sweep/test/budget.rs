@@ -16,7 +16,7 @@ use toolchains::test::runner::Runner;
 
 use super::driver::TestDriver;
 use super::runs::Runs;
-use super::suite::{Case, SEEDS_PER_START};
+use super::suite::{Case, SEEDS_PER_START, Sharing};
 use crate::analysis::work::{WORK_OF_START, is_presumed_deadlock};
 
 /// The default number of seeds.
@@ -74,10 +74,10 @@ impl TestDriver<'_> {
     }
 
     /// Whether the runs so far have done less work than the budget allows.
-    fn is_within_budget(&self, case: Case<'_>, runs: &Runs<'_>) -> bool {
+    pub(super) fn is_within_budget(&self, case: Case<'_>, runs: &Runs<'_>) -> bool {
         // Each run is charged for its start. If ten seeds share a start, nine of these charges are refunded.
-        let charged_for_starts = if case.shares_start { runs.work_of_starts } else { 0 };
-        let refund = charged_for_starts - charged_for_starts / SEEDS_PER_START as u64;
+        let charged_for_starts = if case.sharing == Sharing::UntilSchedule { runs.work_of_starts } else { 0 };
+        let refund = charged_for_starts - charged_for_starts / SEEDS_PER_START;
         runs.work < self.budget() + refund
     }
 

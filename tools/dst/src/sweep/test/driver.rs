@@ -2,7 +2,7 @@
 //!
 //! The caller starts a [`Search`] with [`TestDriver::begin`], calls [`TestDriver::advance`] for each round, and gets
 //! the result from [`TestDriver::conclude`]. Between two rounds it can run other tests. Further methods of the driver
-//! are in the modules `budget`, `recheck`, `conclusion` and `blame`.
+//! are in the modules `budget`, `fault_points`, `recheck`, `conclusion` and `blame`.
 //!
 //! A [`Case`] is a test together with the settings of its runs. The module `recheck` explains stalls, spin loops and
 //! presumed deadlocks.
@@ -23,7 +23,7 @@ use toolchains::test::runner::Runner;
 use super::budget::has_choices;
 use super::result::{TestResult, TestStatus};
 use super::runs::Runs;
-use super::suite::Case;
+use super::suite::{Case, Sharing};
 use super::whole::Whole;
 use crate::analysis::work::{WORK_OF_START, is_presumed_deadlock};
 use crate::base::exit::{BadInput, BadScenarios};
@@ -154,7 +154,7 @@ impl<'a> TestDriver<'a> {
             self.run_while(test, case, seeds.start..seeds.start + 1, &mut runs, |_| Ok(true))?;
             if runs.work_of_starts > WORK_OF_START {
                 // This changes the scenario, so the run that was just made does not count.
-                case.shares_start = true;
+                case.sharing = Sharing::UntilSchedule;
                 runs = Runs::new(test.tally());
             }
         }
@@ -176,6 +176,16 @@ impl<'a> TestDriver<'a> {
         search.took += began.elapsed();
 
         let Search { case, runs, .. } = search;
+        // Only a run shows the marks of a cluster test. They change the scenario, so the runs so far do not count.
+        if runs.need_more_than(case.sharing) {
+            *case = case.with_mark(runs.wanted_sharing);
+            *runs = Runs::new(search.test.tally());
+            search.rounds = 0;
+            return self.advance(search);
+        }
+        if case.sharing == Sharing::UntilFaultPoint {
+            return Ok(self.wants_baseline(*case, runs));
+        }
         Ok(!self.remaining_seeds(runs).is_empty() && !runs.is_futile() && self.wants_more(*case, runs))
     }
 
@@ -197,7 +207,7 @@ impl<'a> TestDriver<'a> {
 
         // If all seeds have failed after calls that are not simulated, extra seeds may still pass, and so clear the
         // simulator. A plain build was started by `cargo test`, which runs exactly the given seeds.
-        if !case.suite.is_plain_build {
+        if !case.suite.is_plain_build && case.sharing != Sharing::UntilFaultPoint {
             let seeds = self.seeds_for_evidence(&runs);
             self.run_while(test, case.without_stall(), seeds, &mut runs, |runs| Ok(self.needs_more_evidence(runs)))?;
         }
@@ -212,8 +222,10 @@ impl<'a> TestDriver<'a> {
 
         let mut result =
             TestResult { warnings, is_cut, has_choices, variety: runs.variety, ..TestResult::of(case.name(), summary) };
+        result.add_fault_counts(case, &runs);
         if self.wants_output && matches!(result.status, TestStatus::Passed | TestStatus::Skipped(_)) {
-            result.output = capture_output(&self.task(case.without_stall())?, self.seeds().start, self.batch)?;
+            result.output =
+                capture_output(&self.task(case.without_stall())?, case.first_run_of(self.seeds().start), self.batch)?;
         }
         result.took = took + began.elapsed();
         whole.add(runs.tally, &result);
@@ -246,9 +258,14 @@ impl<'a> TestDriver<'a> {
 
     /// Runs the seeds of a case up to the end of a round, as far as they are needed.
     pub(super) fn run_round(&self, test: &Test<'a>, case: Case<'_>, round: usize, runs: &mut Runs<'_>) -> Result<()> {
+        if case.sharing == Sharing::UntilFaultPoint {
+            return self.run_fault_points(test, case, round, runs);
+        }
         let should_continue = |runs: &Runs<'_>| {
             self.announce(test, case, runs)?;
-            Ok(self.has_work_left_in_round(round, runs) && self.wants_more(case, runs))
+            Ok(!runs.need_more_than(case.sharing)
+                && self.has_work_left_in_round(round, runs)
+                && self.wants_more(case, runs))
         };
         loop {
             let seeds = self.seeds_of_round(round, runs);

@@ -12,6 +12,7 @@
 //! | `go_pattern` | the patterns of Go's `-run` and `-skip` |
 //! | `driver` | runs the seeds of one test, in rounds |
 //! | `budget` | how many seeds a test gets |
+//! | `fault_points` | the runs of a cluster test with fault points |
 //! | `recheck` | repeats the failures that may be harmless |
 //! | `expectations` | the known failures in the file `dst-test.toml` |
 //! | `runs` | what the runs of one test have shown so far |
@@ -28,6 +29,7 @@ mod conclusion;
 mod culprits;
 pub(crate) mod driver;
 mod expectations;
+pub(crate) mod fault_points;
 pub(crate) mod go;
 pub(crate) mod go_pattern;
 mod recheck;

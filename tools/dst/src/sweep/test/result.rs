@@ -5,6 +5,7 @@ use std::time::Duration;
 use seedbed::system::Excuses;
 use seedbed::tally::Consequence;
 
+use super::fault_points::PointCounts;
 use super::runs::Variety;
 use crate::base::exit::Exit;
 use crate::base::text::count;
@@ -52,6 +53,7 @@ pub(crate) struct TestResult {
     /// Whether the seeds had anything to vary, such as a schedule or a random value.
     pub has_choices: bool,
     pub variety: Variety,
+    pub fault_points: Option<PointCounts>,
     /// What one run has printed, if that was asked for.
     pub output: String,
     pub excuses: Excuses,

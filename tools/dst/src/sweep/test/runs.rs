@@ -12,6 +12,7 @@ use seedbed::system::Excuse;
 use seedbed::{Failure, FailureKind, Outcome, Report};
 use toolchains::test::{is_test_leak, is_test_timeout};
 
+use super::suite::Sharing;
 use crate::analysis::work::{PATIENCE, is_presumed_deadlock, work};
 use crate::exec::worker::death;
 use crate::sweep::bugs::bugs_of;
@@ -51,6 +52,15 @@ pub(super) struct Runs<'a> {
     /// The part of it that preceded the first choice of a schedule.
     pub work_of_starts: u64,
     pub variety: Variety,
+    /// The most that the marks of a cluster test have asked for.
+    pub wanted_sharing: Sharing,
+    /// The number of fault points of each baseline so far.
+    pub baselines: Vec<usize>,
+    /// The number of runs that have injected the fault of a point.
+    pub tried_points: u64,
+    /// The number of runs in which a cluster test had a swarm, and of those in which that disturbed it.
+    pub with_swarm: u64,
+    pub disturbed: u64,
     /// Whether a presumed deadlock has remained with a higher limit.
     pub is_deadlock_confirmed: bool,
     /// The reports of the seeds that failed.
@@ -80,6 +90,11 @@ impl<'a> Runs<'a> {
             work: 0,
             work_of_starts: 0,
             variety: Variety::default(),
+            wanted_sharing: Sharing::None,
+            baselines: Vec::new(),
+            tried_points: 0,
+            with_swarm: 0,
+            disturbed: 0,
             is_deadlock_confirmed: false,
             failed: Vec::new(),
             leaked: None,
@@ -94,6 +109,17 @@ impl<'a> Runs<'a> {
     /// Adds the first run of a seed.
     pub(super) fn add(&mut self, report: Report) {
         self.seeds += 1;
+        self.wanted_sharing = self.wanted_sharing.max(Sharing::asked_for_by(&report));
+        if let Some(baseline) = self.baselines.last_mut()
+            && let Some(listed) = report.programs.fault_points
+        {
+            *baseline = listed.total;
+            self.tried_points += u64::from(listed.tried.is_some());
+        }
+        if let Some(is_disturbed) = report.programs.is_disturbed {
+            self.with_swarm += 1;
+            self.disturbed += u64::from(is_disturbed);
+        }
         self.record(report);
     }
 
@@ -137,6 +163,11 @@ impl<'a> Runs<'a> {
             Outcome::Unknown if !report.is_only_vacuous() => self.undecided = Some(report),
             Outcome::Pass | Outcome::Unknown | Outcome::Skipped => self.tally.count(report),
         }
+    }
+
+    /// Whether the search must start over with the [`Sharing`] that the test asks for. A failure is never dropped for it.
+    pub(super) fn need_more_than(&self, sharing: Sharing) -> bool {
+        self.wanted_sharing > sharing && self.failed.is_empty()
     }
 
     /// Counts an excuse for some seeds.

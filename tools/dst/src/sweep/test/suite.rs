@@ -13,12 +13,13 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use seedbed::fault_points::SEEDS_PER_BASELINE;
 use seedbed::host::Places;
 use seedbed::scenario::{ScenarioFile, WorkloadEntry};
-use seedbed::{Phase, ProgramsPlugin, Scenario, Time};
+use seedbed::{Phase, ProgramsPlugin, Report, Scenario, Time};
 use toml::{Table, toml};
 use toolchains::test::runner::Runner;
-use toolchains::test::{name_of_tests, places};
+use toolchains::test::{FAULT_POINTS_BEGAN, SETUP_ENDED, name_of_tests, places};
 
 use super::expectations::TestExpectations;
 use crate::analysis::work::PATIENCE;
@@ -36,7 +37,10 @@ pub(super) const LONGEST_PREEMPTION: Time = Time::from_nanos(8_000_000);
 
 /// The number of seeds that share the start of a command, if that is long. They also share what is drawn by then, such
 /// as Python's hash keys, so the default seeds still have ten samples of that.
-pub(super) const SEEDS_PER_START: i64 = 10;
+pub(super) const SEEDS_PER_START: u64 = 10;
+
+/// The number of seeds that share the setup of a cluster test. The test has asked for it, so speed counts for more.
+const SEEDS_PER_MARKED_SETUP: u64 = 50;
 
 /// The number of characters of a test's name that are kept in the name of a file.
 const MAX_FILE_NAME: usize = 200;
@@ -128,6 +132,41 @@ pub(super) enum HostOutcome {
     },
 }
 
+/// The start of a test that several seeds share.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Sharing {
+    None,
+    /// Up to the first choice of a thread schedule in a command.
+    UntilSchedule,
+    /// Up to the call of `end_setup` in a cluster test.
+    UntilEndOfSetup,
+    /// Up to the fault point that each seed tries in a cluster test.
+    UntilFaultPoint,
+}
+
+impl Sharing {
+    /// The number of seeds that share one start.
+    pub(super) fn seeds(self) -> u64 {
+        match self {
+            Sharing::None => 1,
+            Sharing::UntilSchedule => SEEDS_PER_START,
+            Sharing::UntilEndOfSetup => SEEDS_PER_MARKED_SETUP,
+            Sharing::UntilFaultPoint => SEEDS_PER_BASELINE,
+        }
+    }
+
+    /// What the marks in the run of a cluster test ask for.
+    pub(super) fn asked_for_by(report: &Report) -> Sharing {
+        if report.counters.contains_key(FAULT_POINTS_BEGAN) {
+            Sharing::UntilFaultPoint
+        } else if report.counters.contains_key(SETUP_ENDED) {
+            Sharing::UntilEndOfSetup
+        } else {
+            Sharing::None
+        }
+    }
+}
+
 /// What one run does: it starts the executable of a suite for one test, or for several together.
 #[derive(Clone, Copy)]
 pub(crate) struct Case<'a> {
@@ -142,8 +181,7 @@ pub(crate) struct Case<'a> {
     /// The length of the stall in all runs, which is zero for no stall. With `None`, each seed draws either zero or
     /// [`STALL`].
     pub stall: Option<Time>,
-    /// Whether seeds share the start of the test, up to its first choice of a schedule.
-    pub shares_start: bool,
+    pub sharing: Sharing,
     /// Whether a run passes although it leaks goroutines.
     pub allows_leaks: bool,
     /// The extension of its scenario file. Each bug and each warning has a file of its own.
@@ -166,7 +204,7 @@ impl<'a> Case<'a> {
             spin_loops: &[],
             patience: Some(PATIENCE),
             stall: None,
-            shares_start: false,
+            sharing: Sharing::None,
             allows_leaks: !settings.is_strict,
             extension: "toml",
         };
@@ -182,6 +220,12 @@ impl<'a> Case<'a> {
     /// The same case without a stall. With each seed, its run is the same up to the moment of that stall.
     pub(super) fn without_stall(self) -> Case<'a> {
         Case { stall: Some(Time::ZERO), ..self }
+    }
+
+    /// The same case for a cluster test that has a mark.
+    pub(super) fn with_mark(self, sharing: Sharing) -> Case<'a> {
+        // A stall would mostly fall into the shared part. The test may also rightly wait for long, as for a late message.
+        Case { sharing, patience: None, ..self.without_stall() }
     }
 
     /// Its name in reports.
@@ -245,7 +289,7 @@ impl<'a> Case<'a> {
         let system = self.system_table()?;
         let run = self.run_table();
         let mut workloads = Vec::new();
-        if self.shares_start {
+        if self.sharing == Sharing::UntilSchedule {
             workloads.push(WorkloadEntry {
                 name: toolchains::test::START.into(),
                 phase: Phase::Setup,
@@ -278,6 +322,9 @@ impl<'a> Case<'a> {
         }))?;
         if self.suite.is_plain_build {
             system.insert("plain_build".to_owned(), true.into());
+        }
+        if self.sharing == Sharing::UntilFaultPoint {
+            system.insert("fault_points".to_owned(), true.into());
         }
         if self.allows_leaks && *runner != Runner::Cargo {
             system.insert("allow_leaks".to_owned(), true.into());
@@ -321,11 +368,11 @@ impl<'a> Case<'a> {
             Runner::Cargo => Table::new(),
             Runner::Go => toml! { memory_breakpoints = { one_of = [0, 0, 0.2, 1] } },
             // A long start is mostly that of an interpreter, whose threads switch only at these breakpoints.
-            Runner::Command if self.shares_start => toml! { memory_breakpoints = 1 },
+            Runner::Command if self.sharing == Sharing::UntilSchedule => toml! { memory_breakpoints = 1 },
             Runner::Command => toml! { memory_breakpoints = { one_of = [0, 0.2, 1, 1] } },
         });
-        if self.shares_start {
-            run.insert("seeds_per_setup".to_owned(), SEEDS_PER_START.into());
+        if self.sharing != Sharing::None {
+            run.insert("seeds_per_setup".to_owned(), self.sharing.seeds().cast_signed().into());
         }
 
         let length = self.stall.unwrap_or(STALL).to_string();

@@ -11,7 +11,7 @@ use toml::{Table, toml};
 use toolchains::test::NAME;
 
 use super::protocol::Faults;
-use super::{EVENT, SERVER};
+use super::{AWAIT, EVENT, SERVER};
 use crate::programs::Printed;
 
 /// The system of a fault scenario. It only declares the nodes, events and operations that the faults can name.
@@ -28,6 +28,7 @@ impl System for FaultTargets {
         // This executable is never run. Declaring one makes a swarm include the faults that are specific to programs.
         m.executable(Executable::installed(NAME));
         m.named_event(EVENT, &["name".to_owned(), "with".to_owned()], false);
+        m.named_event(AWAIT, &[], false);
         m.some_ops::<Printed>(|kind| ["read", "write", "cas", "txn"].contains(&kind));
     }
 
@@ -53,7 +54,10 @@ pub(super) fn scenario(faults: Faults) -> Result<String, String> {
             run.extend(toml! { max_down = "all" });
             scenario.insert("fault".to_owned(), rules.into());
         }
-        Faults::Swarm(swarm) => {
+        Faults::Swarm(mut swarm) => {
+            if swarm.remove("cancellations") != Some(false.into()) {
+                scenario.insert("fault".to_owned(), cancellations().into());
+            }
             scenario.insert("swarm".to_owned(), swarm.into());
         }
         Faults::File(text) => scenario = read_file(&text, &mut run)?,
@@ -62,6 +66,18 @@ pub(super) fn scenario(faults: Faults) -> Result<String, String> {
     scenario.extend(toml! { system = { name = NAME } });
     scenario.insert("run".to_owned(), run.into());
     Ok(scenario.to_string())
+}
+
+/// The rules with which a swarm drops cancellable futures. They count awaits and not time, so a short test meets them
+/// too.
+fn cancellations() -> Vec<Table> {
+    vec![toml! {
+        name = "cancellations"
+        enabled = { chance = 0.5 }
+        when = { event = AWAIT, nth = { one_of = [{ draw = [1, 10] }, { draw = [10, 100] }] } }
+        times = { draw = [1, 20] }
+        do.cancel = "all"
+    }]
 }
 
 /// Returns `[[fault]]` and `[swarm]` of a scenario file, and copies the keys of `[run]` that concern faults to `run`.

@@ -5,6 +5,8 @@
 
 mod faults;
 mod liveness;
+mod marks;
+mod message_names;
 mod nodes;
 mod protocol;
 
@@ -27,6 +29,8 @@ use super::Params;
 use crate::programs::{CheckSettings, Printed, PrintedHistory};
 use crate::violations::{report_failed_assertion, report_violation};
 use faults::FaultTargets;
+pub(super) use marks::AWAIT;
+use marks::MarkedPart;
 use nodes::Server;
 use protocol::{Call, Emitted, Faults, Notice, Request};
 
@@ -46,6 +50,7 @@ pub(super) struct TestCluster {
     injected: RefCell<Vec<Rules>>,
     /// The number of injections of swarms and files. Each uses its number to get its own random draws.
     seeded_injections: Cell<u64>,
+    marked_part: RefCell<Option<MarkedPart>>,
     events: RefCell<Vec<Emitted>>,
     has_new_event: Notify,
     /// The type of the events of each invariant.
@@ -64,6 +69,7 @@ impl TestCluster {
             servers: RefCell::default(),
             injected: RefCell::default(),
             seeded_injections: Cell::new(0),
+            marked_part: RefCell::default(),
             events: RefCell::default(),
             has_new_event: Notify::new(),
             invariants: RefCell::default(),
@@ -78,6 +84,7 @@ impl TestCluster {
         let history = RefCell::new(PrintedHistory::new(self.sessions.get()));
         handle_requests(move |line, replies| match serde_json::from_str(line) {
             Ok(Request::Notice(notice)) => self.handle_notice(notice, &history),
+            Ok(Request::Await(at)) => replies.send(&json!({ "Ok": marks::is_cancelled(at) }).to_string()),
             Ok(Request::Call(call)) => {
                 // A call may have to wait, so it gets a task of its own.
                 _ = task::spawn(self.clone().perform_and_reply(call, replies.clone()));
@@ -149,8 +156,13 @@ impl TestCluster {
             Call::AwaitPort { name, port } => self.server(&name)?.await_port(port).await?,
             Call::Heal(number) => {
                 let rules = self.rules(number)?;
-                self.apply_and_wait(move |control| control.heal(&rules)).await;
+                let part = self.marked_part.borrow_mut().take_if(|part| part.number == number);
+                match part {
+                    Some(part) => part.end(rules).await,
+                    None => self.apply_and_wait(move |control| control.heal(&rules)).await,
+                }
             }
+            Call::EndSetup => self.end_setup().await,
             Call::CheckHistory(settings) => check_history(&settings)?,
             Call::CheckWindow { fault, window } => {
                 let rules = fault.map(|number| self.rules(number)).transpose()?;
@@ -168,6 +180,10 @@ impl TestCluster {
             }
             Call::Inject(faults) => {
                 let number = self.inject(faults).await?;
+                return Ok(json!(number));
+            }
+            Call::FaultPoints(settings) => {
+                let number = self.begin_marked_part(settings).await?;
                 return Ok(json!(number));
             }
             Call::WhyNotFired(number) => {
@@ -195,6 +211,9 @@ impl TestCluster {
             return Err("expected one cluster test in a run, found a second; omit --together".to_owned());
         }
         self.has_begun.set(true);
+        if self.params.fault_points {
+            message_names::begin();
+        }
         Ok(())
     }
 

@@ -25,7 +25,7 @@ const BANNER: &str = "running 1 test";
 const START_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a test can wait for one particular port.
-const PORT_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const PORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -64,7 +64,7 @@ impl Server {
 }
 
 /// Polls a condition until it holds or the time is up. Returns whether it holds.
-async fn await_condition(timeout: Duration, holds: impl Fn() -> bool) -> bool {
+pub(super) async fn await_condition(timeout: Duration, holds: impl Fn() -> bool) -> bool {
     let deadline = time::now() + timeout;
     while !holds() && time::now() < deadline {
         time::sleep(POLL_INTERVAL).await;

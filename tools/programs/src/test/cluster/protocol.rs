@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use seedbed::fault_points::{self, Await};
 use seedbed::scenario::WindowTable;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -16,6 +17,8 @@ use crate::programs::CheckSettings;
 pub(super) enum Request {
     Call(Call),
     Notice(Notice),
+    /// The reply is whether the future must be dropped. Unlike that of a call, it takes no virtual time.
+    Await(Await),
 }
 
 /// A request for which the test waits. Nodes are identified by their names.
@@ -42,6 +45,9 @@ pub(super) enum Call {
     /// Returns the number by which `Heal` and `WhyNotFired` refer to these faults.
     Inject(Faults),
     Heal(usize),
+    /// Begins a marked part, and returns a number as `Inject` does.
+    FaultPoints(fault_points::Settings),
+    EndSetup,
     /// Returns the reason as text, or `null` if one of the faults has fired.
     WhyNotFired(usize),
     /// Returns the [`Emitted`] events from an index on. With `wait`, there is at least one.

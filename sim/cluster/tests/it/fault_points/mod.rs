@@ -1,0 +1,157 @@
+//! Tests with fault points. All are ignored, because `reports` runs them and reads their output.
+
+mod basket;
+mod reports;
+
+use std::io;
+use std::net::UdpSocket;
+use std::sync::Mutex;
+use std::thread::sleep;
+use std::time::SystemTime;
+
+use seedbed_test::{Cluster, FaultPoints, Node, Swarm, cancellable, cluster};
+
+use crate::server::{SECOND, ask, serve};
+use basket::*;
+
+macro_rules! ignored {
+    ($($test:item)+) => {$(#[cluster] #[ignore = "another test runs it"] $test)+};
+}
+
+fn an_item_outlives_a_compaction(cluster: Cluster, bug: &str, points: FaultPoints) {
+    cluster.node_with("basket", bug.to_owned(), basket::serve);
+    let mut is_added = false;
+    cluster.fault_points(points).blocking_during(|| {
+        call("ADD apple")?;
+        is_added = true;
+        Ok(call("COMPACT")?)
+    });
+    let items = call("LIST").unwrap();
+    assert!(items == "apple" || (items.is_empty() && !is_added), "the basket has `{items}`");
+}
+
+fn no_faults() -> FaultPoints {
+    FaultPoints::new().crashes(false).bad_links(false).disk_errors(false).cancellations(false)
+}
+
+/// Moves a unit between two accounts, with an await in the middle.
+async fn transfer(accounts: &Mutex<[u64; 2]>) {
+    accounts.lock().unwrap()[0] -= 1;
+    tokio::time::sleep(SECOND / 1000).await;
+    accounts.lock().unwrap()[1] += 1;
+}
+
+async fn transfer_in_a_swarm(cluster: Cluster, swarm: Swarm) {
+    cluster.node("a", serve);
+    cluster.swarm(swarm);
+    let accounts = Mutex::new([20, 0]);
+    for _ in 0..20 {
+        _ = cancellable(transfer(&accounts)).await;
+    }
+    assert_eq!(*accounts.lock().unwrap(), [0, 20]);
+}
+
+/// Keeps the datagram that came last, and sends it in reply to an empty one.
+fn keep_last_datagram() -> io::Result<()> {
+    let socket = UdpSocket::bind("0.0.0.0:7000")?;
+    let mut last = [0];
+    loop {
+        if let (0, from) = socket.recv_from(&mut last)? {
+            socket.send_to(&last, from)?;
+        }
+    }
+}
+
+fn last_of_two_datagrams(cluster: Cluster, points: FaultPoints) -> io::Result<u8> {
+    cluster.node("a", keep_last_datagram);
+    let socket = UdpSocket::bind("0.0.0.0:0")?;
+    socket.connect("a:7000")?;
+    let faults = cluster.fault_points(points);
+    socket.send(b"1")?;
+    sleep(SECOND);
+    socket.send(b"2")?;
+    faults.heal();
+    socket.send(b"")?;
+    let mut last = [0];
+    socket.recv(&mut last)?;
+    Ok(last[0])
+}
+
+ignored! {
+    fn is_correct(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, NO_BUG, FaultPoints::new());
+    }
+    fn repeats_retries(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, REPEATS_RETRIES, no_faults().bad_links(true));
+    }
+    fn replies_before_sync(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, REPLIES_BEFORE_SYNC, no_faults().crashes(true));
+    }
+    fn ignores_write_errors(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, IGNORES_WRITE_ERRORS, no_faults().disk_errors(true));
+    }
+    fn truncates_early(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, TRUNCATES_EARLY, no_faults().crashes(true));
+    }
+    fn cannot_restart(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, REFUSES_LEFTOVERS, no_faults().disk_errors(true));
+    }
+    fn has_no_point(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, NO_BUG, no_faults());
+    }
+    fn trusts_the_order_of_datagrams(cluster: Cluster) {
+        assert_eq!(last_of_two_datagrams(cluster, no_faults().bad_links(true)).unwrap(), b'2');
+    }
+    fn bounds_the_delay(cluster: Cluster) {
+        let points = no_faults().bad_links(true).delay(SECOND / 2);
+        assert_eq!(last_of_two_datagrams(cluster, points).unwrap(), b'2');
+    }
+
+    async fn is_not_cancel_safe(cluster: Cluster) {
+        let accounts = Mutex::new([1, 0]);
+        let faults = cluster.fault_points(FaultPoints::new());
+        faults.during(async { Ok(cancellable(transfer(&accounts)).await?) }).await;
+        assert_eq!(accounts.lock().unwrap().iter().sum::<u64>(), 1);
+    }
+    async fn is_cancelled_by_a_swarm(cluster: Cluster) {
+        transfer_in_a_swarm(cluster, Swarm::new()).await;
+    }
+    async fn is_hardly_disturbed(cluster: Cluster) {
+        transfer_in_a_swarm(cluster, Swarm::new().cancellations(false)).await;
+    }
+
+    // Each of the four messages can be lost, and late in two ways. The counter would show a power loss.
+    fn has_two_parts_and_spares_its_node(cluster: Cluster) {
+        let a = cluster.node("a", serve);
+        ask(a, "count").unwrap();
+        cluster.end_setup();
+        for _ in 0..2 {
+            cluster.fault_points(FaultPoints::new().spare(a)).blocking_during(|| Ok(ask(a, "write x")?));
+        }
+        assert_eq!(ask(a, "count").unwrap(), "2");
+    }
+    // Each round opens and writes the file.
+    fn is_large(cluster: Cluster) {
+        let rounds = || Ok((0..101).try_for_each(|_| std::fs::write("file", "x"))?);
+        cluster.fault_points(FaultPoints::new()).blocking_during(rounds);
+    }
+    fn fails_without_a_fault(cluster: Cluster) {
+        let a = cluster.node("a", serve);
+        cluster.fault_points(FaultPoints::new()).blocking_during(|| Ok(ask(a, "dance")?));
+    }
+    fn nests_parts(cluster: Cluster) {
+        cluster.fault_points(FaultPoints::new().spare(Node::CLIENT));
+        cluster.fault_points(FaultPoints::new());
+    }
+
+    fn shares_its_setup(cluster: Cluster) {
+        let a = cluster.node("a", serve);
+        ask(a, "count").unwrap();
+        println!("before the mark: {:?}", SystemTime::now());
+        cluster.end_setup();
+        cluster.swarm(Swarm::new().timeout(SECOND / 10));
+        sleep(SECOND);
+        _ = ask(a, "count");
+        println!("after the mark: {:?}", SystemTime::now());
+    }
+}

@@ -1,0 +1,83 @@
+//! The verdicts and the reports of the tests with fault points.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
+use std::env;
+use std::process::Command;
+
+use crate::reports::{BUG_FOUND, SUCCESS, assert_contains, dst, failure_at, output, replay_arguments};
+
+fn command(name: &str) -> Command {
+    let mut test = Command::new(env::current_exe().unwrap());
+    test.args(["--ignored", "--exact", &format!("fault_points::{name}")]);
+    test
+}
+
+#[track_caller]
+fn pass(name: &str, seeds: &str) -> String {
+    output(command(name).env("DST_SEEDS", seeds), SUCCESS)
+}
+
+#[track_caller]
+fn failure(name: &str, variables: &[(&str, &str)]) -> String {
+    failure_at(&format!("fault_points::{name}"), variables)
+}
+
+#[test]
+fn each_kind_of_point_finds_its_bug_with_one_seed_and_names_the_fault() {
+    for (name, parts) in [
+        ("repeats_retries", ["`apple apple`", "the message `OK` from basket to test-0 was lost in a connection reset"]),
+        ("replies_before_sync", ["has ``", "basket lost power "]),
+        ("ignores_write_errors", ["has ``", "the `write` of /log on basket failed with EIO"]),
+        ("truncates_early", ["has ``", "basket lost power after the `"]),
+        ("cannot_restart", ["a compaction is under way", "failed with EIO"]),
+        ("trusts_the_order_of_datagrams", ["left: 49", "from test-0 to a was delayed"]),
+        ("is_not_cancel_safe", ["2 of 2 fault points failed", "test-0 dropped the future of "]),
+    ] {
+        assert_contains(&failure(name, &[]), &parts);
+    }
+}
+
+#[test]
+fn a_pass_counts_its_points() {
+    assert_contains(&pass("is_correct", "2"), &["fault points in 2 seeds"]);
+    assert_contains(&pass("bounds_the_delay", "1"), &["passed 3 of 3 fault points"]);
+    assert_contains(&pass("has_two_parts_and_spares_its_node", "1"), &["passed 12 of 12 fault points"]);
+    assert_contains(&pass("is_large", "1"), &["passed 200 of 202 fault points", "a fixed sample"]);
+}
+
+#[test]
+fn a_part_that_tests_nothing_does_not_pass() {
+    assert_contains(&failure("has_no_point", &[]), &["no verdict", "the marked part has no fault point"]);
+    assert_contains(&failure("nests_parts", &[]), &["one marked part at a time"]);
+    let parts = ["returned an error without a fault: no such command", "tried no fault point", "1 of 1 seed failed"];
+    assert_contains(&failure("fails_without_a_fault", &[]), &parts);
+}
+
+#[test]
+fn a_point_is_the_same_run_with_and_without_a_snapshot() {
+    let report = failure("truncates_early", &[("DST_SEED", "3")]);
+    assert_contains(&report, &["seed 3: "]);
+    let sentence = report.lines().find(|line| line.starts_with("fault point ")).expect(&report);
+    let run = replay_arguments(&report);
+    assert_contains(&dst(&format!("replay {run}"), BUG_FOUND), &[sentence]);
+    assert_contains(&dst(&format!("explain {run} --text"), SUCCESS), &[sentence]);
+}
+
+#[test]
+fn a_swarm_cancels_futures_and_says_if_it_disturbs_hardly_any_run() {
+    let report = failure("is_cancelled_by_a_swarm", &[("DST_SEEDS", "10")]);
+    assert_contains(&dst(&format!("replay {}", replay_arguments(&report)), BUG_FOUND), &["cancel the future of"]);
+    assert_contains(&pass("is_hardly_disturbed", "20"), &["the swarm disturbed only", "`Cluster::fault_points`"]);
+    assert!(!pass("shares_its_setup", "20").contains("disturbed"));
+}
+
+#[test]
+fn seeds_are_equal_up_to_the_end_of_their_setup_and_differ_after_it() {
+    let outputs = ["1", "2", "51"]
+        .map(|seed| output(command("shares_its_setup").arg("--nocapture").env("DST_SEED", seed), SUCCESS));
+    let line = |index: usize, words: &str| outputs[index].lines().find(|line| line.contains(words)).unwrap();
+    assert_eq!(line(0, "before the mark"), line(1, "before the mark"));
+    assert_ne!(line(0, "after the mark"), line(1, "after the mark"));
+    assert_ne!(line(0, "before the mark"), line(2, "before the mark"));
+}

@@ -1,0 +1,268 @@
+//! The fault points of a cluster test: one fault in each run, at each place of the parts that the test has marked.
+//!
+//! A *site* is a message, a call on a file or an await, and a *fault point* is one fault at one site. At the first mark,
+//! a [lookahead](super::snapshots) runs the rest of the test without a fault. This *baseline* lists the points. The run
+//! itself then is the same as its baseline up to the site of its point, and draws from its own seed from there on.
+//!
+//! [`SEEDS_PER_BASELINE`] consecutive seeds share the start of the test and its baseline, and so continue from one
+//! snapshot at the [mark](super::mark). With 46 points, these seeds have the following runs:
+//!
+//! | seeds | runs |
+//! |---|---|
+//! | 0 | the baseline itself, so that the checkers see it too |
+//! | 1 to 46 | each point once, in a random order, so that the first seeds are a fair sample |
+//! | 47 to 99,999 | the same points again and again, with other draws after the fault |
+//! | from 100,000 | the same for another baseline |
+//!
+//! | file | contents |
+//! |---|---|
+//! | `site` | which occurrences are sites |
+//! | `list` | the faults at a site, including its crash states |
+//! | `point` | injects and describes one fault |
+
+mod list;
+mod point;
+mod site;
+
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
+
+use seedbed_core::api::node;
+use seedbed_core::base::{NodeId, Time};
+use seedbed_core::observation::occurrence::Occurrence;
+use seedbed_core::world;
+use serde::{Deserialize, Serialize};
+
+use super::attempt::{fail_as_vacuous, fail_for_lost_lookahead};
+use super::control::{Control, Rules};
+use super::injector::Injector;
+use super::prepare::Prepared;
+use super::report::Report;
+use super::snapshots::{self, Lookahead};
+use list::List;
+use point::Point;
+pub use site::Await;
+use site::Site;
+
+/// The value of `seeds_per_setup` in the scenario of a test with fault points.
+pub const SEEDS_PER_BASELINE: u64 = 100_000;
+
+/// The name of the fault in reports.
+const RULE: &str = "fault-point";
+
+thread_local! {
+    // Each run has a thread of its own.
+    static STATE: RefCell<State> = RefCell::default();
+}
+
+/// The kinds of fault in a marked part.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Settings {
+    crashes: bool,
+    bad_links: bool,
+    disk_errors: bool,
+    cancellations: bool,
+    /// The names of the nodes that get no fault of their own.
+    spare: Vec<String>,
+    /// The longest delay of a message.
+    delay: Time,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        // Many clients give up after 30 seconds.
+        let delay = Time::from_secs(40);
+        Settings { crashes: true, bad_links: true, disk_errors: true, cancellations: true, spare: Vec::new(), delay }
+    }
+}
+
+/// What the report of a run says about the points.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listed {
+    /// The number of points of its baseline.
+    pub total: usize,
+    /// The index of the point whose fault it has injected.
+    pub tried: Option<usize>,
+}
+
+/// A marked part that has not ended yet.
+struct Part {
+    settings: Settings,
+    /// The node of the test itself, which cannot lose power.
+    client: NodeId,
+    name_message: fn(&[u8]) -> String,
+    injector: Weak<Injector>,
+    /// The index of the rule that is reserved for its fault.
+    rule: usize,
+}
+
+#[derive(Default)]
+struct State {
+    stage: Stage,
+    part: Option<Rc<Part>>,
+    /// The number of sites so far, in all parts.
+    sites: u64,
+    listed: Option<Listed>,
+}
+
+#[derive(Default)]
+enum Stage {
+    #[default]
+    BeforeMark,
+    /// This process is the lookahead.
+    Listing(List),
+    /// The lookahead had no result, as a rule because the test fails without a fault. The run will show that too.
+    Unlisted,
+    /// The run is the baseline.
+    WithoutFault,
+    /// The site of the point with this index is still to come.
+    Waiting(usize, Point),
+    /// The sentence describes the fault.
+    Injected(String),
+}
+
+impl Control<'_> {
+    /// Begins a marked part of the test that runs on `client`. `name_message` describes a message in a few words.
+    ///
+    /// # Errors
+    ///
+    /// If another part has not ended.
+    pub fn begin_fault_points(
+        &self,
+        settings: Settings,
+        client: NodeId,
+        name_message: fn(&[u8]) -> String,
+    ) -> Result<Rules, &'static str> {
+        if STATE.with_borrow(|state| state.part.is_some()) {
+            return Err("expected one marked part at a time, found a second; heal the first `fault_points` before it");
+        }
+        if STATE.with_borrow(|state| matches!(state.stage, Stage::BeforeMark)) {
+            let stage = self.prepared.choose_point();
+            STATE.with_borrow_mut(|state| state.stage = stage);
+        }
+
+        let injector = &self.prepared.injector;
+        let rule = injector.reserve_rule(RULE);
+        let part = Part { settings, client, name_message, injector: Rc::downgrade(injector), rule };
+        STATE.with_borrow_mut(|state| state.part = Some(Rc::new(part)));
+        let observer = |node: NodeId, occurrence: Occurrence<'_>| visit(|part| Site::of(node, occurrence, part));
+        injector.set_observer(Some((site::watch(), Rc::new(observer))));
+        Ok(Rules(rule..rule + 1))
+    }
+
+    /// Ends the marked part. Its fault must still be [healed](Control::heal).
+    pub fn end_fault_points(&self) {
+        STATE.with_borrow_mut(|state| state.part = None);
+        self.prepared.injector.set_observer(None);
+    }
+}
+
+impl Prepared<'_> {
+    /// Lists the points, and chooses one by the seed. The call also returns in the lookahead and in each continuation.
+    fn choose_point(&self) -> Stage {
+        let mut points: Vec<Point> = match self.fork_lookahead() {
+            Lookahead::InChild => {
+                // A later reseeding must not give the seed another point.
+                self.injector.cancel_reseeding();
+                return Stage::Listing(List::new());
+            }
+            Lookahead::Ended(points, files) => {
+                world::with(|world| world.host.files.include(&files));
+                points
+            }
+            Lookahead::Failed => return Stage::Unlisted,
+        };
+        snapshots::note_progress();
+
+        let total = points.len();
+        STATE.with_borrow_mut(|state| state.listed = Some(Listed { total, tried: None }));
+        let position = self.pass_mark().unwrap_or(self.run.seed) % SEEDS_PER_BASELINE;
+        if position == 0 || total == 0 {
+            return Stage::WithoutFault;
+        }
+        let index = (position - 1) as usize % total;
+        Stage::Waiting(index, points.swap_remove(index))
+    }
+}
+
+/// Shows an await on the running node to the faults, and returns whether one has cancelled its future. `report` must
+/// report the event for which rules wait.
+pub fn announce_await(at: Await, report: impl FnOnce()) -> bool {
+    let node = node::this();
+    world::with(|world| world.faults.cancellable = Some((node, at.place.clone())));
+    report();
+    if world::with(|world| world.faults.cancellable.is_some()) {
+        visit(|_| Some(Site::Await(node, at)));
+    }
+    world::with(|world| world.faults.cancellable.take()).is_none()
+}
+
+/// From now on, an exit of the node whose call has failed is a failure again.
+pub fn forbid_exit() {
+    world::with(|world| world.faults.may_exit = None);
+}
+
+/// Lists the points of a site, or injects the fault of the run there.
+fn visit(find_site: impl FnOnce(&Part) -> Option<Site>) {
+    let Some(part) = STATE.with_borrow(State::part_with_sites) else { return };
+    let Some(site) = find_site(&part) else { return };
+    // The fault may cause further occurrences, so the state is released first.
+    let due = STATE.with_borrow_mut(|state| state.count(&site, &part));
+    if let Some(point) = due {
+        point.inject(&part);
+    }
+}
+
+impl State {
+    fn part_with_sites(&self) -> Option<Rc<Part>> {
+        self.part.clone().filter(|_| matches!(self.stage, Stage::Listing(_) | Stage::Waiting(..)))
+    }
+
+    /// Counts a site, and returns the point of the run if it lies there.
+    fn count(&mut self, site: &Site, part: &Part) -> Option<Point> {
+        self.sites += 1;
+        match &mut self.stage {
+            Stage::Listing(list) => list.add(self.sites, site, part),
+            // The sites differ only if an option has changed the run, as a reseeding does.
+            Stage::Waiting(index, point) if point.position == self.sites && point.site == *site => {
+                let point = point.clone();
+                let listed = self.listed.as_mut().expect("the point is from a list");
+                listed.tried = Some(*index);
+                self.stage = Stage::Injected(format!("fault point {} of {}: {point}", *index + 1, listed.total));
+                return Some(point);
+            }
+            _ => {}
+        }
+        None
+    }
+}
+
+/// Called after the last phase. It does not return in the lookahead.
+pub(super) fn finish() {
+    STATE.with_borrow_mut(|state| match &mut state.stage {
+        Stage::Listing(list) => snapshots::end_lookahead((!world::has_failed()).then(|| list.take_shuffled())),
+        Stage::Unlisted => fail_for_lost_lookahead(),
+        Stage::Waiting(..) => fail_as_vacuous("the run did not reach its fault point"),
+        Stage::WithoutFault if state.listed.is_some_and(|listed| listed.total == 0) => fail_as_vacuous(
+            "the marked part has no fault point; it needs a message between nodes, a call on a file, or a \
+             `cancellable` future that waits",
+        ),
+        Stage::BeforeMark | Stage::WithoutFault | Stage::Injected(_) => {}
+    });
+}
+
+/// Adds the points to the report of the run, and the sentence about its fault to each failure.
+pub(super) fn mention_in(report: &mut Report) {
+    let State { stage, listed, .. } = STATE.take();
+    report.programs.fault_points = listed;
+    let sentence = match &stage {
+        Stage::Injected(sentence) => sentence,
+        Stage::Unlisted | Stage::WithoutFault if !report.is_only_vacuous() => "this run tried no fault point",
+        _ => return,
+    };
+    let Report { failure, later_failures, declared, known, vacuous, .. } = report;
+    for failure in failure.iter_mut().chain(later_failures).chain(declared).chain(known).chain(vacuous) {
+        failure.explanation = format!("{}\n{sentence}", failure.explanation.trim_end());
+    }
+}

@@ -1,0 +1,131 @@
+//! One fault point: how its fault is injected, and the sentence that describes it.
+
+use std::fmt;
+use std::time::Duration;
+
+use seedbed_core::api::time;
+use seedbed_core::base::{NodeId, Time};
+use seedbed_core::fault::{Fault, MessageFault};
+use seedbed_core::world;
+use serde::{Deserialize, Serialize};
+
+use super::Part;
+use super::site::{ERRNO, Site};
+
+/// How long a node stays without power.
+const DOWNTIME: Duration = Duration::from_millis(100);
+
+/// The time from a power loss until the peers of the node find its connections reset.
+const DETECTION_TIME: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Point {
+    /// The position of its site among all sites of the run, from 1.
+    pub position: u64,
+    pub site: Site,
+    pub fault: PointFault,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum PointFault {
+    Reset,
+    Drop,
+    Delay(Time),
+    PowerLoss(NodeId, CrashState),
+    Errno(NodeId),
+    Cancel(NodeId),
+}
+
+/// What a power loss leaves of the unsynced changes.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum CrashState {
+    /// There are none that could make a difference.
+    Only,
+    AllLost,
+    AllKept,
+    /// The state with this index in the enumeration of the disk.
+    Enumerated(usize),
+    Drawn,
+}
+
+impl Point {
+    /// Injects the fault. It must be called while the site is announced.
+    pub(super) fn inject(&self, part: &Part) {
+        let injector = part.injector.upgrade().expect("the run is in progress");
+        injector.leave_marked_setup();
+        let (fault, lasts) = match self.fault {
+            PointFault::Reset => (Fault::Message(MessageFault::Reset), Duration::ZERO),
+            PointFault::Drop => (Fault::Message(MessageFault::Drop), Duration::ZERO),
+            PointFault::Delay(delay) => (Fault::Message(MessageFault::Delay), delay.duration()),
+            PointFault::Cancel(node) => (Fault::Cancel(vec![node.name()]), Duration::ZERO),
+            PointFault::Errno(node) => {
+                // To stop is a correct reaction to a disk error. To fail again after the restart is not.
+                world::with(|world| world.faults.may_exit = Some((node, world.kernel.incarnation(node))));
+                (Fault::Errno(ERRNO.to_owned()), Duration::ZERO)
+            }
+            PointFault::PowerLoss(node, state) => {
+                state.prepare(node);
+                reset_connections_later(node, part.client);
+                (Fault::Crash(vec![node.name()]), DOWNTIME)
+            }
+        };
+        injector.fire_reserved(part.rule, &fault, lasts);
+    }
+}
+
+impl CrashState {
+    /// Lets the next power loss of a node leave this state.
+    fn prepare(self, node: NodeId) {
+        world::with(|world| {
+            let index = match self {
+                CrashState::Only | CrashState::Drawn => return,
+                CrashState::AllKept => return world.disk_of(node).sync_all(),
+                // The first alternative of each choice is the durable one.
+                CrashState::AllLost => 0,
+                CrashState::Enumerated(index) => index,
+            };
+            let state = world.disk_of(node).crash_states().all().nth(index);
+            world.faults.crash_state = state;
+        });
+    }
+}
+
+/// Resets the present connections of a node after its reboot, as a keepalive probe would. A peer that waits for a reply
+/// sends nothing, so every client without a timeout would otherwise hang, and hide what the power loss did to the data.
+fn reset_connections_later(node: NodeId, client: NodeId) {
+    let connections = world::with(|world| world.connections_of(node));
+    let reset = async move {
+        time::sleep(DETECTION_TIME).await;
+        for (local, remote) in connections {
+            world::with(|world| world.reset_connection(local, remote));
+        }
+    };
+    world::spawn_on(client, Box::pin(reset));
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let site = &self.site;
+        match self.fault {
+            PointFault::Reset => write!(f, "{site} was lost in a connection reset"),
+            PointFault::Drop => write!(f, "{site} was lost"),
+            PointFault::Delay(delay) => write!(f, "{site} was delayed by up to {}", delay.rounded()),
+            PointFault::Errno(node) => write!(f, "{site} on {} failed with {ERRNO}", node.name()),
+            PointFault::Cancel(node) => write!(f, "{} dropped {site}", node.name()),
+            PointFault::PowerLoss(node, state) => {
+                let moment = match site {
+                    Site::Sent(_) => "after sending",
+                    Site::Delivered(_) => "before reading",
+                    _ => "after",
+                };
+                let outcome = match state {
+                    CrashState::Only => "",
+                    CrashState::AllLost => ", and kept none of its unsynced changes",
+                    CrashState::AllKept => ", and kept all of its unsynced changes",
+                    CrashState::Enumerated(_) | CrashState::Drawn => ", while it had unsynced changes",
+                };
+                write!(f, "{} lost power {moment} {site}{outcome}", node.name())
+            }
+        }
+    }
+}
