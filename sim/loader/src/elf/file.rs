@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64, SHT_DYNSYM};
@@ -45,6 +45,8 @@ pub struct MappedFile {
     len: usize,
     /// A cache of the frames at each address that has occurred in a backtrace.
     pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
+    /// A cache of [`MappedFile::site_of_call`], by the offset of the return address in the file.
+    pub(crate) sites_of_calls: Mutex<BTreeMap<u64, Option<Arc<str>>>>,
     /// A cache of the normalized names of its functions.
     pub(crate) names: OnceLock<Vec<(String, Entry)>>,
     /// A cache of the functions with each name that a run has asked for.
@@ -156,6 +158,7 @@ impl MappedFile {
             synchronization_sites: OnceLock::new(),
             counts_atomics: OnceLock::new(),
             callers_of_atomics: OnceLock::new(),
+            sites_of_calls: Mutex::default(),
             accesses: OnceLock::new(),
             dispatches: OnceLock::new(),
             python_runtime: OnceLock::new(),
