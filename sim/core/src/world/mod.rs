@@ -217,7 +217,7 @@ pub struct Faults {
     pub cancellable: Option<(NodeId, String)>,
     /// The state that the next fault `crash` leaves, in place of a drawn one.
     pub crash_state: Option<ChosenState>,
-    /// A node, and the one incarnation of it that is restarted after an exit or a panic even without a supervisor.
+    /// A node, and the one incarnation of it that may panic, and is restarted after an exit even without a supervisor.
     pub may_exit: Option<(NodeId, u32)>,
     /// The factor of the fault `load`.
     pub(crate) load: load::Load,

@@ -10,7 +10,7 @@ use seedbed_core::api::node;
 use seedbed_core::base::failure::{ProcessEnd, ProgramFailure};
 use seedbed_core::base::{Failure, FailureKind, Time};
 use seedbed_core::trace::{Down, Kind, Payload};
-use seedbed_core::world::{self, Passthrough, fatal};
+use seedbed_core::world::{self, Passthrough, World, fatal};
 
 use super::backtraces::{describe_threads, frames, frames_at, is_own, show};
 use crate::abi::signal::signal_name;
@@ -52,6 +52,16 @@ pub(crate) fn last_lines(process: &Process) -> String {
         }
     }
     if lines.is_empty() { lines } else { format!("\n  its last output:{lines}") }
+}
+
+/// Whether a process of the running node handles its own panics. A cluster test may allow that while the node runs.
+pub(super) fn allows_panics(process: &Process) -> bool {
+    // A restart at the panic of one thread would hide what the others do next, such as waiting for its poisoned lock.
+    let is_allowed_on_node = |world: &mut World| {
+        let node = world.kernel.here();
+        world.node(node).allows_panics || world::panics::may_exit(world, node)
+    };
+    process.program().allows_panics || world::with(is_allowed_on_node)
 }
 
 pub(super) fn kind_of(process: &Process, how: ProgramFailure) -> FailureKind {
@@ -138,8 +148,8 @@ pub(crate) fn fail_linking(process: &Process) {
 /// since a program that handles its own panics is also expected to handle the deaths of its children.
 #[cold]
 pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
-    let program = thread.process.program();
-    let is_allowed = if thread.process.is_main() { program.allows_crashes } else { program.allows_panics };
+    let process = &thread.process;
+    let is_allowed = if process.is_main() { process.program().allows_crashes } else { allows_panics(process) };
     if signal.is_crash && !is_allowed {
         fail_signaled(thread, signal);
     } else {

@@ -10,7 +10,7 @@ use loader::Frame;
 use seedbed_core::base::failure::{ProgramFailure, short};
 
 use super::backtraces::{self, is_file_of_std, is_own, show};
-use super::failures::fail_node;
+use super::failures::{allows_panics, fail_node};
 use crate::fd::console::printable;
 use crate::process::{ExitStatus, Thread};
 
@@ -62,7 +62,7 @@ impl<'a> Panic<'a> {
 /// std writes a long report in several pieces, and older releases do so for every report. Other threads may print in
 /// between, so each thread collects its own pieces.
 pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
-    if thread.process.program().allows_panics {
+    if allows_panics(&thread.process) {
         return print();
     }
     let mut text = thread.unfinished.output.take();

@@ -5,7 +5,7 @@
 
 use seedbed_core::base::failure::{ProgramFailure, short};
 
-use super::failures::{fail_node_without_output, shown_line};
+use super::failures::{allows_panics, fail_node_without_output, shown_line};
 use crate::abi::Sysno;
 use crate::fd::console::printable;
 use crate::process::{ExitStatus, Thread};
@@ -56,7 +56,7 @@ struct CrashReport<'a> {
 pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
     let mut report = thread.unfinished.report.borrow_mut();
     let is_in_report = !report.is_empty() || begins_report(bytes);
-    if is_in_report && report.len() < MAX_REPORT && !thread.process.program().allows_panics {
+    if is_in_report && report.len() < MAX_REPORT && !allows_panics(&thread.process) {
         report.push_str(&String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REPORT)]));
     }
 }

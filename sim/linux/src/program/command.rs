@@ -341,7 +341,6 @@ impl Program {
         }
 
         self.0.host = Executables::provided();
-        self.0.allows_panics |= world::with(|world| world.node(world.kernel.here()).allows_panics);
         let name = self.0.name.clone();
         let process = self.find_executables().and_then(|()| exec::spawn(self.0));
         Child { main: loaded_or_fail(&name, process) }
