@@ -9,12 +9,14 @@ use std::ops::Range;
 use seedbed_core::api::sync::oneshot;
 use seedbed_core::base::seed::{Purpose, Seed};
 use seedbed_core::base::{Diagnostic, NodeId};
+use seedbed_core::devices::disk::FileSystem;
+pub use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::world::{self, Crash, Passthrough, RoleMain};
 
 use super::injector::Origin;
 use super::prepare::Prepared;
 use crate::scenario::{self, FaultRule, Scenario, ScenarioError, WindowTable};
-use crate::system::{DynSystem, NodeSpec};
+use crate::system::{DynSystem, Excuse, NodeSpec, note_excuse};
 
 type Request = Box<dyn FnOnce(&Control<'_>)>;
 
@@ -77,8 +79,13 @@ impl Prepared<'_> {
 }
 
 impl Control<'_> {
-    /// Adds a node without code, in the group of its role.
-    pub fn add_node(&self, name: &str, role: &str) -> NodeId {
+    /// Adds a node without code, in the group of its role. Its file system is that of the options, or else `model`, or
+    /// else that of the scenario.
+    pub fn add_node(&self, name: &str, role: &str, model: Option<FileSystem>) -> NodeId {
+        let run = self.prepared.run;
+        let model = run.variant.model.or(model).unwrap_or(run.plan.disk.model);
+        world::with(|world| world.disks.set_file_system(model));
+
         let mut nodes = self.prepared.injector.nodes();
         let index = nodes.len();
         nodes.push(NodeSpec { name: name.to_owned(), role: role.to_owned(), group: role.to_owned() });
@@ -104,6 +111,15 @@ impl Control<'_> {
     /// Lets a node restart after an exit or a panic, which would otherwise fail the run.
     pub fn supervise(&self, node: NodeId) {
         world::with(|world| world.node(node).is_supervised = true);
+    }
+
+    /// Lets the programs of a node handle their own panics, as `panics = "allow"` does for all nodes.
+    pub fn allow_panics(&self, node: NodeId) {
+        // The excuse counts runs, and not nodes.
+        if !world::with(|world| world.nodes.iter().any(|node| node.allows_panics)) {
+            note_excuse(Excuse::AllowedPanics);
+        }
+        world::with(|world| world.node(node).allows_panics = true);
     }
 
     /// Starts the faults of a scenario, whose times count from now. `system` has the roles and the events that the
@@ -146,6 +162,12 @@ impl Control<'_> {
             Choice::Seed(number) => Origin::Draws(number),
         };
         Ok(Rules(injector.add_rules(&plan, Seed(seed), origin)))
+    }
+
+    /// Calls a function at the next match of the first of these rules, within the step of that match. It receives the
+    /// node, and the message or the system call unless the trigger is an event.
+    pub fn on_match(&self, rules: &Rules, listener: impl FnOnce(NodeId, Option<Occurrence<'_>>) + 'static) {
+        self.prepared.injector.listen_to_match(rules.0.start, Box::new(listener));
     }
 
     /// If none of these rules has fired, says why.

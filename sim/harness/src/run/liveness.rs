@@ -121,7 +121,8 @@ fn fail(kind: FailureKind, text: String) {
 /// Fails the run because nothing can happen any more.
 fn fail_with_deadlock(pending: usize, clients: &[NodeId]) {
     let programs = describe_programs(clients);
-    let text = format!("nothing is runnable and no timer is set, but {pending} workloads have not finished{programs}");
+    let waiting = if pending == 1 { "a workload has".to_owned() } else { format!("{pending} workloads have") };
+    let text = format!("nothing is runnable and no timer is set, but {waiting} not finished{programs}");
     fail(FailureKind::Deadlock { clients: names(clients) }, text);
 }
 

@@ -16,6 +16,7 @@ use seedbed_core::world;
 use serde::{Deserialize, Serialize};
 
 use super::ended::Ended;
+use super::injector::DRAWN;
 use super::judge::Judged;
 use crate::scenario::counters::STATES_OPENED;
 use crate::scenario::plan::{FaultRule, Panics, What, WorkloadTable};
@@ -212,6 +213,9 @@ impl Ended<'_> {
                     Some(span) => self.declared_at(Some(span), obligation),
                     None => obligation.optional_if(true),
                 },
+                ObligationKind::Fault if name == DRAWN && attempts.effective == 0 => {
+                    Obligation { reason: self.prepared.injector.skipped_draws(), ..obligation.optional_if(true) }
+                }
                 ObligationKind::Operation => obligation.optional_if(self.has_bound(&format!("op.{name}.ok"))),
                 _ => obligation.optional_if(true),
             });

@@ -43,13 +43,15 @@ excuses! {
         "The scenario lists all of them in `fails`.";
     RestartedPanic = "restarted-panic",
         "A panic or a crash of a server.",
-        "The scenario has `panics = \"restart\"`.";
+        "The scenario has `panics = \"restart\"`, a cluster test supervises the node, or a fault point has failed its \
+         call on a file.";
     RestartedExit = "restarted-exit",
         "The exit of a server.",
         "Its role has `restart_on_exit`, and its output names no known cause.";
     AllowedPanics = "allowed-panics",
         "The panics of programs in a run. They are not detected, so each such run counts once.",
-        "The scenario has `panics = \"allow\"`.";
+        "The scenario has `panics = \"allow\"`, a cluster test calls `allow_panics_on`, or a fault point has failed a \
+         call on a file.";
 
     // Clients and steps of programs.
     UnrecognizedReply = "unrecognized-reply",

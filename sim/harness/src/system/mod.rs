@@ -47,7 +47,7 @@ use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
 pub use names::TARGET_KEYWORDS;
 #[doc(hidden)]
-pub use obligations::INVARIANT;
+pub use obligations::{INVARIANT, LEADER_EVENT};
 pub use obligations::{
     ObligationKind, note_attempts, note_effects, note_excuse, note_required, note_skipped, with_evidence,
 };

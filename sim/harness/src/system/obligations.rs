@@ -15,6 +15,10 @@ use super::{Evidence, Manifest, System};
 /// What precedes the name of an invariant that a scenario or a cluster test declares, in the name of its check.
 pub const INVARIANT: &str = "invariant:";
 
+/// What precedes the type of the event that names the leader of a cluster test, in the name of its obligation.
+#[doc(hidden)]
+pub const LEADER_EVENT: &str = "leader:";
+
 /// The kinds of thing that a scenario can declare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Consequence, Extent, Shortfall, Tally, count};
 use crate::run::obligations::Obligation;
 use crate::scenario::Bounds;
-use crate::system::{INVARIANT, ObligationKind};
+use crate::system::{INVARIANT, LEADER_EVENT, ObligationKind};
 
 /// The number of runs, or of futile attempts, after which an obligation is enforced.
 const MIN_SAMPLES: u64 = 20;
@@ -142,7 +142,7 @@ impl Tally<'_> {
 }
 
 /// What the user can do about an obligation that has never taken effect.
-fn remedy(Obligation { kind, name, line, .. }: &Obligation) -> String {
+fn remedy(Obligation { kind, name, line, reason, .. }: &Obligation) -> String {
     match kind {
         ObligationKind::Operation if line.is_none() => {
             format!("if that is intended, add `\"op.{name}.ok\" = {{ max = 0 }}` to [expect.sweep]")
@@ -154,8 +154,15 @@ fn remedy(Obligation { kind, name, line, .. }: &Obligation) -> String {
         | ObligationKind::Comparison
         | ObligationKind::ClientProgram => "correct it, or remove it".to_owned(),
         // Only a cluster test has required faults that no line declares.
+        ObligationKind::Fault if line.is_none() && reason.is_some() => {
+            "the test's swarm or scenario injected no fault, so remove the reason for which they were skipped"
+                .to_owned()
+        }
         ObligationKind::Fault if line.is_none() => {
             "the test's swarm or scenario injected no fault, so give it more time or more seeds".to_owned()
+        }
+        ObligationKind::Trigger if name.starts_with(LEADER_EVENT) => {
+            "emit that event on a node that becomes the leader, or remove `Swarm::leader`".to_owned()
         }
         ObligationKind::Check if line.is_none() && !name.starts_with(INVARIANT) => {
             format!("correct it, or add \"{PREFIX}{name}\" to `unreachable` in [expect]")

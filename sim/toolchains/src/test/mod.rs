@@ -24,7 +24,7 @@ pub const TIMED_OUT: &str = "timeout";
 pub const LEAKED: &str = "leak";
 
 /// The version of the protocol between `dst` and the crate `seedbed-test`.
-pub const CLUSTER_PROTOCOL: u32 = 2;
+pub const CLUSTER_PROTOCOL: u32 = 3;
 
 /// The event with which a cluster test begins.
 pub const CLUSTER_BEGAN: &str = "test.cluster";
@@ -34,6 +34,12 @@ pub const SETUP_ENDED: &str = "test.setup_ended";
 
 /// The event with which a cluster test begins a part with fault points.
 pub const FAULT_POINTS_BEGAN: &str = "test.fault_points";
+
+/// The event at each await of a cancellable future.
+pub const AWAIT: &str = "test.await";
+
+/// The events that mark places in a cluster test, and say nothing about the system under test.
+pub const MARKS: [&str; 4] = [CLUSTER_BEGAN, SETUP_ENDED, FAULT_POINTS_BEGAN, AWAIT];
 
 /// The error for a test whose crate `seedbed-test` has another version of the protocol.
 pub fn protocol_mismatch(found: u32) -> String {

@@ -38,6 +38,12 @@ impl OutputParts {
     }
 }
 
+/// Prefixes a line of a cluster test with its virtual time and its source, as in `[1.002003s a] listening`.
+pub fn labelled(at_ns: u64, source: &str, line: &str) -> String {
+    let micros = at_ns / 1_000;
+    format!("[{}.{:06}s {source}] {line}", micros / 1_000_000, micros % 1_000_000)
+}
+
 fn is_of_libtest(line: &str) -> bool {
     // The beginning and the end of each such line.
     const AROUND: [(&str, &str); 7] = [

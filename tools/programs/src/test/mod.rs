@@ -24,7 +24,7 @@ use seedbed_linux::program::{Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
 use toolchains::test::runner::Runner;
-use toolchains::test::{CLUSTER_BEGAN, FAULT_POINTS_BEGAN, NAME, SETUP_ENDED, START, places, variables};
+use toolchains::test::{MARKS, NAME, START, places, variables};
 
 use crate::programs::{HistoryFitsModel, HistoryIsLinearizable, Printed, TransactionsAreIsolated};
 use crate::violations;
@@ -109,10 +109,11 @@ impl System for Test {
         m.workload(START, start).allow_snapshots();
 
         // Only cluster tests have events, and a history to check.
-        for event in [CLUSTER_BEGAN, SETUP_ENDED, FAULT_POINTS_BEGAN, cluster::AWAIT] {
+        for event in MARKS {
             m.named_event(event, &[], false);
         }
         m.named_event(cluster::EVENT, &["name".to_owned(), "with".to_owned()], false);
+        cluster::declare_selector(m);
         m.ops::<Printed>()
             .check::<cluster::HistoryHasOperations>()
             .check::<HistoryIsLinearizable>()

@@ -53,6 +53,9 @@ impl List {
             Site::CallExit(call) => faults.extend(self.power_losses(call.node, part)),
             Site::CallEntry(call) if settings.disk_errors && !part.spares(call.node) => {
                 faults.push(PointFault::Errno(call.node));
+                if call.changes_disk() && part.can_lose_power(call.node) {
+                    faults.push(PointFault::ErrnoAndPowerLoss(call.node));
+                }
             }
             Site::Await(node, _) if settings.cancellations && !part.spares(*node) => {
                 faults.push(PointFault::Cancel(*node));
@@ -75,8 +78,7 @@ impl List {
     }
 
     fn power_losses(&mut self, node: NodeId, part: &Part) -> Vec<PointFault> {
-        let is_up = world::with(|world| world.kernel.is_up(node));
-        if !part.settings.crashes || node == part.client || part.spares(node) || !is_up {
+        if !part.can_lose_power(node) || !world::with(|world| world.kernel.is_up(node)) {
             return Vec::new();
         }
         let states = match world::with(|world| distinct_states(world.disk_of(node))) {
@@ -125,6 +127,11 @@ fn distinct_states(disk: &Disk) -> Option<BTreeMap<u64, usize>> {
 }
 
 impl Part {
+    fn can_lose_power(&self, node: NodeId) -> bool {
+        let is_client = world::with(|world| world.nodes[node.index()].role == world.nodes[self.client.index()].role);
+        self.settings.crashes && !is_client && !self.spares(node)
+    }
+
     fn spares(&self, node: NodeId) -> bool {
         self.settings.spare.contains(&node.name())
     }

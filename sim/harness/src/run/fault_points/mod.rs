@@ -40,7 +40,7 @@ use super::prepare::Prepared;
 use super::report::Report;
 use super::snapshots::{self, Lookahead};
 use list::List;
-use point::Point;
+use point::{CrashState, Point, PointFault};
 pub use site::Await;
 use site::Site;
 
@@ -89,7 +89,7 @@ pub struct Listed {
 /// A marked part that has not ended yet.
 struct Part {
     settings: Settings,
-    /// The node of the test itself, which cannot lose power.
+    /// The node of the test itself. Neither it nor another node with its role can lose power.
     client: NodeId,
     name_message: fn(&[u8]) -> String,
     injector: Weak<Injector>,
@@ -118,6 +118,8 @@ enum Stage {
     WithoutFault,
     /// The site of the point with this index is still to come.
     Waiting(usize, Point),
+    /// A call on this node has failed, as the sentence says, and the node is to lose power after its next message.
+    AwaitingMessage(NodeId, String),
     /// The sentence describes the fault.
     Injected(String),
 }
@@ -208,15 +210,30 @@ fn visit(find_site: impl FnOnce(&Part) -> Option<Site>) {
     let Some(part) = STATE.with_borrow(State::part_with_sites) else { return };
     let Some(site) = find_site(&part) else { return };
     // The fault may cause further occurrences, so the state is released first.
-    let due = STATE.with_borrow_mut(|state| state.count(&site, &part));
-    if let Some(point) = due {
+    if let Some(point) = STATE.with_borrow_mut(|state| state.count(&site, &part)) {
         point.inject(&part);
+    } else if let Some(node) = STATE.with_borrow_mut(|state| state.take_due_power_loss(&site)) {
+        part.cut_power(node, CrashState::AllLost);
     }
 }
 
 impl State {
     fn part_with_sites(&self) -> Option<Rc<Part>> {
-        self.part.clone().filter(|_| matches!(self.stage, Stage::Listing(_) | Stage::Waiting(..)))
+        let needs_sites = matches!(self.stage, Stage::Listing(_) | Stage::Waiting(..) | Stage::AwaitingMessage(..));
+        self.part.clone().filter(|_| needs_sites)
+    }
+
+    /// Returns the node whose call has failed, if this site is its next message. A node that has exited instead has
+    /// already shown what its disk holds.
+    fn take_due_power_loss(&mut self, site: &Site) -> Option<NodeId> {
+        let (&Stage::AwaitingMessage(node, ref sentence), Site::Sent(message)) = (&self.stage, site) else {
+            return None;
+        };
+        if message.from != node || !world::with(|world| world::panics::may_exit(world, node)) {
+            return None;
+        }
+        self.stage = Stage::Injected(format!("{sentence}, and {} lost power after sending {site}", node.name()));
+        Some(node)
     }
 
     /// Counts a site, and returns the point of the run if it lies there.
@@ -229,7 +246,11 @@ impl State {
                 let point = point.clone();
                 let listed = self.listed.as_mut().expect("the point is from a list");
                 listed.tried = Some(*index);
-                self.stage = Stage::Injected(format!("fault point {} of {}: {point}", *index + 1, listed.total));
+                let sentence = format!("fault point {} of {}: {point}", *index + 1, listed.total);
+                self.stage = match point.fault {
+                    PointFault::ErrnoAndPowerLoss(node) => Stage::AwaitingMessage(node, sentence),
+                    _ => Stage::Injected(sentence),
+                };
                 return Some(point);
             }
             _ => {}
@@ -248,7 +269,7 @@ pub(super) fn finish() {
             "the marked part has no fault point; it needs a message between nodes, a call on a file, or a \
              `cancellable` future that waits",
         ),
-        Stage::BeforeMark | Stage::WithoutFault | Stage::Injected(_) => {}
+        Stage::BeforeMark | Stage::WithoutFault | Stage::AwaitingMessage(..) | Stage::Injected(_) => {}
     });
 }
 
@@ -257,7 +278,7 @@ pub(super) fn mention_in(report: &mut Report) {
     let State { stage, listed, .. } = STATE.take();
     report.programs.fault_points = listed;
     let sentence = match &stage {
-        Stage::Injected(sentence) => sentence,
+        Stage::AwaitingMessage(_, sentence) | Stage::Injected(sentence) => sentence,
         Stage::Unlisted | Stage::WithoutFault if !report.is_only_vacuous() => "this run tried no fault point",
         _ => return,
     };

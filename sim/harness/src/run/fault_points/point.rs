@@ -1,6 +1,7 @@
 //! One fault point: how its fault is injected, and the sentence that describes it.
 
 use std::fmt;
+use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed_core::api::time;
@@ -11,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Part;
 use super::site::{ERRNO, Site};
+use crate::run::injector::Injector;
+use crate::system::{Excuse, note_excuse};
 
 /// How long a node stays without power.
 const DOWNTIME: Duration = Duration::from_millis(100);
@@ -33,6 +36,8 @@ pub(super) enum PointFault {
     Delay(Time),
     PowerLoss(NodeId, CrashState),
     Errno(NodeId),
+    /// A node that ignores the error still has the data in memory, so only a restart shows what it has acknowledged.
+    ErrnoAndPowerLoss(NodeId),
     Cancel(NodeId),
 }
 
@@ -51,25 +56,34 @@ pub(super) enum CrashState {
 impl Point {
     /// Injects the fault. It must be called while the site is announced.
     pub(super) fn inject(&self, part: &Part) {
-        let injector = part.injector.upgrade().expect("the run is in progress");
+        let injector = part.injector();
         injector.leave_marked_setup();
         let (fault, lasts) = match self.fault {
             PointFault::Reset => (Fault::Message(MessageFault::Reset), Duration::ZERO),
             PointFault::Drop => (Fault::Message(MessageFault::Drop), Duration::ZERO),
             PointFault::Delay(delay) => (Fault::Message(MessageFault::Delay), delay.duration()),
             PointFault::Cancel(node) => (Fault::Cancel(vec![node.name()]), Duration::ZERO),
-            PointFault::Errno(node) => {
+            PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node) => {
                 // To stop is a correct reaction to a disk error. To fail again after the restart is not.
                 world::with(|world| world.faults.may_exit = Some((node, world.kernel.incarnation(node))));
+                note_excuse(Excuse::AllowedPanics);
                 (Fault::Errno(ERRNO.to_owned()), Duration::ZERO)
             }
-            PointFault::PowerLoss(node, state) => {
-                state.prepare(node);
-                reset_connections_later(node, part.client);
-                (Fault::Crash(vec![node.name()]), DOWNTIME)
-            }
+            PointFault::PowerLoss(node, state) => return part.cut_power(node, state),
         };
         injector.fire_reserved(part.rule, &fault, lasts);
+    }
+}
+
+impl Part {
+    pub(super) fn cut_power(&self, node: NodeId, state: CrashState) {
+        state.prepare(node);
+        reset_connections_later(node, self.client);
+        self.injector().fire_reserved(self.rule, &Fault::Crash(vec![node.name()]), DOWNTIME);
+    }
+
+    fn injector(&self) -> Rc<Injector> {
+        self.injector.upgrade().expect("the run is in progress")
     }
 }
 
@@ -110,7 +124,9 @@ impl fmt::Display for Point {
             PointFault::Reset => write!(f, "{site} was lost in a connection reset"),
             PointFault::Drop => write!(f, "{site} was lost"),
             PointFault::Delay(delay) => write!(f, "{site} was delayed by up to {}", delay.rounded()),
-            PointFault::Errno(node) => write!(f, "{site} on {} failed with {ERRNO}", node.name()),
+            PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node) => {
+                write!(f, "{site} on {} failed with {ERRNO}", node.name())
+            }
             PointFault::Cancel(node) => write!(f, "{} dropped {site}", node.name()),
             PointFault::PowerLoss(node, state) => {
                 let moment = match site {

@@ -103,6 +103,11 @@ impl Message {
 }
 
 impl FileCall {
+    /// Whether its purpose is to change the disk. Most calls of `open` only prepare a read or a write.
+    pub(super) fn changes_disk(&self) -> bool {
+        self.name != "read" && self.name != "open"
+    }
+
     fn of(node: NodeId, seen: &SeenCall) -> Option<FileCall> {
         let path = seen.path.clone()?;
         // The triggers of the test may watch further calls.

@@ -66,7 +66,12 @@ impl Injector {
         let what = what.clone();
         let lasts = rule.lasts(round);
         let involved = Involved { matched, ..rule.involved.clone() };
+        let has_precedence = rule.origin == Origin::Call && matches!(point, FiringPoint::BetweenSteps);
         drop(state);
+
+        if has_precedence && let What::Fault(fault) = &what {
+            self.boot_victims(fault);
+        }
 
         let alternative = Alternative { rule: index, index: position };
         let cause = Cause { alternative, point, matched, nemesis: None, bridge: None };
@@ -100,7 +105,7 @@ impl Injector {
     fn has_budget(&self, rule: usize) -> bool {
         match self.state.borrow().rules[rule].origin {
             Origin::Scenario => !self.is_frozen.get(),
-            Origin::Call => false,
+            Origin::Call | Origin::Point => false,
             Origin::Draws(_) => true,
         }
     }

@@ -77,7 +77,8 @@ impl Injector {
         let mut watching = Vec::new();
         for (index, rule) in self.state.borrow_mut().rules.iter_mut().enumerate() {
             for Trigger { edge, when, .. } in rule.entry.triggers() {
-                let watch = watch_for(when);
+                let mut watch = watch_for(when);
+                watch.call_paths = rule.listener.is_some() && !watch.syscalls.is_empty();
                 if watch != Watch::default() {
                     watching.push((index, edge));
                 }
@@ -88,10 +89,13 @@ impl Injector {
         let (observed, observer) = self.observer.borrow().clone().unzip();
         if let Some(observed) = observed {
             all.add(&observed);
-            world::watch(all.clone());
         } else if watching.is_empty() {
             world::listen_to_occurrences(all, None);
             return;
+        }
+        // Only observers and listeners need paths, and the run cannot know of those in advance.
+        if all.call_paths {
+            world::watch(all.clone());
         }
 
         let injector = Rc::downgrade(self);
@@ -137,6 +141,7 @@ impl Injector {
 
             let must_fire = self.match_candidate(index, edge, &candidate, now);
             if must_fire {
+                self.tell_listener(index, node, Some(occurrence));
                 self.fire_at_occurrence(index, candidate, occurrence, now);
             }
         }

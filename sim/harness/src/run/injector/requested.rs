@@ -4,6 +4,7 @@
 //! [`control`](crate::run::control), and heals them when it chooses. An [`attempt`](crate::run::attempt) drops the
 //! rules of its scenario, and injects a single fault.
 
+use std::cmp::Reverse;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,11 +12,13 @@ use std::time::Duration;
 use seedbed_core::base::seed::{Draw, Seed};
 use seedbed_core::base::{NodeId, Time};
 use seedbed_core::fault::{Fault, SystemHooks};
+use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::world::{self, Crash, Passthrough};
 
-use super::agenda::State;
+use super::agenda::{Due, State};
 use super::fire::FiringPoint;
 use super::log::summarize;
+use super::rule::MatchListener;
 use super::targets::Involved;
 use super::{Injector, Origin, Rule, watch_of};
 use crate::document::from_toml;
@@ -25,7 +28,7 @@ use crate::scenario::{FaultRule, Plan};
 use crate::system::{NodeSpec, ObligationKind, note_attempts, note_effects, note_required};
 
 /// The name under which faults are counted that a cluster test has drawn from a swarm or a scenario file.
-const DRAWN: &str = "swarm";
+pub(in crate::run) const DRAWN: &str = "swarm";
 
 impl Origin {
     /// Counts a fault of a cluster test as an obligation. It is named after its kind rather than its line in the test,
@@ -33,7 +36,7 @@ impl Origin {
     pub(super) fn note_injected(self, kind: &str) {
         let name = match self {
             Origin::Scenario => return,
-            Origin::Call => kind,
+            Origin::Call | Origin::Point => kind,
             Origin::Draws(_) => DRAWN,
         };
         note_attempts(ObligationKind::Fault, name, 1);
@@ -98,7 +101,7 @@ impl Injector {
         let mut state = self.state.borrow_mut();
         state.reopen_main();
         let index = state.rules.len();
-        rule.origin = Origin::Call;
+        rule.origin = Origin::Point;
         rule.involved.rule = index;
         state.rules.push(rule);
         index
@@ -110,6 +113,8 @@ impl Injector {
         let mut state = self.state.borrow_mut();
         let rule = &mut state.rules[index];
         rule.entry = rule_for(&rule.name, fault, lasts);
+        // A power loss may follow a disk error under the same rule.
+        rule.entry.times = Some(rule.fired + 1);
         state.is_at_occurrence = true;
         drop(state);
 
@@ -121,6 +126,47 @@ impl Injector {
     /// The nodes of a target that has no draws.
     pub(crate) fn nodes_of(&self, targets: &Targets) -> Vec<NodeId> {
         self.resolve(targets, &[], &Involved::default(), &mut || Draw(0))
+    }
+
+    pub(crate) fn listen_to_match(self: &Rc<Self>, index: usize, listener: MatchListener) {
+        self.state.borrow_mut().rules[index].listener = Some(listener);
+        self.subscribe_to_occurrences();
+    }
+
+    pub(super) fn tell_listener(&self, index: usize, node: NodeId, occurrence: Option<Occurrence<'_>>) {
+        let listener = self.state.borrow_mut().rules[index].listener.take();
+        if let Some(listener) = listener {
+            listener(node, occurrence);
+        }
+    }
+
+    /// Boots those victims of a fault of the test that happen to be down. The test cannot foresee a drawn fault or a
+    /// supervisor's restart, so these must not make its own fault impossible.
+    pub(super) fn boot_victims(&self, fault: &Fault<Targets>) {
+        let (Fault::Crash(targets)
+        | Fault::CrashRestart(targets)
+        | Fault::Kill(targets)
+        | Fault::Readdress(targets)
+        | Fault::Terminate(targets)
+        | Fault::AbortJournal(targets)
+        | Fault::Pause(targets)
+        | Fault::Preempt(targets)) = fault
+        else {
+            return;
+        };
+        for node in self.nodes_of(targets) {
+            let is_up = world::with(|world| world.kernel.is_up(node));
+            if !is_up && self.state.borrow().is_down_by_chance(node) {
+                self.boot(node);
+            }
+        }
+    }
+
+    /// Describes the drawn rules whose faults were skipped, if there are any.
+    pub(crate) fn skipped_draws(&self) -> Option<String> {
+        let state = self.state.borrow();
+        let skipped = state.rules.iter().filter(|it| matches!(it.origin, Origin::Draws(_)) && !it.skipped.is_empty());
+        skipped.map(summarize).reduce(|all, next| format!("{all}; {next}"))
     }
 
     /// If none of these rules has fired, says why the first has not.
@@ -241,6 +287,14 @@ impl State {
     fn reopen_main(&mut self) {
         self.in_main = true;
         self.main_ends = u64::MAX;
+    }
+
+    /// Whether a node that is down will boot again without the test, and no fault of the test holds it down.
+    fn is_down_by_chance(&self, node: NodeId) -> bool {
+        let holding = self.active.values().filter(|active| active.fault.takes_down().contains(&node));
+        let origins = Vec::from_iter(holding.map(|active| self.rules[active.alternative.rule].origin));
+        let is_restarting = self.agenda.iter().any(|Reverse((_, due))| *due == Due::Restart { node });
+        (is_restarting || !origins.is_empty()) && !origins.contains(&Origin::Call)
     }
 
     /// Returns whether `firings` in `[run]` allows this round of a rule, and records the firing if so. The shrinker

@@ -9,9 +9,11 @@
 
 use std::collections::BTreeMap;
 
+use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 use seedbed_core::base::message_type::MessageType;
 use seedbed_core::base::seed::{Draw, Key, Purpose, Seed};
+use seedbed_core::observation::occurrence::Occurrence;
 use twox_hash::XxHash3_64;
 
 use super::miss::{Condition, Miss};
@@ -57,9 +59,14 @@ pub(crate) enum Origin {
     Scenario,
     /// A cluster test has asked for exactly this fault. No budget applies to it.
     Call,
+    /// The rule has the one fault of a fault point. No budget applies to it either.
+    Point,
     /// A cluster test has drawn the rule from its n-th swarm or scenario file. `firings` in `[run]` applies to it.
     Draws(u64),
 }
+
+/// See [`Control::on_match`](crate::run::control::Control::on_match).
+pub(crate) type MatchListener = Box<dyn FnOnce(NodeId, Option<Occurrence<'_>>)>;
 
 pub(crate) struct Rule {
     pub origin: Origin,
@@ -106,6 +113,7 @@ pub(crate) struct Rule {
     /// The fields of `when` that triggers refer to, and their values in each match that has triggered the rule.
     pub(super) referred_fields: Vec<String>,
     pub(super) remembered: Vec<FieldValues>,
+    pub(super) listener: Option<MatchListener>,
 }
 
 impl Rule {
@@ -148,6 +156,7 @@ impl Rule {
             involved: Involved { rule: index, matched: None, victims: Vec::new() },
             referred_fields,
             remembered: Vec::new(),
+            listener: None,
         }
     }
 

@@ -131,6 +131,7 @@ impl Injector {
 
         let must_fire = self.match_candidate(index, edge, &candidate, moment.at_ns);
         if must_fire {
+            self.tell_listener(index, moment.node, None);
             self.fire_at_event(index, candidate, moment);
         }
     }

@@ -9,13 +9,10 @@ use seedbed::control::{self, Rules, between_steps};
 use seedbed::fault_points::{self, Await, Settings};
 use seedbed::{NodeId, event, node, time};
 use toml::Table;
-use toolchains::test::{FAULT_POINTS_BEGAN, SETUP_ENDED};
+use toolchains::test::{AWAIT, FAULT_POINTS_BEGAN, SETUP_ENDED};
 
 use super::nodes::{PORT_TIMEOUT, await_condition};
 use super::{TestCluster, message_names};
-
-/// The event at each await of a cancellable future.
-pub(in crate::test) const AWAIT: &str = "test.await";
 
 /// The time in which a fault has its last effects: a late message is handled, a node exits, or its peers notice that.
 const SETTLING_TIME: Duration = Duration::from_secs(1);

@@ -2,19 +2,32 @@
 //!
 //! The run begins like that of any other test, with a single node. The test then sends [requests](protocol) to add
 //! nodes and to inject faults. They change the world, so they are performed between two steps of the simulation.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `protocol` | the requests |
+//! | `nodes`, `calls` | adds and boots nodes, and calls functions on them |
+//! | `faults`, `watches`, `leader` | turns requests into rules for the injector |
+//! | `marks`, `message_names` | the shared setup, and the parts with fault points |
+//! | `liveness` | fails a test whose operations never succeed again |
 
+mod calls;
 mod faults;
+mod leader;
 mod liveness;
 mod marks;
 mod message_names;
 mod nodes;
 mod protocol;
+mod watches;
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
 
 use seedbed::check::{Check, Finished, Verdict};
-use seedbed::control::{Choice, Rules, between_steps};
+use seedbed::control::{Rules, between_steps};
+use seedbed::fs::FileSystem;
 use seedbed::history::Op;
 use seedbed::sync::Notify;
 use seedbed::system::{
@@ -28,11 +41,11 @@ use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, FAILED, protocol_mismatc
 use super::Params;
 use crate::programs::{CheckSettings, Printed, PrintedHistory};
 use crate::violations::{report_failed_assertion, report_violation};
-use faults::FaultTargets;
-pub(super) use marks::AWAIT;
+use calls::Mailbox;
+pub(super) use leader::declare_selector;
 use marks::MarkedPart;
 use nodes::Server;
-use protocol::{Call, Emitted, Faults, Notice, Request};
+use protocol::{Answer, Call, Emitted, Faults, Notice, Request};
 
 /// The role of the nodes that a test adds.
 const SERVER: &str = "server";
@@ -40,19 +53,28 @@ const SERVER: &str = "server";
 /// The name under which triggers see each event that a node emits. The field `name` is its type, and `with` its value.
 pub(super) const EVENT: &str = "test.event";
 
+/// A result that the test can ask for once. Its timeout begins when the test does so.
+type Deferred = Pin<Box<dyn Future<Output = Answer>>>;
+
 /// The nodes, faults and events of a cluster test.
 pub(super) struct TestCluster {
     params: Rc<Params>,
     /// Whether a test has sent [`Call::Hello`].
     has_begun: Cell<bool>,
     servers: RefCell<Vec<Rc<Server>>>,
+    /// The file system that the test has chosen for its next nodes.
+    file_system: Cell<Option<FileSystem>>,
     /// The faults of each injection. The test refers to them by their index.
     injected: RefCell<Vec<Rules>>,
     /// The number of injections of swarms and files. Each uses its number to get its own random draws.
     seeded_injections: Cell<u64>,
     marked_part: RefCell<Option<MarkedPart>>,
+    /// The results of calls and watches, by their numbers.
+    deferred: RefCell<Vec<Option<Deferred>>>,
     events: RefCell<Vec<Emitted>>,
     has_new_event: Notify,
+    /// The type of the event that names the leader.
+    leader_event: RefCell<Option<String>>,
     /// The type of the events of each invariant.
     invariants: RefCell<Vec<String>>,
     /// The number of boots so far. Each process numbers its operations from 0, so the history tells them apart by the
@@ -67,23 +89,36 @@ impl TestCluster {
             params,
             has_begun: Cell::new(false),
             servers: RefCell::default(),
+            file_system: Cell::new(None),
             injected: RefCell::default(),
             seeded_injections: Cell::new(0),
             marked_part: RefCell::default(),
+            deferred: RefCell::default(),
             events: RefCell::default(),
             has_new_event: Notify::new(),
+            leader_event: RefCell::default(),
             invariants: RefCell::default(),
             sessions: Cell::new(0),
             recovery_timeout: Cell::new(liveness::DEFAULT_RECOVERY_TIMEOUT),
         })
     }
 
-    /// Answers the programs of the running node, until it goes down.
+    /// Answers the test itself.
     pub(super) fn serve(self: Rc<Self>) {
+        self.serve_node(Weak::new());
+    }
+
+    /// Answers the programs of the running node, until it goes down.
+    fn serve_node(self: Rc<Self>, mailbox: Weak<Mailbox>) {
         self.sessions.update(|sessions| sessions + 1);
         let history = RefCell::new(PrintedHistory::new(self.sessions.get()));
         handle_requests(move |line, replies| match serde_json::from_str(line) {
-            Ok(Request::Notice(notice)) => self.handle_notice(notice, &history),
+            Ok(Request::Notice(notice)) => self.handle_notice(notice, &history, &mailbox),
+            Ok(Request::Expose(exposed)) => {
+                if let Some(mailbox) = mailbox.upgrade() {
+                    mailbox.expose(exposed, replies.clone());
+                }
+            }
             Ok(Request::Await(at)) => replies.send(&json!({ "Ok": marks::is_cancelled(at) }).to_string()),
             Ok(Request::Call(call)) => {
                 // A call may have to wait, so it gets a task of its own.
@@ -96,13 +131,20 @@ impl TestCluster {
         });
     }
 
-    fn handle_notice(&self, notice: Notice, history: &RefCell<PrintedHistory>) {
+    fn handle_notice(&self, notice: Notice, history: &RefCell<PrintedHistory>, mailbox: &Weak<Mailbox>) {
         match notice {
             Notice::Event { name, value } => {
                 let with = value.to_string();
-                self.events.borrow_mut().push(Emitted { node: node::this().name(), name: name.clone(), value });
+                let id = node::this();
+                self.events.borrow_mut().push(Emitted { id, node: id.name(), name: name.clone(), value });
+                self.note_if_elected(&name, id);
                 self.has_new_event.notify_waiters();
                 event::observe_named(EVENT, toml::toml! { name = name with = with });
+            }
+            Notice::Returned { number, result } => {
+                if let Some(mailbox) = mailbox.upgrade() {
+                    mailbox.finish(number, result);
+                }
             }
             Notice::Operation(event) => {
                 if let Err(expected) = history.borrow_mut().record(&event.to_string()) {
@@ -138,20 +180,26 @@ impl TestCluster {
         replies.send(&json!(result).to_string());
     }
 
-    /// Performs a call. An error describes a mistake of the test, which then panics with this text.
-    async fn perform(self: &Rc<Self>, call: Call) -> Result<Value, String> {
+    async fn perform(self: &Rc<Self>, call: Call) -> Answer {
         match call {
             // These calls have no result.
             Call::Hello { version } => self.begin(version)?,
+            Call::Declare(name) => _ = self.add_node(name, SERVER, None).await?,
             Call::AddNodes(nodes) => self.add_nodes(nodes).await?,
+            Call::AddClient { name, code } => self.add_client(name, code).await?,
             Call::Reconfigure { name, code } => {
                 let server = self.server(&name)?;
                 self.start(vec![(server, code)]).await;
             }
+            Call::FileSystem(model) => self.file_system.set(Some(model)),
             Call::Boot(name) => self.boot(&name).await?,
             Call::Supervise(name) => {
                 let node = self.server(&name)?.id;
                 between_steps(move |control| control.supervise(node)).await;
+            }
+            Call::AllowPanics(name) => {
+                let node = self.server(&name)?.id;
+                between_steps(move |control| control.allow_panics(node)).await;
             }
             Call::AwaitPort { name, port } => self.server(&name)?.await_port(port).await?,
             Call::Heal(number) => {
@@ -174,17 +222,14 @@ impl TestCluster {
             Call::RecoveryTimeout { ns } => self.recovery_timeout.set(Time::from_nanos(ns)),
 
             // These calls return a value.
-            Call::IsUp(name) => {
-                let server = self.server(&name)?;
-                return Ok(json!(server.is_up()));
-            }
-            Call::Inject(faults) => {
-                let number = self.inject(faults).await?;
-                return Ok(json!(number));
-            }
-            Call::FaultPoints(settings) => {
-                let number = self.begin_marked_part(settings).await?;
-                return Ok(json!(number));
+            Call::IsUp(name) => return Ok(self.server(&name)?.is_up().into()),
+            Call::Inject(faults) => return Ok(self.inject(faults).await?.into()),
+            Call::FaultPoints(settings) => return Ok(self.begin_marked_part(settings).await?.into()),
+            Call::Invoke(invocation) => return Ok(self.invoke(invocation).await?.into()),
+            Call::Watch(when) => return Ok(self.watch(when).await?.into()),
+            Call::Result(number) => {
+                let deferred = self.deferred.borrow_mut().get_mut(number).and_then(Option::take);
+                return deferred.ok_or(format!("there is no result {number}"))?.await;
             }
             Call::WhyNotFired(number) => {
                 let rules = self.rules(number)?;
@@ -219,31 +264,27 @@ impl TestCluster {
 
     /// Injects faults, and returns their index in `injected`.
     async fn inject(self: &Rc<Self>, faults: Faults) -> Result<usize, String> {
-        let targets = FaultTargets { servers: self.servers.borrow().len() };
-        if targets.servers == 0 {
-            return Err("expected a node for the faults, found none; add the nodes first".to_owned());
-        }
-
-        // Faults that the test calls by name are a part of its workload, so shrinking must keep them.
-        let choice = match faults {
-            Faults::Rules(_) => Choice::Workload,
-            Faults::Swarm(_) | Faults::File(_) => {
-                self.seeded_injections.update(|count| count + 1);
-                Choice::Seed(self.seeded_injections.get())
-            }
-        };
-        let text = faults::scenario(faults)?;
-
+        let request = self.fault_request(faults)?;
         let cluster = self.clone();
         self.apply_and_wait(move |control| {
             let number = cluster.injected.borrow().len();
-            let rules = control
-                .inject(&targets, &text, number, choice)
-                .map_err(|error| faults::describe(&error.diagnostics()[0]))?;
+            let rules = request.inject(control, number)?;
             cluster.injected.borrow_mut().push(rules);
             Ok(number)
         })
         .await
+    }
+
+    /// The number that the next call of `defer` returns.
+    fn next_deferred(&self) -> usize {
+        self.deferred.borrow().len()
+    }
+
+    /// Keeps a result until the test asks for it, and returns its number.
+    fn defer(&self, result: impl Future<Output = Answer> + 'static) -> usize {
+        let number = self.next_deferred();
+        self.deferred.borrow_mut().push(Some(Box::pin(result)));
+        number
     }
 
     fn rules(&self, number: usize) -> Result<Rules, String> {

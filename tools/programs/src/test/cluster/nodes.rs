@@ -1,19 +1,25 @@
 //! Adds and boots the nodes of a cluster test, and keeps their last output for the report of a failure.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use seedbed::control::{self, Control, between_steps};
+use seedbed::fs::FileSystem;
 use seedbed::system::TARGET_KEYWORDS;
 use seedbed::{NodeId, time};
 use seedbed_linux::program::Program;
 use toolchains::test::NAME;
+use toolchains::test::output::labelled;
 
+use super::calls::Mailbox;
 use super::protocol::Code;
 use super::{SERVER, TestCluster};
 use crate::test::{ENV, equip};
+
+/// The name of the node on which the test itself runs.
+pub(super) const TEST_NODE: &str = "test-0";
 
 /// How many lines of each node the report of a failure shows.
 const LAST_LINES: usize = 5;
@@ -35,13 +41,26 @@ const MAX_NAME_BYTES: usize = 63;
 /// A node that the test has added.
 pub(super) struct Server {
     pub id: NodeId,
-    name: String,
+    pub name: String,
+    /// [`SERVER`], or for a client node the role of the test itself.
+    pub role: &'static str,
+    /// It is false for a node that has only been declared.
+    has_code: Cell<bool>,
+    /// The main task of the incarnation owns it.
+    mailbox: RefCell<Weak<Mailbox>>,
     last_lines: RefCell<VecDeque<String>>,
 }
 
 impl Server {
     pub(super) fn is_up(&self) -> bool {
         control::incarnation(self.id).is_some()
+    }
+
+    /// The calls of the running incarnation, or `None` if the node is down.
+    pub(super) async fn mailbox(&self) -> Option<Rc<Mailbox>> {
+        // A node that has just booted may not have had its first poll.
+        await_condition(PORT_TIMEOUT, || !self.is_up() || self.mailbox.borrow().strong_count() > 0).await;
+        self.mailbox.borrow().upgrade()
     }
 
     pub(super) async fn await_port(&self, port: u16) -> Result<(), String> {
@@ -55,7 +74,7 @@ impl Server {
     fn keep_line(&self, line: &str) {
         let mut lines = self.last_lines.borrow_mut();
         if !line.is_empty() && line != BANNER {
-            lines.push_back(line.to_owned());
+            lines.push_back(labelled(time::now().as_nanos(), &self.name, line));
         }
         if lines.len() > LAST_LINES {
             lines.pop_front();
@@ -85,7 +104,7 @@ fn check_name(name: &str) -> Result<(), String> {
     {
         return Err(format!("expected a host name of lowercase letters, digits and hyphens, found `{name}`"));
     }
-    if TARGET_KEYWORDS.contains(&name) || [NAME, "test-0", "localhost"].contains(&name) {
+    if TARGET_KEYWORDS.contains(&name) || [NAME, TEST_NODE, "localhost"].contains(&name) {
         return Err(format!("the name `{name}` is reserved; choose another"));
     }
     Ok(())
@@ -101,14 +120,34 @@ impl TestCluster {
     pub(super) async fn add_nodes(self: &Rc<Self>, nodes: Vec<(String, Code)>) -> Result<(), String> {
         let mut added = Vec::new();
         for (name, code) in nodes {
-            let server = self.add_node(name).await?;
+            // A real server relies on a real file system, and is not the code under test.
+            let model = code.command.as_ref().map(|_| FileSystem::Ext4);
+            let server = match self.server(&name) {
+                Ok(declared) if !declared.has_code.get() => declared,
+                _ => self.add_node(name, SERVER, model).await?,
+            };
+            server.has_code.set(true);
             added.push((server, code));
         }
         self.start(added).await;
         Ok(())
     }
 
-    async fn add_node(self: &Rc<Self>, name: String) -> Result<Rc<Server>, String> {
+    /// Adds and boots a client node. It opens no port, so there is nothing to wait for.
+    pub(super) async fn add_client(self: &Rc<Self>, name: String, code: Code) -> Result<(), String> {
+        let client = self.add_node(name, NAME, None).await?;
+        client.has_code.set(true);
+        let cluster = self.clone();
+        between_steps(move |control| cluster.start_node(control, client, code)).await;
+        Ok(())
+    }
+
+    pub(super) async fn add_node(
+        self: &Rc<Self>,
+        name: String,
+        role: &'static str,
+        default_model: Option<FileSystem>,
+    ) -> Result<Rc<Server>, String> {
         check_name(&name)?;
 
         let cluster = self.clone();
@@ -116,8 +155,15 @@ impl TestCluster {
             if cluster.server(&name).is_ok() {
                 return Err(format!("a node named `{name}` already exists; choose another name"));
             }
-            let id = control.add_node(&name, SERVER);
-            let server = Rc::new(Server { id, name, last_lines: RefCell::default() });
+            let id = control.add_node(&name, role, cluster.file_system.get().or(default_model));
+            let server = Rc::new(Server {
+                id,
+                name,
+                role,
+                has_code: Cell::new(false),
+                mailbox: RefCell::default(),
+                last_lines: RefCell::default(),
+            });
             cluster.servers.borrow_mut().push(server.clone());
             Ok(server)
         })
@@ -145,8 +191,10 @@ impl TestCluster {
     /// The main task of one incarnation of a node.
     async fn run_node(self: Rc<Self>, server: Rc<Server>, program: Program) {
         // A node can emit events and record operations, so its requests must be answered too.
-        self.serve();
-        program.serve_watched(move |line, _| server.keep_line(line)).await
+        let mailbox = Rc::<Mailbox>::default();
+        server.mailbox.replace(Rc::downgrade(&mailbox));
+        self.serve_node(Rc::downgrade(&mailbox));
+        program.serve_watched(move |line, _| server.keep_line(line)).await;
     }
 
     /// The program that a node runs. A command is started through `env`, which searches the `PATH` of the test.
@@ -166,7 +214,13 @@ impl TestCluster {
     }
 
     pub(super) async fn boot(&self, name: &str) -> Result<(), String> {
-        let node = self.server(name)?.id;
+        let server = self.server(name)?;
+        if !server.has_code.get() {
+            return Err(format!(
+                "expected `{name}` to have code, but it is only declared; add it with `Cluster::node`"
+            ));
+        }
+        let node = server.id;
         let was_down = self.apply_and_wait(move |control| control.boot(node)).await;
         if was_down {
             return Ok(());
@@ -177,7 +231,8 @@ impl TestCluster {
     /// Performs `work` between two steps of the simulation. Then it waits for the nodes that the work has booted to
     /// open a port, so that the test can use them in its next statement.
     pub(super) async fn apply_and_wait<T: 'static>(&self, work: impl FnOnce(&Control<'_>) -> T + 'static) -> T {
-        let nodes: Vec<NodeId> = self.servers.borrow().iter().map(|server| server.id).collect();
+        // A client opens no port.
+        let nodes = Vec::from_iter(self.servers.borrow().iter().filter(|it| it.role == SERVER).map(|server| server.id));
         let incarnations: BTreeMap<_, _> = nodes.iter().map(|&node| (node, control::incarnation(node))).collect();
         let result = between_steps(work).await;
 

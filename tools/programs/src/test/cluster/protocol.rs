@@ -5,12 +5,17 @@
 
 use std::collections::BTreeMap;
 
+use seedbed::NodeId;
 use seedbed::fault_points::{self, Await};
+use seedbed::fs::FileSystem;
 use seedbed::scenario::WindowTable;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::programs::CheckSettings;
+
+/// The reply to a [`Call`]. An error describes a mistake of the test, which then panics with this text.
+pub(super) type Answer = Result<Value, String>;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -19,6 +24,8 @@ pub(super) enum Request {
     Notice(Notice),
     /// The reply is whether the future must be dropped. Unlike that of a call, it takes no virtual time.
     Await(Await),
+    /// From a node. Each reply is a function to call: `{"number": NUMBER, "function": FUNCTION}`.
+    Expose(Exposed),
 }
 
 /// A request for which the test waits. Nodes are identified by their names.
@@ -29,14 +36,24 @@ pub(super) enum Call {
     Hello {
         version: u32,
     },
+    /// Adds a node without code. `AddNodes` may name it later.
+    Declare(String),
     AddNodes(Vec<(String, Code)>),
+    /// Adds a node with the role of the test itself.
+    AddClient {
+        name: String,
+        code: Code,
+    },
     /// Restarts a node with other code.
     Reconfigure {
         name: String,
         code: Code,
     },
+    /// Chooses the file system of the nodes that are added later.
+    FileSystem(FileSystem),
     Boot(String),
     Supervise(String),
+    AllowPanics(String),
     IsUp(String),
     AwaitPort {
         name: String,
@@ -55,6 +72,12 @@ pub(super) enum Call {
         from: usize,
         wait: bool,
     },
+    /// Begins to call a function on a node, and returns the number of its result.
+    Invoke(Invocation),
+    /// Begins to watch for a trigger, and returns the number of the result that describes its match.
+    Watch(toml::Table),
+    /// Waits for the result with this number.
+    Result(usize),
     /// Chooses the model against which the operations are checked.
     CheckHistory(CheckSettings),
     /// Checks the bounds of a window on the operations so far. `fault` is a number that `Inject` has returned.
@@ -75,6 +98,11 @@ pub(super) enum Notice {
     Event {
         name: String,
         value: Value,
+    },
+    /// The function of the call with this number has returned, or has panicked.
+    Returned {
+        number: usize,
+        result: Answer,
     },
     /// An invocation or a completion, in Jepsen's format.
     Operation(Value),
@@ -111,15 +139,48 @@ pub(super) struct Code {
 pub(super) enum Faults {
     /// Entries of `[[fault]]`.
     Rules(Vec<toml::Value>),
-    /// The keys of `[swarm]`.
-    Swarm(toml::Table),
+    Swarm(SwarmSettings),
     /// The text of a scenario file.
     File(String),
+}
+
+#[derive(Deserialize)]
+pub(super) struct SwarmSettings {
+    /// The nodes that may only have faults of the network.
+    #[serde(default)]
+    pub spare: Vec<String>,
+    /// The type of the event with which a node says that it leads.
+    pub leader: Option<String>,
+    pub cancellations: Option<bool>,
+    /// The keys of `[swarm]`, with a list of names in place of a target.
+    #[serde(flatten)]
+    pub keys: toml::Table,
+}
+
+/// A handle with which the functions of a node can be called.
+#[derive(Deserialize)]
+pub(super) struct Exposed {
+    /// The name of its type.
+    pub handle: String,
+    /// The id of its process.
+    pub process: u32,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Invocation {
+    /// The name of the node.
+    pub name: String,
+    /// The type of the handle that the function takes.
+    pub handle: String,
+    /// The function with its argument. Only the test's executable can interpret it.
+    pub function: Value,
 }
 
 /// An event that a node has emitted.
 #[derive(Serialize)]
 pub(super) struct Emitted {
+    #[serde(skip)]
+    pub id: NodeId,
     pub node: String,
     /// The name of its type.
     pub name: String,
