@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::{env, fs};
+use std::{env, fs, io};
 
 use super::ExecutableError;
 use super::cargo::{Workspace, metadata, tool};
@@ -66,9 +66,12 @@ impl TestTarget {
     ///
     /// # Errors
     ///
-    /// Fails if the working directory is not in a workspace that has this package and target.
+    /// Fails if the workspace of the working directory lacks this package or target.
     pub fn of_parent(path: &Path, package: &str, kind: &str, crate_name: &str) -> Result<TestTarget, ExecutableError> {
-        let metadata = metadata(Path::new("."), &[]).map_err(ExecutableError)?;
+        let Ok(metadata) = metadata(Path::new("."), &[]) else {
+            let name = format!("{package}/{kind}/{crate_name}");
+            return TestTarget::without_cargo(path, name).map_err(|error| ExecutableError(error.to_string()));
+        };
         let missing = || ExecutableError(format!("the package `{package}` has no {kind} target `{crate_name}`"));
         let member = metadata.packages.iter().find(|member| member.name == package).ok_or_else(missing)?;
         // A test reports `lib` whenever it is neither a binary nor an integration test, so that matches any kind.
@@ -87,6 +90,28 @@ impl TestTarget {
             env,
             workspace: metadata.workspace_root.clone(),
             target_directory: metadata.target_directory.clone(),
+        })
+    }
+
+    /// As [`TestTarget::of_parent`], on a host that only runs tests, for example from an archive of nextest. The
+    /// directories follow from Cargo's conventions.
+    fn without_cargo(path: &Path, name: String) -> io::Result<TestTarget> {
+        let package = env::current_dir()?;
+        let workspace = package.ancestors().find(|directory| directory.join("Cargo.lock").exists()).unwrap_or(&package);
+        // The executable is `TARGET/PROFILE/deps/NAME`, unless it has been copied.
+        let directory = path.parent().unwrap_or(&package);
+        let target_directory =
+            directory.ancestors().nth(2).filter(|_| directory.ends_with("deps")).unwrap_or(directory);
+
+        let mut env = inherited_cargo_variables();
+        env.insert("CARGO_MANIFEST_DIR".to_owned(), package.display().to_string());
+        Ok(TestTarget {
+            name,
+            path: path.to_owned(),
+            has_harness: true,
+            env,
+            workspace: workspace.to_owned(),
+            target_directory: target_directory.to_owned(),
         })
     }
 
