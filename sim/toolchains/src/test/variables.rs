@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use std::env;
 use std::sync::{Mutex, PoisonError};
 
+/// The variable that selects the logs of most Rust programs. Logging takes system calls and locks, so it can change a
+/// run. Unlike a variable of `pass_env`, its value is therefore saved in the scenario of a test.
+pub const RUST_LOG: &str = "RUST_LOG";
+
 static PROVIDED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 /// Returns the environment variables that runs in this process can pass to a test. Those set with [`provide_variables`]

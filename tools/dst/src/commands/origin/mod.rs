@@ -22,6 +22,7 @@ use anyhow::Result;
 use seedbed::Report;
 use seedbed::host::Fallback;
 use seedbed::scenario::{Draft, Replay, Source};
+use toolchains::test::variables::RUST_LOG;
 
 use crate::analysis::failing::FailingRun;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
@@ -113,7 +114,20 @@ impl<'a> Origin<'a> {
         if !is_current {
             console.say(&origin.announcement());
         }
+        origin.note_ignored_rust_log(console);
         Ok(origin)
+    }
+
+    /// A user who sets `RUST_LOG` for a replay expects other logs, but those would make it another run.
+    fn note_ignored_rust_log(&self, console: &Console) {
+        let Ok(given) = std::env::var(RUST_LOG) else { return };
+        let saved = self.subject.task().rust_log(self.seed);
+        if self.subject.loaded.scenario.system() == programs::TEST && saved.as_ref() != Some(&given) {
+            let saved = saved.map_or("without it".to_owned(), |saved| format!("with `{saved}`"));
+            console.say(&format!(
+                "note: {RUST_LOG} is ignored, since this run was saved {saved}; run the test again for other logs\n"
+            ));
+        }
     }
 
     /// Makes later runs use the saved inputs, and returns whether there are any.

@@ -208,6 +208,12 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let origin = &Origin::resolve(&args.run, registry, console)?;
     let subject = &origin.subject;
     let plan = subject.loaded.plan(origin.seed).map_err(BadScenarios::from)?;
+    if args.file_system.is_some() && plan.system_params().get("fault_points") == Some(&true.into()) {
+        return Err(BadInput::error(
+            "--file-system would give this seed another fault point, since the crash states differ",
+            "call `Cluster::file_system` in the test, and run it again",
+        ));
+    }
     let nodes = recording::nodes(subject.loaded.entry.system, &plan)?;
     // A cluster test creates its nodes while it runs, so their names cannot be checked in advance.
     if subject.loaded.scenario.system() != programs::TEST {

@@ -19,7 +19,7 @@ use anyhow::Result;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Command};
 use seedbed::ProgramsPlugin;
-use toolchains::test::variables::provide_variables;
+use toolchains::test::variables::{RUST_LOG, provide_variables};
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output;
@@ -74,7 +74,7 @@ pub(crate) struct TestArgs {
     #[arg(long)]
     plain_loopback: bool,
     /// Set an environment variable, or pass it through from the host; its value is not saved. By default, tests get
-    /// only PATH, HOME, USER and the variables that Cargo or Go sets
+    /// only PATH, HOME, USER, RUST_LOG and the variables that Cargo or Go sets
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// Fail a test that leaks goroutines, or that fails only if a thread stalls; by default these are warnings
@@ -227,7 +227,7 @@ impl TestArgs {
         programs: &'static dyn ProgramsPlugin,
     ) -> Result<Settings> {
         let mut env = BTreeMap::new();
-        for name in ["PATH", "HOME", "USER"] {
+        for name in ["PATH", "HOME", "USER", RUST_LOG] {
             if let Ok(value) = std::env::var(name) {
                 env.insert(name.to_owned(), value);
             }

@@ -8,10 +8,12 @@ use seedbed::boundary::HarnessError;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::{Plan, Replay, ScenarioError};
 use seedbed::{DynSystem, Report, Reseed, RunError, RunOptions, Scenario};
+use toolchains::test::variables::RUST_LOG;
 
 use super::{RunResult, watchdog};
 use crate::base::observer::Observer;
 use crate::base::text;
+use crate::catalog::programs;
 use crate::catalog::saved::name::RunName;
 use crate::catalog::saved::store::{self, Key};
 use crate::catalog::saved::{self, SavedRun, Variant};
@@ -52,10 +54,28 @@ impl<'a> Task<'a> {
 
     /// The command that replays one of its runs. It leaves out the seed and the planted bugs if the file has them.
     pub(crate) fn replay_line(&self, seed: u64) -> String {
-        if self.file_names_run(seed) {
+        let command = if self.file_names_run(seed) {
             format!("{} replay {}", text::dst(), text::quoted(self.scenario.path()))
         } else {
             text::replay_line(self.scenario.path(), seed, &self.planted)
+        };
+        self.with_rust_log(seed, command)
+    }
+
+    /// The value of `RUST_LOG` that the scenario of a test has saved.
+    pub(crate) fn rust_log(&self, seed: u64) -> Option<String> {
+        if self.scenario.system() != programs::TEST {
+            return None;
+        }
+        let plan = self.scenario.plan(seed).ok()?;
+        Some(plan.system_params().get("env")?.get(RUST_LOG)?.as_str()?.to_owned())
+    }
+
+    /// Logging can change a run, so the command shows which logs that run had.
+    fn with_rust_log(&self, seed: u64, command: String) -> String {
+        match self.rust_log(seed) {
+            Some(value) => format!("{RUST_LOG}={} {command}", text::quoted(&value)),
+            None => command,
         }
     }
 
@@ -89,7 +109,7 @@ impl<'a> Task<'a> {
         let is_frozen = self.scenario.plan(report.seed).is_ok_and(|plan| plan.frozen().is_some());
         // A frozen run takes its planted bugs from its file.
         let planted: &[String] = if is_frozen { &[] } else { &self.planted };
-        text::replay_line(self.scenario.path(), RunName::from_report(report), planted)
+        self.with_rust_log(report.seed, text::replay_line(self.scenario.path(), RunName::from_report(report), planted))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::sweep::test::suite::Suite;
 const NEXT_STEPS: &str = "`shrink` in place of `replay` removes needless faults, and `explain` shows what happened\n";
 const NEXT_STEP_AFTER_POINT: &str = "`explain` in place of `replay` shows what happened\n";
 
-/// Only the reason for which the test has not passed, or its output if that was asked for.
+/// Only the reason for which the test has not passed, after its output if that was asked for.
 pub(crate) struct NestedStyle;
 
 impl Style for NestedStyle {
@@ -20,16 +20,17 @@ impl Style for NestedStyle {
     }
 
     fn line(&self, test: &TestResult) -> String {
-        match &test.status {
+        let verdict = match &test.status {
             TestStatus::Failed if test.bugs.is_empty() => describe_failure(test),
             TestStatus::Failed if test.fault_points.is_some() => describe_failure(test) + NEXT_STEP_AFTER_POINT,
             TestStatus::Failed => describe_failure(test) + NEXT_STEPS,
             TestStatus::Unknown => format!("the test has no verdict: {}\n", describe_problems(test)),
             TestStatus::Passed | TestStatus::Ignored | TestStatus::Skipped(_) => {
                 let points = test.fault_points.map_or(String::new(), |points| format!("passed {points}\n"));
-                output(test) + &points + &describe_caveats(test)
+                points + &describe_caveats(test)
             }
-        }
+        };
+        output(test) + &verdict
     }
 
     fn summary(&self, _: &Results) -> String {

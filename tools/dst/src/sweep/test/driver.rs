@@ -16,12 +16,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use seedbed::Report;
 use seedbed::system::Excuse;
-use seedbed::trace::{Kind, Payload, Record};
-use toolchains::test::output::{OutputPart, OutputParts};
 use toolchains::test::runner::Runner;
 
 use super::budget::has_choices;
-use super::result::{TestResult, TestStatus};
+use super::result::TestResult;
 use super::runs::Runs;
 use super::suite::{Case, Sharing};
 use super::whole::Whole;
@@ -33,7 +31,6 @@ use crate::catalog::scenarios;
 use crate::exec::batch::Batch;
 use crate::exec::pool::sample::Sample;
 use crate::exec::subject::RunSubject;
-use crate::exec::worker::capture::{Capture, Item};
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{self, Run};
 use crate::sweep::announcement::Announcement;
@@ -223,9 +220,8 @@ impl<'a> TestDriver<'a> {
         let mut result =
             TestResult { warnings, is_cut, has_choices, variety: runs.variety, ..TestResult::of(case.name(), summary) };
         result.add_fault_counts(case, &runs);
-        if self.wants_output && matches!(result.status, TestStatus::Passed | TestStatus::Skipped(_)) {
-            result.output =
-                capture_output(&self.task(case.without_stall())?, case.first_run_of(self.seeds().start), self.batch)?;
+        if self.wants_output {
+            result.output = self.output_of(case, &result, runs.layout)?;
         }
         result.took = took + began.elapsed();
         whole.add(runs.tally, &result);
@@ -342,25 +338,4 @@ impl Case<'_> {
         // The helpers come first.
         built.pop().context("a test has an executable")
     }
-}
-
-/// What a test prints with a seed.
-fn capture_output(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<String> {
-    let mut lines = Vec::new();
-    batch.observe(task, seed, &Capture::of_kinds([Kind::Log]), |item| {
-        if let Item::Record(Record { payload: Payload::Output { line, .. }, .. }) = item {
-            lines.push(line);
-        }
-    })?;
-
-    // Leave out the lines of the test runner itself.
-    let mut parts = OutputParts::default();
-    let mut own = Vec::new();
-    for line in lines {
-        let part = parts.of(&line);
-        if part != OutputPart::Framing {
-            own.push(line);
-        }
-    }
-    Ok(own.join("\n").trim_matches('\n').to_owned())
 }

@@ -32,6 +32,7 @@ mod expectations;
 pub(crate) mod fault_points;
 pub(crate) mod go;
 pub(crate) mod go_pattern;
+mod output;
 mod recheck;
 pub(crate) mod result;
 mod runs;

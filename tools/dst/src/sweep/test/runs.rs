@@ -10,8 +10,9 @@
 
 use seedbed::system::Excuse;
 use seedbed::{Failure, FailureKind, Outcome, Report};
-use toolchains::test::{is_test_leak, is_test_timeout};
+use toolchains::test::{CLUSTER_BEGAN, is_test_leak, is_test_timeout};
 
+use super::output::Layout;
 use super::suite::Sharing;
 use crate::analysis::work::{PATIENCE, is_presumed_deadlock, work};
 use crate::exec::worker::death;
@@ -52,6 +53,7 @@ pub(super) struct Runs<'a> {
     /// The part of it that preceded the first choice of a schedule.
     pub work_of_starts: u64,
     pub variety: Variety,
+    pub layout: Layout,
     /// The most that the marks of a cluster test have asked for.
     pub wanted_sharing: Sharing,
     /// The number of fault points of each baseline so far.
@@ -90,6 +92,7 @@ impl<'a> Runs<'a> {
             work: 0,
             work_of_starts: 0,
             variety: Variety::default(),
+            layout: Layout::Plain,
             wanted_sharing: Sharing::None,
             baselines: Vec::new(),
             tried_points: 0,
@@ -109,6 +112,9 @@ impl<'a> Runs<'a> {
     /// Adds the first run of a seed.
     pub(super) fn add(&mut self, report: Report) {
         self.seeds += 1;
+        if report.counters.contains_key(CLUSTER_BEGAN) {
+            self.layout = Layout::Cluster;
+        }
         self.wanted_sharing = self.wanted_sharing.max(Sharing::asked_for_by(&report));
         if let Some(baseline) = self.baselines.last_mut()
             && let Some(listed) = report.programs.fault_points

@@ -5,7 +5,6 @@
 //! and each group becomes one sentence.
 
 use seedbed::trace::{FaultClass, Kind, Payload, Record};
-use toolchains::test::CLUSTER_BEGAN;
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, shape};
@@ -65,8 +64,7 @@ fn crosses(sides: &[Vec<String>], from: &str, to: &str) -> bool {
 /// Whether a record is an event, a line of output, or the arrival or the loss of data.
 fn is_activity(facts: &Facts<'_>, record: &Record) -> bool {
     match record.kind {
-        Kind::Recv => is_step(facts, record),
-        Kind::Event => is_step(facts, record) && record.event().is_some_and(|event| event.name != CLUSTER_BEGAN),
+        Kind::Recv | Kind::Event => is_step(facts, record),
         Kind::Drop => {
             record.message().is_some_and(|message| has_contents(facts, message)) && !facts.routine.contains(record)
         }

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::trace::Kind;
-use toolchains::test::CLUSTER_BEGAN;
+use toolchains::test::MARKS;
 use toolchains::test::suite::is_suite_failure;
 
 use super::application::Application;
@@ -113,7 +113,7 @@ impl Selection<'_, '_> {
     fn fill_for_cluster_test(&mut self) {
         let facts = self.facts;
         // A trigger, a wait or an invariant may have reacted to any event that the test's own code has emitted.
-        let is_emitted = |name: &str| name != CLUSTER_BEGAN && !name.starts_with("sim.");
+        let is_emitted = |name: &str| !MARKS.contains(&name) && !name.starts_with("sim.");
         let emitted = facts.latest_events(|record| record.event().is_some_and(|event| is_emitted(&event.name)));
         self.add_up_to(5, singletons(emitted));
         self.add_up_to(8, responses::handling(facts, &self.leads()));

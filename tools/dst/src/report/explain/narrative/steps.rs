@@ -12,6 +12,7 @@ use std::cmp::Reverse;
 use check::sort;
 use protocols::{Content, Part};
 use seedbed::trace::{Kind, Message, Payload, Record};
+use toolchains::test::MARKS;
 
 use super::facts::Facts;
 use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
@@ -42,6 +43,9 @@ pub(super) fn is_step(facts: &Facts<'_>, record: &Record) -> bool {
     let Some(event) = record.event() else {
         return record.kind != Kind::Drop && record.message().is_some_and(|message| has_contents(facts, message));
     };
+    if MARKS.contains(&&*event.name) {
+        return false;
+    }
     // If the check observes no events, all layers count.
     let layer = layer(&event.name);
     let mut observed = facts.failure.subscriptions.iter().filter(|name| !name.starts_with(SIMULATOR)).peekable();
