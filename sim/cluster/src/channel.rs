@@ -3,11 +3,15 @@
 use std::cell::RefCell;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
+use std::panic::Location;
+use std::pin::Pin;
+use std::thread;
 
 use serde_json::{Value, json};
+use tokio::sync::oneshot;
 
 /// The version of the protocol.
-pub(crate) const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 3;
 
 const DEVICE: &str = "/dev/seedbed";
 
@@ -47,10 +51,25 @@ pub(crate) fn request(request: Value) -> Result<Value, String> {
     CHANNEL.with(|channel| {
         let channel = channel.as_ref().ok_or("expected a call within `#[seedbed_test::cluster]`")?;
         send(channel, &request);
-        let mut reply = String::new();
-        channel.borrow_mut().read_line(&mut reply).expect("the device can be read");
-        serde_json::from_str(&reply).expect("the simulator replies with a result")
+        serde_json::from_str(&read_line(channel)).expect("the simulator replies with a result")
     })
+}
+
+/// Sends a request that has any number of replies, and passes each to a function. It must be called in the simulator.
+pub(crate) fn subscribe(request: Value, mut receive: impl FnMut(Value)) -> ! {
+    CHANNEL.with(|channel| {
+        let channel = channel.as_ref().expect("this process runs in the simulator");
+        send(channel, &request);
+        loop {
+            receive(read_line(channel).parse().expect("the simulator replies with JSON"));
+        }
+    })
+}
+
+fn read_line(channel: &RefCell<BufReader<File>>) -> String {
+    let mut line = String::new();
+    channel.borrow_mut().read_line(&mut line).expect("the device can be read");
+    line
 }
 
 /// Makes a call, and waits for its reply. A mistake is a panic at the caller's line.
@@ -59,5 +78,54 @@ pub(crate) fn call(call: Value) -> Value {
     match request(json!({ "call": call })) {
         Ok(value) => value,
         Err(mistake) => panic!("{mistake}"),
+    }
+}
+
+/// The future of a [`Deferred`].
+pub(crate) type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// The result of a call that the simulator keeps until the test asks for it.
+pub(crate) struct Deferred<T> {
+    number: Value,
+    /// The source line that has made the call.
+    place: &'static Location<'static>,
+    decode: Box<dyn FnOnce(Value) -> T + Send>,
+}
+
+impl<T: 'static> Deferred<T> {
+    /// Makes a call that takes effect at once, and has its result later.
+    #[track_caller]
+    pub(crate) fn begin(request: Value, decode: impl FnOnce(Value) -> T + Send + 'static) -> Deferred<T> {
+        Deferred { number: call(request), place: Location::caller(), decode: Box::new(decode) }
+    }
+
+    /// Blocks the thread until the result is there.
+    #[track_caller]
+    pub(crate) fn blocking_wait(self) -> T {
+        let reply = request(self.request());
+        self.finish(reply)
+    }
+
+    /// Waits for the result without blocking a worker of the runtime.
+    pub(crate) fn wait(self) -> Boxed<T> {
+        Box::pin(async move {
+            // The runtime would wait for a task of `spawn_blocking` when it is dropped, even if nobody wants the reply.
+            let (sender, reply) = oneshot::channel();
+            let question = self.request();
+            thread::spawn(move || sender.send(request(question)));
+            self.finish(reply.await.expect("the thread sends a reply"))
+        })
+    }
+
+    fn request(&self) -> Value {
+        json!({ "call": { "result": self.number } })
+    }
+
+    #[track_caller]
+    fn finish(self, reply: Result<Value, String>) -> T {
+        match reply {
+            Ok(value) => (self.decode)(value),
+            Err(mistake) => panic!("{}: {mistake}", self.place),
+        }
     }
 }

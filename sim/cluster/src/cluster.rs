@@ -13,16 +13,18 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::channel::call;
-use crate::{Fault, Injector, Node, Nodes, Outcome, Swarm, events, faults, node};
+use crate::{Fault, FileSystem, Injector, Node, Nodes, Outcome, Swarm, events, faults, node};
 
 /// The nodes of a test. It also has all methods of [`Injector`], which then act at once.
 ///
 /// A call that boots nodes returns when each has opened a port, or else after one virtual second. Only the calling
 /// thread waits. The test fails if a node exits or panics, unless it is [supervised](Cluster::supervise).
+///
+/// A clone controls the same nodes, and can be moved to another thread or task.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     /// The name by which libtest knows the running test.
-    test: &'static str,
+    pub(crate) test: &'static str,
     injector: Injector,
 }
 
@@ -47,6 +49,14 @@ impl Cluster {
     /// # Panics
     ///
     /// If the name is taken, or is not made of lowercase letters, digits and hyphens.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # async fn serve(port: u16) {}
+    /// # fn test(cluster: Cluster) {
+    /// let a = cluster.node("a", || serve(7000));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn node<R: Outcome<Kind>, Kind>(&self, name: &str, main: fn() -> R) -> Node {
         add_node(name, node::code(self.test, main))
@@ -98,8 +108,34 @@ impl Cluster {
         added
     }
 
+    /// Adds a node that is off, so that triggers and faults can name it before its first boot. A later call that adds a
+    /// node with this name gives it its code, and boots it.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn serve() {}
+    /// # fn test(cluster: Cluster) {
+    /// let a = cluster.declare("a");
+    /// cluster.when(Trigger::syscall_exit("rename").on(a)).crash_restart(a);
+    /// cluster.node("a", serve);
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn declare(&self, name: &str) -> Node {
+        call(json!({ "declare": name }));
+        Node::named(name)
+    }
+
     /// Adds a node that runs a command at each boot, with the arguments, the added variables and the directory of
     /// `command`. The program must be below `/usr` or in the workspace, and must stay in the foreground.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster) {
+    /// let mut redis = std::process::Command::new("redis-server");
+    /// cluster.command("cache", redis.args(["--protected-mode", "no"]));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn command(&self, name: &str, command: &Command) -> Node {
         let text = OsStr::to_string_lossy;
@@ -116,7 +152,32 @@ impl Cluster {
         add_node(name, json!({ "command": command, "args": args, "env": env, "directory": directory }))
     }
 
+    /// Chooses the file system of the nodes that are added or declared after this call, which determines what a power
+    /// loss can leave. By default a [command](Cluster::command) gets ext4, and any other node [`FileSystem::Posix`].
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn serve() {}
+    /// # fn test(cluster: Cluster) {
+    /// cluster.file_system(FileSystem::Xfs);
+    /// cluster.node("a", serve);
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn file_system(&self, model: FileSystem) {
+        call(json!({ "file_system": model.name() }));
+    }
+
     /// Kills a node, and starts it on the same disk with another function or argument, as for an upgrade.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # async fn serve(format_version: u32) {}
+    /// # fn test(cluster: Cluster) {
+    /// let a = cluster.node_with("a", 1, serve);
+    /// cluster.reconfigure(a, 2, serve);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn reconfigure<A, R, Kind>(&self, node: Node, argument: A, main: fn(A) -> R)
     where
@@ -132,6 +193,14 @@ impl Cluster {
     /// # Panics
     ///
     /// If one is running.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.kill(a);
+    /// cluster.boot(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn boot(&self, nodes: impl Nodes) {
         for name in nodes.names() {
@@ -140,6 +209,14 @@ impl Cluster {
     }
 
     /// Restarts these nodes 100 ms after an exit or a panic, as systemd would, instead of failing the test.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.supervise(a);
+    /// cluster.swarm(Swarm::new().disk_errors(true));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn supervise(&self, nodes: impl Nodes) {
         for name in nodes.names() {
@@ -147,7 +224,34 @@ impl Cluster {
         }
     }
 
+    /// From now on, lets these nodes handle their own panics, as an actor framework does. A panic is then ordinary
+    /// output, and the test fails only if the node exits. By default, any panic fails it, even one that is caught.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # async fn run_actors() {}
+    /// # fn test(cluster: Cluster) {
+    /// let a = cluster.declare("a");
+    /// cluster.allow_panics_on(a);
+    /// cluster.node("a", run_actors);
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn allow_panics_on(&self, nodes: impl Nodes) {
+        for name in nodes.names() {
+            call(json!({ "allow_panics": name }));
+        }
+    }
+
     /// Returns whether a node is running.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.crash(a);
+    /// assert!(!cluster.is_up(a));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn is_up(&self, node: Node) -> bool {
         call(json!({ "is_up": node.name() })) == true
@@ -158,6 +262,13 @@ impl Cluster {
     /// # Panics
     ///
     /// After a virtual minute.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, postgres: Node) {
+    /// cluster.wait_for_port(postgres, 5432);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn wait_for_port(&self, node: Node, port: u16) {
         call(json!({ "await_port": { "name": node.name(), "port": port } }));
@@ -165,6 +276,20 @@ impl Cluster {
 
     /// Injects random faults until the result is healed. Each seed draws another mix, and `dst shrink` removes those
     /// that a failure does not need.
+    ///
+    /// The faults are about a virtual second apart, so the test must run for several seconds. For a shorter one, use
+    /// [`Cluster::fault_points`].
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn work_for(duration: Duration) {}
+    /// # fn test(cluster: Cluster) {
+    /// let faults = cluster.swarm(Swarm::new());
+    /// work_for(Duration::from_secs(10));
+    /// faults.heal();
+    /// # }
+    /// ```
     #[track_caller]
     pub fn swarm(&self, swarm: Swarm) -> Fault {
         Fault::inject(json!({ "swarm": swarm.0 }))
@@ -177,6 +302,13 @@ impl Cluster {
     /// # Panics
     ///
     /// If the file, whose path begins at the package, is unreadable or invalid.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster) {
+    /// let faults = cluster.scenario("tests/rolling-crashes.toml");
+    /// # }
+    /// ```
     #[track_caller]
     pub fn scenario(&self, file: impl AsRef<Path>) -> Fault {
         match fs::read_to_string(&file) {

@@ -7,6 +7,7 @@
 use std::process::{ExitCode, Termination};
 
 use serde_json::json;
+use tokio::runtime::Runtime;
 
 use crate::{Cluster, channel, host, node, panics};
 
@@ -22,10 +23,10 @@ pub trait Outcome<Kind> {
 
 // These two markers keep the implementations below from overlapping.
 
-/// The kind of an [`Outcome`] that is a value.
+/// The kind of an [`Outcome`] or a [`Reply`](crate::Reply) that is a value.
 pub enum Returned {}
 
-/// The kind of an [`Outcome`] that is a future.
+/// The kind of an [`Outcome`] or a [`Reply`](crate::Reply) that is a future.
 pub enum Awaited {}
 
 impl<T: Termination> Outcome<Returned> for T {
@@ -36,13 +37,17 @@ impl<T: Termination> Outcome<Returned> for T {
 
 impl<F: Future<Output: Termination>> Outcome<Awaited> for F {
     fn finish(self) -> bool {
-        let runtime = tokio::runtime::Runtime::new().expect("the simulator has all that tokio needs");
+        let runtime = new_runtime();
         let output = runtime.block_on(self);
         // The shutdown can make correct tasks panic, for example in a timer.
         panics::stop_watching();
         runtime.shutdown_background();
         Outcome::<Returned>::finish(output)
     }
+}
+
+pub(crate) fn new_runtime() -> Runtime {
+    Runtime::new().expect("the simulator has all that tokio needs")
 }
 
 /// The description of a test, which the attribute `#[cluster]` generates.

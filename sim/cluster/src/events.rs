@@ -53,6 +53,15 @@ struct Invariant {
 /// # Panics
 ///
 /// If the event cannot be converted to JSON.
+///
+/// ```
+/// #[derive(serde::Serialize, serde::Deserialize)]
+/// struct Elected {
+///     term: u64,
+/// }
+///
+/// seedbed_test::emit(Elected { term: 7 });
+/// ```
 #[track_caller]
 pub fn emit<E: Serialize + DeserializeOwned>(event: E) {
     let value = serde_json::to_value(event).expect("an event must be convertible to JSON");
@@ -70,10 +79,9 @@ fn lock_log() -> MutexGuard<'static, Log> {
 
 impl Event {
     fn from_json(fields: &Value) -> Event {
-        let text = |key: &str| fields[key].as_str().expect("an event has a node and a name");
         Event {
-            node: Node::named(text("node")),
-            name: text("name").to_owned(),
+            node: Node::from_json(&fields["node"]),
+            name: fields["name"].as_str().expect("an event has a name").to_owned(),
             value: fields["value"].clone(),
             is_taken: false,
         }
@@ -171,6 +179,17 @@ impl Cluster {
     /// # Panics
     ///
     /// If there is none within a virtual minute.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// struct Elected(u64);
+    ///
+    /// # async fn test(cluster: Cluster) {
+    /// let (leader, _) = cluster.wait_for(|_, Elected(term)| *term > 1).await;
+    /// cluster.isolate(leader);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn wait_for<E: DeserializeOwned>(
         &self,
@@ -196,6 +215,13 @@ impl Cluster {
     }
 
     /// As [`Cluster::wait_for`], for a test that is not `async`.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let (_, applied) = cluster.blocking_wait_for(|node, _: &u64| node == a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn blocking_wait_for<E: DeserializeOwned>(&self, is_wanted: impl FnMut(Node, &E) -> bool) -> (Node, E) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();

@@ -10,8 +10,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::channel::call;
-use crate::settings::time;
-use crate::{Disk, DnsAnswer, Link, MessageFault, Nodes, Trigger};
+use crate::units::{size, time};
+use crate::{Bytes, Clock, Disk, DnsAnswer, Link, MessageFault, Nodes, Sectors, Trigger};
 
 /// The faults that wait for a trigger or a delay, each with the source line that has asked for it.
 static DEFERRED: Mutex<Vec<(Fault, &Location<'_>)>> = Mutex::new(Vec::new());
@@ -27,12 +27,33 @@ impl Fault {
     }
 
     /// Undoes the faults, and waits for the nodes that this boots. It has no effect on faults that are over.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let outage = cluster.crash(a);
+    /// assert!(!cluster.is_up(a));
+    /// outage.heal();
+    /// assert!(cluster.is_up(a));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn heal(self) {
         call(json!({ "heal": self.0 }));
     }
 
     /// Returns whether any of the faults has been injected.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn write_value() {}
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let failure = cluster.when(Trigger::syscall_entry("fsync").on(a)).errno("EIO");
+    /// while !failure.has_fired() {
+    ///     write_value();
+    /// }
+    /// # }
+    /// ```
     #[track_caller]
     pub fn has_fired(self) -> bool {
         self.why_not_fired().is_none()
@@ -56,7 +77,8 @@ pub(crate) fn finish() {
 
 /// Injects faults, which have the names and the effects of those in scenario files; see "Faults" in the Seedbed book.
 ///
-/// Each method panics if its fault cannot happen, such as the crash of a node that is off.
+/// A [`Cluster`](crate::Cluster) has all of these methods too. Each panics if its fault cannot happen, such as the crash
+/// of a node that the test has already crashed. A node that a swarm or a fault point has stopped is booted for it.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -70,7 +92,8 @@ pub(crate) fn finish() {
 #[derive(Clone, Debug)]
 #[must_use = "it injects nothing until a fault is named"]
 pub struct Injector {
-    trigger: Option<Trigger>,
+    /// The value of the key `when`.
+    trigger: Option<Value>,
     delay: Option<Duration>,
     duration: Option<Duration>,
 }
@@ -81,16 +104,39 @@ impl Injector {
     }
 
     /// Returns an injector whose faults wait for a trigger. The test fails at its end if that has never fired.
-    pub fn when(&self, trigger: Trigger) -> Injector {
-        Injector { trigger: Some(trigger), ..*self }
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.when(Trigger::delivered("^COMMIT").on(a)).crash(a);
+    /// # }
+    /// ```
+    pub fn when<M>(&self, trigger: Trigger<M>) -> Injector {
+        Injector { trigger: Some(trigger.when), ..*self }
     }
 
     /// Returns an injector whose faults heal by themselves after this much virtual time.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.lasting(Duration::from_secs(5)).isolate(a);
+    /// # }
+    /// ```
     pub fn lasting(&self, duration: Duration) -> Injector {
         Injector { duration: Some(duration), ..self.clone() }
     }
 
     /// Returns an injector whose faults begin this much virtual time after their trigger, or else after the call.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.delayed(Duration::from_millis(10)).kill(a);
+    /// # }
+    /// ```
     pub fn delayed(&self, delay: Duration) -> Injector {
         Injector { delay: Some(delay), ..self.clone() }
     }
@@ -100,12 +146,29 @@ impl Injector {
     }
 
     /// Loses all packets between two sets of nodes. Any other node still reaches both.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, nodes: Vec<Node>) {
+    /// let split = cluster.partition(nodes[0], &nodes[1..]);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn partition(&self, one: impl Nodes, other: impl Nodes) -> Fault {
         self.inject(json!({ "partition": { "groups": [one.names(), other.names()] } }))
     }
 
     /// Holds back the packets between two sets of nodes, in both directions. Healing the fault releases them.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node, b: Node) {
+    /// let held = cluster.hold(a, b);
+    /// std::thread::sleep(Duration::from_secs(3));
+    /// held.heal();
+    /// # }
+    /// ```
     #[track_caller]
     pub fn hold(&self, one: impl Nodes, other: impl Nodes) -> Fault {
         let clog = |from, to| json!({ "clog": { "from": from, "to": to } });
@@ -113,187 +176,425 @@ impl Injector {
     }
 
     /// Resets the TCP connections between two sets of nodes, if there are any.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.reset(Node::CLIENT, a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn reset(&self, one: impl Nodes, other: impl Nodes) -> Fault {
         self.send_rules(&[json!({ "reset": { "from": one.names(), "to": other.names() } })])
     }
 
     /// Cuts the power, so that unsynced data may be lost. The nodes boot when the fault is healed.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node, b: Node) {
+    /// cluster.crash([a, b]);
+    /// cluster.boot(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn crash(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "crash": nodes.names() }))
     }
 
     /// Cuts the power, and boots the nodes at once.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.crash_restart(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn crash_restart(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "crash_restart": nodes.names() }))
     }
 
     /// Cuts the power, and erases the disks. The nodes boot when the fault is healed.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.wipe(a).heal();
+    /// # }
+    /// ```
     #[track_caller]
     pub fn wipe(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "wipe": nodes.names() }))
     }
 
     /// Copies the disks for [`Injector::restore_disk`]. The copies may lack unsynced data, as after a power loss.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn write_values() {}
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.snapshot_disk(a);
+    /// write_values();
+    /// cluster.restore_disk(a).heal();
+    /// # }
+    /// ```
     #[track_caller]
     pub fn snapshot_disk(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "snapshot_disk": nodes.names() }))
     }
 
     /// Cuts the power, and reverts the disks to their latest snapshots. The nodes boot when the fault is healed.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.snapshot_disk(a);
+    /// cluster.delayed(Duration::from_secs(5)).lasting(Duration::from_secs(1)).restore_disk(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn restore_disk(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "restore_disk": nodes.names() }))
     }
 
     /// Kills the processes, whose unsynced data survives. They start again when the fault is healed.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.kill(a).heal();
+    /// # }
+    /// ```
     #[track_caller]
     pub fn kill(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "kill": nodes.names() }))
     }
 
     /// Sends `SIGTERM`. When the fault is healed, what is left is killed, and the nodes start again.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let grace_period = Duration::from_secs(10);
+    /// cluster.lasting(grace_period).terminate(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn terminate(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "terminate": nodes.names() }))
     }
 
     /// As [`Injector::kill`], and gives the nodes new IP addresses, which their names follow.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.readdress(a).heal();
+    /// # }
+    /// ```
     #[track_caller]
     pub fn readdress(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "readdress": nodes.names() }))
     }
 
     /// Suspends all threads. Clocks and the network keep running.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.lasting(Duration::from_secs(10)).pause(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn pause(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "pause": nodes.names() }))
     }
 
     /// Suspends one thread on each node: that of the trigger, or else the next to complete a system call.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.when(Trigger::syscall_exit("fsync").on(a)).lasting(Duration::from_secs(1)).preempt(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn preempt(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "preempt": nodes.names() }))
     }
 
     /// Cuts off each of the nodes from all others, including the client.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let cut = cluster.isolate(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn isolate(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "isolate": nodes.names() }))
     }
 
     /// Lets each node receive only from enough of its neighbours in this order to form a majority.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, nodes: Vec<Node>) {
+    /// let split = cluster.ring(&nodes);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn ring(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "ring": nodes.names() }))
     }
 
     /// Partitions the nodes into two random halves.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, nodes: Vec<Node>) {
+    /// let split = cluster.halves(&nodes);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn halves(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "halves": nodes.names() }))
     }
 
     /// Partitions the nodes into two random halves, except for one that reaches both.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, nodes: Vec<Node>) {
+    /// let split = cluster.bridge(&nodes);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn bridge(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "bridge": nodes.names() }))
     }
 
     /// Lets no read, write or sync complete.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.lasting(Duration::from_secs(3)).disk_stall(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn disk_stall(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "disk_stall": nodes.names() }))
     }
 
     /// Makes the next sync abort the file system's journal. Such a node reboots when the fault is healed.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let aborted = cluster.abort_journal(a);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn abort_journal(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "abort_journal": nodes.names() }))
     }
 
     /// Sends `SIGKILL` to one process on each node whose command line contains a text.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, postgres: Node) {
+    /// cluster.kill_process(postgres, "checkpointer");
+    /// # }
+    /// ```
     #[track_caller]
     pub fn kill_process(&self, nodes: impl Nodes, matching: &str) -> Fault {
         self.inject(json!({ "kill_process": { "nodes": nodes.names(), "matching": matching } }))
     }
 
     /// Loses the packets in one direction.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node, b: Node) {
+    /// let cut = cluster.one_way(a, b);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn one_way(&self, from: impl Nodes, to: impl Nodes) -> Fault {
         self.inject(json!({ "one_way": { "from": from.names(), "to": to.names() } }))
     }
 
     /// Holds back the packets in one direction. They arrive when the fault is healed.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let late_replies = cluster.clog(a, Node::CLIENT);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn clog(&self, from: impl Nodes, to: impl Nodes) -> Fault {
         self.inject(json!({ "clog": { "from": from.names(), "to": to.names() } }))
     }
 
     /// Changes the links in one direction.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, nodes: Vec<Node>) {
+    /// cluster.link(&nodes, &nodes, Link::new().latency(Duration::from_millis(20)));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn link(&self, from: impl Nodes, to: impl Nodes, set: Link) -> Fault {
         self.inject(json!({ "link": { "from": from.names(), "to": to.names(), "set": set.0 } }))
     }
 
     /// Disturbs the one message at which a [trigger](Injector::when) has fired.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.when(Trigger::sent("^HTTP/1.1 200").on(a)).message(MessageFault::Status(502));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn message(&self, fault: MessageFault) -> Fault {
         self.inject(json!({ "message": fault.value() }))
     }
 
     /// Fails the one system call at which [`Trigger::syscall_entry`] has fired, with an error such as `ENOSPC`.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.when(Trigger::syscall_entry("rename").on(a)).errno("ENOSPC");
+    /// # }
+    /// ```
     #[track_caller]
     pub fn errno(&self, name: &str) -> Fault {
         self.inject(json!({ "errno": name }))
     }
 
     /// Disturbs the lookups of names on the nodes.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.dns(Node::CLIENT, DnsAnswer::Stale);
+    /// cluster.readdress(a).heal();
+    /// # }
+    /// ```
     #[track_caller]
     pub fn dns(&self, nodes: impl Nodes, answer: DnsAnswer) -> Fault {
         self.inject(json!({ "dns": { "nodes": nodes.names(), "answer": answer.name() } }))
     }
 
     /// Lets each step of a thread take this much virtual time.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.slow_cpu(a, Duration::from_millis(1));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn slow_cpu(&self, nodes: impl Nodes, poll: Duration) -> Fault {
         self.inject(json!({ "slow_cpu": { "nodes": nodes.names(), "poll": time(poll) } }))
     }
 
-    /// Leaves only this many bytes free.
+    /// Leaves only this much space free.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.disk_full(a, Bytes(4096));
+    /// # }
+    /// ```
     #[track_caller]
-    pub fn disk_full(&self, nodes: impl Nodes, free: u64) -> Fault {
-        self.inject(json!({ "disk_full": { "nodes": nodes.names(), "free": format!("{free}B") } }))
+    pub fn disk_full(&self, nodes: impl Nodes, free: Bytes) -> Fault {
+        self.inject(json!({ "disk_full": { "nodes": nodes.names(), "free": size(free) } }))
     }
 
     /// Flips one bit in each of some durable sectors. In the pattern `files`, `*` matches any characters.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.bit_rot(a, "*.log", Sectors(1));
+    /// // The page cache hides the damage until the next power loss.
+    /// cluster.crash_restart(a);
+    /// # }
+    /// ```
     #[track_caller]
-    pub fn bit_rot(&self, nodes: impl Nodes, files: &str, sectors: u64) -> Fault {
-        self.inject(json!({ "bit_rot": { "nodes": nodes.names(), "files": files, "sectors": sectors } }))
+    pub fn bit_rot(&self, nodes: impl Nodes, files: &str, sectors: Sectors) -> Fault {
+        self.inject(json!({ "bit_rot": { "nodes": nodes.names(), "files": files, "sectors": sectors.0 } }))
     }
 
     /// Makes some durable sectors unreadable. In the pattern `files`, `*` matches any characters.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.bad_sectors(a, "/data/*", Sectors(2));
+    /// # }
+    /// ```
     #[track_caller]
-    pub fn bad_sectors(&self, nodes: impl Nodes, files: &str, sectors: u64) -> Fault {
-        self.inject(json!({ "bad_sectors": { "nodes": nodes.names(), "files": files, "sectors": sectors } }))
+    pub fn bad_sectors(&self, nodes: impl Nodes, files: &str, sectors: Sectors) -> Fault {
+        self.inject(json!({ "bad_sectors": { "nodes": nodes.names(), "files": files, "sectors": sectors.0 } }))
     }
 
     /// Crashes and boots the nodes again and again.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let up = Duration::from_millis(300);
+    /// let down = Duration::from_millis(100);
+    /// cluster.crash_loop(a, up, down);
+    /// # }
+    /// ```
     #[track_caller]
     pub fn crash_loop(&self, nodes: impl Nodes, up: Duration, down: Duration) -> Fault {
         self.inject(json!({ "crash_loop": { "nodes": nodes.names(), "up": time(up), "down": time(down) } }))
     }
 
-    /// Steps the wall clock, and lets both clocks drift by this many parts per million. Both numbers may be negative.
+    /// Skews the clocks. When the fault is healed, their rate and the time of the wall clock are correct again.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.clock(a, Clock::new().ahead(Duration::from_secs(30)));
+    /// # }
+    /// ```
     #[track_caller]
-    pub fn clock(&self, nodes: impl Nodes, offset_ms: i64, drift_ppm: i64) -> Fault {
-        let offset = format!("{offset_ms}ms");
-        self.inject(json!({ "clock": { "nodes": nodes.names(), "offset": offset, "drift_ppm": drift_ppm } }))
+    pub fn clock(&self, nodes: impl Nodes, Clock(mut error): Clock) -> Fault {
+        error.insert("nodes".to_owned(), nodes.names().into());
+        self.inject(json!({ "clock": error }))
     }
 
     /// Changes the disks of the nodes.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.disk(a, Disk::new().sync(Duration::from_millis(50)));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn disk(&self, nodes: impl Nodes, Disk(mut set): Disk) -> Fault {
         let mut fault = json!({ "nodes": nodes.names() });
@@ -306,6 +607,14 @@ impl Injector {
     }
 
     /// Clogs the links of one node after another, and releases them in another order, all within a duration.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(cluster: Cluster, nodes: Vec<Node>) {
+    /// cluster.swizzle(&nodes, Duration::from_secs(5));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn swizzle(&self, nodes: impl Nodes, within: Duration) -> Fault {
         self.lasting(within).inject(json!({ "swizzle": nodes.names() }))
@@ -326,7 +635,7 @@ impl Injector {
     /// The entry of `[[fault]]` that performs an action with the timing of this injector.
     fn rule(&self, name: &str, action: &Value) -> Value {
         let mut rule = json!({ "name": name, "do": action });
-        if let Some(Trigger(trigger)) = &self.trigger {
+        if let Some(trigger) = &self.trigger {
             rule["when"] = trigger.clone();
             if let Some(delay) = self.delay {
                 rule["delay"] = time(delay);

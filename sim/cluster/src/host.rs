@@ -20,6 +20,9 @@ const EXIT_INCONCLUSIVE: i32 = 4;
 const INSTALL: &str =
     concat!("RUSTFLAGS='--cfg madsim' cargo install --locked seedbed-cli@", env!("CARGO_PKG_VERSION"));
 
+/// A simulated process writes its counters to its simulated disk, where a coverage tool does not find them.
+const NO_COVERAGE: &str = "note: LLVM_PROFILE_FILE gets no counts from the simulator; use `dst test --coverage=FILE`\n";
+
 /// Runs the test in the simulator and prints the report. Unwinds if the test has not passed.
 pub(crate) fn run(test: &Test) {
     match simulate(test) {
@@ -74,6 +77,9 @@ fn simulate(test: &Test) -> Result<String, String> {
     let mut command = Command::new(&dst);
     command.args(["test", FLAG, &format!("{}:{description}", channel::VERSION)]);
     command.arg(format!("--seeds={seeds:?}"));
+    for name in env::var("DST_ENV").unwrap_or_default().split(',').filter(|name| !name.is_empty()) {
+        command.arg(format!("--env={name}"));
+    }
 
     let help = format!("install it, or name it in the variable DST:\n  {INSTALL}");
     let output = command.output().map_err(|error| {
@@ -83,6 +89,7 @@ fn simulate(test: &Test) -> Result<String, String> {
     let report = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
     match output.status.code() {
+        Some(0) if env::var_os("LLVM_PROFILE_FILE").is_some() => Ok(report.into_owned() + NO_COVERAGE),
         Some(0) => Ok(report.into_owned()),
         Some(EXIT_BUG_FOUND | EXIT_INCONCLUSIVE) if !report.is_empty() => Err(report.into_owned()),
         // A `dst` that lacks the flag, or has another version of the protocol, names the flag in its error.

@@ -15,11 +15,13 @@ impl Cluster {
     ///
     /// - A message between nodes is lost or late, or its sender or receiver loses power.
     /// - A call on a file fails with `EIO`, or the power fails after it, with each of its crash states.
+    /// - A call that changes a file fails, and the power fails after the node's next message. This shows whether the
+    ///   node has acknowledged what it could not save.
     /// - A [`cancellable`](crate::cancellable) future is dropped at an await.
     ///
-    /// A node reboots after its power loss, and restarts if it exits or panics at its disk error. The heal waits for
-    /// that, so the assertions after it can rely on the nodes. `cargo test` tries up to 200 points with each seed, and
-    /// `dst test` all. See "One fault at each point" in the Seedbed book.
+    /// A node reboots after its power loss. It may panic at its disk error, and restarts if its process ends. The heal
+    /// waits for that, so the assertions after it can rely on the nodes. `cargo test` tries up to 200 points with each
+    /// seed, and `dst test` all. See "One fault at each point" in the Seedbed book.
     ///
     /// # Panics
     ///

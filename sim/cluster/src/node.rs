@@ -1,28 +1,30 @@
 //! Nodes, and how a new process finds the function of its node.
 //!
-//! A node is a new process of the test's executable, which may be loaded at another address. The distances within the
-//! executable stay the same, so the test passes the node's function as an offset from a fixed static.
-//!
-//! The new process does not know the type of that function. So the test also passes the offset of a *starter*: an
-//! instance of a generic function that casts the address back to the right type, and calls it.
-
-#![allow(unsafe_code, reason = "an address from another process must become a function again")]
+//! A node is a new process of the test's executable. It runs the same test, whose entry point finds the
+//! [function](crate::portable) of the node in the environment, and calls it in place of the body.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
-use std::{env, fmt, mem, process};
+use std::{env, fmt, process};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::Outcome;
+use crate::{Outcome, portable};
 
-/// The environment variable that makes the executable a node. Its value is the JSON array `[STARTER_OFFSET,
-/// FUNCTION_OFFSET, ARGUMENT]`.
+/// The environment variable that makes the executable a node. Its value is the call of the node's function.
 const VARIABLE: &str = "SEEDBED_NODE";
 
 /// A simulated computer. Its name, which `Display` prints, is also its host name.
+///
+/// ```
+/// # fn serve() {}
+/// # fn test(cluster: seedbed_test::Cluster) {
+/// let a = cluster.node("a", serve);
+/// let stream = std::net::TcpStream::connect((a.name(), 7000));
+/// # }
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Node(&'static str);
 
@@ -37,6 +39,11 @@ impl Node {
         let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
         names.insert(name);
         Node(name)
+    }
+
+    /// Returns the node whose name is in a reply of the simulator.
+    pub(crate) fn from_json(name: &Value) -> Node {
+        Node::named(name.as_str().expect("a node is given by its name"))
     }
 
     /// Returns its name.
@@ -58,6 +65,12 @@ impl fmt::Debug for Node {
 }
 
 /// One [`Node`], or an array, a slice or a vector of them.
+///
+/// ```
+/// # fn test(cluster: seedbed_test::Cluster, nodes: Vec<seedbed_test::Node>) {
+/// cluster.partition(nodes[0], &nodes[1..]);
+/// # }
+/// ```
 pub trait Nodes {
     /// Returns their names.
     fn names(&self) -> Vec<&'static str>;
@@ -75,23 +88,9 @@ impl<T: AsRef<[Node]>> Nodes for T {
     }
 }
 
-/// Calls the function at an address with an argument, and returns whether it has succeeded.
-type Starter = unsafe fn(*const (), Value) -> bool;
-
-/// The address from which the offsets count. It is that of a static, because a function may have several addresses.
-fn base() -> *const () {
-    static BASE: u8 = 0;
-    (&raw const BASE).cast()
-}
-
 /// Describes to the simulator how to start a node that calls `main`. `test` is the name of the running test.
 pub(crate) fn code<R: Outcome<Kind>, Kind>(test: &str, main: fn() -> R) -> Value {
-    unsafe fn start<R: Outcome<Kind>, Kind>(main: *const (), _: Value) -> bool {
-        // SAFETY: This starter is only ever paired with the `main` of the enclosing function, which has this type.
-        let main = unsafe { mem::transmute::<*const (), fn() -> R>(main) };
-        main().finish()
-    }
-    describe(test, start::<R, Kind>, main as *const (), Value::Null)
+    describe(test, &portable::pack(main, &(), |main, (), _| main().finish().into()))
 }
 
 /// As [`code`], for a function with an argument.
@@ -101,38 +100,19 @@ where
     A: Serialize + DeserializeOwned,
     R: Outcome<Kind>,
 {
-    unsafe fn start<A: DeserializeOwned, R: Outcome<Kind>, Kind>(main: *const (), argument: Value) -> bool {
-        // SAFETY: As in `code`.
-        let main = unsafe { mem::transmute::<*const (), fn(A) -> R>(main) };
-        main(serde_json::from_value(argument).expect("the test has read the argument back")).finish()
-    }
-
-    // The round trip is tried here, so that a mistake is reported at the line of the test.
-    let argument = serde_json::to_value(argument).and_then(|json| A::deserialize(&json).map(|_| json));
-    let argument = argument.expect("the argument of a node must survive a conversion to JSON and back");
-    describe(test, start::<A, R, Kind>, main as *const (), argument)
+    describe(test, &portable::pack(main, argument, |main, argument, _| main(argument).finish().into()))
 }
 
 /// The arguments and the environment of a node. The arguments make libtest run only this test, which then finds
 /// [`VARIABLE`] and becomes the node.
-fn describe(test: &str, starter: Starter, main: *const (), argument: Value) -> Value {
-    let offset = |function: *const ()| function.expose_provenance().wrapping_sub(base().addr());
-    let entry = json!([offset(starter as *const ()), offset(main), argument]);
+fn describe(test: &str, call: &Value) -> Value {
     let args = ["--exact", "--include-ignored", "--nocapture", "--test-threads=1", "--quiet", "--", test];
-    json!({ "args": args, "env": { VARIABLE: entry.to_string() } })
+    json!({ "args": args, "env": { VARIABLE: call.to_string() } })
 }
 
-/// If this process is a node, runs its function and exits.
+/// If this process is a node, runs its function and exits. It must be called only in the simulator.
 pub(crate) fn run_and_exit_if_node() {
-    let Ok(entry) = env::var(VARIABLE) else { return };
-    let (starter, main, argument): (usize, usize, Value) = serde_json::from_str(&entry).expect("the test wrote it");
-    let address = |offset| std::ptr::with_exposed_provenance(base().addr().wrapping_add(offset));
-
-    // SAFETY: This is reached only in the simulator, which has set the variable to what `describe` has computed in
-    // this very executable. So the addresses are those of a starter and of its function.
-    let has_succeeded = unsafe {
-        let starter = mem::transmute::<*const (), Starter>(address(starter));
-        starter(address(main), argument)
-    };
+    let Ok(call) = env::var(VARIABLE) else { return };
+    let has_succeeded = portable::run(call.parse().expect("the test wrote it"), &()) == true;
     process::exit(if has_succeeded { 0 } else { 1 });
 }

@@ -114,7 +114,8 @@ impl Cluster {
     /// From now on, allows the threads and tasks of the test to panic with a message that contains `text`. The empty
     /// text allows all panics. Any other panic fails the test at once, even if it would be caught.
     ///
-    /// The test still fails if a panic ends its own function. For the panics of nodes, see [`Cluster::supervise`].
+    /// The test still fails if a panic ends its own function. For the panics of nodes, see
+    /// [`Cluster::allow_panics_on`] and [`Cluster::supervise`].
     ///
     /// ```
     /// # fn test(cluster: seedbed_test::Cluster) {

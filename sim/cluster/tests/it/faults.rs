@@ -9,7 +9,10 @@ use std::net::{Shutdown, TcpListener, TcpStream, ToSocketAddrs};
 use std::thread::{sleep, spawn};
 use std::time::Instant;
 
-use seedbed_test::{Cluster, Disk, DnsAnswer, Fault, Injector, Link, MessageFault, Node, Swarm, Trigger, cluster};
+use seedbed_test::{
+    Bytes, BytesPerSecond, Clock, Cluster, Disk, DnsAnswer, Fault, Injector, Link, MessageFault, Node, Sectors, Swarm,
+    Trigger, cluster,
+};
 
 use crate::server::{SECOND, ask, reaches, serve, three_servers};
 
@@ -76,7 +79,7 @@ fn a_restored_disk_has_the_data_of_its_snapshot(cluster: Cluster) {
 #[cluster]
 fn a_low_mtu_stops_only_large_requests(cluster: Cluster) {
     let a = cluster.node("a", serve);
-    let fault = cluster.link(Node::CLIENT, a, Link::new().mtu(1400));
+    let fault = cluster.link(Node::CLIENT, a, Link::new().mtu(Bytes(1400)));
     assert!(ask(a, "write small").is_ok());
     assert_breaks(fault, || ask(a, &format!("write {}", "x".repeat(2000))).is_ok());
 }
@@ -94,7 +97,7 @@ fn each_network_fault_cuts_a_link_until_it_is_healed(cluster: Cluster) {
     }
 
     // After a bad link is healed, the packets that it has delayed get time to arrive.
-    for link in [Link::new().loss(1.0), Link::new().latency(2 * SECOND), Link::new().bandwidth(10)] {
+    for link in [Link::new().loss(1.0), Link::new().latency(2 * SECOND), Link::new().bandwidth(BytesPerSecond(10))] {
         let fault = cluster.link(a, b, link);
         assert!(!works());
         fault.heal();
@@ -118,7 +121,7 @@ fn each_network_fault_cuts_a_link_until_it_is_healed(cluster: Cluster) {
 fn each_disk_fault_fails_writes_or_damages_data(cluster: Cluster) {
     let a = cluster.node("a", serve);
     let works = || ask(a, "write value").is_ok() && ask(a, "sync").is_ok();
-    assert_breaks(cluster.disk_full(a, 0), works);
+    assert_breaks(cluster.disk_full(a, Bytes(0)), works);
     assert_breaks(cluster.disk_stall(a), works);
     assert_breaks(cluster.abort_journal(a), works);
     assert_breaks(cluster.disk(a, Disk::new().files("*/value").write_error(1.0).sync_error(1.0)), works);
@@ -126,7 +129,7 @@ fn each_disk_fault_fails_writes_or_damages_data(cluster: Cluster) {
     // Damage shows after a power loss, which empties the page cache.
     for damage in [Injector::bit_rot, Injector::bad_sectors] {
         assert!(works());
-        damage(&cluster, a, "*/value", 1);
+        damage(&cluster, a, "*/value", Sectors(1));
         cluster.crash_restart(a);
         assert_ne!(ask(a, "read").ok().as_deref(), Some("value"));
     }
@@ -136,8 +139,18 @@ fn each_disk_fault_fails_writes_or_damages_data(cluster: Cluster) {
 fn a_clock_has_its_offset_until_it_is_healed(cluster: Cluster) {
     let [a, b, _] = three_servers(&cluster);
     let time = |node| ask(node, "time").unwrap().parse::<u64>().unwrap();
-    // The clock of `a` is set back by a minute. Two correct readings in whole seconds may differ by one.
-    assert_breaks(cluster.clock(a, -60_000, 0), || time(a).abs_diff(time(b)) < 2);
+    let lead = || time(a).cast_signed() - time(b).cast_signed();
+
+    // Two correct readings in whole seconds may differ by one.
+    let minute = 60 * SECOND;
+    let clocks = [Clock::new().behind(minute), Clock::new().ahead(minute), Clock::new().drift_ppm(100_000)];
+    for (clock, expected) in clocks.into_iter().zip([-60, 60, 10]) {
+        let fault = cluster.clock(a, clock);
+        sleep(100 * SECOND);
+        assert!(lead().abs_diff(expected) < 2, "{} is not {expected}", lead());
+        fault.heal();
+        assert!(lead().abs() < 2);
+    }
 }
 
 #[cluster]

@@ -64,7 +64,7 @@ fn refuses_writes(cluster: Cluster) {
     let history = History::new(Model::Kv);
     for _ in 0..40 {
         history.put("k", "red").fail();
-        history.get("k").ok("green");
+        history.get("k").ok("green".to_owned());
         sleep(SECOND);
     }
 }
@@ -113,11 +113,11 @@ fn a_fault_may_be_healed_after_the_last_operation(cluster: Cluster) {
 fn a_lock_may_stay_taken(cluster: Cluster) {
     let a = cluster.node("a", serve);
     let history = History::new(Model::Lock);
-    history.invoke("acquire", "k", ()).ok(());
+    history.acquire("k", ()).ok(());
     cluster.kill(a).heal();
-    history.invoke("acquire", "k", ()).fail();
+    history.acquire("k", ()).fail();
     for _ in 0..4 {
-        let waiting = history.invoke("acquire", "k", ());
+        let waiting = history.acquire("k", ());
         sleep(20 * SECOND);
         drop(waiting);
     }

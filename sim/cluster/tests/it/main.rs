@@ -1,12 +1,20 @@
 //! Cluster tests of a small server. They need `dst`, which `.ci/run cluster` builds and names.
 
+/// Defines cluster tests that only other tests run, to read their reports.
+macro_rules! ignored {
+    ($($test:item)+) => {$(#[seedbed_test::cluster] #[ignore = "another test runs it"] $test)+};
+}
+
+mod calls;
 mod fault_points;
 mod faults;
 mod liveness;
+mod models;
 mod nodes;
 mod panics;
 mod reports;
 mod server;
 mod swarms;
 mod transports;
+mod watches;
 mod windows;

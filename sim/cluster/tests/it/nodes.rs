@@ -57,6 +57,15 @@ fn a_node_can_be_a_command(cluster: Cluster) {
     assert!(std::net::TcpStream::connect("web:80").is_ok());
 }
 
+// The file is synced, but not its directory. Under the default model of a function, some of these seeds would lose it.
+#[cluster(seeds = 6)]
+fn a_command_has_ext4(cluster: Cluster) {
+    let script = "test -e /file && exec python3 -m http.server 80; echo x > /file; sync /file; exec sleep 99";
+    let a = cluster.command("a", Command::new("sh").args(["-c", script]).env("PATH", "/usr/bin"));
+    cluster.crash_restart(a);
+    cluster.wait_for_port(a, 80);
+}
+
 #[cluster]
 fn a_supervised_node_restarts_after_a_panic(cluster: Cluster) {
     let a = cluster.node("a", serve);
@@ -89,7 +98,7 @@ fn an_unknown_write_may_take_effect_and_a_failed_one_does_not(_: Cluster) {
 
     // An error leaves the outcome unknown, so a read may return 5. The simulator checks the history after the test.
     history.write("k", 5).end(Err::<(), _>("timed out"));
-    history.read("k").ok(5);
+    history.read("k").ok(Some(5));
 }
 
 #[cluster(seeds = 5)]

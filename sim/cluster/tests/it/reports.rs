@@ -10,7 +10,7 @@ use std::process::Command;
 // The exit codes of `dst`, and that of libtest after a failure.
 pub(crate) const SUCCESS: i32 = 0;
 pub(crate) const BUG_FOUND: i32 = 1;
-const BAD_INPUT: i32 = 2;
+pub(crate) const BAD_INPUT: i32 = 2;
 const TEST_FAILED: i32 = 101;
 
 /// Defines ignored cluster tests. Each receives the cluster, and a node `a` that runs the server.
@@ -48,6 +48,10 @@ mod failing_tests {
             cluster.boot(a);
             assert_eq!((0..50).filter(|_| ask(a, "count").is_ok()).count(), 7);
         }
+        fn shows_its_variables(cluster, _a) {
+            let variables = || ["RUST_LOG", "REGION", "ZONE"].map(|name| std::env::var(name).unwrap_or_default());
+            panic!("{:?}", cluster.client("b", variables).blocking_wait().unwrap());
+        }
         fn boots_twice(cluster, a) { cluster.boot(a) }
         fn kills_twice(cluster, a) { _ = [cluster.kill(a), cluster.kill(a)] }
         fn repeats_a_name(cluster, a) { cluster.node(a.name(), serve); }
@@ -74,7 +78,7 @@ mod failing_tests {
                 let value = format!("value-{round}");
                 history.write("k", &value).end(ask(a, &format!("write {value}")).map(drop));
                 std::thread::sleep(SECOND / 4);
-                history.read("k").end(ask(a, "read"));
+                history.read("k").end(ask(a, "read").map(Some));
             }
         }
     }
@@ -117,7 +121,8 @@ pub(crate) fn dst(line: &str, code: i32) -> String {
 
 /// The arguments of the replay line in a report. They end with `@DIGEST`.
 pub(crate) fn replay_arguments(report: &str) -> &str {
-    let (_, rest) = report.split_once(" replay ").expect(report);
+    let (_, command) = report.split_once("to repeat this one:").expect(report);
+    let (_, rest) = command.split_once(" replay ").expect(report);
     rest.lines().next().unwrap()
 }
 
@@ -131,7 +136,10 @@ pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
 #[test]
 fn a_failure_has_the_assertion_the_output_of_the_nodes_and_a_line_that_replays() {
     let report = failure_of("asserts", &[("DST_SEED", "7"), ("DST_SEEDS", "2")]);
-    assert_contains(&report, &["as planned", "the last output of a:\n  got count", "2 of 2 seeds", "seed 7"]);
+    assert_contains(
+        &report,
+        &["as planned", "the last output of a:\n  [0.0", "s a] got count", "2 of 2 seeds", "seed 7"],
+    );
 
     // The replay has the digest that the report names, and can be limited to the log of one node.
     let run = replay_arguments(&report);
@@ -230,9 +238,42 @@ fn a_missing_or_incompatible_dst_is_named_with_its_remedy() {
 }
 
 #[test]
-fn the_output_of_a_passing_test_is_shown_on_request() {
+fn the_output_is_shown_on_request_with_nodes_times_and_faults() {
+    let shown = |filter, code| {
+        let mut test = Command::new(env::current_exe().unwrap());
+        output(test.args(["--nocapture", "--include-ignored", filter]).env_remove("NEXTEST"), code)
+    };
+    // The server prints each command that it gets. The report of a failure has only the last five lines.
+    assert_contains(&shown("fails_long_after_a_fault", TEST_FAILED), &["s a] got write early", "s fault] kill a"]);
+    assert_contains(&shown("statics_die", SUCCESS), &["\n[0.0", "s a] got sync", "s b] got count"]);
+}
+
+#[test]
+fn rust_log_reaches_the_nodes_and_is_saved_with_the_run() {
+    let variables = [("RUST_LOG", "app=debug"), ("DST_ENV", "REGION"), ("REGION", "north"), ("ZONE", "b")];
+    let report = failure_of("shows_its_variables", &variables);
+    assert_contains(&report, &[r#"["app=debug", "north", ""]"#, "  RUST_LOG=app=debug ", "needs REGION"]);
+
+    // Another value has no effect on the replay.
+    let mut replay = Command::new(env::var_os("DST").unwrap_or("dst".into()));
+    replay.arg("replay").args(replay_arguments(&report).split(' ')).current_dir("../..");
+    let replayed = output(replay.env("REGION", "north").env("RUST_LOG", "trace"), BUG_FOUND);
+    assert_contains(
+        &replayed,
+        &[r#"["app=debug", "#, "RUST_LOG is ignored, since this run was saved with `app=debug`"],
+    );
+    assert!(!replayed.contains("NOT THE SAME RUN"), "{replayed}");
+}
+
+#[test]
+fn a_built_test_runs_without_cargo() {
+    let report = failure_of("fails_long_after_a_fault", &[("CARGO", "/no/such/cargo")]);
+    assert_contains(&report, &["left: 50", "/cargo-test/seedbed-test/test/it/"]);
+}
+
+#[test]
+fn a_pass_says_that_a_coverage_tool_gets_no_counts() {
     let mut test = Command::new(env::current_exe().unwrap());
-    // The filter selects a passing test in `nodes`, whose server prints each command that it gets.
-    test.args(["--nocapture", "statics_die"]).env_remove("NEXTEST");
-    assert_contains(&output(&mut test, SUCCESS), &["got sync"]);
+    test.arg("a_supervised_node_restarts").env("LLVM_PROFILE_FILE", "unused.profraw");
+    assert_contains(&output(&mut test, SUCCESS), &["gets no counts", "dst test --coverage"]);
 }

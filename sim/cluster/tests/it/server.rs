@@ -64,7 +64,7 @@ fn perform(line: &str) -> io::Result<String> {
     Ok(String::new())
 }
 
-fn call(host: &str, command: &str, timeout: Duration) -> io::Result<String> {
+pub(crate) fn call(host: &str, command: &str, timeout: Duration) -> io::Result<String> {
     let address = (host, 7000).to_socket_addrs()?.find(|address| address.is_ipv4()).unwrap();
     let mut stream = TcpStream::connect_timeout(&address, timeout)?;
     stream.set_read_timeout(Some(timeout))?;

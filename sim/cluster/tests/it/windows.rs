@@ -5,13 +5,13 @@
 use std::thread::sleep;
 use std::time::Instant;
 
-use seedbed_test::{Cluster, Fault, History, Model, Node, Times, cluster};
+use seedbed_test::{Cluster, Fault, History, Model, Node, Times, cluster, model};
 
 use crate::reports::assert_fails;
 use crate::server::{SECOND, ask, serve};
 
 /// Writes for six seconds, of which the server is down for the third and the fourth.
-fn outage_of_two_seconds(cluster: &Cluster) -> (History, Fault) {
+fn outage_of_two_seconds(cluster: &Cluster) -> (History<model::Kv>, Fault) {
     let a = cluster.node("a", serve);
     let history = History::new(Model::Kv);
     let kill = cluster.delayed(2 * SECOND).lasting(2 * SECOND).kill(a);

@@ -3,20 +3,19 @@
 mod basket;
 mod reports;
 
-use std::io;
-use std::net::UdpSocket;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::sync::Mutex;
-use std::thread::sleep;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::thread::{sleep, spawn};
 use std::time::SystemTime;
 
-use seedbed_test::{Cluster, FaultPoints, Node, Swarm, cancellable, cluster};
+use seedbed_test::{Cluster, FaultPoints, FileSystem, Node, Swarm, cancellable};
+use serde::{Deserialize, Serialize};
 
 use crate::server::{SECOND, ask, serve};
 use basket::*;
-
-macro_rules! ignored {
-    ($($test:item)+) => {$(#[cluster] #[ignore = "another test runs it"] $test)+};
-}
 
 fn an_item_outlives_a_compaction(cluster: Cluster, bug: &str, points: FaultPoints) {
     cluster.node_with("basket", bug.to_owned(), basket::serve);
@@ -77,7 +76,75 @@ fn last_of_two_datagrams(cluster: Cluster, points: FaultPoints) -> io::Result<u8
     Ok(last[0])
 }
 
+/// How the server of a number saves it.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+enum Saving {
+    /// An error ends the thread of the request, and nothing else.
+    Panics,
+    /// That thread also holds a lock, which all later requests need.
+    PoisonsLock,
+    IgnoresErrors,
+    /// It does not sync the directory of the new file.
+    OmitsDirectory,
+}
+
+/// Stores the byte of a request unless that is 0, and replies with the stored byte, which it keeps in memory too.
+fn keep_number(saving: Saving) -> io::Result<()> {
+    static LOCK: Mutex<()> = Mutex::new(());
+    static NUMBER: AtomicU8 = AtomicU8::new(0);
+    let saved = fs::read("/number").unwrap_or_default();
+    NUMBER.store(u8::from(saved == [1]), Ordering::SeqCst);
+    let save = move |number: u8| {
+        let mut file = File::create("/number")?;
+        file.write_all(&[number])?;
+        file.sync_all()?;
+        if saving == Saving::OmitsDirectory { Ok(()) } else { File::open("/")?.sync_all() }
+    };
+
+    for mut stream in TcpListener::bind("0.0.0.0:7000")?.incoming().flatten() {
+        spawn(move || {
+            let _guard = (saving == Saving::PoisonsLock).then(|| LOCK.lock().unwrap());
+            let mut request = [0];
+            if stream.read_exact(&mut request).is_ok() && request != [0] {
+                assert!(save(request[0]).is_ok() || saving == Saving::IgnoresErrors);
+                NUMBER.store(request[0], Ordering::SeqCst);
+            }
+            stream.write_all(&[NUMBER.load(Ordering::SeqCst)])
+        });
+    }
+    Ok(())
+}
+
+fn a_number_is_kept(cluster: Cluster, saving: Saving) {
+    cluster.node_with("a", saving, keep_number);
+    let exchange = |number| {
+        let mut stream = TcpStream::connect("a:7000")?;
+        stream.write_all(&[number])?;
+        let mut reply = [0];
+        stream.read_exact(&mut reply).map(|()| reply[0])
+    };
+    let stored = cluster.fault_points(FaultPoints::new()).blocking_during(|| Ok(exchange(1)?));
+    assert!(exchange(0).unwrap() == 1 || stored.is_none(), "the number is lost");
+}
+
 ignored! {
+    fn panics_in_one_thread(cluster: Cluster) {
+        a_number_is_kept(cluster, Saving::Panics);
+    }
+    fn poisons_its_lock(cluster: Cluster) {
+        a_number_is_kept(cluster, Saving::PoisonsLock);
+    }
+    fn hides_an_error_in_memory(cluster: Cluster) {
+        a_number_is_kept(cluster, Saving::IgnoresErrors);
+    }
+    fn omits_the_directory(cluster: Cluster) {
+        a_number_is_kept(cluster, Saving::OmitsDirectory);
+    }
+    fn omits_the_directory_on_ext4(cluster: Cluster) {
+        cluster.file_system(FileSystem::Ext4);
+        a_number_is_kept(cluster, Saving::OmitsDirectory);
+    }
+
     fn is_correct(cluster: Cluster) {
         an_item_outlives_a_compaction(cluster, NO_BUG, FaultPoints::new());
     }
@@ -130,9 +197,25 @@ ignored! {
         }
         assert_eq!(ask(a, "count").unwrap(), "2");
     }
+    // The same two messages as in one of those parts, and no power loss of the client.
+    fn has_a_client(cluster: Cluster) {
+        let a = cluster.node("a", serve);
+        let faults = cluster.fault_points(FaultPoints::new().spare(a));
+        let client = cluster.client("b", || crate::server::call("a", "count", SECOND).is_ok());
+        client.blocking_wait().unwrap();
+        faults.heal();
+    }
+    // The test stops its node whether or not a fault point has done so.
+    fn kills_its_node(cluster: Cluster) {
+        let a = cluster.node("a", serve);
+        let faults = cluster.fault_points(no_faults().crashes(true));
+        _ = crate::server::call("a", "count", SECOND / 100);
+        cluster.kill(a).heal();
+        faults.heal();
+    }
     // Each round opens and writes the file.
     fn is_large(cluster: Cluster) {
-        let rounds = || Ok((0..101).try_for_each(|_| std::fs::write("file", "x"))?);
+        let rounds = || Ok((0..101).try_for_each(|_| fs::write("file", "x"))?);
         cluster.fault_points(FaultPoints::new()).blocking_during(rounds);
     }
     fn fails_without_a_fault(cluster: Cluster) {

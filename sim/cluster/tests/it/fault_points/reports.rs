@@ -5,7 +5,7 @@
 use std::env;
 use std::process::Command;
 
-use crate::reports::{BUG_FOUND, SUCCESS, assert_contains, dst, failure_at, output, replay_arguments};
+use crate::reports::{BAD_INPUT, BUG_FOUND, SUCCESS, assert_contains, dst, failure_at, output, replay_arguments};
 
 fn command(name: &str) -> Command {
     let mut test = Command::new(env::current_exe().unwrap());
@@ -29,6 +29,9 @@ fn each_kind_of_point_finds_its_bug_with_one_seed_and_names_the_fault() {
         ("repeats_retries", ["`apple apple`", "the message `OK` from basket to test-0 was lost in a connection reset"]),
         ("replies_before_sync", ["has ``", "basket lost power "]),
         ("ignores_write_errors", ["has ``", "the `write` of /log on basket failed with EIO"]),
+        ("hides_an_error_in_memory", ["is lost", "failed with EIO, and a lost power after sending the message"]),
+        ("poisons_its_lock", ["PoisonError", "failed with EIO"]),
+        ("omits_the_directory", ["is lost", "a lost power after sending"]),
         ("truncates_early", ["has ``", "basket lost power after the `"]),
         ("cannot_restart", ["a compaction is under way", "failed with EIO"]),
         ("trusts_the_order_of_datagrams", ["left: 49", "from test-0 to a was delayed"]),
@@ -41,8 +44,12 @@ fn each_kind_of_point_finds_its_bug_with_one_seed_and_names_the_fault() {
 #[test]
 fn a_pass_counts_its_points() {
     assert_contains(&pass("is_correct", "2"), &["fault points in 2 seeds"]);
+    assert_contains(&pass("panics_in_one_thread", "3"), &["fault points in 3 seeds"]);
+    assert_contains(&pass("omits_the_directory_on_ext4", "3"), &["fault points in 3 seeds"]);
     assert_contains(&pass("bounds_the_delay", "1"), &["passed 3 of 3 fault points"]);
     assert_contains(&pass("has_two_parts_and_spares_its_node", "1"), &["passed 12 of 12 fault points"]);
+    assert_contains(&pass("has_a_client", "1"), &["passed 6 of 6 fault points"]);
+    assert_contains(&pass("kills_its_node", "1"), &["fault points"]);
     assert_contains(&pass("is_large", "1"), &["passed 200 of 202 fault points", "a fixed sample"]);
 }
 
@@ -62,6 +69,7 @@ fn a_point_is_the_same_run_with_and_without_a_snapshot() {
     let run = replay_arguments(&report);
     assert_contains(&dst(&format!("replay {run}"), BUG_FOUND), &[sentence]);
     assert_contains(&dst(&format!("explain {run} --text"), SUCCESS), &[sentence]);
+    assert_contains(&dst(&format!("replay {run} --file-system xfs"), BAD_INPUT), &["another fault point"]);
 }
 
 #[test]

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use seedbed_test::{History, Model};
+use seedbed_test::{History, Model, Operation, model};
+use serde::Serialize;
 use tokio::{task::JoinSet, time::sleep};
 use wire::{Peer, duration, rng, setting};
 
@@ -24,7 +25,7 @@ async fn sleep_up_to(longest: Duration) {
 
 /// A client that makes one call at a time.
 struct Session {
-    history: History,
+    history: History<model::Kv>,
     servers: Vec<Peer>,
     /// The index of the server that gets the next call.
     target: usize,
@@ -57,22 +58,30 @@ impl Session {
         self.target = self.random_server() as usize;
     }
 
-    /// Makes a call, and records it in the history as `function`. Returns whether it has succeeded.
-    async fn record(&mut self, function: &str, key: &str, value: &str, call: Call) -> bool {
-        let operation = self.history.invoke(function, key, value);
+    /// Makes a call, and ends its operation with the result that `convert` takes from the reply. Returns whether the
+    /// call has succeeded.
+    async fn record<R: Serialize>(&mut self, operation: Operation<R>, call: Call, convert: fn(String) -> R) -> bool {
         let reply = self.call(call).await;
-        match &reply {
-            Ok(read) if function == "get" => operation.ok(read),
-            Ok(_) => operation.ok(()),
+        let has_succeeded = reply.is_ok();
+        match reply {
+            Ok(value) => operation.ok(convert(value)),
             // An operation that is dropped has an unknown outcome.
             Err(Failure::Unknown(_)) => drop(operation),
             Err(Failure::Refused(_)) => operation.fail(),
         }
-        reply.is_ok()
+        has_succeeded
     }
 
     async fn get(&mut self, key: &str, read: Read) -> bool {
-        self.record("get", key, "", Call::Get(key.into(), read)).await
+        self.record(self.history.get(key), Call::Get(key.into(), read), |value| value).await
+    }
+
+    async fn put(&mut self, key: &str, value: &str) -> bool {
+        self.record(self.history.put(key, value), Call::Write(format!("{key}={value}")), drop).await
+    }
+
+    async fn append(&mut self, key: &str, value: &str) -> bool {
+        self.record(self.history.append(key, value), Call::Write(format!("{key}+{value}")), drop).await
     }
 
     /// Reads and writes random keys for ever. `process` is the number of the session, and makes its values unique.
@@ -86,8 +95,8 @@ impl Session {
             }
             // Process 0 only reads, so it stays with a deposed leader for as long as that leader answers.
             match rng().u8(..8) {
-                0 if process > 0 => self.record("put", key, &value, Call::Write(format!("{key}={value}"))).await,
-                1..6 if process > 0 => self.record("append", key, &value, Call::Write(format!("{key}+{value}"))).await,
+                0 if process > 0 => self.put(key, &value).await,
+                1..6 if process > 0 => self.append(key, &value).await,
                 _ => self.get(key, *rng().choice(&reads).unwrap()).await,
             };
             sleep_up_to(duration("think", "100ms")).await;
@@ -134,8 +143,7 @@ impl Session {
 
     /// Makes up to two attempts, since the first may be redirected to the leader.
     async fn can_write(&mut self) -> bool {
-        let write = Call::Write("end=end".into());
-        self.record("put", "end", "end", write.clone()).await || self.record("put", "end", "end", write).await
+        self.put("end", "end").await || self.put("end", "end").await
     }
 
     /// Whether each voter and learner has caught up, and serves reads of all keys.

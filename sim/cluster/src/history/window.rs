@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::channel::call;
-use crate::settings::time;
-use crate::{Fault, History, Nodes};
+use crate::units::time;
+use crate::{Fault, History, Nodes, PerSecond, Times};
 
 /// A window of virtual time, with the operations of the [`History`] that began in it.
 ///
@@ -16,14 +16,14 @@ use crate::{Fault, History, Nodes};
 ///
 /// ```
 /// # use std::time::Duration;
-/// # use seedbed_test::{Cluster, History, Node, Times};
-/// # fn work(history: History) {}
-/// # fn test(cluster: Cluster, history: History, leader: Node) {
+/// # use seedbed_test::{Cluster, History, Node, Times, model::Kv};
+/// # fn work(history: History<Kv>) {}
+/// # fn test(cluster: Cluster, history: History<Kv>, leader: Node) {
 /// work(history);
 /// let crash = cluster.crash(leader);
 /// work(history);
 /// history.during(crash).assert_outage_at_most(Duration::from_secs(2));
-/// history.during(crash).skip(Duration::from_secs(2)).of("read").assert_p90_at_most(Times(2.0));
+/// history.during(crash).skip(Duration::from_secs(2)).of("get").assert_p90_at_most(Times(2.0));
 /// # }
 /// ```
 ///
@@ -36,10 +36,6 @@ pub struct Window {
     fault: Option<Fault>,
     keys: Value,
 }
-
-/// A multiple of the value before the fault.
-#[derive(Clone, Copy, Debug)]
-pub struct Times(pub f64);
 
 /// A bound that is either an absolute value of the type `T`, or [`Times`] the value before the fault.
 pub trait Limit<T> {
@@ -59,13 +55,22 @@ impl Limit<Duration> for Duration {
     }
 }
 
+impl Limit<PerSecond> for PerSecond {
+    fn to_json(&self) -> Value {
+        json!(self.0)
+    }
+}
+
 impl Limit<f64> for f64 {
     fn to_json(&self) -> Value {
         json!(self)
     }
 }
 
-impl History {
+/// # Windows
+///
+/// [`Window`] has an example.
+impl<M> History<M> {
     /// Returns the window of the whole test so far.
     pub fn so_far(self) -> Window {
         Window { fault: None, keys: json!({}) }
@@ -100,6 +105,14 @@ impl Window {
     }
 
     /// Leaves out this much time at the start.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(window: Window) {
+    /// window.skip(Duration::from_secs(2)).lasting(Duration::from_secs(5)).assert_ok_at_least(1.0);
+    /// # }
+    /// ```
     pub fn skip(&self, duration: Duration) -> Window {
         self.with("skip", json!(time(duration)))
     }
@@ -109,12 +122,21 @@ impl Window {
         self.with("for", json!(time(duration)))
     }
 
-    /// Selects the operations of one function, such as `read`. All functions of your own have the name `other`.
+    /// Selects the operations of one function, by its name in Jepsen, such as `read` or `fetch-add`. Those of
+    /// [`Model::Kafka`](crate::Model::Kafka) all have the name `other`.
     pub fn of(&self, function: &str) -> Window {
         self.with("op", json!(function))
     }
 
     /// Selects the operations that these nodes have recorded.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(window: Window) {
+    /// window.of("put").on(Node::CLIENT).assert_outage_at_most(Duration::from_secs(3));
+    /// # }
+    /// ```
     pub fn on(&self, nodes: impl Nodes) -> Window {
         self.with("on", json!(nodes.names()))
     }
@@ -132,6 +154,15 @@ impl Window {
     }
 
     /// Bounds the 99th percentile of the latency. It needs 100 operations.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # use std::time::Duration;
+    /// # fn test(window: Window) {
+    /// window.assert_p99_at_most(Duration::from_millis(50));
+    /// window.assert_p50_at_most(Times(1.5));
+    /// # }
+    /// ```
     #[track_caller]
     pub fn assert_p99_at_most(&self, limit: impl Limit<Duration>) {
         self.check("p99", json!({ "max": limit.to_json() }));
@@ -150,8 +181,15 @@ impl Window {
     }
 
     /// Bounds the number of successes per virtual second.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(window: Window) {
+    /// window.assert_throughput_at_least(PerSecond(100.0));
+    /// # }
+    /// ```
     #[track_caller]
-    pub fn assert_throughput_at_least(&self, limit: impl Limit<f64>) {
+    pub fn assert_throughput_at_least(&self, limit: impl Limit<PerSecond>) {
         self.check("throughput", json!({ "min": limit.to_json() }));
     }
 
