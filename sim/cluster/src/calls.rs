@@ -16,13 +16,13 @@ use tokio::runtime::{Handle, Runtime};
 
 use crate::channel::{self, Boxed, Deferred};
 use crate::entry::{Awaited, Returned, new_runtime};
-use crate::{Cluster, Node, node, portable};
+use crate::{Cluster, Node, json, node, portable};
 
 /// Lets the test [call](Cluster::call) functions on the running node, which receive a clone of `handle`.
 ///
 /// The handle is whatever leads to the state of your service, such as an `Arc` or the sender of a channel. It is found
 /// by its type, so a node can expose one value of each type, and `()` if the functions need none. A handle lasts until
-/// the node goes down. Outside of a cluster test, this function does nothing.
+/// another one of its type replaces it, or the node goes down. Outside of a cluster test, this function does nothing.
 ///
 /// ```
 /// use std::sync::{Arc, Mutex};
@@ -37,16 +37,11 @@ use crate::{Cluster, Node, node, portable};
 /// }
 /// ```
 pub fn expose<H: Clone + Send + 'static>(handle: H) {
-    if !channel::is_simulated() {
-        return;
-    }
     let runtime = Handle::try_current().ok();
     let request = json!({ "expose": { "handle": type_name::<H>(), "process": process::id() } });
-    thread::spawn(move || {
-        channel::subscribe(request, |call| {
-            let context = Context { handle: Box::new(handle.clone()), runtime: runtime.clone() };
-            thread::spawn(move || context.answer(call));
-        })
+    channel::subscribe(request, move |call| {
+        let context = Context { handle: Box::new(handle.clone()), runtime: runtime.clone() };
+        thread::spawn(move || context.answer(call));
     });
 }
 
@@ -62,7 +57,7 @@ impl Context {
         let _entered = self.runtime.as_ref().map(Handle::enter);
         // A panic normally fails the node at once. If it is allowed, the test must not wait for the result forever.
         let result = panic::catch_unwind(AssertUnwindSafe(|| portable::run(call["function"].take(), &self)));
-        let result = result.map_err(|_| "the function panicked on its node");
+        let result = result.unwrap_or(json!({ "panicked": true }));
         channel::notify(json!({ "returned": { "number": call["number"], "result": result } }));
     }
 }
@@ -76,7 +71,8 @@ fn handle_in<H: Clone + 'static>(context: &dyn Any) -> H {
 /// What a [called](Cluster::call) function or a [client](Cluster::client) may return: a value that implements
 /// `Serialize` and `DeserializeOwned`, or a future of that. `Kind` is inferred.
 ///
-/// Most errors, including `io::Error`, cannot be serialized. Unwrap them, or convert them to strings.
+/// Most errors, including `io::Error`, cannot be serialized. Unwrap them, or convert them to strings. The value travels
+/// as JSON, and one that would change on the way, such as `Some(())` or `f64::NAN`, is a mistake that fails the test.
 pub trait Reply<Kind> {
     /// The value that the test receives.
     type Value: Serialize + DeserializeOwned + 'static;
@@ -104,7 +100,22 @@ impl<F: Future<Output: Serialize + DeserializeOwned + 'static>> Reply<Awaited> f
 }
 
 fn encode<Kind>(reply: impl Reply<Kind>) -> Value {
-    serde_json::to_value(reply.resolve()).expect("the result of a function must be convertible to JSON")
+    match json::encode(&reply.resolve()) {
+        Ok(value) => json!({ "returned": value }),
+        Err(error) => json!({ "unencodable": error.to_string() }),
+    }
+}
+
+/// Interprets the result of a call, which is null if its node was down.
+fn decode<T: DeserializeOwned>(result: &Value, node: Node) -> Result<T, CallError> {
+    if let Some(error) = result["unencodable"].as_str() {
+        panic!("the result of a function on {node} must survive a conversion to JSON and back: {error}");
+    }
+    match result.get("returned") {
+        Some(value) => Ok(json::decode(value)),
+        None if result.is_null() => Err(CallError::NodeDown(node)),
+        None => Err(CallError::Panicked(node)),
+    }
 }
 
 impl Cluster {
@@ -117,11 +128,12 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// The result is [`NodeDown`] if the node is down, or goes down before the function returns.
+    /// The result is a [`CallError`] if the node is down, or goes down before the function returns.
     ///
     /// # Panics
     ///
-    /// Awaiting the result panics if the node does not expose a handle of this type within a virtual minute.
+    /// Awaiting the result panics if the node does not expose a handle of this type within a virtual minute, even
+    /// if a pause is the reason.
     ///
     /// ```
     /// # use std::sync::{Arc, Mutex};
@@ -148,7 +160,7 @@ impl Cluster {
     /// Adds a *client node*, which runs `main` once. Its result can be awaited.
     ///
     /// Like the node of the test itself, a client can be paused and cut off by swarms, but neither swarms nor fault
-    /// points stop it. If the test does that, the result is [`NodeDown`], and `main` does not run again. The node stays
+    /// points stop it. If the test does that, the result is an error, and `main` does not run again. The node stays
     /// up after `main` has returned, and so do the tasks that it has spawned.
     ///
     /// # Panics
@@ -207,18 +219,14 @@ impl Cluster {
 #[must_use = "nothing checks that the function returns unless this is awaited"]
 pub struct Call<T> {
     node: Node,
-    result: Deferred<Result<T, NodeDown>>,
+    result: Deferred<Result<T, CallError>>,
 }
 
 impl<T: DeserializeOwned + 'static> Call<T> {
     #[track_caller]
     fn begin<H>(node: Node, function: &Value) -> Call<T> {
         let request = json!({ "invoke": { "name": node.name(), "handle": type_name::<H>(), "function": function } });
-        let decode = move |reply: Value| match reply.get("returned") {
-            Some(value) => Ok(T::deserialize(value).expect("a result must survive a conversion to JSON and back")),
-            None => Err(NodeDown { node }),
-        };
-        Call { node, result: Deferred::begin(request, decode) }
+        Call { node, result: Deferred::begin(request, move |result| decode(&result, node)) }
     }
 
     /// Returns the node on which the function runs. [`Cluster::client`] has an example.
@@ -230,7 +238,7 @@ impl<T: DeserializeOwned + 'static> Call<T> {
     ///
     /// # Errors
     ///
-    /// If the node was down before the function returned.
+    /// If the function has not returned, because its node was down or it panicked.
     ///
     /// ```
     /// # fn test(cluster: seedbed_test::Cluster) {
@@ -238,13 +246,13 @@ impl<T: DeserializeOwned + 'static> Call<T> {
     /// # }
     /// ```
     #[track_caller]
-    pub fn blocking_wait(self) -> Result<T, NodeDown> {
+    pub fn blocking_wait(self) -> Result<T, CallError> {
         self.result.blocking_wait()
     }
 }
 
 impl<T: 'static> IntoFuture for Call<T> {
-    type Output = Result<T, NodeDown>;
+    type Output = Result<T, CallError>;
     type IntoFuture = Boxed<Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
@@ -258,24 +266,30 @@ impl<T> fmt::Debug for Call<T> {
     }
 }
 
-/// The error of a [`Call`] whose node was down, or went down. The function may have run in part.
+/// Why the function of a [`Call`] has not returned. It may have run in part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct NodeDown {
-    /// The node of the call.
-    pub node: Node,
+pub enum CallError {
+    /// The node was down, or went down.
+    NodeDown(Node),
+    /// The function panicked on a node that [may panic](Cluster::allow_panics_on), or after the disk error of a fault
+    /// point. Any other panic fails the test at once.
+    Panicked(Node),
 }
 
-impl fmt::Display for NodeDown {
+impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} was down before the function returned", self.node)
+        match self {
+            CallError::NodeDown(node) => write!(f, "{node} was down before the function returned"),
+            CallError::Panicked(node) => write!(f, "the function panicked on {node}"),
+        }
     }
 }
 
-impl error::Error for NodeDown {}
+impl error::Error for CallError {}
 
-impl From<NodeDown> for io::Error {
-    fn from(down: NodeDown) -> io::Error {
-        io::Error::other(down)
+impl From<CallError> for io::Error {
+    fn from(error: CallError) -> io::Error {
+        io::Error::other(error)
     }
 }

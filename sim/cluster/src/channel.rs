@@ -55,15 +55,17 @@ pub(crate) fn request(request: Value) -> Result<Value, String> {
     })
 }
 
-/// Sends a request that has any number of replies, and passes each to a function. It must be called in the simulator.
-pub(crate) fn subscribe(request: Value, mut receive: impl FnMut(Value)) -> ! {
-    CHANNEL.with(|channel| {
-        let channel = channel.as_ref().expect("this process runs in the simulator");
-        send(channel, &request);
+/// Sends a request that has any number of replies, and starts a thread that passes each to a function. Outside of the
+/// simulator it does nothing.
+pub(crate) fn subscribe(request: Value, mut receive: impl FnMut(Value) + Send + 'static) {
+    // The calling thread sends the request, so that two subscriptions keep their order.
+    let Some(channel) = open() else { return };
+    send(&channel, &request);
+    thread::spawn(move || {
         loop {
-            receive(read_line(channel).parse().expect("the simulator replies with JSON"));
+            receive(read_line(&channel).parse().expect("the simulator replies with JSON"));
         }
-    })
+    });
 }
 
 fn read_line(channel: &RefCell<BufReader<File>>) -> String {

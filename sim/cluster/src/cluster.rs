@@ -108,8 +108,8 @@ impl Cluster {
         added
     }
 
-    /// Adds a node that is off, so that triggers and faults can name it before its first boot. A later call that adds a
-    /// node with this name gives it its code, and boots it.
+    /// Adds a node that is off, so that triggers and faults can name it before its first boot. A later call of `node`,
+    /// `node_with`, `nodes` or `command` with this name gives it its code, and boots it.
     ///
     /// ```
     /// # use seedbed_test::*;
@@ -152,7 +152,7 @@ impl Cluster {
         add_node(name, json!({ "command": command, "args": args, "env": env, "directory": directory }))
     }
 
-    /// Chooses the file system of the nodes that are added or declared after this call, which determines what a power
+    /// Chooses the file system of the nodes that first boot after this call, which determines what a power
     /// loss can leave. By default a [command](Cluster::command) gets ext4, and any other node [`FileSystem::Posix`].
     ///
     /// ```

@@ -94,7 +94,7 @@
 //! # Checks
 //!
 //! A test fails if it returns an error, if any of its threads or tasks panics, or if a node panics or exits. So
-//! `assert!` works everywhere. Beyond that:
+//! `assert!` works on nodes too, except after the disk error of a fault point. Beyond that:
 //!
 //! | item | checks |
 //! |---|---|
@@ -159,6 +159,7 @@ mod events;
 mod faults;
 mod history;
 mod host;
+mod json;
 mod marks;
 mod node;
 mod panics;
@@ -167,7 +168,7 @@ mod settings;
 mod trigger;
 mod units;
 
-pub use calls::{Call, NodeDown, Reply, expose};
+pub use calls::{Call, CallError, Reply, expose};
 pub use cancel::{Cancelled, cancellable};
 pub use cluster::Cluster;
 pub use entry::Outcome;

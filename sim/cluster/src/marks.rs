@@ -19,9 +19,12 @@ impl Cluster {
     ///   node has acknowledged what it could not save.
     /// - A [`cancellable`](crate::cancellable) future is dropped at an await.
     ///
-    /// A node reboots after its power loss. It may panic at its disk error, and restarts if its process ends. The heal
-    /// waits for that, so the assertions after it can rely on the nodes. `cargo test` tries up to 200 points with each
-    /// seed, and `dst test` all. See "One fault at each point" in the Seedbed book.
+    /// A node reboots after its power loss. After its disk error it may panic, and restarts if its process ends. That
+    /// excuses a failed `assert!` on the node too, but never an [`always!`](crate::always). The heal waits for the
+    /// restarts, so the assertions after it can rely on the nodes.
+    ///
+    /// `cargo test` tries up to 200 points with each seed, and `dst test` all. See "One fault at each point" in the
+    /// Seedbed book.
     ///
     /// # Panics
     ///
@@ -48,6 +51,10 @@ impl Cluster {
     ///
     /// These seeds also share the random numbers so far, including the state of a generator that has been seeded. Only
     /// the first call counts. [Fault points](Cluster::fault_points) share their start without it.
+    ///
+    /// # Panics
+    ///
+    /// If a swarm or a scenario is active, since the seeds would share its faults too.
     ///
     /// ```
     /// # use seedbed_test::{Cluster, Node, Swarm};

@@ -15,6 +15,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::json;
+
 /// Calls the user's function of the type `F`, and converts its result. The last parameter is the context of [`run`].
 type Adapter<F, A> = fn(F, A, &dyn Any) -> Value;
 
@@ -32,9 +34,7 @@ pub(crate) fn pack<F: Copy, A: Serialize + DeserializeOwned>(
     argument: &A,
     adapter: Adapter<F, A>,
 ) -> Value {
-    // The round trip is tried here, so that a mistake is reported at the line of the test.
-    let argument = serde_json::to_value(argument).and_then(|json| A::deserialize(&json).map(|_| json));
-    let argument = argument.expect("an argument for a node must survive a conversion to JSON and back");
+    let argument = json::encode(argument).expect("an argument for a node must survive a conversion to JSON and back");
     let starter: Starter = start::<F, A>;
     json!([offset_of(starter), offset_of(adapter), offset_of(function), argument])
 }
@@ -56,7 +56,7 @@ unsafe fn start<F: Copy, A: DeserializeOwned>(
     argument: Value,
     context: &dyn Any,
 ) -> Value {
-    let argument = serde_json::from_value(argument).expect("`pack` has read the argument back");
+    let argument = json::decode(&argument);
     // SAFETY: The caller guarantees the types.
     unsafe { function_at::<Adapter<F, A>>(adapter)(function_at::<F>(function), argument, context) }
 }

@@ -215,7 +215,8 @@ impl Swarm {
 }
 
 /// The nodes that a kind of fault of a [`Swarm`] may hit: `true` for the usual ones, `false` for none, or some nodes. A
-/// fault of the network needs both of its ends among them.
+/// fault of the network needs both of its ends among them. No node can be added while a swarm with such a list is
+/// active, so [declare](crate::Cluster::declare) it beforehand.
 #[derive(Clone, Debug)]
 pub struct Affected(Value);
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, sleep};
 use std::time::Instant;
 
-use seedbed_test::{Cluster, Injector, Node, cluster, expose};
+use seedbed_test::{CallError, Cluster, Injector, Node, cluster, expose};
 
 use crate::reports::assert_fails;
 use crate::server::{SECOND, call, serve};
@@ -82,7 +82,7 @@ fn a_call_fails_if_its_node_is_down_or_dies_and_waits_for_a_pause(cluster: Clust
         let napping = nap();
         sleep(5 * SECOND);
         stop(&cluster, a).heal();
-        assert_eq!(napping.blocking_wait().unwrap_err().node, a);
+        assert_eq!(napping.blocking_wait(), Err(CallError::NodeDown(a)));
     }
 
     let outage = cluster.crash(a);
@@ -115,7 +115,7 @@ async fn a_client_runs_once_on_a_node_of_its_own(cluster: Cluster) -> io::Result
     Ok(())
 }
 
-/// Returns whether a thread could be started after another one has panicked.
+/// Returns whether a thread has panicked, and the node has lived on.
 fn survive_a_panic(_: Store, (): ()) -> bool {
     thread::spawn(|| panic!("an actor dies")).join().is_err()
 }
@@ -125,6 +125,20 @@ fn a_running_node_can_be_allowed_to_panic(cluster: Cluster) {
     let a = cluster.node("a", keep_store);
     cluster.allow_panics_on(a);
     assert_eq!(cluster.call(a, (), survive_a_panic).blocking_wait(), Ok(true));
+    let removed = cluster.call(a, (), |store: Store, ()| store.lock().unwrap().remove(0));
+    assert_eq!(removed.blocking_wait(), Err(CallError::Panicked(a)));
+}
+
+#[cluster(seeds = 10)]
+fn the_last_handle_of_a_type_counts_and_values_arrive_unchanged(cluster: Cluster) {
+    let a = cluster.node("a", || {
+        expose(1_u8);
+        expose(2_u8);
+        serve()
+    });
+    // The default parser of serde_json changes the last digit of this number.
+    let sent = (0.451_753_951_452_625_65_f64, u128::MAX, Some(Some(1)), Ok::<(), ()>(()));
+    assert_eq!(cluster.call(a, sent, |handle: u8, sent| (handle, sent)).blocking_wait(), Ok((2, sent)));
 }
 
 ignored! {
@@ -133,10 +147,11 @@ ignored! {
         cluster.allow_panics_on(b);
         _ = cluster.call(a, (), survive_a_panic).blocking_wait();
     }
-    fn has_an_allowed_panic_in_its_call(cluster: Cluster) {
-        let a = cluster.node("a", keep_store);
-        cluster.allow_panics_on(a);
-        _ = cluster.call(a, (), |store: Store, ()| store.lock().unwrap().remove(0)).blocking_wait();
+    fn returns_some_unit(cluster: Cluster) {
+        _ = cluster.client("b", || vec![(1, Some(()))]).blocking_wait();
+    }
+    fn passes_infinity(cluster: Cluster) {
+        _ = cluster.client_with("b", Some(f64::INFINITY), drop).blocking_wait();
     }
     async fn wants_another_handle(cluster: Cluster) {
         let a = cluster.node("a", keep_store);
@@ -156,8 +171,13 @@ ignored! {
 #[test]
 fn a_panic_a_missing_handle_and_a_deadlock_fail_the_test() {
     assert_fails("calls::allows_only_another_node_to_panic", &["on a panicked", "an actor dies"]);
-    assert_fails("calls::has_an_allowed_panic_in_its_call", &["the function panicked on its node"]);
     assert_fails("calls::wants_another_handle", &["tests/it/calls.rs:", "`a` to expose a handle of the type `u32`"]);
     assert_fails("calls::has_a_client_that_asserts", &["on b panicked", "as planned"]);
     assert_fails("calls::has_a_deadlocked_node", &["all threads are waiting for each other"]);
+}
+
+#[test]
+fn a_value_that_json_would_change_is_refused() {
+    assert_fails("calls::returns_some_unit", &["the result of a function on b", "cannot tell `Some(())`"]);
+    assert_fails("calls::passes_infinity", &["tests/it/calls.rs:", "JSON has no number inf"]);
 }

@@ -59,9 +59,10 @@ fn a_node_can_be_a_command(cluster: Cluster) {
 
 // The file is synced, but not its directory. Under the default model of a function, some of these seeds would lose it.
 #[cluster(seeds = 6)]
-fn a_command_has_ext4(cluster: Cluster) {
+fn a_command_has_ext4_even_if_its_node_was_declared(cluster: Cluster) {
     let script = "test -e /file && exec python3 -m http.server 80; echo x > /file; sync /file; exec sleep 99";
-    let a = cluster.command("a", Command::new("sh").args(["-c", script]).env("PATH", "/usr/bin"));
+    let a = cluster.declare("a");
+    cluster.command("a", Command::new("sh").args(["-c", script]).env("PATH", "/usr/bin"));
     cluster.crash_restart(a);
     cluster.wait_for_port(a, 80);
 }

@@ -8,7 +8,7 @@ use std::thread::sleep;
 
 use seedbed_test::{Cluster, Node, Swarm, cluster, emit};
 
-use crate::reports::{assert_contains, failure_at};
+use crate::reports::{assert_contains, assert_fails, failure_at};
 use crate::server::{SECOND, ask, serve, three_servers};
 
 #[cluster(seeds = 20)]
@@ -104,6 +104,18 @@ ignored! {
         emit("another type".to_owned());
         sleep(3 * SECOND);
     }
+    fn precedes_the_end_of_setup(cluster: Cluster) {
+        cluster.node("a", serve);
+        cluster.swarm(Swarm::new());
+        cluster.end_setup();
+    }
+    fn lists_nodes_and_gets_another(cluster: Cluster) {
+        let a = cluster.node("a", serve);
+        cluster.swarm(Swarm::new().crashes(a)).heal();
+        cluster.node("b", serve);
+        cluster.swarm(Swarm::new().crashes(a));
+        cluster.node("c", serve);
+    }
     fn exceeds_max_down(cluster: Cluster) {
         cluster.node("a", serve);
         inject_file(&cluster, "[[fault]]\nat = '0s'\ndo.crash = 'a'");
@@ -142,4 +154,10 @@ fn a_leader_or_a_fault_that_never_occurs_is_explained() {
     let report = failure_at("swarms::exceeds_max_down", &[]);
     assert_contains(&report, &["max_down allows 0"]);
     assert!(!report.contains("more seeds"), "{report}");
+}
+
+#[test]
+fn an_active_swarm_refuses_what_would_change_its_meaning() {
+    assert_fails("swarms::precedes_the_end_of_setup", &["start it after `end_setup`"]);
+    assert_fails("swarms::lists_nodes_and_gets_another", &["`declare` `c` before the swarm"]);
 }

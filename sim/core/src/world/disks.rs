@@ -5,7 +5,7 @@ use std::io;
 use super::{Config, World, with};
 use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::base::{NodeId, Stamp};
-use crate::devices::disk::{ChosenState, Counts, Disk, DiskConfig, FileSystem};
+use crate::devices::disk::{ChosenState, Counts, Disk, DiskConfig};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{Kind, Payload};
 
@@ -39,11 +39,6 @@ impl Disks {
             has_changed: false,
             first_loss_ns: None,
         }
-    }
-
-    /// Chooses the file system of the nodes that are added from now on.
-    pub fn set_file_system(&mut self, model: FileSystem) {
-        self.config.model = model;
     }
 }
 

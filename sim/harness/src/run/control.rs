@@ -79,13 +79,8 @@ impl Prepared<'_> {
 }
 
 impl Control<'_> {
-    /// Adds a node without code, in the group of its role. Its file system is that of the options, or else `model`, or
-    /// else that of the scenario.
-    pub fn add_node(&self, name: &str, role: &str, model: Option<FileSystem>) -> NodeId {
-        let run = self.prepared.run;
-        let model = run.variant.model.or(model).unwrap_or(run.plan.disk.model);
-        world::with(|world| world.disks.set_file_system(model));
-
+    /// Adds a node without code, in the group of its role.
+    pub fn add_node(&self, name: &str, role: &str) -> NodeId {
         let mut nodes = self.prepared.injector.nodes();
         let index = nodes.len();
         nodes.push(NodeSpec { name: name.to_owned(), role: role.to_owned(), group: role.to_owned() });
@@ -94,6 +89,14 @@ impl Control<'_> {
         let id = world::with(|world| world.add_node(name, role, role));
         assert_eq!(id.index(), index, "the world and the injector number their nodes alike");
         id
+    }
+
+    /// Chooses the file system of a node that has never booted, unless the options of the run prescribe one.
+    pub fn format(&self, node: NodeId, model: FileSystem) {
+        if self.prepared.run.variant.model.is_none() {
+            let now = world::now();
+            world::with(|world| world.disk_of(node).format(now, model));
+        }
     }
 
     /// Kills what runs on a node, and boots it with this code.

@@ -149,6 +149,10 @@ pub(crate) fn fail_linking(process: &Process) {
 #[cold]
 pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
     let process = &thread.process;
+    if signal.is_crash && signal.signal != libc::SIGABRT {
+        // An abort is a way to stop at a disk error, but a bad access is not.
+        world::with(|world| world.faults.may_exit = None);
+    }
     let is_allowed = if process.is_main() { process.program().allows_crashes } else { allows_panics(process) };
     if signal.is_crash && !is_allowed {
         fail_signaled(thread, signal);

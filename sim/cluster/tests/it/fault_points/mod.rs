@@ -6,6 +6,7 @@ mod reports;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::{sleep, spawn};
@@ -128,6 +129,30 @@ fn a_number_is_kept(cluster: Cluster, saving: Saving) {
 }
 
 ignored! {
+    fn unwraps_in_a_client(cluster: Cluster) {
+        let write = || Ok(cluster.client("b", || fs::write("/file", "x").unwrap()).blocking_wait()?);
+        cluster.fault_points(FaultPoints::new()).blocking_during(write);
+    }
+    fn breaks_an_assertion_after_an_error(cluster: Cluster) {
+        let write = || seedbed_test::always!(fs::write("/file", "x").is_ok(), "as planned");
+        cluster.fault_points(FaultPoints::new()).blocking_during(|| Ok(cluster.client("b", write).blocking_wait()?));
+    }
+    fn has_a_bad_access_after_an_error(cluster: Cluster) {
+        let faults = cluster.fault_points(no_faults().disk_errors(true));
+        cluster.command("a", Command::new("sh").args(["-c", "echo x > /file || kill -SEGV $$; exec sleep 99"]));
+        faults.heal();
+    }
+    fn adds_a_slow_node(cluster: Cluster) {
+        let faults = cluster.fault_points(no_faults().crashes(true));
+        let a = cluster.node("a", || {
+            sleep(3 * SECOND);
+            serve()
+        });
+        cluster.wait_for_port(a, 7000);
+        _ = crate::server::call("a", "count", SECOND / 100);
+        faults.heal();
+        ask(a, "count").unwrap();
+    }
     fn panics_in_one_thread(cluster: Cluster) {
         a_number_is_kept(cluster, Saving::Panics);
     }

@@ -107,7 +107,7 @@ pub struct Device {
     /// The number of operations so far, which keys the draws of the next one.
     begun: u64,
     /// The settings without any fault.
-    base: DiskConfig,
+    pub(super) base: DiskConfig,
     /// Active patches, oldest first.
     pub(super) patches: Vec<Patch>,
     /// The base with the patches that apply to all files.

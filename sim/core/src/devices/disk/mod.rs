@@ -218,6 +218,15 @@ impl Disk {
         self.space.model
     }
 
+    /// Gives a disk that has never been used another file system. Its active faults remain.
+    pub fn format(&mut self, now: u64, model: FileSystem) {
+        assert_eq!(self.created, 0, "the disk has had files");
+        self.namespace = Namespace::new(model);
+        self.space = Space::new(model, self.space.limit.get());
+        let waiting = self.rebase(now, DiskConfig { model, ..self.device.base });
+        assert!(waiting.is_empty(), "an unused disk has no operations");
+    }
+
     /// The sequence number of the last write.
     pub(crate) fn written(&self) -> u64 {
         self.sequence

@@ -13,7 +13,7 @@ use seedbed_linux::program::Replies;
 use serde_json::{Value, json};
 
 use super::TestCluster;
-use super::protocol::{Answer, Exposed, Invocation};
+use super::protocol::{Exposed, Invocation};
 
 /// How long the test waits for a node to expose a handle, or for a trigger to match.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ struct OpenCall {
     handle: String,
     /// The function with its argument, until the node has exposed the handle.
     unsent: Option<Value>,
-    result: oneshot::Sender<Answer>,
+    result: oneshot::Sender<Value>,
 }
 
 impl Mailbox {
@@ -51,9 +51,9 @@ impl Mailbox {
         state.send_calls();
     }
 
-    pub(super) fn finish(&self, number: usize, result: Answer) {
+    pub(super) fn finish(&self, number: usize, result: Value) {
         if let Some(call) = self.0.borrow_mut().open.remove(&number) {
-            _ = call.result.send(result.map(|value| json!({ "returned": value })));
+            _ = call.result.send(result);
         }
     }
 
@@ -81,7 +81,7 @@ impl State {
 }
 
 impl TestCluster {
-    /// Begins a call, and returns the number of its result. That is `{"returned": VALUE}`, or null if the node is down.
+    /// Begins a call, and returns the number of its result. That is what the node sends, or null if the node is down.
     pub(super) async fn invoke(&self, Invocation { name, handle, function }: Invocation) -> Result<usize, String> {
         let mailbox = self.server(&name)?.mailbox().await;
         let unexposed = format!(
@@ -103,7 +103,7 @@ impl TestCluster {
                 // The function itself may take any time.
                 Err(_) => result.await,
             };
-            result.unwrap_or(Ok(Value::Null))
+            Ok(result.unwrap_or(Value::Null))
         }))
     }
 }

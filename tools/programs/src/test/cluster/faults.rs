@@ -29,6 +29,24 @@ const NODE_FAULTS: [&str; 9] = [
     "permanent_failures",
 ];
 
+/// The targets of a swarm or a file that has not been healed.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Draws {
+    OnAnyNodes,
+    OnListedNodes,
+}
+
+impl Faults {
+    /// `None` for faults that the test has named.
+    pub(super) fn draws(&self) -> Option<Draws> {
+        match self {
+            Faults::Rules(_) => None,
+            Faults::Swarm(swarm) if swarm.keys.values().any(Value::is_array) => Some(Draws::OnListedNodes),
+            Faults::Swarm(_) | Faults::File(_) => Some(Draws::OnAnyNodes),
+        }
+    }
+}
+
 /// A fault scenario that is ready to be injected.
 pub(super) struct FaultRequest {
     targets: FaultTargets,
@@ -47,7 +65,7 @@ impl FaultRequest {
 impl TestCluster {
     /// Fails if the faults are invalid in a way that the harness would not notice.
     pub(super) fn fault_request(&self, faults: Faults) -> Result<FaultRequest, String> {
-        let servers = self.servers.borrow().iter().filter(|server| server.role == SERVER).count();
+        let servers = self.server_ids().len();
         // Faults that the test calls by name are a part of its workload, so shrinking must keep them.
         let choice = match faults {
             Faults::Rules(_) => Choice::Workload,

@@ -1,6 +1,7 @@
 //! The marks of a cluster test: the end of its setup, the parts with [fault points](seedbed::fault_points), and the
 //! futures that may be cancelled.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,37 +18,53 @@ use super::{TestCluster, message_names};
 /// The time in which a fault has its last effects: a late message is handled, a node exits, or its peers notice that.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
 
+/// How long a node that had no port at the mark may take to open one. It may have been starting, or may never have one.
+const FIRST_PORT_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A part with fault points that has not ended yet.
 pub(super) struct MarkedPart {
     /// The number by which the test refers to its fault.
     pub number: usize,
-    nodes: Vec<NodeAtMark>,
+    nodes: BTreeMap<NodeId, NodeAtMark>,
 }
 
+/// The default is a node that did not exist yet.
+#[derive(Clone, Copy, Default)]
 struct NodeAtMark {
-    id: NodeId,
     incarnation: Option<u32>,
     /// The number of its open ports. The ports themselves may be ephemeral.
     ports: usize,
 }
 
 impl NodeAtMark {
-    fn new(id: NodeId) -> NodeAtMark {
-        NodeAtMark { id, incarnation: control::incarnation(id), ports: control::open_ports(id).len() }
+    fn of(id: NodeId) -> NodeAtMark {
+        NodeAtMark { incarnation: control::incarnation(id), ports: control::open_ports(id).len() }
     }
 
-    fn has_restarted(&self) -> bool {
-        control::incarnation(self.id).is_some_and(|running| Some(running) != self.incarnation)
+    /// If the node has booted since the mark, waits until it is ready.
+    async fn await_restart(self, id: NodeId) {
+        if control::incarnation(id).is_none_or(|running| Some(running) == self.incarnation) {
+            return;
+        }
+        let timeout = if self.ports == 0 { FIRST_PORT_TIMEOUT } else { PORT_TIMEOUT };
+        await_condition(timeout, || control::open_ports(id).len() >= self.ports.max(1)).await;
+        // A database may open its port before it has replayed its log.
+        time::sleep(SETTLING_TIME).await;
     }
 }
 
 impl TestCluster {
-    pub(super) async fn end_setup(&self) {
+    pub(super) async fn end_setup(&self) -> Result<(), String> {
+        if !self.active_draws.borrow().is_empty() {
+            let problem = "expected no active swarm or scenario, since the seeds of a setup would all share its faults";
+            return Err(format!("{problem}; start it after `end_setup`"));
+        }
         event::observe_named(SETUP_ENDED, Table::new());
         // The runs of fault points must stay equal up to their faults.
         if !self.params.fault_points {
             between_steps(|control| control.end_setup()).await;
         }
+        Ok(())
     }
 
     /// Begins a part with fault points, and returns its index in `injected`.
@@ -64,15 +81,13 @@ impl TestCluster {
         let rules = begun.await?;
         let number = self.injected.borrow().len();
         self.injected.borrow_mut().push(rules);
-        let nodes = self.servers.borrow().iter().map(|server| NodeAtMark::new(server.id)).collect();
+        let nodes = self.server_ids().into_iter().map(|id| (id, NodeAtMark::of(id))).collect();
         self.marked_part.replace(Some(MarkedPart { number, nodes }));
         Ok(number)
     }
-}
 
-impl MarkedPart {
-    /// Heals the fault of the part, and waits until the assertions that follow can rely on the nodes.
-    pub(super) async fn end(self, rules: Rules) {
+    /// Heals the fault of a part, and waits until the assertions that follow can rely on the nodes.
+    pub(super) async fn end_marked_part(&self, part: MarkedPart, rules: Rules) {
         between_steps(move |control| {
             control.end_fault_points();
             control.heal(&rules);
@@ -82,10 +97,8 @@ impl MarkedPart {
         time::sleep(SETTLING_TIME).await;
         fault_points::forbid_exit();
 
-        for node in self.nodes.iter().filter(|node| node.has_restarted()) {
-            await_condition(PORT_TIMEOUT, || control::open_ports(node.id).len() >= node.ports).await;
-            // A database may open its port before it has replayed its log.
-            time::sleep(SETTLING_TIME).await;
+        for id in self.server_ids() {
+            part.nodes.get(&id).copied().unwrap_or_default().await_restart(id).await;
         }
     }
 }

@@ -22,6 +22,7 @@ mod protocol;
 mod watches;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
 
@@ -42,6 +43,7 @@ use super::Params;
 use crate::programs::{CheckSettings, Printed, PrintedHistory};
 use crate::violations::{report_failed_assertion, report_violation};
 use calls::Mailbox;
+use faults::Draws;
 pub(super) use leader::declare_selector;
 use marks::MarkedPart;
 use nodes::Server;
@@ -68,6 +70,8 @@ pub(super) struct TestCluster {
     injected: RefCell<Vec<Rules>>,
     /// The number of injections of swarms and files. Each uses its number to get its own random draws.
     seeded_injections: Cell<u64>,
+    /// Those of them that have not been healed, by their index in `injected`.
+    active_draws: RefCell<BTreeMap<usize, Draws>>,
     marked_part: RefCell<Option<MarkedPart>>,
     /// The results of calls and watches, by their numbers.
     deferred: RefCell<Vec<Option<Deferred>>>,
@@ -92,6 +96,7 @@ impl TestCluster {
             file_system: Cell::new(None),
             injected: RefCell::default(),
             seeded_injections: Cell::new(0),
+            active_draws: RefCell::default(),
             marked_part: RefCell::default(),
             deferred: RefCell::default(),
             events: RefCell::default(),
@@ -184,7 +189,7 @@ impl TestCluster {
         match call {
             // These calls have no result.
             Call::Hello { version } => self.begin(version)?,
-            Call::Declare(name) => _ = self.add_node(name, SERVER, None).await?,
+            Call::Declare(name) => _ = self.add_node(name, SERVER).await?,
             Call::AddNodes(nodes) => self.add_nodes(nodes).await?,
             Call::AddClient { name, code } => self.add_client(name, code).await?,
             Call::Reconfigure { name, code } => {
@@ -204,13 +209,14 @@ impl TestCluster {
             Call::AwaitPort { name, port } => self.server(&name)?.await_port(port).await?,
             Call::Heal(number) => {
                 let rules = self.rules(number)?;
+                self.active_draws.borrow_mut().remove(&number);
                 let part = self.marked_part.borrow_mut().take_if(|part| part.number == number);
                 match part {
-                    Some(part) => part.end(rules).await,
+                    Some(part) => self.end_marked_part(part, rules).await,
                     None => self.apply_and_wait(move |control| control.heal(&rules)).await,
                 }
             }
-            Call::EndSetup => self.end_setup().await,
+            Call::EndSetup => self.end_setup().await?,
             Call::CheckHistory(settings) => check_history(&settings)?,
             Call::CheckWindow { fault, window } => {
                 let rules = fault.map(|number| self.rules(number)).transpose()?;
@@ -264,12 +270,14 @@ impl TestCluster {
 
     /// Injects faults, and returns their index in `injected`.
     async fn inject(self: &Rc<Self>, faults: Faults) -> Result<usize, String> {
+        let draws = faults.draws();
         let request = self.fault_request(faults)?;
         let cluster = self.clone();
         self.apply_and_wait(move |control| {
             let number = cluster.injected.borrow().len();
             let rules = request.inject(control, number)?;
             cluster.injected.borrow_mut().push(rules);
+            cluster.active_draws.borrow_mut().extend(draws.map(|draws| (number, draws)));
             Ok(number)
         })
         .await

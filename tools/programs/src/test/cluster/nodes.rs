@@ -14,6 +14,7 @@ use toolchains::test::NAME;
 use toolchains::test::output::labelled;
 
 use super::calls::Mailbox;
+use super::faults::Draws;
 use super::protocol::Code;
 use super::{SERVER, TestCluster};
 use crate::test::{ENV, equip};
@@ -43,7 +44,7 @@ pub(super) struct Server {
     pub id: NodeId,
     pub name: String,
     /// [`SERVER`], or for a client node the role of the test itself.
-    pub role: &'static str,
+    role: &'static str,
     /// It is false for a node that has only been declared.
     has_code: Cell<bool>,
     /// The main task of the incarnation owns it.
@@ -116,17 +117,20 @@ impl TestCluster {
         found.ok_or(format!("expected a node that the test has added, found `{name}`"))
     }
 
+    /// The nodes that may open ports, which are all but the clients.
+    pub(super) fn server_ids(&self) -> Vec<NodeId> {
+        self.servers.borrow().iter().filter(|server| server.role == SERVER).map(|server| server.id).collect()
+    }
+
     /// Adds nodes and then boots them together, so that all their names resolve before the first one starts.
     pub(super) async fn add_nodes(self: &Rc<Self>, nodes: Vec<(String, Code)>) -> Result<(), String> {
-        let mut added = Vec::new();
+        let mut added: Vec<(Rc<Server>, Code)> = Vec::new();
         for (name, code) in nodes {
-            // A real server relies on a real file system, and is not the code under test.
-            let model = code.command.as_ref().map(|_| FileSystem::Ext4);
+            let is_repeated = added.iter().any(|(server, _)| server.name == name);
             let server = match self.server(&name) {
-                Ok(declared) if !declared.has_code.get() => declared,
-                _ => self.add_node(name, SERVER, model).await?,
+                Ok(declared) if !declared.has_code.get() && !is_repeated => declared,
+                _ => self.add_node(name, SERVER).await?,
             };
-            server.has_code.set(true);
             added.push((server, code));
         }
         self.start(added).await;
@@ -135,27 +139,25 @@ impl TestCluster {
 
     /// Adds and boots a client node. It opens no port, so there is nothing to wait for.
     pub(super) async fn add_client(self: &Rc<Self>, name: String, code: Code) -> Result<(), String> {
-        let client = self.add_node(name, NAME, None).await?;
-        client.has_code.set(true);
+        let client = self.add_node(name, NAME).await?;
         let cluster = self.clone();
         between_steps(move |control| cluster.start_node(control, client, code)).await;
         Ok(())
     }
 
-    pub(super) async fn add_node(
-        self: &Rc<Self>,
-        name: String,
-        role: &'static str,
-        default_model: Option<FileSystem>,
-    ) -> Result<Rc<Server>, String> {
+    pub(super) async fn add_node(self: &Rc<Self>, name: String, role: &'static str) -> Result<Rc<Server>, String> {
         check_name(&name)?;
+        if self.active_draws.borrow().values().any(|draws| *draws == Draws::OnListedNodes) {
+            let problem = "a swarm that lists its nodes is active, and could not exempt a new one";
+            return Err(format!("{problem}; add or `declare` `{name}` before the swarm"));
+        }
 
         let cluster = self.clone();
         between_steps(move |control| {
             if cluster.server(&name).is_ok() {
                 return Err(format!("a node named `{name}` already exists; choose another name"));
             }
-            let id = control.add_node(&name, role, cluster.file_system.get().or(default_model));
+            let id = control.add_node(&name, role);
             let server = Rc::new(Server {
                 id,
                 name,
@@ -183,6 +185,12 @@ impl TestCluster {
 
     fn start_node(self: Rc<Self>, control: &Control<'_>, server: Rc<Server>, code: Code) {
         let id = server.id;
+        let is_first_boot = !server.has_code.replace(true);
+        // A real server relies on a real file system, and is not the code under test.
+        let default_model = code.command.as_ref().map(|_| FileSystem::Ext4);
+        if is_first_boot && let Some(model) = self.file_system.get().or(default_model) {
+            control.format(id, model);
+        }
         let program = self.program(code);
         // The closure is called at each boot, and returns the main task of that incarnation.
         control.start(id, Rc::new(move || Box::pin(self.clone().run_node(server.clone(), program.clone()))));
@@ -231,8 +239,7 @@ impl TestCluster {
     /// Performs `work` between two steps of the simulation. Then it waits for the nodes that the work has booted to
     /// open a port, so that the test can use them in its next statement.
     pub(super) async fn apply_and_wait<T: 'static>(&self, work: impl FnOnce(&Control<'_>) -> T + 'static) -> T {
-        // A client opens no port.
-        let nodes = Vec::from_iter(self.servers.borrow().iter().filter(|it| it.role == SERVER).map(|server| server.id));
+        let nodes = self.server_ids();
         let incarnations: BTreeMap<_, _> = nodes.iter().map(|&node| (node, control::incarnation(node))).collect();
         let result = between_steps(work).await;
 

@@ -99,10 +99,10 @@ pub(super) enum Notice {
         name: String,
         value: Value,
     },
-    /// The function of the call with this number has returned, or has panicked.
+    /// The function of the call with this number has ended. Only the test interprets the result, which is not null.
     Returned {
         number: usize,
-        result: Answer,
+        result: Value,
     },
     /// An invocation or a completion, in Jepsen's format.
     Operation(Value),
