@@ -77,8 +77,9 @@ pub(crate) fn finish() {
 
 /// Injects faults, which have the names and the effects of those in scenario files; see "Faults" in the Seedbed book.
 ///
-/// A [`Cluster`](crate::Cluster) has all of these methods too. Each panics if its fault cannot happen, such as the crash
-/// of a node that the test has already crashed. A node that a swarm or a fault point has stopped is booted for it.
+/// A [`Cluster`](crate::Cluster) has all of these methods too. Each panics if its fault cannot happen, such as the
+/// crash of a node that the test has already crashed. A node that a swarm or a fault point has stopped is booted for
+/// it.
 ///
 /// ```
 /// # use std::time::Duration;

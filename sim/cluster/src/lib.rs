@@ -46,8 +46,8 @@
 //! # Nodes
 //!
 //! A [`Node`] is a simulated computer with its own memory, disk and clock. [`Cluster::node`] starts the test's
-//! executable again on it, at the given function, and [`Cluster::command`] starts any other program, such as PostgreSQL.
-//! Nodes reach each other by name, so a server must listen on `0.0.0.0`, and not on `127.0.0.1`.
+//! executable again on it, at the given function, and [`Cluster::command`] starts any other program, such as
+//! PostgreSQL. Nodes reach each other by name, so a server must listen on `0.0.0.0`, and not on `127.0.0.1`.
 //!
 //! A node shares no memory with the test. Its function therefore cannot capture variables, and gets its settings from
 //! [`Cluster::node_with`]. A crash destroys its statics, and the next boot calls the function again.

@@ -59,8 +59,12 @@ impl<M> Model<M> {
 
     /// The table `history` of a scenario.
     pub(super) fn into_settings(self) -> Value {
-        let Model { name, level, initial, allows_negative_balances, .. } = self;
-        json!({ "model": name, "level": level, "initial": initial, "allow_negative_balances": allows_negative_balances })
+        json!({
+            "model": self.name,
+            "level": self.level,
+            "initial": self.initial,
+            "allow_negative_balances": self.allows_negative_balances,
+        })
     }
 }
 

@@ -192,10 +192,18 @@ histories! {
         history.transfer("a", "b", 2).ok(());
         history.read().ok(BTreeMap::from([("a", -1), ("b", 2)]));
     }
-    write_skew(level) = Isolation::StrongSnapshot, Isolation::RepeatableRead, "write skew" => { skew_writes(level) }
-    uncommitted_skew(level) = Isolation::ReadUncommitted, Isolation::Serializable, "write skew" => { skew_writes(level) }
-    stale_snapshot(level) = Isolation::Snapshot, Isolation::StrongSnapshot, "was committed before" => { read_stale(level) }
-    stale_read(level) = Isolation::Serializable, Isolation::StrictSerializable, "was committed before" => { read_stale(level) }
+    write_skew(level) = Isolation::StrongSnapshot, Isolation::RepeatableRead, "write skew" => {
+        skew_writes(level)
+    }
+    uncommitted_skew(level) = Isolation::ReadUncommitted, Isolation::Serializable, "write skew" => {
+        skew_writes(level)
+    }
+    stale_snapshot(level) = Isolation::Snapshot, Isolation::StrongSnapshot, "was committed before" => {
+        read_stale(level)
+    }
+    stale_read(level) = Isolation::Serializable, Isolation::StrictSerializable, "was committed before" => {
+        read_stale(level)
+    }
     fractured_read(level) = Isolation::ReadCommitted, Isolation::MonotonicAtomicView, "transaction vanishes" => {
         let history = History::new(Model::RwRegister.isolation(level));
         history.txn(&[Write("x", 1), Write("y", 2)]).ok(vec![]);

@@ -167,7 +167,8 @@ pub(super) fn in_task(panic: &Panic) {
     });
 }
 
-/// Whether the running incarnation of a node has had the disk error of a fault point, to which it may react by stopping.
+/// Whether the running incarnation of a node has had the disk error of a fault point, to which it may react by
+/// stopping.
 pub fn may_exit(world: &World, node: NodeId) -> bool {
     world.faults.may_exit == Some((node, world.kernel.incarnation(node)))
 }

@@ -1,8 +1,8 @@
 //! A setup that ends at a *mark* in the middle of a workload, which is how seeds share the start of a cluster test.
 //!
-//! Up to the mark, all seeds of `seeds_per_setup` draw from the first of them, so a [snapshot](super::snapshots) can wait
-//! there. By then the run is deep inside its phases, which borrow its plan. A continuation therefore adopts only its
-//! seed at the mark, and its other inputs after the last phase. The key of the snapshot ensures that the plans are
+//! Up to the mark, all seeds of `seeds_per_setup` draw from the first of them, so a [snapshot](super::snapshots) can
+//! wait there. By then the run is deep inside its phases, which borrow its plan. A continuation therefore adopts only
+//! its seed at the mark, and its other inputs after the last phase. The key of the snapshot ensures that the plans are
 //! equal.
 
 use seedbed_core::base::seed::Seed;
@@ -31,8 +31,8 @@ impl Mark {
 }
 
 impl Prepared<'_> {
-    /// Leaves a snapshot, and returns the seed of the run as which this process continues. Returns `None` if the run has
-    /// no mark ahead.
+    /// Leaves a snapshot, and returns the seed of the run as which this process continues. Returns `None` if the run
+    /// has no mark ahead.
     pub(super) fn pass_mark(&self) -> Option<u64> {
         if !matches!(*self.mark.borrow(), Mark::Ahead) {
             return None;

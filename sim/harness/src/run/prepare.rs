@@ -73,7 +73,8 @@ impl Prepared<'_> {
         Ok(())
     }
 
-    /// Replaces the scenario, the seed and the plan. The new ones are leaked, because they must live as long as the old.
+    /// Replaces the scenario, the seed and the plan. The new ones are leaked, because they must live as long as the
+    /// old.
     pub(super) fn adopt_inputs(&mut self, assignment: &Assignment) -> Result<(), ScenarioError> {
         // Runs are usually planned outside of the simulator, where a system may look at the host.
         let passthrough = Passthrough::begin();

@@ -1,7 +1,7 @@
 //! Runs the [fault points](seedbed::fault_points) of a cluster test.
 //!
-//! Each seed that the user asks for is one *baseline* with its points, and takes one round. Its runs have seeds of their
-//! own, which replay lines show: point 7 of seed 3 has 300,007.
+//! Each seed that the user asks for is one *baseline* with its points, and takes one round. Its runs have seeds of
+//! their own, which replay lines show: point 7 of seed 3 has 300,007.
 
 use std::fmt;
 use std::time::Instant;

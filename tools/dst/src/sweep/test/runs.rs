@@ -171,7 +171,8 @@ impl<'a> Runs<'a> {
         }
     }
 
-    /// Whether the search must start over with the [`Sharing`] that the test asks for. A failure is never dropped for it.
+    /// Whether the search must start over with the [`Sharing`] that the test asks for. A failure is never dropped for
+    /// it.
     pub(super) fn need_more_than(&self, sharing: Sharing) -> bool {
         self.wanted_sharing > sharing && self.failed.is_empty()
     }

@@ -224,7 +224,8 @@ impl<'a> Case<'a> {
 
     /// The same case for a cluster test that has a mark.
     pub(super) fn with_mark(self, sharing: Sharing) -> Case<'a> {
-        // A stall would mostly fall into the shared part. The test may also rightly wait for long, as for a late message.
+        // A stall would mostly fall into the shared part. The test may also rightly wait for long, as for a late
+        // message.
         Case { sharing, patience: None, ..self.without_stall() }
     }
 
