@@ -14,9 +14,9 @@ impl Cluster {
     /// A run without a fault lists the *fault points*:
     ///
     /// - A message between nodes is lost or late, or its sender or receiver loses power.
-    /// - A call on a file fails with `EIO`, or the power fails after it, with each of its crash states.
-    /// - A call that changes a file fails, and the power fails after the node's next message. This shows whether the
-    ///   node has acknowledged what it could not save.
+    /// - A call that changes a file fails with `EIO`, or the power fails after it, with each of its crash states.
+    /// - Such a call fails, and the power fails after the node's next message. This shows whether the node has
+    ///   acknowledged what it could not save.
     /// - A [`cancellable`](crate::cancellable) future is dropped at an await.
     ///
     /// A node reboots after its power loss. After its disk error it may panic, and restarts if its process ends. That

@@ -246,7 +246,8 @@ impl<const N: usize> From<[Node; N]> for Affected {
 }
 
 settings! {
-    /// The kinds of fault of [`Cluster::fault_points`](crate::Cluster::fault_points). All are on by default.
+    /// The kinds of fault of [`Cluster::fault_points`](crate::Cluster::fault_points). All but `read_errors` are on by
+    /// default.
     ///
     /// ```
     /// # use seedbed_test::{Cluster, FaultPoints, Node};
@@ -259,8 +260,11 @@ settings! {
         crashes: bool => Value::from,
         /// Messages that are lost or late.
         bad_links: bool => Value::from,
-        /// Calls on files that fail with `EIO`.
+        /// Calls that change or sync a file, and fail with `EIO`.
         disk_errors: bool => Value::from,
+        /// Calls that read a file or open it for reading, and fail with `EIO`. On Linux that takes a damaged disk and
+        /// data that is not in the page cache, so a [`Swarm`] counts it as `corruption`.
+        read_errors: bool => Value::from,
         /// Futures that are dropped at an await, if they are [`cancellable`](crate::cancellable).
         cancellations: bool => Value::from,
         /// The longest delay of a message, 40 seconds by default. It should exceed the timeouts of the system.

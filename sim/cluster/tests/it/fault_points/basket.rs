@@ -11,6 +11,7 @@ pub(super) const NO_BUG: &str = "";
 pub(super) const REPEATS_RETRIES: &str = "repeats retries";
 pub(super) const REPLIES_BEFORE_SYNC: &str = "replies before sync";
 pub(super) const IGNORES_WRITE_ERRORS: &str = "ignores write errors";
+pub(super) const IGNORES_READ_ERRORS: &str = "ignores read errors";
 pub(super) const TRUNCATES_EARLY: &str = "truncates early";
 pub(super) const REFUSES_LEFTOVERS: &str = "refuses leftovers";
 
@@ -50,7 +51,8 @@ fn perform(request: &str, log: &mut File, bug: &str) -> io::Result<String> {
 
 fn load(bug: &str) -> io::Result<Vec<String>> {
     let mut bytes = if fs::exists("/snapshot")? { fs::read("/snapshot")? } else { Vec::new() };
-    bytes.extend(fs::read("/log")?);
+    let log = fs::read("/log");
+    bytes.extend(if bug == IGNORES_READ_ERRORS { log.unwrap_or_default() } else { log? });
     let text = String::from_utf8_lossy(&bytes);
     let whole = text.lines().filter_map(|line| line.strip_prefix("item ")?.strip_suffix('.'));
     let mut items = Vec::from_iter(whole.map(str::to_owned));

@@ -171,7 +171,7 @@ ignored! {
     }
 
     fn is_correct(cluster: Cluster) {
-        an_item_outlives_a_compaction(cluster, NO_BUG, FaultPoints::new());
+        an_item_outlives_a_compaction(cluster, NO_BUG, FaultPoints::new().read_errors(true));
     }
     fn repeats_retries(cluster: Cluster) {
         an_item_outlives_a_compaction(cluster, REPEATS_RETRIES, no_faults().bad_links(true));
@@ -181,6 +181,12 @@ ignored! {
     }
     fn ignores_write_errors(cluster: Cluster) {
         an_item_outlives_a_compaction(cluster, IGNORES_WRITE_ERRORS, no_faults().disk_errors(true));
+    }
+    fn ignores_read_errors(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, IGNORES_READ_ERRORS, no_faults().read_errors(true));
+    }
+    fn has_no_read_errors_to_ignore(cluster: Cluster) {
+        an_item_outlives_a_compaction(cluster, IGNORES_READ_ERRORS, FaultPoints::new());
     }
     fn truncates_early(cluster: Cluster) {
         an_item_outlives_a_compaction(cluster, TRUNCATES_EARLY, no_faults().crashes(true));

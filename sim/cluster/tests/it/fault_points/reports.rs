@@ -32,6 +32,7 @@ fn each_kind_of_point_finds_its_bug_with_one_seed_and_names_the_fault() {
         ("hides_an_error_in_memory", ["is lost", "failed with EIO, and a lost power after sending the message"]),
         ("breaks_an_assertion_after_an_error", ["fails on b: as planned", "failed with EIO"]),
         ("has_a_bad_access_after_an_error", ["SIGSEGV", "failed with EIO"]),
+        ("ignores_read_errors", ["has ``", "of /log on basket failed with EIO"]),
         ("poisons_its_lock", ["PoisonError", "failed with EIO"]),
         ("omits_the_directory", ["is lost", "a lost power after sending"]),
         ("truncates_early", ["has ``", "basket lost power after the `"]),
@@ -50,6 +51,7 @@ fn a_pass_counts_its_points() {
     assert_contains(&pass("omits_the_directory_on_ext4", "3"), &["fault points in 3 seeds"]);
     assert_contains(&pass("unwraps_in_a_client", "1"), &["passed 2 of 2 fault points"]);
     assert_contains(&pass("adds_a_slow_node", "1"), &["fault points"]);
+    assert_contains(&pass("has_no_read_errors_to_ignore", "1"), &["fault points"]);
     assert_contains(&pass("bounds_the_delay", "1"), &["passed 3 of 3 fault points"]);
     assert_contains(&pass("has_two_parts_and_spares_its_node", "1"), &["passed 12 of 12 fault points"]);
     assert_contains(&pass("has_a_client", "1"), &["passed 6 of 6 fault points"]);

@@ -53,14 +53,18 @@ impl List {
             Site::CallExit(call) => faults.extend(self.power_losses(call.node, part)),
             Site::CallEntry(call) if settings.disk_errors && !part.spares(call.node) => {
                 faults.push(PointFault::Errno(call.node));
-                if call.changes_disk() && part.can_lose_power(call.node) {
+                // A failed `open` leaves nothing to write to, and so cannot be ignored.
+                if call.name != "open" && part.can_lose_power(call.node) {
                     faults.push(PointFault::ErrnoAndPowerLoss(call.node));
                 }
+            }
+            Site::ReadEntry(call) if settings.read_errors && !part.spares(call.node) => {
+                faults.push(PointFault::Errno(call.node));
             }
             Site::Await(node, _) if settings.cancellations && !part.spares(*node) => {
                 faults.push(PointFault::Cancel(*node));
             }
-            Site::CallEntry(_) | Site::Await(..) => {}
+            Site::CallEntry(_) | Site::ReadEntry(_) | Site::Await(..) => {}
         }
         self.points.extend(faults.into_iter().map(|fault| Point { position, site: site.clone(), fault }));
     }

@@ -63,6 +63,8 @@ pub struct Settings {
     crashes: bool,
     bad_links: bool,
     disk_errors: bool,
+    /// As in the swarms of programs, unreadable data counts as damage, which a system need not survive by default.
+    read_errors: bool,
     cancellations: bool,
     /// The names of the nodes that get no fault of their own.
     spare: Vec<String>,
@@ -74,7 +76,15 @@ impl Default for Settings {
     fn default() -> Settings {
         // Many clients give up after 30 seconds.
         let delay = Time::from_secs(40);
-        Settings { crashes: true, bad_links: true, disk_errors: true, cancellations: true, spare: Vec::new(), delay }
+        Settings {
+            crashes: true,
+            bad_links: true,
+            disk_errors: true,
+            read_errors: false,
+            cancellations: true,
+            spare: Vec::new(),
+            delay,
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use seedbed_core::base::NodeId;
-use seedbed_core::observation::errnos::errnos_of;
+use seedbed_core::observation::errnos::{Circumstance, errnos_of};
 use seedbed_core::observation::families::family_of;
 use seedbed_core::observation::occurrence::{Occurrence, SeenCall, SeenMessage, Watch};
 use seedbed_core::world;
@@ -38,8 +38,10 @@ pub(super) enum Site {
     Sent(Message),
     /// The receiver has not seen the message yet.
     Delivered(Message),
-    /// A call that could fail is about to be made.
+    /// A call that may change the disk, and could fail, is about to be made.
     CallEntry(FileCall),
+    /// The same for a `read`, or an `open` for reading only.
+    ReadEntry(FileCall),
     /// A call that may have changed the disk has succeeded, and the program has not seen its result yet.
     CallExit(FileCall),
     Await(NodeId, Await),
@@ -84,12 +86,24 @@ impl Site {
         match occurrence {
             Occurrence::Sent(seen) => Message::of(seen, part).map(Site::Sent),
             Occurrence::Delivered(seen) => Message::of(seen, part).map(Site::Delivered),
-            Occurrence::SyscallEntry(seen) => FileCall::of(node, seen).filter(|_| can_fail()).map(Site::CallEntry),
+            Occurrence::SyscallEntry(seen) => FileCall::of(node, seen).and_then(Site::at_entry),
             Occurrence::SyscallExit(seen) => {
                 FileCall::of(node, seen).filter(|call| call.name != "read").map(Site::CallExit)
             }
             Occurrence::Reply(_) | Occurrence::Function(_) | Occurrence::FirstCall { .. } => None,
         }
+    }
+
+    /// The site of the call that is being entered, if Linux could return [`ERRNO`] from it.
+    fn at_entry(call: FileCall) -> Option<Site> {
+        // Another fault of the test may have failed the call.
+        let entered = world::with(|world| world.faults.call.clone()).filter(|entered| entered.error.is_none())?;
+        let holds = |circumstance: &Circumstance| entered.circumstances.contains(circumstance);
+        if !errnos_of(entered.name, &holds).contains(&ERRNO) {
+            return None;
+        }
+        let only_reads = call.name == "read" || (call.name == "open" && !holds(&Circumstance::Writing));
+        Some(if only_reads { Site::ReadEntry(call) } else { Site::CallEntry(call) })
     }
 }
 
@@ -103,11 +117,6 @@ impl Message {
 }
 
 impl FileCall {
-    /// Whether its purpose is to change the disk. Most calls of `open` only prepare a read or a write.
-    pub(super) fn changes_disk(&self) -> bool {
-        self.name != "read" && self.name != "open"
-    }
-
     fn of(node: NodeId, seen: &SeenCall) -> Option<FileCall> {
         let path = seen.path.clone()?;
         // The triggers of the test may watch further calls.
@@ -117,19 +126,15 @@ impl FileCall {
     }
 }
 
-/// Whether Linux could return [`ERRNO`] from the call that is being entered.
-fn can_fail() -> bool {
-    let call = world::with(|world| world.faults.call.clone()).filter(|call| call.error.is_none());
-    call.is_some_and(|call| errnos_of(call.name, &|needed| call.circumstances.contains(needed)).contains(&ERRNO))
-}
-
 impl fmt::Display for Site {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Site::Sent(Message { from, to, name, .. }) | Site::Delivered(Message { from, to, name, .. }) => {
                 write!(f, "the message `{name}` from {} to {}", from.name(), to.name())
             }
-            Site::CallEntry(call) | Site::CallExit(call) => write!(f, "the `{}` of {}", call.name, call.path),
+            Site::CallEntry(call) | Site::ReadEntry(call) | Site::CallExit(call) => {
+                write!(f, "the `{}` of {}", call.name, call.path)
+            }
             Site::Await(_, Await { place, number, is_woken }) => {
                 let moment = if *is_woken { "end" } else { "start" };
                 write!(f, "the future of {place} at the {moment} of its await number {number}")
