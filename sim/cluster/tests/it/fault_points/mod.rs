@@ -1,5 +1,7 @@
 //! Tests with fault points. All are ignored, because `reports` runs them and reads their output.
 
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
 mod basket;
 mod reports;
 

@@ -1,7 +1,5 @@
 //! The verdicts and the reports of the tests with fault points.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-
 use std::env;
 use std::process::Command;
 

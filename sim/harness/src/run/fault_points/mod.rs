@@ -1,12 +1,12 @@
 //! The fault points of a cluster test: one fault in each run, at each place of the parts that the test has marked.
 //!
 //! A *site* is a message, a call on a file or an await, and a *fault point* is one fault at one site. At the first
-//! mark, a [lookahead](super::snapshots) runs the rest of the test without a fault. This *baseline* lists the points.
+//! mark, a lookahead runs the rest of the test without a fault. This *baseline* lists the points.
 //! The run itself then is the same as its baseline up to the site of its point, and draws from its own seed from there
 //! on.
 //!
 //! [`SEEDS_PER_BASELINE`] consecutive seeds share the start of the test and its baseline, and so continue from one
-//! snapshot at the [mark](super::mark). With 46 points, these seeds have the following runs:
+//! snapshot at the mark. With 46 points, these seeds have the following runs:
 //!
 //! | seeds | runs |
 //! |---|---|
