@@ -82,13 +82,13 @@ histories! {
         history.delete("a").ok(true);
         history.get("a").ok(last);
     }
-    counter(last) = 3, 2, "counter" => {
+    counter(last) = 3, 2, "not linearizable" => {
         let history = History::new(Model::Counter);
         history.add("k", 2).ok(());
         history.fetch_add("k", 1).ok(2);
         history.read("k").ok(last);
     }
-    set(last) = vec![2], vec![1, 2], "set" => {
+    set(last) = vec![2], vec![1, 2], "not linearizable" => {
         let history = History::new(Model::Set);
         history.add("k", 1).ok(());
         history.add("k", 2).ok(());
@@ -116,7 +116,7 @@ histories! {
         history.release("k", "a").ok(true);
         history.try_acquire("k", "b").ok(last);
     }
-    log(last) = 7, 6, "log" => {
+    log(last) = 7, 6, "saw the log up to 6" => {
         let history = History::new(Model::Log);
         history.append("k").ok(7);
         history.read("k").ok(last);
@@ -154,26 +154,26 @@ histories! {
 
 // The other levels and options. The same history passes with one, and fails with another.
 histories! {
-    eventual_set(model) = Model::Set.eventual(), Model::Set, "set" => {
+    eventual_set(model) = Model::Set.eventual(), Model::Set, "not linearizable" => {
         let history = History::new(model);
         history.add("k", 1).ok(());
         history.read::<u64>("k").ok(vec![]);
         history.read("k").ok(vec![1]);
     }
-    eventual_counter(model) = Model::Counter.eventual(), Model::Counter.bounds(), "counter" => {
+    eventual_counter(model) = Model::Counter.eventual(), Model::Counter.bounds(), "between 1 and 1" => {
         let history = History::new(model);
         history.add("k", 1).ok(());
         history.read("k").ok(0);
         history.read("k").ok(1);
     }
-    final_read(is_final) = false, true, "final" => {
+    final_read(is_final) = false, true, "the final read" => {
         let history = History::new(Model::Counter.eventual());
         history.add("k", 1).ok(());
         let stale = history.read("k");
         if is_final { stale.mark_final().ok(0) } else { stale.ok(0) }
         history.read("k").mark_final().ok(1);
     }
-    unordered_queue(model) = Model::Queue.eventual(), Model::Queue.ordered(), "queue" => {
+    unordered_queue(model) = Model::Queue.eventual(), Model::Queue.ordered(), "enqueued before it" => {
         let history = History::new(model);
         (1..=2).for_each(|job| history.enqueue("k", job).ok(()));
         history.dequeue("k").ok(Some(2));
