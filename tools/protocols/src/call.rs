@@ -6,7 +6,7 @@ use crate::codecs::Codecs;
 use crate::part::{Content, Endpoint, Part, Side};
 use crate::status::Status;
 use crate::words::{self, begins_with, words};
-use crate::{grpc, http1, mysql, postgres, sql};
+use crate::{grpc, http1, mysql, postgres, smtp, sql, tls};
 
 /// The most bytes of a request or a reply that a [`Call`] keeps.
 pub const KEPT_BYTES: usize = 4096;
@@ -120,6 +120,11 @@ impl Call {
         !self.has_reply && self.stream_status.is_none()
     }
 
+    /// At most [`KEPT_BYTES`] of the request. For HTTP/2, that is only the body, and for gRPC nothing.
+    pub fn request(&self) -> &[u8] {
+        &self.request
+    }
+
     /// At most [`KEPT_BYTES`] of the reply. For HTTP/2, that is only the body, and for gRPC nothing.
     pub fn reply(&self) -> &[u8] {
         &self.reply
@@ -130,6 +135,21 @@ impl Call {
         self.endpoint.is_none() && self.codecs.request_line(&self.request).is_some()
     }
 
+    /// Whether the request is one of HTTP in any version, including gRPC.
+    pub fn is_http(&self) -> bool {
+        self.endpoint.is_some() || self.is_http1()
+    }
+
+    /// Whether the request is the text of a mail in SMTP.
+    pub fn is_mail(&self) -> bool {
+        !self.is_http() && smtp::is_mail(&self.request)
+    }
+
+    /// Whether the reply ends with the number zero, by which SQL and Redis say that a write has changed nothing.
+    pub fn has_zero_result(&self) -> bool {
+        !self.is_http() && words::shape(&self.reply).rsplit(' ').next() == Some("0")
+    }
+
     /// A short name without values, such as `POST /orders/*`, `INSERT INTO orders` or `etcdserverpb.KV/Put`.
     pub fn name(&self) -> String {
         let known = self.route().or_else(|| self.write_statement());
@@ -137,10 +157,12 @@ impl Call {
         if name.is_empty() { "a message".to_owned() } else { name }
     }
 
-    /// The name of an HTTP or gRPC call.
+    /// The name of an HTTP or gRPC call. A mail and an encrypted call have fixed names, since their words vary.
     fn route(&self) -> Option<String> {
         match self.endpoint.as_deref() {
             Some(endpoint) => Some(endpoint.name()),
+            None if tls::is_record(&self.request) => Some("TLS".to_owned()),
+            None if smtp::begins_mail(&self.request) => Some("mail".to_owned()),
             None => self.codecs.request_line(&self.request).map(|(method, target)| http1::route(method, target)),
         }
     }
@@ -153,6 +175,7 @@ impl Call {
     /// The same for a part of a reply.
     pub fn reply_shape(part: &Part) -> String {
         match &part.content {
+            Content::Bytes(bytes) if tls::is_record(bytes) => String::new(),
             Content::Bytes(bytes) => http1::status(bytes).map_or_else(|| words::shape(bytes), |code| code.to_string()),
             Content::Message(text) => words::shape(text.as_bytes()),
             Content::Status(Status::Grpc { code, .. }) => code.to_string(),
@@ -199,6 +222,7 @@ impl Call {
             Some(Endpoint::Grpc(method)) => !grpc::is_read(method),
             Some(Endpoint::Http { method, .. }) => !READS.contains(&method.as_str()),
             None if self.manages_connection() => return Class::Routine,
+            None if smtp::is_envelope(&self.request) => false,
             None => postgres::is_write(&self.reply)
                 .or_else(|| mysql::is_write(&self.request, &self.reply))
                 .unwrap_or_else(|| !begins_with(&self.request, &READS)),
@@ -212,6 +236,7 @@ impl Call {
         let is_greeting = !request.contains(&0) && begins_with(request, &HANDSHAKES);
         // A binary protocol ends a connection with a message that has no words, and gets no reply.
         let is_farewell = reply.is_empty() && words(request).next().is_none();
-        request.is_empty() || postgres::is_login(reply) || mysql::is_login(reply) || is_greeting || is_farewell
+        let is_login = postgres::is_login(reply) || mysql::is_login(reply) || tls::is_handshake(request);
+        request.is_empty() || is_login || is_greeting || is_farewell
     }
 }

@@ -1,8 +1,8 @@
 //! Recovers calls from the bytes of TCP connections, names them, and reads their status.
 //!
 //! This crate is internal to Seedbed. `dst explain` feeds it the segments of a trace, and the attempts of a test suite
-//! feed it the writes of running programs. It knows HTTP/1, HTTP/2, gRPC, PostgreSQL, MySQL and Redis, without TLS. No
-//! input is an error: bytes that cannot be decoded remain bytes, and their status is [`Status::Unknown`].
+//! feed it the writes of running programs. It knows HTTP/1, HTTP/2, gRPC, PostgreSQL, MySQL, Redis and SMTP, without
+//! TLS. No input is an error: bytes that cannot be decoded remain bytes, and their status is [`Status::Unknown`].
 //!
 //! A [`Connection`] splits bytes into [`Part`]s, and assigns these to calls. [`describe`] renders parts as text, and a
 //! [`Call`] collects them to tell its name, class and status.
@@ -21,7 +21,7 @@
 //! |---|---|
 //! | `call`, `text` | the name, class and status of a call; parts as text |
 //! | `connection` | detects the protocol, and frames calls |
-//! | `http1`, `http2`, `grpc`, `protobuf`, `postgres`, `mysql`, `sql` | what is known about each protocol |
+//! | `http1`, `http2`, `grpc`, `protobuf`, `postgres`, `mysql`, `sql`, `smtp`, `tls` | what is known about each protocol |
 //! | `words` | the words of a message, which suffice for Redis and for unknown protocols |
 //! | `part`, `status` | the decoded data |
 //! | `codecs` | the interface to third-party decoders |
@@ -36,9 +36,11 @@ mod mysql;
 mod part;
 mod postgres;
 mod protobuf;
+mod smtp;
 mod sql;
 mod status;
 mod text;
+mod tls;
 mod words;
 
 pub use call::{Call, Class, KEPT_BYTES};
