@@ -1,5 +1,8 @@
 //! The kernel's side of a node: a CPU that is started, stopped, paused and slowed down.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use super::Kernel;
 use super::clock::Clock;
 use super::queue::{Event, Queue};
@@ -15,6 +18,8 @@ pub(super) struct Cpu {
     /// The number of active pauses, and the ready tasks that wait for their end.
     pub paused: u32,
     pub stalled: Vec<Ready>,
+    /// Whether the tasks of [`Kernel::hold_tasks`] must still wait. They share this flag.
+    pub is_held: Rc<Cell<bool>>,
     /// The end of the last poll.
     pub busy_until: u64,
     /// Ready tasks that wait for the CPU, and whether an [`Event::CpuFree`] is queued for them.
@@ -104,7 +109,7 @@ impl Kernel {
     }
 
     /// Pauses the node's tasks. Its clocks and the network continue. Pauses nest.
-    pub(crate) fn pause(&mut self, node: NodeId) {
+    pub fn pause(&mut self, node: NodeId) {
         self.cpus[node.index()].paused += 1;
     }
 
@@ -114,7 +119,7 @@ impl Kernel {
     }
 
     /// Undoes one pause. After the last pause, all tasks run that were woken meanwhile.
-    pub(crate) fn resume(&mut self, node: NodeId) {
+    pub fn resume(&mut self, node: NodeId) {
         let cpu = &mut self.cpus[node.index()];
         cpu.paused = cpu.paused.saturating_sub(1);
         if cpu.paused == 0 {

@@ -2,10 +2,11 @@
 
 use std::any::Any;
 use std::future::Future;
+use std::future::poll_fn;
 use std::panic::Location;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Waker;
+use std::task::{Poll, Waker};
 
 use check::sort;
 
@@ -145,15 +146,27 @@ impl Kernel {
         self.tasks.len()
     }
 
-    /// Suspends the present tasks of a node forever. They keep what they own, such as their connections.
+    /// Suspends the present tasks of a node until [`Kernel::release_tasks`]. They keep what they own, such as their
+    /// connections. Unlike in a pause, tasks that are spawned later can run.
     pub fn hold_tasks(&mut self, node: NodeId) {
+        let is_held = self.cpus[node.index()].is_held.clone();
+        is_held.set(true);
         for id in self.tasks_of(node) {
             let task = self.tasks.get_mut(id).expect("the task was just listed");
-            let future = task.future.take();
+            let Some(future) = task.future.take() else { continue };
+            let is_held = is_held.clone();
             task.future = Some(Box::pin(async move {
-                let _held = future;
-                std::future::pending().await
+                poll_fn(|_| if is_held.get() { Poll::Pending } else { Poll::Ready(()) }).await;
+                future.await;
             }));
+        }
+    }
+
+    /// Lets the tasks of [`Kernel::hold_tasks`] go on. All are woken, since they may have missed a wake.
+    pub fn release_tasks(&mut self, node: NodeId) {
+        self.cpus[node.index()].is_held.set(false);
+        for id in self.tasks_of(node) {
+            self.wake(id);
         }
     }
 

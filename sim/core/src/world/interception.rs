@@ -72,6 +72,8 @@ pub(crate) struct Interception {
     undelivered: BTreeMap<StreamPosition, Write>,
     /// The data that each active fault withholds, by the id of the fault.
     withheld: BTreeMap<u32, Withheld>,
+    /// The segments that [`World::hold_stream`] keeps back, by sender and receiver.
+    held: BTreeMap<(Addr, Addr), Vec<Message>>,
     /// The message of each fault, by the id of the fault.
     faulted: BTreeMap<u32, FaultedMessage>,
     tap: Option<Tap>,
@@ -235,15 +237,29 @@ impl World {
         match withheld {
             // A datagram takes its link again, so that it cannot cross a partition that has begun in the meantime.
             Some(Withheld::Datagram(message) | Withheld::UntilBoot { message, .. }) => self.transmit(message, 0),
-            Some(Withheld::Stream(_, segments)) => {
-                for segment in segments {
-                    // A segment has crossed its link already. The constant draw keeps the segments in order.
-                    let message_id = self.net.requeue(segment);
-                    self.kernel.deliver_at(self.kernel.now, Draw(0), message_id.cast());
-                }
-            }
+            Some(Withheld::Stream(_, segments)) => self.deliver_withheld(segments),
             None => {}
         }
+    }
+
+    fn deliver_withheld(&mut self, segments: Vec<Message>) {
+        for segment in segments {
+            // A segment has crossed its link already. The constant draw keeps the segments in order.
+            let message_id = self.net.requeue(segment);
+            self.kernel.deliver_at(self.kernel.now, Draw(0), message_id.cast());
+        }
+    }
+
+    /// Keeps the data in one direction of a TCP connection from its receiver, including that which is on its way. This
+    /// is no fault, and needs a [tap](set_tap).
+    pub fn hold_stream(&mut self, from: Addr, to: Addr) {
+        self.interception().held.entry((from, to)).or_default();
+    }
+
+    /// Delivers the data that [`World::hold_stream`] has kept back, if any.
+    pub fn release_stream(&mut self, from: Addr, to: Addr) {
+        let segments = self.interception().held.remove(&(from, to));
+        self.deliver_withheld(segments.unwrap_or_default());
     }
 
     /// Releases the datagrams that have waited for a new incarnation of a node to open this port.
@@ -275,6 +291,10 @@ impl World {
             return Some(segment);
         }
 
+        if let Some(segments) = self.interception().held.get_mut(&(segment.from, segment.to)) {
+            segments.push(segment);
+            return None;
+        }
         for withheld in self.interception().withheld.values_mut() {
             if let Withheld::Stream(start, segments) = withheld
                 && (start.from, start.to) == (segment.from, segment.to)
