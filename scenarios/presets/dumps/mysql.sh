@@ -1,5 +1,5 @@
-# Prints each row of each table in each database of the local MySQL or MariaDB, after the name of its table and a tab.
-# The variables are those of the official images.
+# Prints each row of each table in each database of the local MySQL or MariaDB, as the name of its table, a tab and a
+# JSON object. The variables are those of the official images.
 set -e
 user=root
 export MYSQL_PWD="${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD}"
@@ -8,12 +8,18 @@ if [ -n "$MARIADB_RANDOM_ROOT_PASSWORD$MYSQL_RANDOM_ROOT_PASSWORD" ]; then
   MYSQL_PWD="${MARIADB_PASSWORD:-$MYSQL_PASSWORD}"
 fi
 client=$(command -v mariadb || command -v mysql)
-query() { "$client" --user="$user" --batch --skip-column-names; }
+query() { "$client" --user="$user" --batch --raw --skip-column-names; }
 
 statements=$(query <<'SQL'
-SELECT CONCAT('SELECT ''', table_name, ''', t.* FROM `', table_schema, '`.`', table_name, '` t;')
-FROM information_schema.tables
-WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND table_schema NOT IN ('mysql', 'sys', 'performance_schema');
+SET SESSION group_concat_max_len = 1000000;
+SELECT CONCAT('SELECT ', QUOTE(c.table_name), ', REPLACE(JSON_OBJECT(',
+  -- Binary data is printed in hexadecimal.
+  GROUP_CONCAT(QUOTE(column_name), ', ', IF(data_type REGEXP 'blob|binary|bit|geom|point|polygon', 'HEX', 'CONCAT'),
+    '(`', column_name, '`)' ORDER BY ordinal_position),
+  '), CHAR(10), '' '') FROM `', c.table_schema, '`.`', c.table_name, '`;')
+FROM information_schema.columns c JOIN information_schema.tables t USING (table_schema, table_name)
+WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND c.table_schema NOT IN ('mysql', 'sys', 'performance_schema')
+GROUP BY c.table_schema, c.table_name;
 SQL
 )
 echo "$statements" | query

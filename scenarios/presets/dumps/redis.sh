@@ -1,5 +1,6 @@
-# Prints each element of each key of the local Redis or Valkey that does not expire, after a pattern of its key and a
-# tab. In the pattern, `*` replaces what looks like an identifier, so that `cart:17` and `cart:18` are one table.
+# Prints each element of each key of the local Redis or Valkey that does not expire, as a pattern of its key, a tab
+# and a JSON object. In the pattern, `*` replaces what looks like an identifier, so that `cart:17` and `cart:18` are one
+# table.
 set -e
 password="${REDIS_PASSWORD:-$VALKEY_PASSWORD}"
 [ -z "$password" ] || export REDISCLI_AUTH="$password"
@@ -17,14 +18,23 @@ local function pattern_of(key)
   return (pattern:gsub("[%c ]", "?"))
 end
 
--- For each type: the number of values that make one element, and the command that reads them.
+local function row_of_value(value) return { value = value } end
+local function row_of_field(name, value) return { [name] = value } end
+local function row_of_member(value, score) return { value = value, score = score } end
+local function row_of_entry(entry)
+  local row = { id = entry[1] }
+  for index = 1, #entry[2], 2 do row[entry[2][index]] = entry[2][index + 1] end
+  return row
+end
+
+-- For each type: the number of values that make one element, its columns, and the command that reads the values.
 local readers = {
-  string = { 1, "MGET" },
-  list = { 1, "LRANGE", 0, -1 },
-  set = { 1, "SMEMBERS" },
-  hash = { 2, "HGETALL" },
-  zset = { 2, "ZRANGE", 0, -1, "WITHSCORES" },
-  stream = { 1, "XRANGE", "-", "+" },
+  string = { 1, row_of_value, "MGET" },
+  list = { 1, row_of_value, "LRANGE", 0, -1 },
+  set = { 1, row_of_value, "SMEMBERS" },
+  hash = { 2, row_of_field, "HGETALL" },
+  zset = { 2, row_of_member, "ZRANGE", 0, -1, "WITHSCORES" },
+  stream = { 1, row_of_entry, "XRANGE", "-", "+" },
 }
 
 local lines = {}
@@ -33,10 +43,11 @@ for database in redis.call("INFO", "keyspace"):gmatch("db(%d+):") do
   for _, key in ipairs(redis.call("KEYS", "*")) do
     if redis.call("PTTL", key) == -1 then
       local reader = readers[redis.call("TYPE", key).ok] or readers.string
-      local values = redis.call(reader[2], key, unpack(reader, 3))
+      local values = redis.call(reader[3], key, unpack(reader, 4))
       for index = 1, #values, reader[1] do
-        local element = cjson.encode({ database, key, unpack(values, index, index + reader[1] - 1) })
-        lines[#lines + 1] = pattern_of(key) .. "\t" .. redis.sha1hex(element)
+        local row = reader[2](values[index], values[index + 1])
+        row._key = database == "0" and key or database .. "/" .. key
+        lines[#lines + 1] = pattern_of(key) .. "\t" .. cjson.encode(row)
       end
     end
   end

@@ -79,9 +79,9 @@ const GRPC_CODES: [(&str, u16); 17] = [
 ];
 
 impl GrpcCode {
-    /// Whether the code corresponds to an HTTP status from 500 on.
-    pub fn is_server_error(self) -> bool {
-        GRPC_CODES.get(self.0 as usize).is_some_and(|(_, http)| *http >= 500)
+    /// The equivalent status of HTTP, if the code is a known one.
+    pub fn http_status(self) -> Option<u16> {
+        GRPC_CODES.get(self.0 as usize).map(|(_, http)| *http)
     }
 }
 

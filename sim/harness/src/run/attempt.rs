@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use seedbed_core::api::time::nanos;
 use seedbed_core::base::failure::Requirement;
+use seedbed_core::base::seed::Seed;
 use seedbed_core::base::{Addr, Failure, FailureKind, NodeId, Phase};
 use seedbed_core::fault::Fault;
 use seedbed_core::programs::HostFiles;
@@ -67,6 +68,12 @@ thread_local! {
 pub struct Points {
     /// The index of the point that the run has tried.
     pub tried: usize,
+    /// Whether the run could not compare any table that its request changes, so that its point is as good as untried.
+    #[serde(default)]
+    pub is_unjudged: bool,
+    /// The number of points at the end of the list that only repeat an endpoint, a statement and a fault.
+    #[serde(default)]
+    pub second_tier: usize,
     /// For each point, the index of its request in `requests`.
     pub request_of: Vec<usize>,
     /// The requests that have points, in the order of the suite.
@@ -85,6 +92,11 @@ pub struct SuiteRequest {
 }
 
 impl Points {
+    /// The number of points that a sweep tries by default. They come first.
+    pub fn first_tier(&self) -> usize {
+        self.request_of.len() - self.second_tier
+    }
+
     /// The request of the point that the run has tried.
     pub fn disturbed_request(&self) -> &SuiteRequest {
         &self.requests[self.request_of[self.tried]]
@@ -143,8 +155,8 @@ pub fn is_wanted() -> bool {
     IS_WANTED.get()
 }
 
-/// Lets `director` take over when the workloads of the setup have ended. Unless it [begins](Attempt::begin) the
-/// attempt, an ordinary run follows.
+/// Lets `director` take over when the workloads of the setup have ended. It must [begin](Attempt::begin) the attempt,
+/// or end the run.
 pub fn direct(director: impl FnOnce(&mut Attempt<'_, '_>) + 'static) {
     DIRECTOR.set(Some(Box::new(director)));
 }
@@ -157,6 +169,17 @@ pub fn halt() {
 /// Returns whether a process still holds the end `local` of a TCP connection.
 pub fn is_connected(local: Addr, remote: Addr) -> bool {
     world::with(|world| world.is_connected(local, remote))
+}
+
+/// Keeps the data in one direction of a TCP connection from its receiver, including that which is on its way. This does
+/// not count as a fault.
+pub fn hold_stream(from: Addr, to: Addr) {
+    world::with(|world| world.hold_stream(from, to));
+}
+
+/// Undoes [`hold_stream`], and delivers the data.
+pub fn release_stream(from: Addr, to: Addr) {
+    world::with(|world| world.release_stream(from, to));
 }
 
 impl Prepared<'_> {
@@ -238,7 +261,7 @@ impl Attempt<'_, '_> {
         result
     }
 
-    /// Suspends the present tasks of a node forever.
+    /// Suspends the present tasks of a node until [`Attempt::release`].
     pub fn hold(&self, node: NodeId) {
         let mut held = self.held.borrow_mut();
         if !held.contains(&node) {
@@ -247,14 +270,42 @@ impl Attempt<'_, '_> {
         world::with(|world| world.kernel.hold_tasks(node));
     }
 
-    /// Resets a TCP connection, so that the data on its way is lost. This does not count as a fault.
-    pub fn disconnect(&self, one: Addr, other: Addr) {
-        world::with(|world| world.reset_connection(one, other));
+    /// Lets the tasks of a node go on, if they are held. Their clocks have not stood still.
+    pub fn release(&self, node: NodeId) {
+        if self.held.borrow().contains(&node) {
+            self.held.borrow_mut().retain(|held| *held != node);
+            world::with(|world| world.kernel.release_tasks(node));
+        }
     }
 
-    /// Switches to the draws of the run's own seed. Each number yields different ones.
-    pub fn reseed(&self, number: u64) {
-        self.prepared.injector.reseed_world(Reseed { at_ns: world::now(), number, only: None });
+    /// Lets time pass while no node runs, which costs almost nothing. The timers that expire meanwhile fire afterwards.
+    ///
+    /// # Errors
+    ///
+    /// If the run has failed.
+    pub fn skip(&self, duration: Duration) -> Result<(), RunOver> {
+        let nodes = Vec::from_iter((0..self.prepared.nodes.len() as u16).map(NodeId::new));
+        world::with(|world| nodes.iter().for_each(|node| world.kernel.pause(*node)));
+        let result = self.run_until(duration, &|| false);
+        world::with(|world| nodes.iter().for_each(|node| world.kernel.resume(*node)));
+        result
+    }
+
+    /// Returns the number of events so far, such as system calls. Unlike CPU time, it is the same on every host.
+    pub fn steps(&self) -> u64 {
+        world::with(|world| world.kernel.digest.events())
+    }
+
+    /// Switches to the draws of the run's own seed.
+    pub fn reseed(&self) {
+        self.prepared.injector.reseed_world(Reseed { at_ns: world::now(), number: 0, only: None });
+    }
+
+    /// Switches to other draws that do not depend on the run's seed, so that attempts can share what follows.
+    pub fn reseed_shared(&self) {
+        let reseed = Reseed { at_ns: world::now(), number: 1, only: None };
+        let clients = self.prepared.instance.client_role();
+        world::with(|world| reseed.apply(world, Seed(0), clients.as_deref()));
     }
 
     /// Lets some time pass before the setup goes on. It does not count towards `setup_timeout`.
@@ -267,8 +318,8 @@ impl Attempt<'_, '_> {
         self.run_until(pause, &|| false)
     }
 
-    /// Returns a function that injects the fault. It must be called from a [`Tap`], which is shown each write to a TCP
-    /// connection. The fault then acts on that write.
+    /// Returns a function that injects the fault. For a fault of a message, it must be called from a [`Tap`], which is
+    /// shown each write to a TCP connection. The fault then acts on that write.
     pub fn prepare_fault(&self, fault: &Fault<Vec<String>>, lasts: Duration) -> Box<dyn FnOnce()> {
         let fault = fault.clone();
         let injector = Rc::downgrade(&self.prepared.injector);
@@ -373,6 +424,12 @@ impl Attempt<'_, '_> {
     /// Adds the points to the report.
     pub fn report_points(&mut self, points: Points) {
         self.prepared.attempt.get_or_insert_default().points = Some(points);
+    }
+
+    /// Sets [`Points::is_unjudged`] in the report.
+    pub fn leave_unjudged(&mut self) {
+        let points = self.prepared.attempt.as_mut().and_then(|notes| notes.points.as_mut());
+        points.expect("the points have been reported").is_unjudged = true;
     }
 
     /// Adds a warning to the report.

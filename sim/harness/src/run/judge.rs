@@ -41,7 +41,9 @@ impl<'a> Ended<'a> {
     pub(super) fn judge(mut self) -> Judged<'a> {
         let prepared = &self.prepared;
         let mut failures = take_failures();
-        let mut vacuous = self.vacuous(!failures.is_empty());
+        // A run that its system has ended as vacuous has the better reason already.
+        let has_reason = failures.iter().any(|failure| failure.kind.is_vacuous());
+        let mut vacuous = if has_reason { None } else { self.vacuous(!failures.is_empty()) };
         let client_role = prepared.instance.client_role();
         let samples = prepared.samples(&self.finished.history, &prepared.take_backlog());
         let faults = prepared.injector.injections();

@@ -104,7 +104,10 @@ excuses! {
         "The run has had a fault, and the test is not `tolerant`. For a suite, none of its tests is.";
     TestAtPoint = "test-at-point",
         "A test that fails in an attempt at a point, or a suite that has no result then.",
-        "A request has reported the fault, or the caller was killed. The test is not `tolerant`.";
+        "A request has reported the fault, or its delay explains the failure. The test is not `tolerant`.";
+    LateEffect = "late-effect",
+        "An effect that is wrong after `recovery`. It is a warning.",
+        "The effect is right at some time within two virtual hours.";
     PartialEffect = "partial-effect",
         "The partial effect of a failed request. It is a warning, unless the suite has `atomic`.",
         "The caller was killed, or each single server has the usual effect or none.";

@@ -39,8 +39,8 @@ def redis(command, host="db"):
     try:
         with socket.create_connection((host, 6379), timeout=5) as connection:
             connection.sendall(command.encode() + b"\r\n")
-            reply = connection.recv(100)
-        if not reply:
+            reply = connection.makefile("rb").readline()
+        if not reply.endswith(b"\n"):
             raise OSError("there was no reply")
         return reply[1:].strip()
     except OSError:

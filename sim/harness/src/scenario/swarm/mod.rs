@@ -230,7 +230,7 @@ impl<'a> Generator<'a> {
     }
 
     /// Gives most seeds of an application a *point*: the number of one fault at one call of its test suite, which the
-    /// run injects in place of the generated faults. These still serve if the suite turns out to have no points.
+    /// run injects in place of the generated faults.
     fn add_point(&mut self, configured: &ConfiguredSystem<'_>) {
         let Swarm { application: Some(application), points: Some(points), bad_links, kills, .. } = &configured.swarm
         else {

@@ -128,6 +128,20 @@ fn a_test_may_fail_only_during_faults_and_only_if_it_is_not_tolerant() {
 }
 
 #[test]
+fn a_tolerant_test_must_not_be_hidden_by_a_runner_that_stops_at_the_first_failure() {
+    let scenario = changing_suite(&report(&format!("{PASS}<testcase name='b'/>")), &report(FAIL));
+    let tolerant = format!("{scenario}tests.tolerant = '^b$'\n{FAULT}");
+    assert_has(&failure(&tolerant), &["program:test:b: ", "no result after the failure of a"]);
+}
+
+#[test]
+fn without_a_report_the_exit_code_counts() {
+    let without_report = |later: &str| changing_suite("true", later).replace("tests.report = '/report'", "") + FAULT;
+    dst_on(&without_report("true"), "replay FILE 1").expect(Exit::Passed);
+    assert_has(&failure(&without_report("echo 1 is not 2; exit 3")), &["program:suite:exit", "code 3", "1 is not 2"]);
+}
+
+#[test]
 fn a_suite_that_hangs_during_the_faults_leaves_time_for_the_last_execution() {
     dst_on(&(after_setup("during", "sleep 999") + FAULT), "replay FILE 1").expect(Exit::Passed);
 }
@@ -168,9 +182,12 @@ fn mistakes_in_the_table_are_errors_of_the_scenario() {
     let passing = suite(&report(PASS));
     for (scenario, error) in [
         (suite("echo unknown  option; exit 4"), "unknown option"),
+        (suite("exit 4"), "the test suite does not start"),
         (passing.replace("'/report'", "'report'"), "expected an absolute path"),
         (format!("{passing}tests.tolerant = 'b'"), "names such as `a`"),
         (format!("{passing}tests.atomic = true"), "it needs a server with a `dump`"),
+        (passing.replace("tests.report = '/report'", "tests.tolerant = 'a'"), "it needs a `report`"),
+        (format!("{passing}tests.at_least_once = ['mail']"), "expected a role without a `dump`"),
         (format!("{passing}tests.forward.db = [1]"), "expected the role of a server"),
         (format!("{passing}[swarm]\npoints = 1"), "`points` has no effect"),
         (format!("{passing}history.model = 'none'"), "`tests` has no effect"),

@@ -34,6 +34,7 @@ mod moments;
 mod outputs;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod payments;
 mod points;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;

@@ -3,9 +3,9 @@
 //!
 //! Most tests use the application of `clients/orders.py`, which describes its variants, such as `retry`.
 //!
-//! Its API stores orders in the Redis server `db`, and some variants also write to `index`. The *effect* of a request
-//! is the number of rows that each table gains and loses. The seeds go through the points in order, beginning with the
-//! writes, so a few seeds are enough for each test.
+//! Its API stores orders in the Redis server `db`, and some variants also write to `index`. The seeds go through the
+//! points in order, beginning with the writes, so a few seeds are enough for each test. `payments` has the tests of
+//! values, outgoing calls and statuses.
 
 use serde_json::Value;
 
@@ -15,7 +15,7 @@ use crate::dst::applications::BANK;
 use crate::dst::assert_has;
 
 /// The keys with which the data of a Redis server can be listed, so that the effects of requests are compared.
-const DUMP: &str = "files.'/dump'.include = '<presets>/dumps/redis.sh'\ndump = 'sh /dump'";
+pub(super) const DUMP: &str = "files.'/dump'.include = '<presets>/dumps/redis.sh'\ndump = 'sh /dump'";
 
 /// Writes `a.toml` for these variants of the application, with further keys for both Redis servers and for the client.
 fn write_orders(project: &Project, variants: &str, store_keys: &str, client_keys: &str) {
@@ -68,13 +68,13 @@ fn orders(variants: &str, store_keys: &str, client_keys: &str) -> Project {
 
 /// Sweeps `a.toml`, asserts the exit code, and returns the summary.
 #[track_caller]
-fn sweep(project: &Project, seeds: &str, code: i32) -> Value {
+pub(super) fn sweep(project: &Project, seeds: &str, code: i32) -> Value {
     project.dst(&format!("sweep a.toml --seeds {seeds} --jobs 1 --json")).expect(code).summary()
 }
 
 /// Sweeps with this number of seeds, and returns the signature and the explanation of the only bug.
 #[track_caller]
-fn only_bug(project: &Project, seeds: &str) -> String {
+pub(super) fn only_bug(project: &Project, seeds: &str) -> String {
     let summary = sweep(project, seeds, BUG_FOUND);
     let [bug] = summary["failures"].as_array().unwrap().as_slice() else { panic!("{summary}") };
     assert_eq!(bug["repeats"], true);
@@ -225,7 +225,7 @@ fn the_writer_on_s3_fails_until_it_recognizes_its_own_entry() {
     let project = Project::new();
     let example = concat!("extends = '", env!("CARGO_MANIFEST_DIR"), "/../../scenarios/apps/s3/log.toml'\n");
     project.write("a.toml", format!("{example}system.settings.planted = 'own-conflict'"));
-    assert_has(&only_bug(&project, "2"), &["reply to writer-0's `PUT /logs/*/*`", "first,first,second"]);
+    assert_has(&only_bug(&project, "3"), &["reply to writer-0's `PUT /logs/*/*`", "2 times instead of 1"]);
     project.write("a.toml", example);
     sweep(&project, "6", PASSED);
 }

@@ -1,38 +1,44 @@
 //! The course of an attempt, in which the suite runs with one fault at one [point](super::points).
 //!
-//! The attempt takes the baseline, and then runs the suite up to the request of its point. There it dumps the data with
-//! and without that request, and hands over to the [`Judge`], which injects the fault. The baseline and the dumps come
-//! from *lookaheads*: forks of the process that compute a result, and leave the run as it was.
+//! The attempt takes the baseline, and then runs the suite up to the request of its point. There it makes the
+//! [control experiments](super::control), and hands over to the [`Judge`], which injects the fault. The baseline and
+//! these experiments are *lookaheads*: forks of the process that compute a result, and leave the run as it was.
 
 use std::rc::Rc;
 
 use seedbed::attempt::{Attempt, NextMove, RunOver};
 
 use super::baseline::Baseline;
-use super::experiment::{Experiment, client, on_client};
+use super::control::Control;
+use super::experiment::{Experiment, client};
 use super::judge::Judge;
-use super::{START_UP, traffic, workloads};
+use super::{START_UP, traffic};
 use crate::programs::config::params::Params;
 
 /// Directs a run from the end of its setup.
 pub(super) fn direct(run: &mut Attempt<'_, '_>, params: &Rc<Params>) -> Result<(), RunOver> {
     run.pause_setup(START_UP)?;
     let baseline = run.look_ahead(|run| Baseline::take(run, params).ok())?;
-    if !baseline.reaches_application {
-        let names = Vec::from_iter(run.nodes().application.iter().map(|node| node.name()));
-        let application = if names.is_empty() { "a server".to_owned() } else { names.join(" or ") };
+    if baseline.points.is_empty() {
+        let why = why_no_points(run, &baseline);
         run.give_up(&format!(
-            "nothing has talked to {application}, and no plugin has marked a request in the suite's process"
+            "the suite has no fault points: {why}; with `points = 0` in [swarm], all runs mix faults"
         ));
         return Err(RunOver);
     }
-    if baseline.points.is_empty() {
-        // There is nothing to try, so the run goes on with ordinary faults.
-        let shared = params.clone();
-        return on_client(run, params, async move { workloads::try_without_faults(&shared).await });
-    }
-
     try_point(run, params, &baseline)
+}
+
+fn why_no_points(run: &Attempt<'_, '_>, baseline: &Baseline) -> String {
+    if baseline.has_calls {
+        return "`bad_links` and `kills` allow no fault at its calls".to_owned();
+    }
+    if baseline.reaches_application {
+        return "none of its requests makes a service call another".to_owned();
+    }
+    let mut servers = Vec::from_iter(run.nodes().application.iter().map(|node| node.name()));
+    servers.push("an HTTP server on loopback".to_owned());
+    format!("nothing has talked to {}, and no plugin has marked a request in its process", servers.join(" or "))
 }
 
 /// Runs the suite up to the request of this run's point, and judges the fault there.
@@ -45,29 +51,21 @@ fn try_point(run: &mut Attempt<'_, '_>, params: &Rc<Params>, baseline: &Baseline
     // For each point, the index of the request in which it lies.
     let point_requests = Vec::from_iter(baseline.points.iter().map(|point| point.request));
     run.begin(&point_requests)?;
-    let has_dumps = params.replicas().next().is_some();
     let executed = run.spawn(client(params), baseline.execute_again(params));
 
     loop {
         let request = point_requests[run.index(point_requests.len())];
-        let usual = &baseline.requests[request];
-        let name = &usual.identity.name;
-        let experiment = Experiment { params, request, executed: &executed };
+        let experiment = Experiment { params, baseline, request, executed: &executed };
         experiment.run_suite_until(run, &|traffic| traffic.requests.len() > request)?;
+        let name = &experiment.usual().identity.name;
         let is_as_in_baseline =
             traffic::with(|traffic| traffic.requests.len() > request && traffic.name(request) == *name);
         if !is_as_in_baseline {
+            run.report_points(baseline.summary(run.index(point_requests.len())));
             run.give_up("the suite has not repeated the requests of its baseline");
             return Err(RunOver);
         }
-
-        // The difference between these two dumps is the usual effect of the request, unless other requests overlap it.
-        let mut dumps = None;
-        if has_dumps && !usual.is_concurrent {
-            let before = run.look_ahead(|run| experiment.without_request(run).ok())?;
-            let after = run.look_ahead(|run| experiment.without_fault(run).ok())?;
-            dumps = Some([before, after]);
-        }
+        let control = Control::measure(run, &experiment)?;
 
         // Nothing so far depends on the fault, so other runs can continue from a snapshot of this moment.
         let next_move = run.part_from_others(&point_requests)?;
@@ -77,13 +75,7 @@ fn try_point(run: &mut Attempt<'_, '_>, params: &Rc<Params>, baseline: &Baseline
 
         let index = run.index(point_requests.len());
         run.report_points(baseline.summary(index));
-        baseline.note_evidence(usual);
-        let judge = Judge { params, baseline, usual, point: &baseline.points[index], experiment };
-        if let Some(dumps) = dumps {
-            judge.check_effect(run, dumps)?;
-        } else if has_dumps {
-            run.warn(format!("the effect of `{name}` was not compared, since other requests overlap it"));
-        }
-        return judge.check_tests(run);
+        baseline.note_evidence(experiment.usual());
+        return Judge { params, point: &baseline.points[index], control: &control, experiment }.try_point(run);
     }
 }

@@ -1,4 +1,4 @@
-//! One execution of the suite, from its command to the tests in its report.
+//! One execution of the suite, from its command to its exit code and the tests in its report.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::junit::{self, Test};
 use super::marks::Marks;
-use super::suite;
+use super::{suite, traffic};
 use crate::programs::base::PAUSE;
 use crate::programs::base::template::CLIENT;
 use crate::programs::clients::read_all::within_quiet;
@@ -21,7 +21,13 @@ use crate::programs::setup;
 use crate::programs::wire::LastLines;
 
 /// How many lines of output explain a suite that has no proper result.
-const LAST_LINES: usize = 8;
+const LAST_LINES: usize = 16;
+
+/// The kind of an [`Incomplete`] execution that was killed at its time limit.
+pub(super) const TIMEOUT: &str = "timeout";
+
+/// The name of the only test of a suite without a report.
+pub(super) const WHOLE_SUITE: &str = "the suite";
 
 /// One execution of the suite, as an operation. It succeeds if any test passes, and its result says how many have.
 #[derive(Clone, Debug, Hash, Serialize)]
@@ -46,14 +52,16 @@ pub(super) type Executed = Result<Vec<Test>, Incomplete>;
 pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<Duration>) -> Executed {
     seedbed::attempt::note_progress();
     // The report of an earlier execution must not pass for that of this one.
-    let path = &suite(params).report;
-    _ = fs::remove_file(path).await;
+    let report = suite(params).report.as_deref();
+    if let Some(path) = report {
+        _ = fs::remove_file(path).await;
+    }
     let call = history::invoke(Tests);
     note_attempts(ObligationKind::ClientProgram, CLIENT, 1);
 
     for (role, ports) in &suite(params).forward {
-        for &port in ports {
-            task::spawn(forward(params.named(role)[0].id.port(port)));
+        for port in ports {
+            task::spawn(forward(port.local(), params.named(role)[0].id.port(port.remote())));
         }
     }
     let marks = Marks::listen();
@@ -73,9 +81,11 @@ pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<
         exit = await_exit(child, limit) => exit,
         () = marks.serve() => unreachable!("the listener stays open"),
     };
-    let mut result = match exit {
-        Ok(code) => read_report(path, code).await,
-        Err(limit) => Err(Incomplete { kind: "timeout", why: format!("the command did not end within {limit}") }),
+    let mut result = match (exit, report) {
+        (Ok(code), Some(path)) => read_report(path, code).await,
+        (Ok(0), None) => Ok(vec![Test { name: WHOLE_SUITE.to_owned(), failure: None }]),
+        (Ok(code), None) => Err(Incomplete { kind: "exit", why: format!("the command exited with code {code}") }),
+        (Err(limit), _) => Err(Incomplete { kind: TIMEOUT, why: format!("the command did not end within {limit}") }),
     };
 
     let tests = result.as_deref().unwrap_or_default();
@@ -98,7 +108,15 @@ pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<
 /// the quiet phase. After a timeout, this kills the suite, and the error names the limit for a message.
 async fn await_exit(mut child: Child, limit: Option<Duration>) -> Result<i32, &'static str> {
     if let Some(limit) = limit {
-        return time::timeout(limit, child.wait()).await.map_err(|_| "twice its usual time and four times `recovery`");
+        loop {
+            if let Ok(code) = time::timeout(limit, child.wait()).await {
+                return Ok(code);
+            }
+            // A suite that has been held has not had its time.
+            if !traffic::with(|traffic| std::mem::replace(&mut traffic.was_held, traffic.is_held)) {
+                return Err("twice its usual time and four times `recovery`");
+            }
+        }
     }
     if setup_time_left().is_some() {
         return time::timeout_at(setup::deadline(), child.wait()).await.map_err(|_| "`setup_timeout` of [run]");
@@ -131,10 +149,10 @@ async fn read_report(path: &str, code: i32) -> Executed {
     Ok(tests)
 }
 
-/// Passes the connections to a port of this node on to the same port of a server.
-async fn forward(to: Addr) {
+/// Passes the connections to a port of this node on to a server.
+async fn forward(port: u16, to: Addr) {
     // An earlier execution may still be listening.
-    let Ok(listener) = TcpListener::bind(to.port) else { return };
+    let Ok(listener) = TcpListener::bind(port) else { return };
     while let Ok((mut test, _)) = listener.accept().await {
         task::spawn(async move {
             let mut server = TcpStream::connect(to).await?;

@@ -1,46 +1,58 @@
 //! The ways in which a run can go on from the beginning of a request: without that request, with it, or with it and a
 //! fault. In each, the suite is then held until background work has settled, and the servers are dumped.
 //!
-//! To *hold* the suite is to stop it for good, so that its later requests cannot change the data. Callers therefore run
-//! these experiments in forks of the process, unless the run is to end with them.
+//! To *hold* the suite is to stop it and to keep back what it has sent, so that its later requests cannot change the
+//! data. None of its timeouts fires until it is released. They do fire then, so a hold that must leave no mark happens
+//! in a fork of the process.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::NodeId;
-use seedbed::attempt::{Attempt, RunOver};
-use serde::{Deserialize, Serialize};
+use seedbed::attempt::{self, Attempt, RunOver};
 
-use super::effects::{self, Dump, DumpError};
+use super::baseline::{Baseline, UsualRequest};
+use super::effects::{Dump, DumpError};
 use super::execution::Executed;
 use super::points::Point;
 use super::status::Status;
-use super::suite;
 use super::traffic::{self, Traffic, Trigger};
+use super::wait::{self, Pace, Wait};
+use super::{outgoing, suite};
 use crate::programs::base::template::CLIENT;
 use crate::programs::config::params::Params;
 
-/// The arguments of [`Attempt::reseed`], which give the run after its fault and the second baseline different draws.
-const AFTER_FAULT: u64 = 0;
-const SECOND_BASELINE: u64 = 1;
+/// Dumps are taken this long and `recovery` after the request has begun. Most faults are over by then, and their dumps
+/// thus have as many rows of periodic jobs as those without a fault.
+const MARGIN: Duration = Duration::from_secs(5);
+
+/// How long the body of a request or a reply may take to follow its headers.
+const SENDING: Duration = Duration::from_millis(50);
 
 pub(super) type Dumped = Result<Dump, DumpError>;
 
 /// A suite that has just begun a request.
 pub(super) struct Experiment<'a> {
     pub params: &'a Rc<Params>,
+    pub baseline: &'a Baseline,
     /// The index of that request in the traffic.
     pub request: usize,
     /// Receives the result of the suite when that ends.
     pub executed: &'a RefCell<Option<Executed>>,
 }
 
-/// The status of a disturbed request, and the data afterwards.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Observation {
+/// How a request has ended for the suite.
+pub(super) struct Reply {
+    /// The status at the moment when the suite went on. It has not seen a later one.
     pub status: Status,
-    pub dump: Dumped,
+    /// How often the suite has sent the request. The tries have consecutive indices in the traffic.
+    pub tries: usize,
+    /// How long the last try has taken.
+    pub took: Duration,
+    /// Whether the suite has gone on while the application in its own process was still serving the request. Holding
+    /// the suite would then interrupt the application too.
+    pub is_unfinished: bool,
 }
 
 pub(super) fn client(params: &Params) -> NodeId {
@@ -54,33 +66,24 @@ pub(super) fn on_client<T: 'static>(
     task: impl Future<Output = T> + 'static,
 ) -> Result<T, RunOver> {
     let result = run.spawn(client(params), task);
-    run_until(run, Duration::MAX, &|| result.borrow().is_some())?;
+    wait::run_until(run, Duration::MAX, &|| result.borrow().is_some())?;
     result.take().ok_or(RunOver)
 }
 
-/// As [`Attempt::run_until`]. Attempts share their random draws up to the fault, so this also switches to the draws of
-/// the run's own seed when the fault fires.
-pub(super) fn run_until(run: &Attempt<'_, '_>, limit: Duration, done: &dyn Fn() -> bool) -> Result<(), RunOver> {
-    let has_fired = || traffic::with(|traffic| traffic.firing().is_some());
-    let is_reseeded = Cell::new(has_fired());
-    run.run_until(limit, &|| {
-        if has_fired() && !is_reseeded.get() {
-            is_reseeded.set(true);
-            run.reseed(AFTER_FAULT);
-        }
-        done()
-    })
-}
-
-/// Lets the simulation run for a fixed time.
-fn run_for(run: &Attempt<'_, '_>, duration: Duration) -> Result<(), RunOver> {
-    run_until(run, duration, &|| false)
-}
-
 impl Experiment<'_> {
+    /// The request as it was in the baseline.
+    pub(super) fn usual(&self) -> &UsualRequest {
+        &self.baseline.requests[self.request]
+    }
+
     /// The time that the scenario gives the application to recover, and to finish its background work.
-    fn recovery(&self) -> Duration {
+    pub(super) fn recovery(&self) -> Duration {
         suite(self.params).recovery.duration()
+    }
+
+    /// When the dumps without a fault are taken.
+    pub(super) fn usual_end(&self) -> Duration {
+        traffic::with(|traffic| traffic.requests[self.request].began) + MARGIN + self.recovery()
     }
 
     /// Runs the suite until a condition holds or it has ended, which its own limit ensures.
@@ -89,88 +92,103 @@ impl Experiment<'_> {
         run: &Attempt<'_, '_>,
         done: &dyn Fn(&Traffic) -> bool,
     ) -> Result<(), RunOver> {
-        run_until(run, Duration::MAX, &|| self.executed.borrow().is_some() || traffic::with(|traffic| done(traffic)))
+        let is_done = || self.executed.borrow().is_some() || traffic::with(|traffic| done(traffic));
+        wait::run_until(run, Duration::MAX, &is_done)
     }
 
     /// Prepares the fault of a point, which then fires at its message.
     pub(super) fn arm(&self, run: &Attempt<'_, '_>, point: &Point) {
-        let inject = run.prepare_fault(&point.injected(), point.lasts(self.recovery()));
+        let lasts = point.lasts(self.recovery());
+        let inject = run.prepare_fault(&point.injected(), lasts);
+        let trigger = Trigger::Armed { key: point.key.clone(), skipped: point.skipped, lasts, inject };
+        traffic::with(|traffic| traffic.trigger = trigger);
+    }
+
+    /// Runs the suite until it no longer waits for the request, or for a retry of it.
+    pub(super) fn await_reply(&self, run: &Attempt<'_, '_>) -> Result<Reply, RunOver> {
+        let mut last = self.request;
+        loop {
+            self.run_suite_until(run, &|traffic| !traffic.is_open(last) || traffic.requests.len() > last + 1)?;
+            let status = self.await_status(run, last)?;
+            let took = wait::now(run) - traffic::with(|traffic| traffic.requests[last].began);
+            // If the baseline has an equal request later on, the next one may just as well belong to another test.
+            let may_be_retried = !self.usual().has_status(&status) && !self.usual().is_repeated;
+            if !may_be_retried || !self.is_retried(run, last)? {
+                let is_unfinished = traffic::with(|traffic| traffic.is_served_in_process(last));
+                return Ok(Reply { status, tries: last - self.request + 1, took, is_unfinished });
+            }
+            last += 1;
+        }
+    }
+
+    /// The status of a request whose reply has begun. That of GraphQL is in the body, which may follow the headers.
+    fn await_status(&self, run: &Attempt<'_, '_>, request: usize) -> Result<Status, RunOver> {
+        let is_known =
+            |traffic: &mut Traffic| traffic.status(request) != Status::Unknown || traffic.requests.len() > request + 1;
+        if self.usual().status != Status::Unknown {
+            wait::run_until(run, SENDING, &|| traffic::with(is_known))?;
+        }
+        Ok(traffic::with(|traffic| traffic.status(request)))
+    }
+
+    /// Runs the suite up to the request after a failed one, and returns whether the two are equal. No server sees that
+    /// request yet.
+    fn is_retried(&self, run: &Attempt<'_, '_>, failed: usize) -> Result<bool, RunOver> {
+        let next = failed + 1;
+        self.run_suite_until(run, &|traffic| traffic.requests.len() > next)?;
+        if !traffic::with(|traffic| traffic.requests.len() > next && traffic.name(next) == traffic.name(failed)) {
+            return Ok(false);
+        }
+        if let Some((caller, callee)) = traffic::with(|traffic| traffic.call_of(next).map(|call| call.ends())) {
+            attempt::hold_stream(caller, callee);
+            wait::run_until(run, SENDING, &|| traffic::with(|traffic| traffic.requests.len() > next + 1))?;
+            attempt::release_stream(caller, callee);
+        }
+        Ok(traffic::with(|traffic| traffic.fingerprint(next) == traffic.fingerprint(failed)))
+    }
+
+    /// Holds the suite after this many tries of the request.
+    pub(super) fn hold_suite(&self, run: &Attempt<'_, '_>, tries: usize) {
         traffic::with(|traffic| {
-            traffic.trigger = Trigger::Armed { key: point.key.clone(), skipped: point.skipped, inject }
-        });
-    }
-
-    /// Waits for the scenario's `recovery` time, and then until the fault has been over for that long.
-    pub(super) fn recover(&self, run: &Attempt<'_, '_>, point: &Point) -> Result<(), RunOver> {
-        run_for(run, self.recovery())?;
-        // If the fault has still not fired, there is nothing to recover from.
-        let Some(firing) = traffic::with(|traffic| traffic.firing()) else { return Ok(()) };
-        let end = firing.at + point.lasts(self.recovery()) + self.recovery();
-        let now = Duration::from_nanos(run.now_ns());
-        run_for(run, end.saturating_sub(now))
-    }
-
-    /// The data if the request is never made.
-    pub(super) fn without_request(&self, run: &Attempt<'_, '_>) -> Result<Dumped, RunOver> {
-        self.hold_suite(run, self.request);
-        self.dump_after(run, self.recovery())
-    }
-
-    /// The data after the undisturbed request.
-    pub(super) fn without_fault(&self, run: &Attempt<'_, '_>) -> Result<Dumped, RunOver> {
-        self.complete_request(run)?;
-        self.dump_after(run, self.recovery())
-    }
-
-    /// As [`Experiment::without_fault`] with other draws, followed by a later dump. Together they show which tables
-    /// depend on chance or on time.
-    pub(super) fn second_baseline(&self, run: &Attempt<'_, '_>) -> Result<[Dumped; 2], RunOver> {
-        run.reseed(SECOND_BASELINE);
-        let settled = self.without_fault(run)?;
-        let later = self.dump_after(run, self.recovery())?;
-        Ok([settled, later])
-    }
-
-    /// Lets the request meet the fault, and its consequences settle.
-    pub(super) fn disturb(&self, run: &Attempt<'_, '_>, point: &Point) -> Result<(), RunOver> {
-        self.arm(run, point);
-        self.complete_request(run)?;
-        self.recover(run, point)
-    }
-
-    pub(super) fn with_fault(&self, run: &Attempt<'_, '_>, point: &Point) -> Result<Observation, RunOver> {
-        self.disturb(run, point)?;
-        let dump = self.dump_after(run, Duration::ZERO)?;
-        Ok(Observation { status: traffic::with(|traffic| traffic.status(self.request)), dump })
-    }
-
-    /// Runs the suite until it no longer waits for the request, and then stops it.
-    fn complete_request(&self, run: &Attempt<'_, '_>) -> Result<(), RunOver> {
-        self.run_suite_until(run, &|traffic| {
-            let has_next_begun = traffic.requests.len() > self.request + 1;
-            !traffic.is_open(self.request) || has_next_begun
-        })?;
-        self.hold_suite(run, self.request + 1);
-        Ok(())
-    }
-
-    /// Stops the suite forever, and takes back its requests from an index on, which are still on their way.
-    fn hold_suite(&self, run: &Attempt<'_, '_>, from: usize) {
-        traffic::with(|traffic| {
-            // The plugin for pytest blocks the suite when that next reports a test or a request. If the request has
-            // gone over the network, the application is on another node, so the whole client can be stopped too.
-            traffic.is_held = true;
-            if traffic.call_of(self.request).is_some() {
+            // The plugin for pytest blocks the suite at its next mark, and lets the threads of an application in its
+            // process go on. Anything that was sent without a mark requires the whole client to stop.
+            traffic.hold();
+            if (self.request..traffic.requests.len()).any(|request| traffic.call_of(request).is_some()) {
                 run.hold(client(self.params));
             }
-            for call in (from..traffic.requests.len()).filter_map(|request| traffic.call_of(request)) {
-                run.disconnect(call.caller, call.callee);
+            for call in traffic.calls_from(self.request + tries) {
+                attempt::hold_stream(call.caller, call.callee);
             }
         });
     }
 
-    fn dump_after(&self, run: &Attempt<'_, '_>, pause: Duration) -> Result<Dumped, RunOver> {
-        run_for(run, pause)?;
-        on_client(run, self.params, effects::dump(self.params.clone()))
+    pub(super) fn release_suite(&self, run: &Attempt<'_, '_>) {
+        run.release(client(self.params));
+        traffic::with(|traffic| {
+            traffic.is_held = false;
+            for call in traffic.calls_from(self.request) {
+                attempt::release_stream(call.caller, call.callee);
+            }
+        });
+    }
+
+    /// Waits until both the request and the fault, if one fires, have been over for `recovery`.
+    pub(super) fn settle(&self, run: &Attempt<'_, '_>, pace: Pace) -> Result<(), RunOver> {
+        let mut wait = Wait::new(run, pace);
+        wait.until(run, self.usual_end().max(wait::now(run) + self.recovery()))?;
+        match traffic::with(|traffic| traffic.firing()) {
+            Some(firing) => wait.until(run, firing.ends + self.recovery()),
+            None => Ok(()),
+        }
+    }
+
+    /// The data of the servers, and the outgoing calls since the request began.
+    pub(super) fn dump(&self, run: &Attempt<'_, '_>) -> Result<Dumped, RunOver> {
+        let calls = traffic::with(|traffic| {
+            // An earlier test may have used the same idempotency key.
+            let calls = &traffic.calls[traffic.requests[self.request].first_call..];
+            outgoing::dump(calls, self.params, &self.baseline.relays)
+        });
+        on_client(run, self.params, calls.with_servers(self.params.clone()))
     }
 }

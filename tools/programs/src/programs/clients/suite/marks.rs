@@ -72,8 +72,8 @@ async fn read_marks(stream: TcpStream) -> io::Result<()> {
         // The sleep ends this poll, so that the attempt can look at the mark and decide whether the suite goes on.
         attempt::halt();
         time::sleep(Duration::from_micros(1)).await;
-        if traffic::with(|traffic| traffic.is_held) {
-            return pending().await;
+        while traffic::with(|traffic| traffic.is_held) {
+            time::sleep(Duration::from_secs(1)).await;
         }
         lines.get_mut().write_all(b"\n").await?;
     }

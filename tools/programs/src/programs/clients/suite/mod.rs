@@ -13,30 +13,41 @@
 //! | `verdict` | the failures of tests and of the application |
 //! | `workloads` | the runs with ordinary faults |
 //! | `baseline`, `points` | the execution without faults, and the faults to try at its calls |
-//! | `effects` | the changes that a request makes to the dumps |
-//! | `experiment` | the continuations of a run from the beginning of a request |
+//! | `effects`, `outgoing` | the changes that a request makes to the dumps; the calls that count as such changes |
+//! | `reads` | the reads that follow a request |
+//! | `experiment`, `wait` | the continuations of a run from the beginning of a request; how time passes in them |
+//! | `control` | those continuations that have no fault |
 //! | `attempt`, `judge` | the course of an attempt, and the rules that it checks |
 
 mod attempt;
 mod baseline;
+mod control;
 mod effects;
 mod execution;
 mod experiment;
 mod judge;
 mod junit;
 mod marks;
+mod outgoing;
 mod points;
+mod reads;
 mod status;
 mod traffic;
 mod verdict;
+mod wait;
 mod workloads;
 
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::time;
+
+use crate::programs::base::PAUSE;
 use crate::programs::base::template::CLIENT;
 use crate::programs::config::params::Params;
 use crate::programs::config::suite::Suite;
+use crate::programs::setup;
+use crate::programs::wire::stream::get_accepted;
 pub(crate) use execution::Tests;
 pub(super) use workloads::Progress;
 pub(crate) use workloads::{after_heal, during_faults};
@@ -45,9 +56,17 @@ pub(crate) use workloads::{after_heal, during_faults};
 /// the time.
 pub(crate) const POINTS_PER_SWARM: u8 = 15;
 
-/// The time that services get to start, since one without a health check counts as ready at once. The tests must not
-/// reach it while it starts, and the calls of its start must not be taken for points.
+/// The time that services get to finish their start, since a worker has no port that shows when it is ready. The calls
+/// of its start must not be taken for points.
 const START_UP: Duration = Duration::from_secs(5);
+
+/// No test runner gives up on a test sooner than this.
+const SHORTEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the tests wait for the ports of the services without `ready`. A service need not open any, so they then run
+/// anyway.
+const PORTS_TIMEOUT: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn suite(params: &Params) -> &Suite {
     params.roles[CLIENT].tests.as_ref().expect("the workload is declared only for a test suite")
@@ -55,6 +74,10 @@ fn suite(params: &Params) -> &Suite {
 
 /// The last part of the setup, when all servers are ready.
 pub(crate) async fn end_setup(params: &Rc<Params>) {
+    // Half of the time that is left is kept for the tests.
+    let limit = PORTS_TIMEOUT.min(setup::deadline().saturating_duration_since(time::now()) / 2);
+    _ = time::timeout(limit, wait_for_ports(params)).await;
+
     if seedbed::attempt::is_wanted() {
         let params = params.clone();
         seedbed::attempt::direct(move |run| _ = attempt::direct(run, &params));
@@ -62,7 +85,22 @@ pub(crate) async fn end_setup(params: &Rc<Params>) {
     }
 
     if params.roles.iter().any(|(name, role)| name != CLIENT && role.image.is_some() && role.ready.is_none()) {
-        seedbed::time::sleep(START_UP).await;
+        time::sleep(START_UP).await;
     }
     workloads::try_without_faults(params).await;
+}
+
+/// Waits until each server without `ready` accepts connections on one of its published or forwarded ports.
+async fn wait_for_ports(params: &Params) {
+    for node in params.nodes().iter().filter(|node| node.role != CLIENT) {
+        let role = &params.roles[&node.role];
+        let forwarded = suite(params).forward.get(&node.role).into_iter().flatten().map(|port| port.remote());
+        let ports = Vec::from_iter(role.publish.iter().copied().chain(forwarded));
+        for port in ports.iter().cycle().take_while(|_| role.ready.is_none()) {
+            if get_accepted(node.id, *port, CONNECT_TIMEOUT).await.is_ok() {
+                break;
+            }
+            time::sleep(PAUSE).await;
+        }
+    }
 }

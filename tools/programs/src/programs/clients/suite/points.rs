@@ -2,7 +2,9 @@
 //! to the `COMMIT` in the third request is lost". A *request* comes from the suite, and causes *calls* between the
 //! services. Each call has a message in each direction.
 //!
-//! The seeds of a sweep go through the points in order, so the points that are likeliest to expose a bug come first.
+//! Most points repeat an endpoint, a statement and a fault. The *first tier* has one of each kind that is likely to
+//! expose a bug, and a sweep ends after it by default. The seeds go through the points in order, so that tier comes
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +16,9 @@ use seedbed::attempt::Nodes;
 use seedbed::fault::{self, MessageFault};
 use serde::{Deserialize, Serialize};
 
+use super::status::Status;
 use super::traffic::{Key, Message, Traffic};
+use crate::programs::config::suite::Suite;
 
 /// The status with which a proxy reports that it has no reply.
 const STATUS: u16 = 503;
@@ -22,12 +26,8 @@ const STATUS: u16 = 503;
 /// How long a killed caller stays down.
 const RESTART: Duration = Duration::from_millis(100);
 
-/// Requests with one name tend to make the same calls. Such a call is *distinct* in this many of them, and *repeated*
-/// in the rest. The second request counts because it often meets the data of the first.
-const DISTINCT: usize = 2;
-
 /// The faults at a message. [`Point::describe`] has a sentence for each.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Fault {
     LostRequest,
     StatusBefore,
@@ -47,6 +47,7 @@ pub(super) struct Point {
     pub skipped: usize,
     pub is_background: bool,
     pub fault: Fault,
+    pub is_in_first_tier: bool,
     /// The name of the call.
     call: String,
 }
@@ -54,73 +55,108 @@ pub(super) struct Point {
 /// The groups of points, in the order in which they are tried.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
-    /// A distinct write whose request or reply is lost. See [`DISTINCT`].
-    LostWrite,
-    /// Any other fault at a distinct write.
-    OtherFaultAtWrite,
-    /// A reset in place of the reply to a distinct call that is not a write.
-    LostReplyToOther,
-    /// A repeated write whose request or reply is lost.
-    LostRepeatedWrite,
+    /// The first tier begins with the cheap and [essential](is_essential) faults at distinct writes.
+    DistinctWrite,
+    /// It goes on with the other essential faults at distinct calls, and the rest once for each link and class.
+    RestOfFirstTier,
+    /// The essential faults at writes that are not distinct.
+    RepeatedWrite,
     /// The remaining faults at distinct calls.
     Distinct,
-    /// The remaining faults at repeated calls.
+    /// The remaining faults at other calls, and at handshakes and polls.
     Repeated,
-    /// Any fault at a handshake or a periodic poll.
-    Routine,
 }
 
-/// Identifies the calls that count as occurrences of the same call.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct CallKind {
+/// A message is *distinct* if no earlier one has the same kind.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MessageKind {
+    /// The name and the status of its request.
+    endpoint: (String, Status),
     caller: NodeId,
     callee: NodeId,
-    name: String,
-}
-
-/// Returns the keys of periodic polls, which are the messages that still occur long after the suite has ended.
-pub(super) fn polls(traffic: &Traffic, idle_from: Duration) -> BTreeSet<&Key> {
-    traffic.messages.iter().filter(|message| message.at >= idle_from).map(|message| &message.key).collect()
+    call: String,
+    is_reply: bool,
+    /// Whether the request has made a call with this name before, so that a fault now interrupts a loop.
+    is_later_call: bool,
+    /// Whether it is a write that changes nothing, such as the deletion of a key that is not cached yet.
+    is_idle_write: bool,
 }
 
 /// Lists the points of a baseline. A handshake or a poll has them only at its first occurrence.
-pub(super) fn list(traffic: &Traffic, nodes: &Nodes, polls: &BTreeSet<&Key>) -> Vec<Point> {
+pub(super) fn list(traffic: &Traffic, suite: &Suite, nodes: &Nodes, polls: &BTreeSet<Key>) -> Vec<Point> {
+    // For each request, link and name, the first such call.
+    let mut first_calls = BTreeMap::new();
+    let mut seen_kinds = BTreeSet::new();
     let mut seen_routine = BTreeSet::new();
-    // For example, `POST /orders` and its call `COMMIT` map to the indices of all such requests with such a call.
-    let mut occurrences = BTreeMap::<(String, CallKind), BTreeSet<usize>>::new();
+    let mut seen_on_links = BTreeSet::new();
     let mut ranked = Vec::new();
     for (index, message) in traffic.messages.iter().enumerate() {
-        let Message { key, is_background, .. } = message;
+        let &Message { ref key, is_background, .. } = message;
+        let Key { caller, callee, .. } = *key;
         let call = &traffic.calls[message.call];
-        let class = if *is_background && polls.contains(key) { Class::Routine } else { call.decoded.class() };
-        let kind = CallKind { caller: key.caller, callee: key.callee, name: call.name() };
-        if class == Class::Routine {
-            let is_reply = key.reply.is_some();
-            let is_first = seen_routine.insert((kind.clone(), is_reply));
-            if !is_first {
-                continue;
-            }
+        let is_reply = key.reply.is_some();
+        let class = match call.decoded.class() {
+            _ if is_background && polls.contains(key) => Class::Routine,
+            Class::Write if suite.is_read(&call.decoded.name()) => Class::Other,
+            class => class,
+        };
+        // The name of a handshake may be a random nonce, so only its place on the connection tells it from others.
+        let name = if call.decoded.class() == Class::Routine { format!("{}", call.number) } else { call.name() };
+        let is_repeated_routine = class == Class::Routine && !seen_routine.insert((caller, callee, name, is_reply));
+        // Holding the suite stops an application in its process, which could then never repeat a background call.
+        if is_repeated_routine || (is_background && traffic.is_client(caller)) {
+            continue;
         }
 
         let request = cause(traffic, message);
-        let similar_requests = occurrences.entry((traffic.name(request), kind)).or_default();
-        similar_requests.insert(request);
-        let is_distinct = similar_requests.len() <= DISTINCT;
+        let first_call = *first_calls.entry((request, caller, callee, call.name())).or_insert(message.call);
+        let is_distinct = seen_kinds.insert(MessageKind {
+            endpoint: (traffic.name(request), traffic.status(request)),
+            caller,
+            callee,
+            call: call.name(),
+            is_reply,
+            is_later_call: first_call != message.call,
+            is_idle_write: class == Class::Write && call.decoded.has_zero_result(),
+        });
 
         // An attempt finds the message again by counting the messages with its key from the start of the request.
         let earlier = &traffic.messages[traffic.requests[request].first_message..index];
         let skipped = earlier.iter().filter(|other| other.key == *key).count();
-        let is_http = call.decoded.is_http1();
-        for fault in faults(key, is_http, nodes) {
-            let point =
-                Point { request, key: key.clone(), skipped, is_background: *is_background, fault, call: call.name() };
-            ranked.push((rank(class, is_distinct, fault, is_http), point));
+        for fault in faults(key, call.decoded.is_http1(), nodes) {
+            let is_essential = is_essential(fault, class, is_background, call.decoded.is_http());
+            let is_first_on_link = seen_on_links.insert((caller, callee, class, fault));
+            let rank = match class {
+                Class::Write if is_essential && is_distinct && !fault.is_lasting() => Rank::DistinctWrite,
+                _ if is_first_on_link || (is_essential && is_distinct) => Rank::RestOfFirstTier,
+                Class::Write if is_essential => Rank::RepeatedWrite,
+                Class::Write | Class::Other if is_distinct => Rank::Distinct,
+                _ => Rank::Repeated,
+            };
+            let is_in_first_tier = rank <= Rank::RestOfFirstTier;
+            let call = call.name();
+            ranked.push((
+                rank,
+                Point { request, key: key.clone(), skipped, is_background, fault, is_in_first_tier, call },
+            ));
         }
     }
 
     // Attempts share a snapshot of the suite. In this order, it only has to move forwards within a rank.
     sort::by_key(&mut ranked, |(rank, point)| (*rank, point.request));
     ranked.into_iter().map(|(_, point)| point).collect()
+}
+
+/// Whether the first tier has a fault at each distinct call of a class.
+fn is_essential(fault: Fault, class: Class, is_background: bool, is_http: bool) -> bool {
+    match (class, fault) {
+        (Class::Routine, _) => false,
+        (_, Fault::ResetReply) | (Class::Write, Fault::LostRequest) => true,
+        // A job must survive its worker, and an HTTP client treats each kind of failure in its own way.
+        (Class::Write, Fault::KilledCaller) => is_background || is_http,
+        (Class::Write, _) => is_http,
+        (Class::Other, _) => false,
+    }
 }
 
 /// The request that has caused a message. A background job is attributed to the latest write, since the reads after
@@ -149,17 +185,10 @@ fn faults(key: &Key, is_http: bool, nodes: &Nodes) -> impl Iterator<Item = Fault
     })
 }
 
-fn rank(class: Class, is_distinct: bool, fault: Fault, is_http: bool) -> Rank {
-    // An HTTP client mistakes an orderly close for the end of an idle connection, and often repeats its request.
-    let is_loss = matches!(fault, Fault::LostRequest | Fault::ResetReply) || (is_http && fault == Fault::ClosedReply);
-    match class {
-        Class::Routine => Rank::Routine,
-        Class::Write if is_distinct && is_loss => Rank::LostWrite,
-        Class::Write if is_distinct => Rank::OtherFaultAtWrite,
-        Class::Write if is_loss => Rank::LostRepeatedWrite,
-        _ if is_distinct && fault == Fault::ResetReply => Rank::LostReplyToOther,
-        _ if is_distinct => Rank::Distinct,
-        _ => Rank::Repeated,
+impl Fault {
+    /// Whether the fault stops a node or a call for some time, which makes an attempt expensive.
+    pub(super) fn is_lasting(self) -> bool {
+        matches!(self, Fault::KilledCaller | Fault::LateReply)
     }
 }
 

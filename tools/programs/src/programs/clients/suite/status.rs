@@ -5,11 +5,16 @@ use std::fmt;
 use protocols::{Call, KEPT_BYTES, contains};
 use serde::{Deserialize, Serialize};
 
+/// The statuses that blame the client without denying the effect: two timeouts, and a failed dependency.
+const AMBIGUOUS: [u16; 3] = [408, 424, 499];
+
 /// The outcome of a request, as its reply shows it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Status {
-    /// An HTTP status below 500 or its equivalent in gRPC, or the first word of another reply in text.
+    /// An HTTP status below 400 or its equivalent in gRPC, or the first word of another reply in text.
     Answer(String),
+    /// A status from 400 to 499, by which the service says that it has not done what was asked.
+    Refusal(String),
     /// The service has failed to serve.
     Error(String),
     /// A reply that is not understood, or none where the protocol may need none.
@@ -19,11 +24,24 @@ pub(super) enum Status {
 impl Status {
     /// The status of an HTTP request with a name such as `POST /orders`. `body` may begin with the headers.
     pub(super) fn from_http(name: &str, code: u16, body: &[u8]) -> Status {
+        if code == 200 && name.contains("graphql") { Status::from_graphql(body) } else { Status::from_code(code) }
+    }
+
+    pub(super) fn from_code(code: u16) -> Status {
+        Status::like_http(code, code.to_string())
+    }
+
+    /// The status with a name of its own that corresponds to an HTTP status.
+    fn like_http(code: u16, name: String) -> Status {
         match code {
-            500.. => Status::Error(code.to_string()),
-            200 if name.contains("graphql") => Status::from_graphql(body),
-            _ => Status::Answer(code.to_string()),
+            500.. => Status::Error(name),
+            400.. if !AMBIGUOUS.contains(&code) => Status::Refusal(name),
+            _ => Status::Answer(name),
         }
+    }
+
+    pub(super) fn is_error(&self) -> bool {
+        matches!(self, Status::Error(_))
     }
 
     /// GraphQL reports its errors in the body, which may be compressed or too long.
@@ -48,8 +66,7 @@ impl Status {
         match call.status() {
             Decoded::Http(code) => Status::from_http(&call.name(), code, call.reply()),
             // The message is left out, since it may have values that differ between executions.
-            Decoded::Grpc { code, .. } if code.is_server_error() => Status::Error(code.to_string()),
-            Decoded::Grpc { code, .. } => Status::Answer(code.to_string()),
+            Decoded::Grpc { code, .. } => Status::like_http(code.http_status().unwrap_or(200), code.to_string()),
             Decoded::NoReply | Decoded::Reset(_) | Decoded::Refused => Status::no_reply(),
             text @ Decoded::Text(_) => Status::Answer(text.to_string()),
             // A test's own query succeeds whatever it finds, so its status says nothing about the application.
@@ -61,7 +78,7 @@ impl Status {
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Status::Answer(text) | Status::Error(text) => f.write_str(text),
+            Status::Answer(text) | Status::Refusal(text) | Status::Error(text) => f.write_str(text),
             Status::Unknown => f.write_str("an unknown status"),
         }
     }

@@ -10,17 +10,17 @@ use seedbed::time;
 use serde::{Deserialize, Serialize};
 use toolchains::test::suite::TEST;
 
-use super::execution::{Executed, Incomplete, execute};
+use super::execution::{Executed, Incomplete, TIMEOUT, WHOLE_SUITE, execute};
 use super::junit::Test;
 use super::status::Status;
 use super::suite;
-use super::traffic::{self, Traffic};
+use super::traffic::{self, Known, Traffic};
 use crate::programs::config::params::Params;
 use crate::programs::config::suite::Suite;
 use crate::violations::report_failed_test;
 
 /// The results of the suite without faults.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Usual {
     tests: Vec<String>,
     pub duration: Duration,
@@ -56,12 +56,11 @@ pub(super) struct Outage {
 pub(super) async fn require_pass(params: &Rc<Params>, args: &[String]) -> Option<Usual> {
     let suite = suite(params);
     let began = time::now();
-    traffic::record(params.this().id);
+    traffic::record(params, Known::default());
     let tests = match execute(params, args, None).await {
         Ok(tests) => tests,
-        Err(Incomplete { why, .. }) => {
-            let error = Diagnostic::error("the test suite has no result, even without faults");
-            time_out_setup(error.key("roles.client.tests").help(why));
+        Err(incomplete) => {
+            report_incomplete(incomplete);
             return None;
         }
     };
@@ -79,6 +78,17 @@ pub(super) async fn require_pass(params: &Rc<Params>, args: &[String]) -> Option
     Some(Usual { tests: tests.into_iter().map(|test| test.name).collect(), duration: began.elapsed(), statuses })
 }
 
+/// Reports an execution without faults that has no result.
+fn report_incomplete(Incomplete { kind, why }: Incomplete) {
+    let error = |title| Diagnostic::error(title).key("roles.client.tests").help(why.clone());
+    if kind != TIMEOUT && traffic::with(|traffic| traffic.requests.is_empty()) {
+        // No server was involved, so another seed would fare no better.
+        refuse(error("the test suite does not start"));
+    } else {
+        time_out_setup(error("the test suite does not pass, even without faults"));
+    }
+}
+
 fn name_and_status(traffic: &Traffic, request: usize) -> (String, Status) {
     (traffic.name(request), traffic.status(request))
 }
@@ -94,6 +104,20 @@ pub(super) fn failed_among(tests: &[Test]) -> Vec<Failed> {
 }
 
 impl Usual {
+    /// Executes the same tests again without faults, and adds the statuses that they then get. Returns a failure if the
+    /// suite trips over the data that it has left.
+    pub(super) async fn repeat(&mut self, params: &Rc<Params>) -> Option<Failed> {
+        traffic::record(params, Known::default());
+        let result = execute(params, &suite(params).during_faults, Some(self.time_limit(suite(params)))).await;
+        traffic::with(|traffic| self.statuses.extend(traffic.indices().map(|index| name_and_status(traffic, index))));
+        self.failures(suite(params), result).into_iter().next()
+    }
+
+    /// The time limit of a further execution. It allows for a late reply, and for the recovery from it.
+    pub(super) fn time_limit(&self, suite: &Suite) -> Duration {
+        2 * self.duration + 4 * suite.recovery.duration()
+    }
+
     /// Notes that these tests run. If one of them is skipped after a fault, that counts as its failure.
     pub(super) fn note_evidence(&self) {
         with_evidence(|evidence| {
@@ -108,19 +132,26 @@ impl Usual {
     }
 
     /// Returns the failures of an execution. A test that usually runs and is now missing counts as failed.
-    pub(super) fn failures(&self, result: Executed) -> Vec<Failed> {
+    pub(super) fn failures(&self, suite: &Suite, result: Executed) -> Vec<Failed> {
         let tests = match result {
             Ok(tests) => tests,
             Err(Incomplete { kind, why }) => return vec![Failed::new(Part::Suite { kind }, why)],
         };
-        let failed = failed_among(&tests);
-        // Missing names alone prove nothing: a runner may stop at a failure, and a name may contain a random parameter.
-        if !failed.is_empty() || tests.len() >= self.tests.len() {
+        let mut failed = failed_among(&tests);
+        // Missing names alone prove nothing, since a name may contain a random parameter.
+        if tests.len() >= self.tests.len() {
             return failed;
         }
-        let missing = self.tests.iter().filter(|name| tests.iter().all(|test| test.name != **name));
-        let message = "it passes without faults, but was skipped or is missing";
-        missing.map(|name| Failed::new(Part::Test(name.clone()), message.to_owned())).collect()
+
+        let mut missing = Vec::from_iter(self.tests.iter().filter(|name| tests.iter().all(|test| test.name != **name)));
+        let mut message = "it passes without faults, but was skipped or is missing".to_owned();
+        // A runner may stop at its first failure. That failure may be excused, and must not hide a tolerant test then.
+        if let Some(first) = failed.first() {
+            missing.retain(|name| suite.is_tolerant(name));
+            message = format!("it has no result after the failure of {}; let the runner go on", first.name());
+        }
+        failed.extend(missing.into_iter().map(|name| Failed::new(Part::Test(name.clone()), message.clone())));
+        failed
     }
 
     /// Whether some request with the same name gets the same status without faults.
@@ -146,7 +177,7 @@ impl Failed {
     pub(super) fn name(&self) -> &str {
         match &self.part {
             Part::Test(name) => name,
-            Part::Suite { .. } => "the suite",
+            Part::Suite { .. } => WHOLE_SUITE,
         }
     }
 

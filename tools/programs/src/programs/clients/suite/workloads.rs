@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::attempt::fail_as_vacuous;
 use seedbed::system::{Excuse, extend_quiet, fault_free_since, note_excuse};
 use seedbed::{Client, NoArgs, history, rand, time};
 
 use super::execution::{Executed, execute};
+use super::traffic::Known;
 use super::verdict::{self, Usual};
 use super::{suite, traffic};
 use crate::programs::base::PAUSE;
@@ -38,7 +40,19 @@ pub(crate) struct Progress {
 pub(super) async fn try_without_faults(params: &Rc<Params>) {
     let suite = suite(params);
     let Some(during_faults) = verdict::require_pass(params, &suite.during_faults).await else { return };
-    let Some(after_heal) = verdict::require_pass(params, &suite.after_heal).await else { return };
+    let after_heal = if suite.after_heal == suite.during_faults {
+        let mut repeated = during_faults.clone();
+        if let Some(failure) = repeated.repeat(params).await {
+            let (name, message) = (failure.name(), &failure.message);
+            return fail_as_vacuous(&format!(
+                "a mix of faults needs a suite that can run again on its own data, but then {name} fails: {message}"
+            ));
+        }
+        repeated
+    } else {
+        let Some(after_heal) = verdict::require_pass(params, &suite.after_heal).await else { return };
+        after_heal
+    };
     traffic::stop();
     during_faults.note_evidence();
     after_heal.note_evidence();
@@ -74,7 +88,7 @@ pub(crate) async fn after_heal(cx: Client<Params>, _: NoArgs) {
     extend_quiet(suite.recovery.duration() + 2 * usual_duration);
     time::sleep(suite.recovery.duration()).await;
 
-    traffic::record(cx.params.this().id);
+    traffic::record(&cx.params, Known::default());
     let result = execute(&cx.params, &suite.after_heal, None).await;
     shared.suite.borrow().judge_after_heal(&cx.params, result);
 }
@@ -86,7 +100,7 @@ impl Progress {
     }
 
     fn judge_during_faults(&mut self, params: &Params, result: Executed) {
-        let failures = self.during_faults.failures(result);
+        let failures = self.during_faults.failures(suite(params), result);
         if self.is_unharmed() {
             return verdict::report_without_faults(&failures);
         }
@@ -101,7 +115,7 @@ impl Progress {
     }
 
     fn judge_after_heal(&self, params: &Params, result: Executed) {
-        let mut failures = self.after_heal.failures(result);
+        let mut failures = self.after_heal.failures(suite(params), result);
         if self.is_unharmed() {
             return verdict::report_without_faults(&failures);
         }

@@ -1,139 +1,214 @@
-//! The first rule of an attempt: a request that gets its usual status must have its usual effect on the data, and any
-//! other request must have that effect or none.
-//!
-//! The fault is first tried in a lookahead, which leaves the run as it was. Only if the rule is broken does the run
-//! itself repeat the experiment, so that its trace shows the damage.
-//!
-//! *Usual* means as in the baseline, which has no fault.
+//! The first rule of an attempt: a request that gets its usual status must have its usual effect, a request that is
+//! refused must not have that effect, and any other request must have that effect or none.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use seedbed::attempt::{Attempt, RunOver};
 use seedbed::system::{Excuse, ObligationKind, Witness, note_attempts, note_effects, note_excuse, with_evidence};
-use toolchains::test::suite::{EFFECT, WRONG_EFFECT};
+use serde::{Deserialize, Serialize};
+use toolchains::test::suite::EFFECT;
 
-use super::Judge;
-use crate::programs::clients::suite::effects::{self, Comparison, Difference, Dump, DumpError, Effect, Table};
-use crate::programs::clients::suite::experiment::{Dumped, Observation};
+use super::damage::{Damage, describe_wait};
+use super::{Hold, Judge};
+use crate::programs::clients::suite::control::ExpectedEffect;
+use crate::programs::clients::suite::effects::{
+    Comparison, Difference, DumpError, Effect, Effects, Expectation, Kind, Table, Timing,
+};
+use crate::programs::clients::suite::experiment::Reply;
 use crate::programs::clients::suite::points::Fault;
 use crate::programs::clients::suite::status::Status;
-use crate::programs::clients::suite::suite;
-use crate::violations::report_violation_at;
+use crate::programs::clients::suite::wait;
+use crate::programs::clients::suite::{suite, traffic};
+
+/// What the dumps after the fault have shown.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum Finding {
+    Right,
+    /// It was wrong at first, and right at this time after the request.
+    Late {
+        waited: Duration,
+        at_first: Difference,
+    },
+    /// A failed request has a part of its effect, which is hard to avoid with this fault.
+    Partial(Difference),
+    Wrong(Damage),
+    DumpFailed(DumpError),
+}
 
 impl Judge<'_> {
-    /// Checks the rule, given the dumps before the request and after its undisturbed execution. The check is skipped if
-    /// any dump fails.
-    pub(in super::super) fn check_effect(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; 2]) -> Result<(), RunOver> {
-        let Some([before, after]) = self.dumps_or_warn(run, dumps) else { return Ok(()) };
-        let usual = after.since(&before);
-        let Observation { status, dump } = run.look_ahead(|run| self.experiment.with_fault(run, self.point).ok())?;
-        let Some([found]) = self.dumps_or_warn(run, [dump]) else { return Ok(()) };
-        if self.is_allowed(&status, found.since(&before).compare(&usual)) {
-            note_comparison([&before, &after], &BTreeSet::new());
-            return Ok(());
+    /// Checks the rule. With [`Hold::InRun`], the run has settled already.
+    pub(super) fn check_effect(&self, run: &mut Attempt<'_, '_>, reply: &Reply, hold: Hold) -> Result<(), RunOver> {
+        match &self.control.effect {
+            ExpectedEffect::Known(_) if reply.is_unfinished => {
+                self.skip_effect(run, "the suite has gone on while its own process was still serving it");
+            }
+            ExpectedEffect::Known(expectation) => return self.compare_effect(run, expectation, reply, hold),
+            ExpectedEffect::NothingToDump => {
+                run.warn(
+                    "no effect was compared, since no role has a `dump` and no call leaves the application".into(),
+                );
+            }
+            ExpectedEffect::Overlapped => self.skip_effect(run, "other requests overlap it"),
+            ExpectedEffect::DumpFailed(error) => self.skip_after_failed_dump(run, error),
         }
-
-        // The difference may have nothing to do with the fault. A second baseline shows which tables vary anyway.
-        let dumps = run.look_ahead(|run| self.experiment.second_baseline(run).ok())?;
-        let Some([second, later]) = self.dumps_or_warn(run, dumps) else { return Ok(()) };
-        let ignored = effects::varying_tables(&before, [&after, &second, &later], &found);
-        for table in ignored.iter().filter(|table| before.has(table)) {
-            run.warn(format!(
-                "`{}` is not compared, since it also varies without faults; see `tests.exempt`",
-                table.name
-            ));
-        }
-        note_comparison([&before, &after], &ignored);
-        let expected = usual.without(&ignored);
-        let found = found.since(&before).without(&ignored);
-        self.compare_effects(run, &status, &found, &expected)
+        Ok(())
     }
 
-    /// Accepts an effect, warns of it, or reports it as a violation.
-    fn compare_effects(
+    fn compare_effect(
         &self,
         run: &mut Attempt<'_, '_>,
-        status: &Status,
-        found: &Effect,
-        expected: &Effect,
+        expectation: &Expectation,
+        reply: &Reply,
+        hold: Hold,
     ) -> Result<(), RunOver> {
-        let comparison = found.compare(expected);
-        if self.is_allowed(status, comparison) {
-            return Ok(());
+        let name = self.request_name();
+        let finding = self.examine(run, expectation, reply, hold)?;
+        if !matches!(finding, Finding::DumpFailed(_)) {
+            note_comparison(run, expectation);
+        }
+        match finding {
+            Finding::Right => {}
+            Finding::Late { waited, at_first } => {
+                note_excuse(Excuse::LateEffect);
+                let table = at_first.table.name;
+                let waited = describe_wait(waited);
+                run.warn(format!("after a fault, `{name}` can take up to {waited} to get `{table}` right"));
+            }
+            Finding::Partial(difference) => {
+                note_excuse(Excuse::PartialEffect);
+                let part = difference.describe();
+                run.warn(format!(
+                    "a failed `{name}` can have a partial effect, in which {part}; `tests.atomic` forbids that"
+                ));
+            }
+            Finding::DumpFailed(error) => self.skip_after_failed_dump(run, &error),
+            Finding::Wrong(damage) => {
+                if hold == Hold::InFork {
+                    // The trace must show what the fork has seen.
+                    self.settle(run, reply)?;
+                }
+                return self.report_damage(run, reply, &damage);
+            }
+        }
+        Ok(())
+    }
+
+    fn examine(
+        &self,
+        run: &mut Attempt<'_, '_>,
+        expectation: &Expectation,
+        reply: &Reply,
+        hold: Hold,
+    ) -> Result<Finding, RunOver> {
+        if hold == Hold::InFork {
+            return run.look_ahead(|run| {
+                self.settle(run, reply).ok()?;
+                match self.compare_now(run, expectation, reply, None).ok()? {
+                    Finding::Wrong(damage) => Some(self.reconsider(run, expectation, reply, damage)),
+                    other => Some(other),
+                }
+            });
+        }
+        match self.compare_now(run, expectation, reply, None)? {
+            Finding::Wrong(damage) => {
+                run.look_ahead(|run| Some(self.reconsider(run, expectation, reply, damage.clone())))
+            }
+            Finding::Right if self.may_repeat_job() => {
+                let after_repetition = |run: &Attempt<'_, '_>| self.compare_after_repetition(run, expectation, reply);
+                // If a service does not survive the pauses of that wait, nothing more is known.
+                match run.look_ahead(|run| Some(after_repetition(run).unwrap_or(Finding::Right)))? {
+                    // The trace must show what the fork has seen.
+                    Finding::Wrong(_) => after_repetition(run),
+                    _ => Ok(Finding::Right),
+                }
+            }
+            other => Ok(other),
+        }
+    }
+
+    pub(super) fn request_began(&self) -> Duration {
+        traffic::with(|traffic| traffic.requests[self.experiment.request].began)
+    }
+
+    /// Dumps the servers, and applies the rule to all tables or only to some.
+    pub(super) fn compare_now(
+        &self,
+        run: &Attempt<'_, '_>,
+        expectation: &Expectation,
+        reply: &Reply,
+        only: Option<&BTreeSet<Table>>,
+    ) -> Result<Finding, RunOver> {
+        let waited = wait::now(run) - self.request_began();
+        let is_on_time = wait::now(run) == self.experiment.usual_end() && !self.point.fault.is_lasting();
+        let dump = match self.experiment.dump(run)? {
+            Ok(dump) => dump,
+            Err(error) => return Ok(Finding::DumpFailed(error)),
+        };
+        let mut effects = expectation.effects(&dump, if is_on_time { Timing::Usual } else { Timing::Other });
+        for effect in [&mut effects.usual, &mut effects.found] {
+            effect.retain(|table| only.is_none_or(|tables| tables.contains(table)));
+        }
+        Ok(self.apply_rule(effects, reply, waited))
+    }
+
+    fn apply_rule(&self, Effects { mut usual, found }: Effects, reply: &Reply, waited: Duration) -> Finding {
+        let tables = BTreeSet::from_iter(usual.tables().chain(found.tables()).cloned());
+        let wrong = |differences, is_despite_refusal| {
+            Finding::Wrong(Damage { differences, is_despite_refusal, waited, tables })
+        };
+        let has_failed = !self.is_usual(reply);
+        // A refused request rightly makes some of its calls, such as that for an access token.
+        let is_substantial =
+            found.compare(&usual) == Comparison::Usual || found.tables().any(|table| table.kind == Kind::Stored);
+        if has_failed {
+            usual.drop_calls_missing_from(&found);
         }
 
-        let differences = found.differences(expected);
+        // After a try without a clear answer, a refusal such as 409 rightly says that the work is done already.
+        let is_refused = has_failed && reply.tries == 1 && matches!(reply.status, Status::Refusal(_));
+        let has_succeeded_usually = matches!(self.experiment.usual().status, Status::Answer(_));
+        let comparison = found.compare(&usual);
         // By default, a failed request need not be atomic across a kill of its caller, or across several servers.
         let is_hard_to_avoid = self.point.fault == Fault::KilledCaller || comparison == Comparison::OnSomeServers;
-        if !self.is_usual(status) && is_hard_to_avoid && !suite(self.params).atomic {
-            note_excuse(Excuse::PartialEffect);
-            run.warn(format!(
-                "a failed `{}` can have a partial effect, in which {}; `tests.atomic` forbids that",
-                self.request_name(),
-                differences[0].describe()
-            ));
-            return Ok(());
+        match comparison {
+            Comparison::Usual if is_refused && has_succeeded_usually && is_substantial && !found.is_empty() => {
+                wrong(found.differences(&Effect::default()), true)
+            }
+            Comparison::Usual => Finding::Right,
+            Comparison::Nothing if has_failed => Finding::Right,
+            _ if has_failed && is_hard_to_avoid && !suite(self.params).atomic => {
+                Finding::Partial(found.differences(&usual).swap_remove(0))
+            }
+            _ => wrong(found.differences(&usual), false),
         }
-
-        // So far the fault has occurred only in a fork. Repeat it in the run itself, so that the trace shows it.
-        self.experiment.disturb(run, self.point)?;
-        self.report_effect(run, status, &differences)
     }
 
-    /// Returns the dumps, or else warns that one has failed, as it may if the held suite has locked a table.
-    fn dumps_or_warn<const N: usize>(&self, run: &mut Attempt<'_, '_>, dumps: [Dumped; N]) -> Option<[Dump; N]> {
-        if let Some(Err(DumpError { role, .. })) = dumps.iter().find(|dump| dump.is_err()) {
-            with_evidence(|evidence| evidence.skipped.insert(Witness::Check(EFFECT.to_owned())));
-            run.warn(format!(
-                "the effect of `{}` was not compared, since a dump of {role} failed",
-                self.request_name()
-            ));
-            return None;
-        }
-        Some(dumps.map(Result::unwrap_or_default))
+    /// A dump may fail if the held suite has locked a table.
+    fn skip_after_failed_dump(&self, run: &mut Attempt<'_, '_>, error: &DumpError) {
+        with_evidence(|evidence| evidence.skipped.insert(Witness::Check(EFFECT.to_owned())));
+        self.skip_effect(run, &format!("a dump of {} failed", error.role));
     }
 
-    fn report_effect(&self, run: &Attempt<'_, '_>, status: &Status, differences: &[Difference]) -> Result<(), RunOver> {
-        let mut descriptions = Vec::new();
-        let mut patterns = Vec::new();
-        let mut kinds = Vec::new();
-        for difference in differences {
-            descriptions.push(difference.describe());
-            patterns.push(format!("'^{}$'", regex_lite::escape(&difference.table.name)));
-            kinds.push(difference.kind());
-        }
-
-        let conjunction = if self.is_usual(status) { "but" } else { "and has neither its usual effect nor none:" };
-        let text = format!(
-            "{}, {conjunction} {}\n  if that does no harm, add this to the role `client`: tests.exempt = [{}]",
-            self.describe(status),
-            descriptions.join(", and "),
-            patterns.join(", "),
-        );
-        let about = format!("{WRONG_EFFECT}{}:{}", self.request_name(), differences[0].table.name);
-        with_evidence(|evidence| {
-            // A table that has rows only because of the bug is missing from all dumps after the fix.
-            let tables = differences.iter().map(|difference| difference.table.as_witness());
-            evidence.of_failure.extend(tables.filter(|table| evidence.given.contains(table)));
-            evidence.of_failure.insert(Witness::Check(EFFECT.to_owned()));
-        });
-        let place = kinds.join(",");
-        self.report(run, move || report_violation_at(&about, Some(&place), text))
-    }
-
-    fn is_allowed(&self, status: &Status, comparison: Comparison) -> bool {
-        comparison == Comparison::Usual || (comparison == Comparison::Nothing && !self.is_usual(status))
+    fn skip_effect(&self, run: &mut Attempt<'_, '_>, why: &str) {
+        run.warn(format!("the effect of `{}` was not compared, since {why}", self.request_name()));
+        run.leave_unjudged();
     }
 }
 
-/// Notes which tables of the baseline's dumps were compared. The check has had no evidence unless there is one.
-fn note_comparison(baseline: [&Dump; 2], ignored: &BTreeSet<Table>) {
-    let tables = baseline.into_iter().flat_map(Dump::tables);
-    let compared = Vec::from_iter(tables.filter(|table| !ignored.contains(table)).map(Table::as_witness));
+/// Notes which tables were compared. The check has had no evidence unless there is one.
+fn note_comparison(run: &mut Attempt<'_, '_>, expectation: &Expectation) {
+    let compared = Vec::from_iter(expectation.compared_tables().map(Table::as_witness));
     note_attempts(ObligationKind::Check, EFFECT, 1);
     note_effects(ObligationKind::Check, EFFECT, u64::from(!compared.is_empty()));
     with_evidence(|evidence| {
         evidence.given.extend(compared);
-        evidence.skipped.extend(ignored.iter().map(Table::as_witness));
+        evidence.skipped.extend(expectation.dropped_tables().map(Table::as_witness));
     });
+    for warning in &expectation.warnings {
+        run.warn(warning.clone());
+    }
+    if expectation.is_blind() {
+        run.leave_unjudged();
+    }
 }

@@ -2,15 +2,18 @@
 //!
 //! - A *call* is one exchange on a connection: the bytes of the side that has opened it, and the reply to them.
 //!   [`protocols`] frames the calls. With HTTP/2, one write may belong to several calls, or to none.
-//! - A *request* is a call that the suite itself makes. If the application runs in the process of the suite, the plugin
-//!   for pytest [marks](super::marks) the requests instead, and the calls within them belong to the application.
+//! - A *request* is a call that the suite itself makes. If the application runs in the process of the suite, a request
+//!   goes over [loopback](self::loopback), or the plugin for pytest [marks](super::marks) it. The calls of that process
+//!   within the request then belong to the application.
 //! - A *message* is the first write in either direction of any other call. Faults are injected at messages.
 //!
 //! For example, the request `POST /orders` may cause the call `INSERT INTO orders` from the application to its
 //! database, which has two messages. All three are identified by their indices in the lists of [`Traffic`].
 
+mod loopback;
+
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -18,10 +21,14 @@ use protocols::{Class, Connection, Content, Part, Side};
 use seedbed::attempt::{self, SeenWrite};
 use seedbed::{Addr, NodeId, history};
 use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_64;
 
 use super::junit::Test;
 use super::status::Status;
+use super::suite;
 use crate::codecs::Libraries;
+use crate::programs::base::template::CLIENT;
+use crate::programs::config::params::Params;
 
 thread_local! {
     // Each run has a thread of its own.
@@ -32,6 +39,9 @@ thread_local! {
 pub(super) struct Traffic {
     /// The node of the suite, while it is being recorded.
     client: Option<NodeId>,
+    /// The ports of its loopback address that lead to other nodes.
+    forwarded: Vec<u16>,
+    pub known: Known,
     pub requests: Vec<Request>,
     pub calls: Vec<Call>,
     /// The messages of those calls that are not requests.
@@ -41,9 +51,22 @@ pub(super) struct Traffic {
     /// The marked test that is running, and those that have ended.
     pub test: Option<String>,
     pub ended_tests: Vec<Test>,
-    /// Whether the plugin is to wait forever at its next mark.
+    /// The calls on loopback whose replies are still kept from the suite.
+    lingering: BTreeSet<usize>,
+    /// Whether the plugin is to wait at its next mark.
     pub is_held: bool,
+    /// Whether the suite has been held since its time limit last began.
+    pub was_held: bool,
     pub trigger: Trigger,
+}
+
+/// What the baseline has shown about the traffic.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Known {
+    /// The messages that still occur long after the suite has ended.
+    pub polls: BTreeSet<Key>,
+    /// The [shapes](protocols::Call::request_shape) of the calls that the suite makes, and the application never does.
+    pub calls_of_suite: BTreeSet<String>,
 }
 
 /// The state of one connection.
@@ -56,10 +79,13 @@ struct Flow {
 pub(super) struct Request {
     pub kind: Kind,
     pub test: Option<String>,
+    pub began: Duration,
     /// Whether another request was in progress when it began, so that their calls cannot be told apart.
     pub overlaps: bool,
     /// The number of messages before it.
     pub first_message: usize,
+    /// The number of calls before it.
+    pub first_call: usize,
 }
 
 pub(super) enum Kind {
@@ -72,11 +98,13 @@ pub(super) enum Kind {
 pub(super) struct Call {
     pub caller: Addr,
     pub callee: Addr,
+    /// Its number on the connection.
+    pub number: u64,
     pub decoded: protocols::Call,
     /// The latest statement on its connection that changes rows, since the previous commit.
     pub statement: Option<String>,
     /// Whether the call is a [`Request`] of the suite, as opposed to a call between services.
-    is_from_suite: bool,
+    pub is_from_suite: bool,
     /// How many requests the suite had begun when either side last wrote.
     request_count_at_last_write: usize,
 }
@@ -112,22 +140,26 @@ pub(super) enum Trigger {
     Armed {
         key: Key,
         skipped: usize,
+        lasts: Duration,
         inject: Box<dyn FnOnce()>,
     },
     Fired(Firing),
 }
 
-/// The moment at which the fault was injected.
+/// A fault that has been injected.
 #[derive(Clone, Copy)]
 pub(super) struct Firing {
-    pub at: Duration,
-    /// The latest request then.
+    /// When the fault is over.
+    pub ends: Duration,
+    /// The latest request at the moment of the fault.
     pub request: usize,
 }
 
-/// Forgets the traffic so far, and records that of the suite on a node.
-pub(super) fn record(client: NodeId) {
-    TRAFFIC.set(Traffic { client: Some(client), ..Traffic::default() });
+/// Forgets the traffic so far, and records that of the suite.
+pub(super) fn record(params: &Params, known: Known) {
+    let client = Some(params.named(CLIENT)[0].id);
+    let forwarded = suite(params).forward.values().flatten().map(|forward| forward.local()).collect();
+    TRAFFIC.set(Traffic { client, forwarded, known, ..Traffic::default() });
     attempt::set_tap(Some(tap));
 }
 
@@ -142,7 +174,7 @@ pub(super) fn with<T>(work: impl FnOnce(&mut Traffic) -> T) -> T {
 
 /// Records a write, and injects the fault if that is due. [`attempt::halt`] lets the attempt look at the new state.
 fn tap(write: &SeenWrite<'_>) {
-    if write.from.node == write.to.node {
+    if write.from.node == write.to.node && !with(|traffic| traffic.watches_loopback(write)) {
         return;
     }
     // A fault can cause further writes, so the traffic must not be borrowed when it is injected.
@@ -151,6 +183,10 @@ fn tap(write: &SeenWrite<'_>) {
         inject();
         attempt::halt();
     }
+}
+
+fn now() -> Duration {
+    Duration::from_nanos(history::now_ns())
 }
 
 impl Traffic {
@@ -165,7 +201,7 @@ impl Traffic {
             let Some(number) = part.call else { continue };
             let index = match self.flow(caller, callee).calls.get(&number) {
                 Some(index) => *index,
-                None => self.begin_call(caller, callee, number, part.side),
+                None => self.begin_call(caller, callee, number, part),
             };
             let is_message = self.add_part(index, part);
             if is_message && due_fault.is_none() {
@@ -203,6 +239,9 @@ impl Traffic {
         call.request_count_at_last_write = self.requests.len();
 
         if call.is_from_suite {
+            if is_beginning && part.side == Side::Callee && call.is_loopback() {
+                self.linger(index);
+            }
             attempt::halt();
             return false;
         }
@@ -228,17 +267,18 @@ impl Traffic {
             key: Key { caller: call.caller.node, callee: call.callee.node, request, reply },
             call: index,
             request: self.requests.len() - 1,
-            is_background: !self.is_serving(call.caller.node),
-            at: Duration::from_nanos(history::now_ns()),
+            is_background: !self.is_serving(call.caller.node) || !self.lingering.is_empty(),
+            at: now(),
         };
         self.messages.push(message);
     }
 
-    fn begin_call(&mut self, caller: Addr, callee: Addr, number: u64, first_sender: Side) -> usize {
+    fn begin_call(&mut self, caller: Addr, callee: Addr, number: u64, first: &Part) -> usize {
         let index = self.calls.len();
-        // While the suite's own node is serving a marked request, its calls come from the application in that process.
-        let is_from_suite = Some(caller.node) == self.client && !self.is_serving(caller.node);
-        if is_from_suite && first_sender == Side::Caller {
+        // While the suite's own node is serving a request, its calls come from the application in that process.
+        let is_from_suite =
+            self.is_client(caller.node) && (!self.is_serving(caller.node) || self.has_suite_gone_on(callee, first));
+        if is_from_suite && first.side == Side::Caller {
             self.begin_request(Kind::Sent(index));
         }
 
@@ -253,6 +293,7 @@ impl Traffic {
         self.calls.push(Call {
             caller,
             callee,
+            number,
             decoded: protocols::Call::new(&Libraries),
             statement,
             is_from_suite,
@@ -265,7 +306,24 @@ impl Traffic {
         // An unanswered request overlaps the new one only if it certainly expects a reply. That is known for HTTP,
         // gRPC and marked requests, which alone can have the status `no_reply`.
         let overlaps = self.indices().any(|index| self.is_open(index) && self.status(index) == Status::no_reply());
-        self.requests.push(Request { kind, test: self.test.clone(), overlaps, first_message: self.messages.len() });
+        let (first_message, first_call) = (self.messages.len(), self.calls.len());
+        self.requests.push(Request {
+            kind,
+            test: self.test.clone(),
+            began: now(),
+            overlaps,
+            first_message,
+            first_call,
+        });
+    }
+
+    pub(super) fn hold(&mut self) {
+        self.is_held = true;
+        self.was_held = true;
+    }
+
+    pub(super) fn is_client(&self, node: NodeId) -> bool {
+        self.client == Some(node)
     }
 
     /// The indices of all requests.
@@ -277,12 +335,12 @@ impl Traffic {
     fn advance_trigger(&mut self) -> Option<Box<dyn FnOnce()>> {
         let message = self.messages.last()?;
         match std::mem::take(&mut self.trigger) {
-            Trigger::Armed { key, skipped: 0, inject } if key == message.key => {
-                self.trigger = Trigger::Fired(Firing { at: message.at, request: message.request });
+            Trigger::Armed { key, skipped: 0, lasts, inject } if key == message.key => {
+                self.trigger = Trigger::Fired(Firing { ends: message.at + lasts, request: message.request });
                 return Some(inject);
             }
-            Trigger::Armed { key, skipped, inject } if key == message.key => {
-                self.trigger = Trigger::Armed { key, skipped: skipped - 1, inject }
+            Trigger::Armed { key, skipped, lasts, inject } if key == message.key => {
+                self.trigger = Trigger::Armed { key, skipped: skipped - 1, lasts, inject }
             }
             other => self.trigger = other,
         }
@@ -310,16 +368,29 @@ impl Traffic {
     pub(super) fn is_open(&self, request: usize) -> bool {
         match &self.requests[request].kind {
             Kind::Marked { status, .. } => status.is_none(),
-            Kind::Sent(call) => {
-                let Call { caller, callee, decoded, .. } = &self.calls[*call];
-                decoded.is_pending() && attempt::is_connected(*caller, *callee)
-            }
+            Kind::Sent(call) => self.calls[*call].is_awaited() || self.lingering.contains(call),
         }
     }
 
     /// The call that a request is, unless it is marked.
     pub(super) fn call_of(&self, request: usize) -> Option<&Call> {
         if let Kind::Sent(call) = self.requests[request].kind { Some(&self.calls[call]) } else { None }
+    }
+
+    /// The calls of the requests from an index on.
+    pub(super) fn calls_from(&self, first: usize) -> impl Iterator<Item = &Call> {
+        (first..self.requests.len()).filter_map(|request| self.call_of(request))
+    }
+
+    /// A hash that is equal for the tries of one request. The headers of HTTP are left out, since they may count tries.
+    pub(super) fn fingerprint(&self, request: usize) -> u64 {
+        let mut content = format!("{:?} {} ", self.requests[request].test, self.name(request)).into_bytes();
+        if let Some(Call { decoded, .. }) = self.call_of(request) {
+            let mut lines = decoded.request().split_inclusive(|byte| *byte == b'\n');
+            content.extend(lines.next().unwrap_or_default());
+            content.extend(lines.skip_while(|line| decoded.is_http1() && *line != b"\r\n").flatten());
+        }
+        XxHash3_64::oneshot(&content)
     }
 
     /// The node that serves a request.
@@ -353,11 +424,25 @@ impl Traffic {
 
     /// The requests from an index on that have got an error.
     pub(super) fn errors(&self, from: usize) -> impl Iterator<Item = usize> {
-        (from..self.requests.len()).filter(|request| matches!(self.status(*request), Status::Error(_)))
+        (from..self.requests.len()).filter(|request| self.status(*request).is_error())
     }
 }
 
 impl Call {
+    /// The addresses of the caller and the callee.
+    pub(super) fn ends(&self) -> (Addr, Addr) {
+        (self.caller, self.callee)
+    }
+
+    pub(super) fn is_loopback(&self) -> bool {
+        self.caller.node == self.callee.node
+    }
+
+    /// Whether the caller may be waiting for the reply.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.decoded.is_pending() && attempt::is_connected(self.caller, self.callee)
+    }
+
     /// A short name. The execution of a prepared statement has only values, so it is named after that statement.
     pub(super) fn name(&self) -> String {
         let is_write = self.decoded.class() == Class::Write;

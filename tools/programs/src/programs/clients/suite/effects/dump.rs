@@ -1,0 +1,121 @@
+//! The data of all servers at one moment, and the lines in which two such dumps differ.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use check::recording::replicas;
+use seedbed::system::Witness;
+use serde::{Deserialize, Serialize};
+
+use crate::programs::clients::suite::suite;
+use crate::programs::config::params::Params;
+use crate::programs::setup;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(in super::super) struct Table {
+    /// The name of the node.
+    pub server: String,
+    pub name: String,
+    pub kind: Kind,
+}
+
+/// What the rows of a table are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(in super::super) enum Kind {
+    /// The data of a server with a `dump`.
+    Stored,
+    /// The [outgoing calls](crate::programs::clients::suite::outgoing) with one name that a service has accepted.
+    Calls,
+    /// The same for a service that the scenario lists in `at_least_once`.
+    RepeatableCalls,
+}
+
+impl Table {
+    pub(in super::super) fn as_witness(&self) -> Witness {
+        Witness::Table(self.name.clone())
+    }
+}
+
+/// How often each table has each line. Most rows never change, so only those in a [`Delta`] are split into columns.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(in super::super) struct Dump(BTreeMap<Table, BTreeMap<String, usize>>);
+
+/// The lines that one table gains and loses. An update counts as both.
+#[derive(Default)]
+pub(super) struct Lines<'a> {
+    pub gained: Vec<&'a str>,
+    pub lost: Vec<&'a str>,
+}
+
+/// The tables that have changed between two dumps.
+pub(super) type Delta<'a> = BTreeMap<&'a Table, Lines<'a>>;
+
+/// Why a server has no dump.
+#[derive(Clone, Serialize, Deserialize)]
+pub(in super::super) struct DumpError {
+    pub role: String,
+    pub why: String,
+}
+
+impl Dump {
+    /// Adds the data of all servers that have a `dump`, and leaves out the exempt tables.
+    pub(in super::super) async fn with_servers(mut self, params: Rc<Params>) -> Result<Dump, DumpError> {
+        for server in params.replicas() {
+            let error = |why| DumpError { role: server.role.clone(), why };
+            let lines = match setup::dump(&params, server).await {
+                replicas::Dump::Lines(lines) => lines,
+                replicas::Dump::NotReplica => Vec::new(),
+                replicas::Dump::Failed(why) => return Err(error(why)),
+            };
+            for line in lines.iter().filter(|line| !line.is_empty()) {
+                let parts = line.split_once([' ', '\t']);
+                let (name, row) = parts.ok_or_else(|| error(format!("expected a table and a row, found {line:?}")))?;
+                self.add(Table { server: server.name.clone(), name: name.to_owned(), kind: Kind::Stored }, row);
+            }
+        }
+        self.0.retain(|table, _| !suite(&params).is_exempt(&table.name));
+        Ok(self)
+    }
+
+    pub(in super::super) fn add(&mut self, table: Table, line: &str) {
+        *self.0.entry(table).or_default().entry(line.to_owned()).or_default() += 1;
+    }
+
+    pub(in super::super) fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.0.keys()
+    }
+
+    pub(super) fn has(&self, table: &Table) -> bool {
+        self.0.contains_key(table)
+    }
+
+    /// The different lines of a table.
+    pub(super) fn lines(&self, table: &Table) -> impl Iterator<Item = &str> {
+        self.0.get(table).into_iter().flat_map(BTreeMap::keys).map(String::as_str)
+    }
+
+    /// What has changed since an earlier dump.
+    pub(super) fn since<'a>(&'a self, before: &'a Dump) -> Delta<'a> {
+        let mut delta = Delta::new();
+        for (table, line) in self.surplus(before) {
+            delta.entry(table).or_default().gained.push(line);
+        }
+        for (table, line) in before.surplus(self) {
+            delta.entry(table).or_default().lost.push(line);
+        }
+        delta
+    }
+
+    /// The lines that another dump lacks, each as often as it is missing there.
+    fn surplus(&self, other: &Dump) -> Vec<(&Table, &str)> {
+        let mut surplus = Vec::new();
+        for (table, lines) in &self.0 {
+            let other_lines = other.0.get(table);
+            for (line, count) in lines {
+                let other_count = other_lines.and_then(|lines| lines.get(line)).copied().unwrap_or(0);
+                surplus.extend(std::iter::repeat_n((table, line.as_str()), count.saturating_sub(other_count)));
+            }
+        }
+        surplus
+    }
+}

@@ -1,0 +1,279 @@
+//! Hides the parts of rows in which two correct executions of a request may differ.
+//!
+//! There are two strengths. What is *ignored* is removed before the rows that a table gains are set off against those
+//! that it loses, so an update of nothing else is no change at all. What is *masked* is replaced by `*` after that. An
+//! update of a masked column is thus still an update, and a masked value still differs from null.
+//!
+//! | | by its looks or its name | by experiment |
+//! |---|---|---|
+//! | ignored | a time of day, a count of tries, an error, a duration | a column that changes without a request |
+//! | masked | an identifier, a long token | a column that differs between two baselines |
+
+use std::collections::BTreeSet;
+
+use regex_lite::{Captures, Regex};
+
+use super::dump::{Delta, Dump, Table};
+use super::effect::{Change, Effect};
+use super::rows::{self, Row, Rows};
+use crate::programs::config::events::Pattern;
+
+/// A column with one of these words in its name records how the work has gone, which a fault rightly changes.
+const BOOKKEEPING: &[&str] = &[
+    "attempt",
+    "attempts",
+    "deliveries",
+    "duration",
+    "elapsed",
+    "error",
+    "errors",
+    "exception",
+    "failed",
+    "failures",
+    "latency",
+    "modified",
+    "redelivered",
+    "retried",
+    "retries",
+    "retry",
+    "revision",
+    "runtime",
+    "traceback",
+    "tries",
+    "updated",
+    "version",
+];
+
+/// A column whose name ends in one of these words gets a new value with each try. Not even a second baseline shows
+/// that, if the value comes from a sequence, or from a generator that was seeded before the request.
+const IDENTIFIERS: &[&str] = &[
+    "code", "digest", "guid", "hash", "host", "hostname", "id", "ids", "key", "nonce", "number", "otp", "password",
+    "pid", "pk", "ref", "salt", "secret", "seq", "sequence", "slug", "token", "uuid", "worker",
+];
+
+/// The values that a program stores when it has no identifier. They are never masked by the name of their column.
+const BLANKS: [&str; 3] = ["", "0", "false"];
+
+/// The least length of a random token. A UUID has 36 characters, and a key of 64 bits has 16 hexadecimal digits.
+const TOKEN_LENGTH: usize = 16;
+
+/// A time of day, or a Unix time between 2017 and 2049 in seconds or smaller units. The group has those seconds.
+const TIME: &str = r"\d\d:\d\d:\d\d(?:[.,]\d+)?|\b((?:1[5-9]|2[0-4])\d{8})(?:\d{3}){0,3}(?:\.\d+)?\b";
+
+const SECONDS_PER_DAY: u64 = 86_400;
+
+/// The column in which the dump of Redis names the key of an element.
+const KEY: &str = "_key";
+
+const MASKED: &str = "*";
+
+type Column = (Table, String);
+
+#[derive(Clone)]
+pub(super) struct Mask {
+    /// The scenario's patterns for `TABLE.COLUMN`.
+    exempt: Vec<Pattern>,
+    time: Regex,
+    ignored: BTreeSet<Column>,
+    masked: BTreeSet<Column>,
+    /// The tables that change without a request. A request shifts the identifiers of their later rows, so these are set
+    /// off against each other even after they were masked.
+    drifting: BTreeSet<Table>,
+}
+
+impl Mask {
+    /// A mask that has learned nothing yet.
+    pub(super) fn new(exempt: &[Pattern]) -> Mask {
+        Mask {
+            exempt: exempt.to_vec(),
+            time: Regex::new(TIME).expect("the pattern is valid"),
+            ignored: BTreeSet::new(),
+            masked: BTreeSet::new(),
+            drifting: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn apply(&self, delta: &Delta<'_>) -> Effect {
+        let mut effect = Effect::default();
+        for (&table, lines) in delta {
+            let change = Change { gained: self.read(table, &lines.gained), lost: self.read(table, &lines.lost) }.net();
+            let change = Change { gained: self.mask(table, &change.gained), lost: self.mask(table, &change.lost) };
+            effect.insert(table.clone(), if self.drifting.contains(table) { change.net() } else { change });
+        }
+        effect
+    }
+
+    /// Learns from the changes that occur without a request after the dump `start`. Returns the ignored columns.
+    pub(super) fn learn_drift(&mut self, start: &Dump, drift: &Delta<'_>) -> Vec<Column> {
+        let mut ignored = Vec::new();
+        for (table, change) in self.apply(drift).iter() {
+            self.drifting.insert(table.clone());
+            if !change.lost.is_empty() && !change.gained.is_empty() {
+                ignored.extend(columns_of(table, change.gained.differing_columns(&change.lost)));
+                continue;
+            }
+            // A column in which the new rows have unseen values, such as a serial number, will have others next time.
+            let earlier = self.mask(table, &self.read(table, &Vec::from_iter(start.lines(table))));
+            for column in change.gained.columns() {
+                let seen = earlier.values(column);
+                if change.gained.values(column).iter().any(|value| seen.binary_search(value).is_err()) {
+                    self.masked.insert((table.clone(), column.clone()));
+                }
+            }
+        }
+        self.ignored.extend(ignored.iter().cloned());
+        ignored
+    }
+
+    /// Learns from two executions without a fault, which differ only in their random draws.
+    pub(super) fn learn_chance(&mut self, first: &Delta<'_>, second: &Delta<'_>) {
+        let varying = self.differing_columns(first, second);
+        self.masked.extend(varying);
+        // What still differs is null in only one of the two.
+        let sometimes_null = self.differing_columns(first, second);
+        self.ignored.extend(sometimes_null);
+    }
+
+    /// A transaction that is repeated draws new numbers from its sequences. This masks the columns that quote such a
+    /// number under another name, such as the element of a queue or the subject of a mail.
+    pub(super) fn learn_renumbering(&mut self, usual: &Delta<'_>, found: &Delta<'_>) {
+        let usual_numbers = self.identifiers(usual);
+        let found_numbers = self.identifiers(found);
+        let mut replaced = BTreeSet::new();
+        let mut replacements = BTreeSet::new();
+        for (column, number) in usual_numbers.difference(&found_numbers) {
+            for (_, other) in found_numbers.difference(&usual_numbers).filter(|(other, _)| other == column) {
+                replaced.insert(number.as_str());
+                replacements.insert(other.as_str());
+            }
+        }
+
+        let quotes = |delta: &Delta<'_>, (table, column): &Column, numbers: &BTreeSet<&str>| {
+            let rows = self.read(table, delta.get(table).map_or(&[], |lines| &lines.gained));
+            rows.values(column).iter().flat_map(|value| numbers_in(value)).any(|number| numbers.contains(number))
+        };
+        let mut columns = self.differing_columns(usual, found);
+        columns.retain(|column| quotes(usual, column, &replaced) && quotes(found, column, &replacements));
+        self.masked.extend(columns);
+    }
+
+    /// The numbers that the new rows have in the columns for identifiers.
+    fn identifiers(&self, delta: &Delta<'_>) -> BTreeSet<(Column, String)> {
+        let mut numbers = BTreeSet::new();
+        for (&table, lines) in delta {
+            for (row, _) in self.read(table, &lines.gained).iter() {
+                for (column, value) in row {
+                    if is_identifier(column) && value.parse::<u64>().is_ok_and(|number| number > 0) {
+                        numbers.insert(((table.clone(), column.clone()), value.clone()));
+                    }
+                }
+            }
+        }
+        numbers
+    }
+
+    /// The columns that differ, in those tables that gain and lose as many rows in both.
+    fn differing_columns(&self, one: &Delta<'_>, other: &Delta<'_>) -> Vec<Column> {
+        let other = self.apply(other);
+        let mut columns = Vec::new();
+        for (table, change) in self.apply(one).iter() {
+            let other = other.change(table);
+            if change.counts() == other.counts() {
+                columns.extend(columns_of(table, change.gained.differing_columns(&other.gained)));
+                columns.extend(columns_of(table, change.lost.differing_columns(&other.lost)));
+            }
+        }
+        columns
+    }
+
+    /// Splits lines into columns, and removes what is ignored.
+    fn read(&self, table: &Table, lines: &[&str]) -> Rows {
+        let read_line = |line: &str| {
+            let columns = rows::parse(line);
+            let count = columns.len();
+            let kept = columns.into_iter().filter(|(column, _)| !self.is_ignored(table, column));
+            let row = Row::from_iter(kept.map(|(column, value)| (mask_name(column), self.keep_days(&value))));
+            // A field of a Redis hash is a row of its own. If the field is ignored, nothing but the key remains.
+            let is_void = row.len() < count && row.keys().all(|column| column == KEY);
+            (!is_void).then_some(row)
+        };
+        lines.iter().filter_map(|line| Some((read_line(line)?, *line))).collect()
+    }
+
+    fn is_ignored(&self, table: &Table, column: &str) -> bool {
+        let full_name = format!("{}.{column}", table.name);
+        // In a key-value store the name of the key tells what its value is, as in `orders:next_id`.
+        let name = if column == "value" { &table.name } else { column };
+        let is_sequence = column == "value" && words(name).last().is_some_and(|word| ["id", "seq"].contains(&&**word));
+        is_sequence
+            || words(name).iter().any(|word| BOOKKEEPING.contains(&word.as_str()))
+            || self.ignored.contains(&(table.clone(), column.to_owned()))
+            || self.exempt.iter().any(|pattern| pattern.0.is_match(&full_name))
+    }
+
+    /// Reduces each time to its day. A run begins at midnight and no fault delays a request by a day, so this keeps
+    /// only what the application has computed, such as the end of a subscription.
+    fn keep_days(&self, value: &str) -> String {
+        let day = |time: &Captures<'_>| match time.get(1).and_then(|seconds| seconds.as_str().parse::<u64>().ok()) {
+            Some(seconds) => format!("day {}", seconds / SECONDS_PER_DAY),
+            None => MASKED.to_owned(),
+        };
+        self.time.replace_all(value, day).into_owned()
+    }
+
+    fn mask(&self, table: &Table, rows: &Rows) -> Rows {
+        let mask_value = |column: &String, value: &String| {
+            let is_named = is_identifier(column) && !BLANKS.contains(&value.as_str());
+            let is_learned = self.masked.contains(&(table.clone(), column.clone()));
+            if is_named || is_learned { MASKED.to_owned() } else { mask_tokens(value) }
+        };
+        let mask_row =
+            |row: &Row| row.iter().map(|(column, value)| (column.clone(), mask_value(column, value))).collect();
+        rows.iter().map(|(row, line)| (mask_row(row), line)).collect()
+    }
+}
+
+fn columns_of(table: &Table, names: Vec<String>) -> impl Iterator<Item = Column> {
+    names.into_iter().map(|name| (table.clone(), name))
+}
+
+/// The words of a name such as `retry_count` or `payload.orderId`, in lower case.
+fn words(name: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    let mut follows_lower_case = false;
+    for character in name.chars() {
+        if character.is_uppercase() && follows_lower_case {
+            spaced.push(' ');
+        }
+        spaced.push(if character.is_alphabetic() { character.to_ascii_lowercase() } else { ' ' });
+        follows_lower_case = character.is_lowercase();
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
+
+fn is_identifier(column: &str) -> bool {
+    words(column).last().is_some_and(|word| IDENTIFIERS.contains(&word.as_str()))
+}
+
+fn numbers_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_ascii_digit())
+}
+
+/// The fields of a document may be named by identifiers. A name such as `shipping_address_line1` has few digits.
+fn mask_name(column: String) -> String {
+    if column.bytes().filter(u8::is_ascii_digit).count() > 4 { mask_tokens(&column) } else { column }
+}
+
+/// Replaces each long run of digits mixed with letters or dashes.
+fn mask_tokens(text: &str) -> String {
+    let is_in_token = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
+    let mut masked = String::new();
+    for piece in text.split_inclusive(|character| !is_in_token(character)) {
+        let token = piece.trim_end_matches(|character| !is_in_token(character));
+        let digits = token.bytes().filter(u8::is_ascii_digit).count();
+        let is_random = token.len() >= TOKEN_LENGTH && digits > 0 && digits < token.len();
+        masked += if is_random { MASKED } else { token };
+        masked += &piece[token.len()..];
+    }
+    masked
+}

@@ -1,0 +1,167 @@
+use super::*;
+
+fn table(server: &str, name: &str) -> Table {
+    Table { server: server.to_owned(), name: name.to_owned(), kind: Kind::Stored }
+}
+
+/// A dump of one server, from lines as its script prints them.
+fn dump(lines: &[&str]) -> Dump {
+    let mut dump = Dump::default();
+    for line in lines {
+        let (name, row) = line.split_once(' ').unwrap();
+        dump.add(table("db", name), row);
+    }
+    dump
+}
+
+/// The expectation for a request that has the same rows in both baselines, and no background work.
+fn expect(before: &[&str], usual: &[&str]) -> Baselines {
+    Baselines { before: dump(before), usual: dump(usual), second: Some(dump(usual)), later: dump(usual) }
+}
+
+fn differences_with(baselines: Baselines, found: &[&str], timing: Timing) -> String {
+    let Effects { usual, found } = Expectation::new(baselines, &[]).effects(&dump(found), timing);
+    Vec::from_iter(found.differences(&usual).iter().map(Difference::describe)).join("; ")
+}
+
+fn differences(baselines: Baselines, found: &[&str]) -> String {
+    differences_with(baselines, found, Timing::Usual)
+}
+
+/// The differences between two values of a column in a new row.
+fn of_column(column: &str, usual: &str, found: &str) -> String {
+    let [usual, found] = [usual, found].map(|value| format!(r#"t {{"name": "a", "{column}": {value}}}"#));
+    differences(expect(&[], &[&usual]), &[&found])
+}
+
+#[test]
+fn an_update_that_is_doubled_or_lost_is_shown_with_both_values() {
+    let [before, usual, doubled] =
+        [100, 90, 80].map(|balance| format!(r#"accounts {{"id": 1, "balance": {balance}}}"#));
+    let baselines = || expect(&[&before], &[&usual]);
+    assert_eq!(differences(baselines(), &[&doubled]), "`balance` is 80 instead of 90 in `accounts`");
+    assert_eq!(differences(baselines(), &[&before]), "`balance` is 100 instead of 90 in `accounts`");
+    assert_eq!(differences(baselines(), &[&usual]), "");
+}
+
+#[test]
+fn a_retry_may_change_identifiers_times_and_counts_of_tries() {
+    for (column, usual, found) in [
+        ("id", "5", "6"),
+        ("orderId", "5", "6"),
+        (
+            "file",
+            r#""/a/0b9c1c0e-6f0e-4a51-9d3b-1f6f3d2c7a10.png""#,
+            r#""/a/7d1e2f3a-0000-4a51-9d3b-1f6f3d2c7a10.png""#,
+        ),
+        ("paid", r#""2027-01-04T00:00:07.5+00:00""#, r#""2027-01-04T00:01:02+00:00""#),
+        ("seen", "1799020807000", "1799020862123"),
+        ("retry_count", "0", "1"),
+        ("last_error", "null", r#""reset""#),
+        ("job", r#""{\"attempts\": 1, \"n\": 2}""#, r#""{\"n\": 2, \"attempts\": 2}""#),
+    ] {
+        assert_eq!(of_column(column, usual, found), "", "{column}");
+    }
+}
+
+#[test]
+fn no_mask_hides_a_missing_value_or_another_day() {
+    for (column, usual, found) in [
+        ("payment_id", "5", "null"),
+        ("payment_id", "5", "0"),
+        ("paid_at", r#""2027-01-04 00:00:07""#, "null"),
+        ("expires_at", r#""2027-02-03 00:00:07""#, r#""2027-03-05 00:00:07""#),
+        ("expires", "1799020807", "1801612807"),
+        ("paid", "true", "false"),
+        ("shipping_address_line1", r#""a""#, r#""b""#),
+    ] {
+        assert_eq!(of_column(column, usual, found), format!("`{column}` is {found} instead of {usual} in `t`"));
+    }
+}
+
+#[test]
+fn a_field_of_a_hash_that_only_a_retry_adds_is_no_row() {
+    let state = r#"job:* {"_key": "job:1", "state": "done"}"#;
+    assert_eq!(differences(expect(&[], &[state]), &[state, r#"job:* {"_key": "job:1", "attempts": "2"}"#]), "");
+}
+
+#[test]
+fn a_column_that_differs_between_the_baselines_is_masked_but_must_still_change() {
+    let baselines =
+        || Baselines { second: Some(dump(&["users ann xyz"])), ..expect(&["users ann old"], &["users ann abc"]) };
+    assert_eq!(differences(baselines(), &["users ann klm"]), "");
+    assert_eq!(differences(baselines(), &["users bob klm"]), r#"`1` is "bob" instead of "ann" in `users`"#);
+    assert_ne!(differences(baselines(), &["users ann old"]), "");
+}
+
+#[test]
+fn a_number_from_a_sequence_may_be_quoted_anywhere() {
+    let baselines = || expect(&[], &[r#"orders {"id": 5}"#, "queue order-5"]);
+    assert_eq!(differences(baselines(), &[r#"orders {"id": 6}"#, "queue order-6"]), "");
+    assert_ne!(differences(baselines(), &[r#"orders {"id": 5}"#, "queue order-6"]), "");
+}
+
+#[test]
+fn rows_that_a_periodic_job_appends_are_subtracted() {
+    let orders = |count: usize| vec!["orders new"; count];
+    let baselines = || Baselines { later: dump(&orders(7)), ..expect(&orders(3), &orders(4)) };
+    assert_eq!(differences(baselines(), &orders(5)), "`orders` gains 2 rows instead of 1");
+    // The job may have failed once, or have had more time.
+    assert_eq!(differences(baselines(), &orders(3)), "");
+    assert_eq!(differences_with(baselines(), &orders(8), Timing::Other), "");
+
+    let flood = Baselines { later: dump(&orders(99)), ..expect(&orders(3), &orders(4)) };
+    assert!(Expectation::new(flood, &[]).is_blind());
+    assert!(!Expectation::new(baselines(), &[]).is_blind());
+}
+
+#[test]
+fn only_the_column_that_changes_by_itself_is_ignored() {
+    let baselines = || Baselines { later: dump(&["nodes 9 busy"]), ..expect(&["nodes 4 idle"], &["nodes 4 busy"]) };
+    assert_eq!(differences(baselines(), &["nodes 6 busy"]), "");
+    assert_eq!(differences(baselines(), &["nodes 6 lost"]), r#"`2` is "lost" instead of "busy" in `nodes`"#);
+    assert!(Expectation::new(baselines(), &[]).warnings[0].contains("`nodes.1` is not compared"));
+}
+
+/// Rows as `[server, table, contents]`, of which one occurs twice. A *state* is a subset of them, as a bit mask.
+const ROWS: [[&str; 3]; 5] = [["a", "t", "1"], ["a", "t", "1"], ["a", "t", "2"], ["a", "u", "1"], ["b", "t", "1"]];
+
+const STATES: usize = 1 << ROWS.len();
+
+fn rows(state: usize) -> impl Iterator<Item = [&'static str; 3]> {
+    (0..ROWS.len()).filter(move |bit| state >> bit & 1 == 1).map(|bit| ROWS[bit])
+}
+
+/// Compares the states themselves, server by server, without computing any effect.
+fn reference(before: usize, usual: usize, found: usize) -> Comparison {
+    let servers = ["a", "b"];
+    let of_server = |state, server: &str| Vec::from_iter(rows(state).filter(|row| row[0] == server));
+    let is_like = |other: usize, server: &str| of_server(found, server) == of_server(other, server);
+    if servers.iter().all(|server| is_like(usual, server)) {
+        Comparison::Usual
+    } else if servers.iter().all(|server| is_like(before, server)) {
+        Comparison::Nothing
+    } else if servers.iter().all(|server| is_like(usual, server) || is_like(before, server)) {
+        Comparison::OnSomeServers
+    } else {
+        Comparison::Different
+    }
+}
+
+#[test]
+fn the_comparison_agrees_with_a_reference_for_all_small_states() {
+    let dump_of = |state| {
+        let mut dump = Dump::default();
+        rows(state).for_each(|[server, name, row]| dump.add(table(server, name), row));
+        dump
+    };
+    let mask = Mask::new(&[]);
+    for before in 0..STATES {
+        let effects = Vec::from_iter((0..STATES).map(|after| mask.apply(&dump_of(after).since(&dump_of(before)))));
+        for (usual, usual_effect) in effects.iter().enumerate() {
+            for (found, found_effect) in effects.iter().enumerate() {
+                assert_eq!(found_effect.compare(usual_effect), reference(before, usual, found));
+            }
+        }
+    }
+}
