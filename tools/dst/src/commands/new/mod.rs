@@ -110,6 +110,9 @@ Examples:
   # write scenarios/programs/cache.toml, which tests any unmodified server under crashes and partitions
   cargo dst new scenario programs cache --port 6379 --client redis -- redis-server --protected-mode no
 
+  # write scenarios/programs/shop.toml, which runs `npm test` on this host against the services of a Compose file
+  cargo dst new scenario compose.yaml shop -- npm test
+
   # run these scenarios on GitHub Actions; use the URL from which you obtained Seedbed
   cargo dst new workflows --git https://example.com/seedbed.git
 
@@ -180,7 +183,7 @@ fn check_flags(args: &NewScenarioArgs, template: Template<'_>) -> Result<()> {
         return Err(BadInput::error(format!("`{}` has no services", args.system), help));
     }
 
-    let takes_command = has_service || args.system == programs::SYSTEM;
+    let takes_command = matches!(template, Template::ComposeFile | Template::Command);
     if !takes_command && !args.server.command.is_empty() {
         let help = "to test your own server, use the system `programs`";
         return Err(BadInput::error(format!("`{}` does not take a command", args.system), help));
@@ -223,12 +226,14 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
     Destination::check(&file, Kind::Template)?.write(text)?;
 
     let path = text::quoted(&file.display().to_string());
+    // The sweep of an application ends by itself.
+    let extent = if matches!(template, Template::ComposeFile) { "" } else { " --for 2m" };
     console.print(&format!(
         "wrote {path}\n\n\
          edit it, then:\n  \
          cargo dst check {path}\n  \
          cargo dst replay {path} 1\n  \
-         cargo dst sweep {path} --for 2m\n"
+         cargo dst sweep {path}{extent}\n"
     ))?;
     Ok(Exit::Passed)
 }

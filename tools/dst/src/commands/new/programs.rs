@@ -41,7 +41,7 @@ pub(crate) struct ServerArgs {
     #[arg(long, requires = "port")]
     client: Option<String>,
     /// The command that starts the server, with its arguments; for a Compose file, the command that runs the tests
-    #[arg(last = true, value_name = "COMMAND", requires = "place")]
+    #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<String>,
 }
 

@@ -13,11 +13,17 @@ use super::program_narratives::{assert_in_order, suggestion};
 use super::programs::dst_on;
 use crate::browser::assert_page_explains;
 
-/// The roles of the bank, as keys of `[system]`. The program is compiled on first use.
-pub(crate) static BANK: LazyLock<String> = LazyLock::new(|| {
+/// The path of the bank's program, which is compiled on first use.
+pub(crate) static BANK_PROGRAM: LazyLock<&str> = LazyLock::new(|| {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/dst/applications.c");
     let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/bank");
     assert!(Command::new("cc").args(["-w", source, "-o", program]).status().unwrap().success());
+    program
+});
+
+/// The roles of the bank, as keys of `[system]`.
+pub(crate) static BANK: LazyLock<String> = LazyLock::new(|| {
+    let program = *BANK_PROGRAM;
     format!(
         "
         roles.teller = {{ command = '{program}', args = ['teller'], ready.line = 'ready' }}

@@ -6,11 +6,13 @@
 
 use std::fs;
 
+use regex_lite::Regex;
 use serde_json::json;
 use toml::{Table, toml};
 
 use super::images::Project;
-use super::{BAD_INPUT, PASSED};
+use super::{BAD_INPUT, INCONCLUSIVE, PASSED};
+use crate::dst::applications::BANK_PROGRAM;
 use crate::dst::assert_has;
 
 const SCENARIO: &str = "scenarios/programs/app.toml";
@@ -197,7 +199,10 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
     project.write("c.json", json!({ "services": services }).to_string());
 
     assert_has(&project.error("new scenario c.json app --service apl -- pytest"), &["did you mean `api`"]);
-    assert_has(&project.error("new scenario c.json app --service api -- make test"), &["JUNIT_REPORT"]);
+
+    // Any command will do, even if it writes no report.
+    project.dst("new scenario c.json make --service api -- make test").expect(PASSED);
+    assert_has(&fs::read_to_string(project.path("scenarios/programs/make.toml")).unwrap(), &["tests = {}"]);
 
     project.dst("new scenario c.json app --exec api -- python -m pytest tests").expect(PASSED);
     let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
@@ -209,6 +214,47 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
         &text,
         &[r#""pytest", "--junitxml=/tmp/report.xml", "tests""#, r#"["api", "worker"]"#, "dumps/postgres.sh"],
     );
+}
+
+#[test]
+fn tests_on_the_host_see_its_files_and_reach_the_published_ports() {
+    let project = Project::new();
+    project.write("expected", "ready");
+    let ports = json!([{ "target": 7000, "published": "7001", "protocol": "tcp" }]);
+    let ledger = json!({ "image": "/", "entrypoint": [*BANK_PROGRAM, "ledger"], "ports": ports });
+    let services = json!({ "db": ledger, "console": { "image": "dpage/pgadmin4" } });
+    project.write("c.json", json!({ "services": services }).to_string());
+    project.write(
+        "test",
+        "#!/bin/bash\nset -e; grep -q ready expected; echo changed >expected; : <>/dev/tcp/127.0.0.1/7001",
+    );
+    project.shell("chmod +x test");
+
+    project.dst("new scenario c.json app -- ./test").expect(PASSED);
+    let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
+    assert_has(&text, &["from = 7001, to = 7000", "#     services.console"]);
+
+    // The suite passes, but the ledger calls no other service.
+    assert_has(&project.dst(&format!("sweep {SCENARIO}")).expect(INCONCLUSIVE).out, &["the suite has no fault points"]);
+    assert_eq!(fs::read_to_string(project.path("expected")).unwrap(), "ready");
+}
+
+#[test]
+fn the_private_keys_of_job_queues_are_exempt() {
+    let project = Project::new();
+    project.write("c.json", json!({ "services": { "cache": { "image": "redis:7" } } }).to_string());
+    project.dst("new scenario c.json app -- true").expect(PASSED);
+    let scenario: Table = fs::read_to_string(project.path(SCENARIO)).unwrap().parse().unwrap();
+    let patterns = scenario["system"]["roles"]["client"]["tests"]["exempt"].as_array().unwrap();
+    let is_exempt =
+        |table: &str| patterns.iter().any(|pattern| Regex::new(pattern.as_str().unwrap()).unwrap().is_match(table));
+
+    assert!(
+        ["_kombu.binding.celeryev", "unacked_index", "bull:mail:events", "bull:mail:*", "stat:processed"]
+            .map(is_exempt)
+            == [true; 5]
+    );
+    assert!(["celery", "bull:mail:wait", "queue:default", "unacked_orders"].map(is_exempt) == [false; 4]);
 }
 
 #[test]

@@ -22,8 +22,8 @@ const RUNNERS: [(&str, &[&str]); 7] = [
     ("--test", &["--test-concurrency=1", "--test-reporter=junit", "--test-reporter-destination=/tmp/report.xml"]),
     ("vitest", &["--no-file-parallelism", "--reporter=junit", "--outputFile.junit=/tmp/report.xml"]),
     ("mocha", &["--reporter=xunit", "--reporter-option=output=/tmp/report.xml"]),
-    // `--reporters` takes all words up to the next option, so it must not come last.
-    ("jest", &["--reporters=jest-junit", "--runInBand"]),
+    // Its reporter for JUnit is a package of its own, which few projects have.
+    ("jest", &["--runInBand"]),
     ("phpunit", &["--log-junit=/tmp/report.xml"]),
 ];
 
@@ -43,33 +43,25 @@ pub(super) fn report_path(service: &Service) -> Option<String> {
     paths.find(|path| path != "stdout" && path != "stderr")
 }
 
-/// Adds the options for a report to the entry point or the command of a service, whichever calls a known runner.
-pub(super) fn ask_for_report(service: &mut Service) {
-    for words in service.entrypoint.iter_mut().chain(&mut service.command) {
-        let runner = match words.as_mut_slice() {
-            [.., option, line] if option == "-c" && line.contains(' ') => add_options_to_shell_line(line),
-            _ => add_options(words),
-        };
-        // Jest's reporter takes the path from the environment.
-        if runner == Some("jest") {
-            service.environment.insert("JEST_JUNIT_OUTPUT_FILE".to_owned(), Some("/tmp/report.xml".to_owned()));
-        }
-        if runner.is_some() {
-            return;
-        }
-    }
+/// Adds the options of [`RUNNERS`] to the entry point or the command of a service. Returns whether either calls a
+/// known runner.
+pub(super) fn add_runner_options(service: &mut Service) -> bool {
+    service.entrypoint.iter_mut().chain(&mut service.command).any(|words| match words.as_mut_slice() {
+        [.., option, line] if option == "-c" && line.contains(' ') => add_options_to_shell_line(line),
+        _ => add_options(words),
+    })
 }
 
 /// As [`add_options`], for the argument of `sh -c`.
-fn add_options_to_shell_line(line: &mut String) -> Option<&'static str> {
+fn add_options_to_shell_line(line: &mut String) -> bool {
     let mut words = Vec::from_iter(line.split(' ').map(str::to_owned));
-    let runner = add_options(&mut words);
+    let has_runner = add_options(&mut words);
     *line = words.join(" ");
-    runner
+    has_runner
 }
 
-/// Inserts the options after the runner in a command. Returns the runner's word in [`RUNNERS`], if there is a runner.
-fn add_options(words: &mut Vec<String>) -> Option<&'static str> {
+/// Inserts the options after the runner in a command. Returns whether there is a runner.
+fn add_options(words: &mut Vec<String>) -> bool {
     for (runner, options) in RUNNERS {
         // The last mention counts, because an earlier one may only install the runner.
         let Some(position) = last_position(words, runner) else { continue };
@@ -78,7 +70,7 @@ fn add_options(words: &mut Vec<String>) -> Option<&'static str> {
             continue;
         }
         if ends_in_installation(&words[..position]) {
-            return None;
+            return false;
         }
 
         let mut rest = words.split_off(position + 1);
@@ -86,9 +78,9 @@ fn add_options(words: &mut Vec<String>) -> Option<&'static str> {
         rest.retain(|word| !word.starts_with("--test-reporter="));
         words.extend(options.iter().map(|option| (*option).to_owned()));
         words.extend(rest);
-        return Some(runner);
+        return true;
     }
-    None
+    false
 }
 
 /// The index of the last word that is `name`, with or without a directory.

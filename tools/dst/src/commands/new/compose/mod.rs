@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `project` | runs Compose, and reads its output |
 //! | `unsupported` | the keys that are left out or refused |
-//! | `suite`, `selection` | the service of the tests; the servers that are imported |
+//! | `suite`, `selection` | the service or the command of the tests; the servers that are imported |
 //! | `junit` | makes the tests write a report |
 //! | `names` | the spelling of names, paths and texts in a scenario |
 //! | `role`, `volumes`, `dumps` | the role of a service, its files, and its dump |
@@ -43,7 +43,11 @@ use crate::base::files;
 
 const NO_SUITE: &str = "\
 No service runs tests, so the role `client` is only a placeholder that checks no answer.
-Import the file again with their service and their command, as in `--service api -- pytest tests`.";
+Import the file again with their command, as in `-- npm test` on the host, or `--service api -- pytest tests`.";
+
+const ON_HOST: &str = "\
+The tests see the files of this host, and their changes go to a simulated disk. Of the environment they get only
+HOME and PATH. On another host, import the file again.";
 
 const SWARM: &str = "\
 With a test suite, `points` runs each try one fault at one call between services, and then one draws a mix of faults.
@@ -65,7 +69,7 @@ pub(super) fn is_compose_file(argument: &str) -> bool {
 ///
 /// # Errors
 ///
-/// If Compose is missing or rejects the file, the command is no test suite, or a key is refused.
+/// If Compose is missing or rejects the file, or a key is refused.
 pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Result<ScenarioFile> {
     let mut project = Project::read(file)?;
     let mut unsupported = UnsupportedKeys::default();
@@ -97,6 +101,9 @@ pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Res
     let mut remarks = Vec::new();
     if !unsupported.notes.is_empty() {
         remarks.push(format!("These keys were left out or approximated.{}", unsupported::list(&unsupported.notes)));
+    }
+    if suite.is_some_and(|suite| suite.origin == Origin::Host) {
+        remarks.push(ON_HOST.to_owned());
     }
     if suite.is_none() {
         remarks.push(NO_SUITE.to_owned());

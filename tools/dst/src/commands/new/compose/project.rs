@@ -169,7 +169,17 @@ pub(super) struct Attachment {
 #[derive(Clone, Deserialize)]
 pub(super) struct Port {
     pub target: u16,
+    /// The port on the host. Compose prints it as a text, which may also be a range.
+    pub published: Option<serde_json::Value>,
     pub protocol: String,
+}
+
+impl Port {
+    /// The TCP port on the host, if it is a fixed one.
+    pub(super) fn on_host(&self) -> Option<u16> {
+        let published = self.published.as_ref().filter(|_| self.protocol == "tcp")?;
+        published.to_string().trim_matches('"').parse().ok().filter(|port| *port > 0)
+    }
 }
 
 #[derive(Clone, Default, Deserialize)]

@@ -3,14 +3,15 @@
 //! A service becomes either a [server](Converter::server) or, if it runs the tests, the [client](Converter::client).
 //! The keys that cannot be converted are collected in [`UnsupportedKeys`].
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use seedbed::scenario::Presets;
 use toml::{Table, Value, toml};
 
-use super::dumps;
+use super::dumps::{self, Store};
 use super::names::{CLIENT, escape_braces, host_names, host_path, role_name};
-use super::project::{Condition, Healthcheck, Other, Project, Service, unless_zero};
+use super::project::{Condition, Healthcheck, Other, Port, Project, Service, unless_zero};
 use super::suite::{Origin, Suite};
 use super::unsupported::UnsupportedKeys;
 
@@ -31,6 +32,9 @@ impl Converter<'_> {
     /// The role of a server. `suite` is the test suite of the project, if it has one.
     pub(super) fn server(mut self, suite: Option<&Suite>) -> Table {
         let mut role = self.common_keys(&role_name(self.name));
+        if !self.service.ports.is_empty() && suite.is_none_or(|suite| suite.origin != Origin::Host) {
+            self.note("ports", "nodes reach all ports of each other, and the host reaches none");
+        }
         set(&mut role, "depends_on", self.dependencies());
         set_if_some(&mut role, "ready", self.ready());
         if self.restarts() {
@@ -40,12 +44,19 @@ impl Converter<'_> {
 
         // The remaining keys serve the test suite.
         let Some(suite) = suite else { return role };
-        if suite.origin == Origin::Exec && suite.name == self.name {
-            set(&mut role, "publish", self.service.tcp_ports());
+        let store = dumps::store_of(self.service);
+        // The tests wait for a published port of a server that has no other sign of being ready.
+        if !role.contains_key("ready") || (suite.origin == Origin::Exec && suite.name == self.name) {
+            let ports = self.service.tcp_ports();
+            set(
+                &mut role,
+                "publish",
+                if ports.is_empty() { Vec::from_iter(store.map(|store| store.port)) } else { ports },
+            );
         }
-        if let Some(script) = dumps::script_for(self.service) {
+        if let Some(store) = store {
             let mut files = self.files();
-            let include = format!("{}/dumps/{script}", Presets::DIRECTORY);
+            let include = format!("{}/dumps/{}", Presets::DIRECTORY, store.script);
             files.insert(DUMP.to_owned(), toml! { include = include }.into());
             role.extend(toml! { files = files dump = { run = ["sh", DUMP], timeout = "10s" } });
         }
@@ -73,7 +84,8 @@ impl Converter<'_> {
         if self.service.tty {
             set(&mut role, "terminal", true);
         }
-        set(&mut role, "tests", self.tests(suite));
+        // The table makes the command a test suite even if it is empty.
+        role.insert("tests".to_owned(), self.tests(suite).into());
         role
     }
 
@@ -87,23 +99,43 @@ impl Converter<'_> {
         }
     }
 
-    /// The client's table `tests`: the path of its report, and the ports that it reaches on the loopback address.
+    /// The client's table `tests`.
     fn tests(&mut self, suite: &Suite) -> Table {
-        let report = Path::new(self.service.working_dir.as_deref().unwrap_or_default()).join(&suite.report);
-        if report.is_relative() {
-            self.refuse("command", "the path of the JUnit report must be absolute, unless `working_dir` is set");
-        }
         let mut tests = Table::new();
-        set(&mut tests, "report", report.display().to_string());
-
-        if suite.origin == Origin::Exec {
-            let ports = self.project.services.get(self.name).map(Service::tcp_ports).unwrap_or_default();
-            if ports.is_empty() {
-                self.note("expose", "the tests reach only the ports in `ports` and `expose` on 127.0.0.1");
+        if let Some(report) = &suite.report {
+            let report = Path::new(self.service.working_dir.as_deref().unwrap_or_default()).join(report);
+            if report.is_relative() {
+                self.refuse("command", "the path of the JUnit report must be absolute, unless `working_dir` is set");
             }
-            set(&mut tests, "forward", Table::from_iter([(role_name(self.name), ports.into())]));
+            set(&mut tests, "report", report.display().to_string());
         }
+        set(&mut tests, "forward", self.forwarded_ports(suite));
+
+        let stores = self.project.services.values().filter_map(dumps::store_of);
+        let private_tables = BTreeSet::from_iter(stores.flat_map(Store::private_tables));
+        set(&mut tests, "exempt", Vec::from_iter(private_tables));
         tests
+    }
+
+    /// The ports of each role that the tests reach on the loopback address.
+    fn forwarded_ports(&mut self, suite: &Suite) -> Table {
+        let mut forward = Table::new();
+        match suite.origin {
+            Origin::OwnService | Origin::Run => {}
+            Origin::Exec => {
+                let ports = self.project.services.get(self.name).map(Service::tcp_ports).unwrap_or_default();
+                if ports.is_empty() {
+                    self.note("expose", "the tests reach only the ports in `ports` and `expose` on 127.0.0.1");
+                }
+                set(&mut forward, &role_name(self.name), ports);
+            }
+            Origin::Host => {
+                for (name, service) in &self.project.services {
+                    set(&mut forward, &role_name(name), Vec::from_iter(service.ports.iter().filter_map(forward_entry)));
+                }
+            }
+        }
+        forward
     }
 
     /// Notes that a key of the service is left out or approximated.
@@ -131,9 +163,6 @@ impl Converter<'_> {
         let service = self.service;
         self.add_unsupported("", &service.other);
         self.add_unsupported("deploy.", &service.deploy.other);
-        if !service.ports.is_empty() {
-            self.note("ports", "nodes reach all ports of each other, and the host reaches none");
-        }
 
         let mut role = Table::new();
         set(&mut role, "image", self.image());
@@ -276,6 +305,12 @@ impl Converter<'_> {
         }
         !["no", "none"].contains(&policy)
     }
+}
+
+/// The entry of `tests.forward` for a published port.
+fn forward_entry(port: &Port) -> Option<Value> {
+    let (from, to) = (i64::from(port.on_host()?), i64::from(port.target));
+    Some(if from == to { to.into() } else { toml! { from = from to = to }.into() })
 }
 
 /// Sets a key, unless its value is an empty array or table.

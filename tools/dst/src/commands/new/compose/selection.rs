@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 
+use super::dumps::is_console;
 use super::names::host_names;
 use super::project::{Project, Service};
 use super::suite::{Origin, Suite, runs_tests};
@@ -36,7 +37,7 @@ pub(super) fn select(
     let mut supported = Names::new();
     let mut unsupported = Names::new();
     for (name, service) in &project.services {
-        if !project.is_enabled(name) || runs_tests(service) {
+        if !project.is_enabled(name) || runs_tests(service) || is_console(service) {
             continue;
         }
         if with_dependencies(project, name).is_disjoint(refused) {
@@ -60,9 +61,11 @@ pub(super) fn select(
         kept.extend(unsupported.iter().flat_map(|name| with_dependencies(project, name)));
     }
 
-    for (name, _) in project.services.extract_if(.., |name, _| !kept.contains(name)) {
+    for (name, service) in project.services.extract_if(.., |name, _| !kept.contains(name)) {
         let why = if unsupported.contains(&name) {
             "it or a dependency has a key that cannot be honoured, and the tests do not depend on it"
+        } else if is_console(&service) {
+            "it is a console for a database, and the tests do not depend on it"
         } else if supported.contains(&name) {
             "the tests do not seem to need it; otherwise add it to `depends_on`"
         } else {
@@ -71,7 +74,7 @@ pub(super) fn select(
         keys.note(format!("services.{name}"), why);
     }
 
-    // A service that only runs tests is replaced by the suite's version, whose command writes a JUnit report.
+    // A service that only runs tests is replaced by the suite's version, whose command may write a JUnit report.
     if let Some(suite) = suite
         && suite.origin == Origin::OwnService
     {

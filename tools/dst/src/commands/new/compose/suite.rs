@@ -1,10 +1,14 @@
-//! Finds the service that runs the tests of a Compose file. It becomes the client of the scenario.
+//! Finds the service that runs the tests of a Compose file, unless they run on the host. It becomes the client of the
+//! scenario.
+
+use std::env;
 
 use anyhow::Result;
 use clap::Args;
+use regex_lite::Regex;
 use seedbed::scenario::suggest;
 
-use super::junit::{ask_for_report, report_path};
+use super::junit::{add_runner_options, report_path};
 use super::project::{Project, Service};
 use crate::base::exit::BadInput;
 
@@ -32,11 +36,11 @@ impl SuiteArgs {
 
 /// The tests of a project.
 pub(super) struct Suite {
-    /// The name of the service from which it was made.
+    /// The name of the service from which it was made. It is empty for tests on the host.
     pub name: String,
     pub service: Service,
-    /// The path of the JUnit report in the container.
-    pub report: String,
+    /// The path of the JUnit report in the container, if the command is known to write one.
+    pub report: Option<String>,
     pub origin: Origin,
 }
 
@@ -49,14 +53,19 @@ pub(super) enum Origin {
     Run,
     /// As `Run`, and the tests reach the server on the loopback address.
     Exec,
+    /// The tests run on the host, and reach the published ports of all services on the loopback address.
+    Host,
 }
 
 impl Suite {
     /// The suite that the arguments describe, or else the first service that runs tests.
     pub(super) fn find(project: &Project, args: &SuiteArgs, command: &[String]) -> Result<Option<Suite>> {
         let Some(name) = args.service() else {
-            let mut services = project.services.iter().filter(|(_, service)| service.replicas() > 0);
-            return Ok(services.find_map(|(name, service)| Suite::new(name, service.clone(), Origin::OwnService)));
+            if !command.is_empty() {
+                return Ok(Some(Suite::new("", on_host(command)?, Origin::Host)));
+            }
+            let found = project.services.iter().find(|(_, service)| service.replicas() > 0 && runs_tests(service));
+            return Ok(found.map(|(name, service)| Suite::new(name, service.clone(), Origin::OwnService)));
         };
         let Some(original) = project.services.get(name) else {
             let help = suggest(name, "services", project.services.keys().map(String::as_str));
@@ -68,14 +77,7 @@ impl Suite {
             None => Origin::Run,
         };
 
-        let Some(suite) = Suite::new(name, one_off_container(original, command), origin) else {
-            let title =
-                format!("expected a command that is known to write a JUnit report, found `{}`", command.join(" "));
-            let help = "call pytest, gotestsum, node --test, vitest, mocha, jest or phpunit directly, or begin the \
-                        command with `env JUNIT_REPORT=PATH` to name the report that it writes";
-            return Err(BadInput::error(title, help));
-        };
-        Ok(Some(suite))
+        Ok(Some(Suite::new(name, one_off_container(original, command), origin)))
     }
 
     /// The value of `points` in `[swarm]`. A sweep alternates between this many runs with a single fault each, and one
@@ -92,19 +94,38 @@ impl Suite {
         }
     }
 
-    /// Makes a suite from a service, unless its command cannot be made to write a JUnit report.
-    fn new(name: &str, mut service: Service, origin: Origin) -> Option<Suite> {
+    /// Makes a suite from a service, whose command writes a JUnit report if its runner is a known one.
+    fn new(name: &str, mut service: Service, origin: Origin) -> Suite {
         if report_path(&service).is_none() {
-            ask_for_report(&mut service);
+            add_runner_options(&mut service);
         }
-        let report = report_path(&service)?;
-        Some(Suite { name: name.to_owned(), report, service, origin })
+        Suite { name: name.to_owned(), report: report_path(&service), service, origin }
     }
 }
 
 /// Whether the command of a service is recognized as a test suite.
 pub(super) fn runs_tests(service: &Service) -> bool {
-    Suite::new("", service.clone(), Origin::OwnService).is_some()
+    report_path(service).is_some() || add_runner_options(&mut service.clone()) || has_test_command(service)
+}
+
+/// Whether a command ends like `npm test`, `npm run test:e2e` or `manage.py test`.
+fn has_test_command(service: &Service) -> bool {
+    let line = Vec::from_iter(service.entrypoint.iter().chain(&service.command).flatten().cloned()).join(" ");
+    let runners = r"\b(npm|pnpm|yarn|bun|go|cargo|make|mix|rails|dotnet|mvnw?|gradlew?|manage\.py)";
+    Regex::new(&format!(r"{runners}( run)? test\b")).expect("the pattern is valid").is_match(&line)
+}
+
+/// A service that runs `command` in the working directory, with the whole file system of the host as its image.
+fn on_host(command: &[String]) -> Result<Service> {
+    // Nothing else is taken from the environment, which may hold secrets.
+    let environment = ["HOME", "PATH"].map(|name| Some((name.to_owned(), Some(env::var(name).ok()?))));
+    Ok(Service {
+        entrypoint: Some(command.to_vec()),
+        image: Some("/".to_owned()),
+        environment: environment.into_iter().flatten().collect(),
+        working_dir: Some(env::current_dir()?.display().to_string()),
+        ..Service::default()
+    })
 }
 
 /// A service that runs `command` with the image, the environment and the files of `original`, but without its ports,
