@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use anyhow::Result;
 use seedbed::Scenario;
 use seedbed::scenario::Bounds;
 use seedbed::tally::Expectations;
@@ -13,11 +14,13 @@ use serde_json::{Value, json};
 use toolchains::test::name_of_tests;
 use twox_hash::XxHash3_64;
 
+use super::points::FirstTier;
 use crate::base::build::Build;
 use crate::catalog::executables::Built;
 use crate::catalog::programs::TEST;
 use crate::catalog::saved::name;
 use crate::catalog::scenarios;
+use crate::exec::batch::Batch;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::sample::Sample;
 use crate::exec::pool::shard::Shard;
@@ -30,7 +33,7 @@ pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
 /// The number of ranges for labels. All their seeds are below 2^53, so JavaScript and jq keep them exact.
 const LABELS: u64 = 9_000_000;
 
-/// The time of a sweep that is given neither seeds nor a time.
+/// The time of a sweep that is given neither seeds nor a time, except for its test suites.
 pub(crate) const DEFAULT_TIME: Duration = Duration::from_secs(60);
 
 /// The approximate number of runs from which the metrics of a sweep are computed.
@@ -106,6 +109,9 @@ pub(crate) struct Swept {
     pub planted: Vec<String>,
     /// The seed of the only run of a frozen run or corpus entry.
     pub frozen_seed: Option<u64>,
+    /// The seeds of a test suite in a sweep without a given extent. The budget does not apply to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_tier: Option<FirstTier>,
     /// The digest that a corpus entry must have.
     pub digest: Option<String>,
     /// The bounds on counters over a whole sweep.
@@ -162,6 +168,7 @@ impl Swept {
             test: TestName::of(scenario),
             planted: Vec::new(),
             frozen_seed: None,
+            first_tier: None,
             digest: None,
             expect: bounds,
             sweep_seeds: runs_for_minimums,
@@ -210,6 +217,27 @@ impl Definition {
         }
     }
 
+    /// Lets each test suite of an application end after the first tier of its points, unless the user has chosen the
+    /// seeds or the time. This makes one run of each, which lists the points.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made.
+    pub(crate) fn end_suites_after_first_tier(&mut self, subjects: &[RunSubject<'_>], batch: &Batch) -> Result<()> {
+        let Request { seeds, label, is_budget_chosen, .. } = &self.request;
+        if seeds.is_some() || label.is_some() || *is_budget_chosen {
+            return Ok(());
+        }
+        for (swept, subject) in self.scenarios.iter_mut().zip(subjects).filter(|(swept, _)| swept.frozen_seed.is_none())
+        {
+            swept.first_tier = FirstTier::of(subject, batch)?;
+        }
+        if self.scenarios.iter().all(|swept| swept.first_tier.is_some()) {
+            self.request.budget = None;
+        }
+        Ok(())
+    }
+
     /// The runs of a shard, beginning now.
     pub(crate) fn plan(&self, shard: Shard) -> Plan {
         self.resumed_plan(shard, Duration::ZERO)
@@ -219,8 +247,17 @@ impl Definition {
     pub(crate) fn resumed_plan(&self, shard: Shard, spent: Duration) -> Plan {
         let first = self.request.first_seed();
         let count = self.request.seeds.as_ref().map_or(u64::MAX, |seeds| seeds.end) - first;
-        let seeds = self.scenarios.iter().map(|swept| swept.frozen_seed.map_or((first, count), |seed| (seed, 1)));
-        Plan::new(seeds, shard, self.request.budget, spent)
+        let seeds = self.scenarios.iter().map(|swept| match swept.frozen_seed {
+            Some(seed) => (seed, 1),
+            None => (first, swept.first_tier.map_or(count, |tier| tier.runs)),
+        });
+        let mut plan = Plan::new(seeds, shard, self.request.budget, spent);
+        for (scenario, swept) in self.scenarios.iter().enumerate() {
+            if let Some(FirstTier { runs, last_seed }) = swept.first_tier {
+                plan.fix_runs(scenario, runs, last_seed);
+            }
+        }
+        plan
     }
 
     /// The runs that are repeated without `--verify`.

@@ -44,7 +44,8 @@ pub(crate) struct SweepArgs {
     /// The seeds to run for each scenario: A to B-1, or 0 to N-1
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     pub seeds: Option<Range<u64>>,
-    /// Stop starting new runs after this much real time [default: 60s, unless --seeds is given]
+    /// Stop starting new runs after this much real time [default: 60s, unless --seeds is given; the test suite of an
+    /// application ends after the first tier of its points]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub lasts: Option<Duration>,
     /// Label the sweep, for example with the date; the first seed is derived from the label
@@ -152,15 +153,17 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
             let help = "use --coverage without a file here, and give the file to `cargo dst merge`";
             return Err(BadInput::error("--print runs nothing, so it cannot write the file of --coverage", help));
         }
-        let job = Sweep::new(args.options()?, registry, console)?.job_file(&args.parallel.batch(workers, console))?;
+        let batch = args.parallel.batch(workers, console);
+        let job = Sweep::new(args.options()?, registry, &batch)?.job_file(&batch)?;
         console.print_verbatim(&job.text)?;
         console.say(&format!("submit this file: {} FILE\n", job.submit_command));
         console.say(&format!("when the job has finished: {}\n", job.merge_command));
         return Ok(Exit::Passed);
     }
     args.reports.of(registry, console, args.coverage.lcov(), |files| {
-        let sweep = Sweep::new(args.options()?, registry, console)?;
+        let batch = args.parallel.batch(workers, console);
+        let sweep = Sweep::new(args.options()?, registry, &batch)?;
         let output = Output { console, json: args.reports.json, files, bundles: args.bundles.create()? };
-        sweep.run(&args.parallel.batch(workers, console).interruptible()?, &output)
+        sweep.run(&batch.interruptible()?, &output)
     })
 }

@@ -25,6 +25,8 @@ struct Slice {
     /// The number of its seeds before the first one of this shard.
     skipped: u64,
     runs: u64,
+    /// For a scenario that is exempt from the time budget, its last position in the whole sweep, and the seed there.
+    fixed_end: Option<(u64, u64)>,
 }
 
 impl Plan {
@@ -40,7 +42,7 @@ impl Plan {
         let slices = seeds.into_iter().map(|(first_seed, count)| {
             let skipped = shard.distance(earlier_runs);
             earlier_runs += u128::from(count);
-            Slice { first_seed, skipped, runs: count.saturating_sub(skipped).div_ceil(shard.of) }
+            Slice { first_seed, skipped, runs: count.saturating_sub(skipped).div_ceil(shard.of), fixed_end: None }
         });
         Plan { slices: slices.collect(), step: shard.of, budget, began: Instant::now(), spent }
     }
@@ -48,6 +50,12 @@ impl Plan {
     /// A plan with `runs` runs of one scenario, starting at seed 0, and without a time budget.
     pub(crate) fn of(runs: u64) -> Plan {
         Plan::new([(0, runs)], Shard::WHOLE, None, Duration::ZERO)
+    }
+
+    /// Lets a scenario make all the `runs` that it has in the whole sweep, however long that takes. The last of them
+    /// has the given seed.
+    pub(crate) fn fix_runs(&mut self, scenario: usize, runs: u64, last_seed: u64) {
+        self.slices[scenario].fixed_end = Some((runs - 1, last_seed));
     }
 
     /// How many runs there are, if time does not end them first.
@@ -73,12 +81,20 @@ impl Plan {
 
     /// The n-th run of a scenario, or `None` if it has no such run.
     pub(crate) fn run(&self, scenario: usize, n: u64) -> Option<Run> {
-        Some(Run { scenario, seed: self.slices[scenario].first_seed + self.position(scenario, n)? })
+        let Slice { first_seed, fixed_end, .. } = self.slices[scenario];
+        let position = self.position(scenario, n)?;
+        let last_seed = fixed_end.and_then(|(last, seed)| (position == last).then_some(seed));
+        Some(Run { scenario, seed: last_seed.unwrap_or(first_seed + position) })
     }
 
     /// Whether the time budget has been used up.
     pub(super) fn is_late(&self) -> bool {
         self.budget.is_some_and(|budget| self.elapsed() >= budget)
+    }
+
+    /// Whether a scenario has had its time.
+    pub(super) fn is_late_for(&self, scenario: usize) -> bool {
+        self.slices[scenario].fixed_end.is_none() && self.is_late()
     }
 
     /// The time budget, if any.

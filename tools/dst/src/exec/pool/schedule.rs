@@ -100,8 +100,8 @@ impl<'a> Schedule<'a> {
     fn least_served(&self) -> Option<usize> {
         let shares = self.shares.iter().enumerate();
         let open = shares.filter(|(index, share)| !share.is_abandoned && share.begun < self.plan.runs_of(*index));
-        let (scenario, share) = open.min_by_key(|(_, share)| (share.charged(), share.begun))?;
-        (share.begun == 0 || !self.plan.is_late()).then_some(scenario)
+        let in_time = open.filter(|(index, share)| share.begun == 0 || !self.plan.is_late_for(*index));
+        in_time.min_by_key(|(_, share)| (share.charged(), share.begun)).map(|(scenario, _)| scenario)
     }
 
     /// A run has ended, and took this long.
@@ -147,6 +147,13 @@ mod tests {
     fn every_scenario_runs_once_when_time_is_up_at_once() {
         let plan = plan(0..u64::MAX, Some(Duration::ZERO));
         assert_eq!(all(&mut Schedule::new(&plan)), [(0, 0), (1, 0), (2, 0)]);
+    }
+
+    #[test]
+    fn a_scenario_that_is_exempt_from_the_budget_makes_all_its_runs() {
+        let mut plan = plan(0..3, Some(Duration::ZERO));
+        plan.fix_runs(1, 3, 7);
+        assert_eq!(all(&mut Schedule::new(&plan)), [(0, 0), (1, 0), (2, 0), (1, 1), (1, 7)]);
     }
 
     #[test]

@@ -324,7 +324,7 @@ impl Local<'_> {
         };
         let plan = self.definition.plan(self.part());
         let mut extent = Vec::new();
-        if request.seeds.is_some() {
+        if request.seeds.is_some() || request.budget.is_none() {
             extent.push(text::count(plan.total(), "run"));
         }
         if let Some(budget) = request.budget {

@@ -26,7 +26,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use crate::base::exit::BadInput;
-use crate::base::observer::Observer;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved;
 use crate::catalog::shard_inputs::ShardInputs;
@@ -84,7 +83,8 @@ impl<'a> Sweep<'a> {
     /// # Errors
     ///
     /// If there is nothing to run, a scenario is invalid, or an option does not fit the scenarios.
-    pub(crate) fn new(options: Options, registry: &'a Registry<'a>, observer: &dyn Observer) -> Result<Sweep<'a>> {
+    pub(crate) fn new(options: Options, registry: &'a Registry<'a>, batch: &Batch) -> Result<Sweep<'a>> {
+        let observer = &*batch.observer;
         let subjects = subjects::named(&options.scenarios, &options.request, registry, observer)?;
         if matches!(options.place, Place::Host { refresh: true, .. }) {
             check_refresh(&subjects)?;
@@ -95,7 +95,8 @@ impl<'a> Sweep<'a> {
             let help = "remove the flag: it measures unmodified programs, and not systems that are compiled into `dst`";
             return Err(BadInput::error(title, help));
         }
-        let definition = Definition { executables, ..Definition::new(options.request.clone(), &subjects) };
+        let mut definition = Definition { executables, ..Definition::new(options.request.clone(), &subjects) };
+        definition.end_suites_after_first_tier(&subjects, batch)?;
         if matches!(options.place, Place::Cluster(_)) {
             job::check_size(&definition)?;
         }

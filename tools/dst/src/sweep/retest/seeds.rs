@@ -4,16 +4,13 @@
 //! *point*, which is a single fault at a single call. Seed 3 draws random faults, seed 4 tries the next point, and so
 //! on. After the last point, a new *round* tries the first one again, with other draws.
 
-use std::ops::ControlFlow;
-
 use anyhow::Result;
-use seedbed::Report;
 use seedbed::fault_points::SEEDS_PER_BASELINE;
 use seedbed::scenario::Replay;
 
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
-use crate::exec::worker::Run;
+use crate::sweep::points::{first_report, points_per_period};
 
 /// Some of the seeds of a scenario, without an end.
 pub(crate) enum Seeds {
@@ -91,24 +88,6 @@ impl Seeds {
             }
         }
     }
-}
-
-/// The report of seed 0, which lists all points.
-fn first_report(subject: &RunSubject<'_>, batch: &Batch) -> Result<Option<Box<Report>>> {
-    let mut first = None;
-    batch.run(&[subject.task()], &[Run { scenario: 0, seed: 0 }], |_, report| {
-        first = report;
-        ControlFlow::Continue(())
-    })?;
-    Ok(first)
-}
-
-/// The value of `points` in the swarm of an application, and 0 for any other scenario.
-fn points_per_period(subject: &RunSubject<'_>) -> u64 {
-    let task = subject.task();
-    let tries_point = |seed: u64| task.plan(seed).is_ok_and(|plan| plan.run.point.is_some());
-    // With `points = N`, the seeds below N try points, so N is the first seed that tries none.
-    (0..=u64::from(u8::MAX)).find(|&seed| !tries_point(seed)).unwrap_or(0)
 }
 
 #[cfg(test)]
