@@ -187,10 +187,13 @@ def read_payment(payment):
 def serve(port, talk):
     listener = socket.create_server(("", port))
 
+    def answer(connection):
+        with contextlib.suppress(OSError, IndexError), connection, connection.makefile("rb") as lines:
+            talk(connection, lines)
+
     def accept():
         while True:
-            with contextlib.suppress(OSError, IndexError), listener.accept()[0] as connection:
-                talk(connection, connection.makefile("rb"))
+            threading.Thread(target=answer, args=[listener.accept()[0]], daemon=True).start()
 
     thread = threading.Thread(target=accept, daemon=True)
     thread.start()
@@ -237,7 +240,8 @@ def test_with_timeout():
     thread = threading.Thread(target=lambda: results.append(test("127.0.0.1")), daemon=True)
     thread.start()
     thread.join(2)
-    redis("FLUSHALL")
+    with contextlib.suppress(OSError):
+        redis("FLUSHALL")
     return results == [True]
 
 

@@ -162,8 +162,10 @@ fn is_essential(fault: Fault, class: Class, is_background: bool, is_http: bool) 
 /// The request that has caused a message. A background job is attributed to the latest write, since the reads after
 /// that write often only poll for the job's result.
 fn cause(traffic: &Traffic, message: &Message) -> usize {
-    let is_from_requested_server = message.key.caller == traffic.server(message.request);
-    if !message.is_background || is_from_requested_server {
+    // A server may still clean up after its reply, but a write then is the work of a job in its own process.
+    let is_write = traffic.calls[message.call].decoded.class() == Class::Write;
+    let is_cleanup = message.key.caller == traffic.server(message.request) && !is_write;
+    if !message.is_background || is_cleanup {
         return message.request;
     }
 

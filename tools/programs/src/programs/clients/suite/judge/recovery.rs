@@ -81,7 +81,13 @@ impl Judge<'_> {
 
         // The application runs in the process of the suite, so a new execution would also have a new application.
         // The only evidence of an outage is then that several later tests of this execution have got errors.
-        let next = self.experiment.request + 1;
+        // Those that have begun before a late reply may only have waited for it.
+        let next = traffic::with(|traffic| match traffic.firing() {
+            Some(firing) if self.point.fault.is_lasting() => {
+                traffic.requests.partition_point(|request| request.began <= firing.ends)
+            }
+            _ => self.experiment.request + 1,
+        });
         let affected_tests = traffic::with(|traffic| {
             // Without the plugin no test is known, and each request stands for one.
             let test_of = |request: usize| traffic.requests[request].test.as_ref().ok_or(request);
