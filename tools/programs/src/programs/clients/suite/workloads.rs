@@ -43,7 +43,8 @@ pub(super) async fn try_without_faults(params: &Rc<Params>) {
     let after_heal = if suite.after_heal == suite.during_faults {
         let mut repeated = during_faults.clone();
         if let Some(failure) = repeated.repeat(params).await {
-            let (name, message) = (failure.name(), &failure.message);
+            let name = failure.name();
+            let message = &failure.message;
             return fail_as_vacuous(&format!(
                 "a mix of faults needs a suite that can run again on its own data, but then {name} fails: {message}"
             ));

@@ -306,7 +306,8 @@ impl Traffic {
         // An unanswered request overlaps the new one only if it certainly expects a reply. That is known for HTTP,
         // gRPC and marked requests, which alone can have the status `no_reply`.
         let overlaps = self.indices().any(|index| self.is_open(index) && self.status(index) == Status::no_reply());
-        let (first_message, first_call) = (self.messages.len(), self.calls.len());
+        let first_message = self.messages.len();
+        let first_call = self.calls.len();
         self.requests.push(Request {
             kind,
             test: self.test.clone(),
