@@ -193,7 +193,8 @@ def serve(port, talk):
 
     def accept():
         while True:
-            threading.Thread(target=answer, args=[listener.accept()[0]], daemon=True).start()
+            with contextlib.suppress(OSError):
+                threading.Thread(target=answer, args=[listener.accept()[0]], daemon=True).start()
 
     thread = threading.Thread(target=accept, daemon=True)
     thread.start()
