@@ -53,6 +53,8 @@ fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
     assert!(replayed.contains("program:sleep:exit-0"), "{replayed}");
 
     assert!(dst(directory, "new scenario programs none", BAD_INPUT).contains("expected the command of a server"));
+    assert!(dst(directory, "new scenario programs none -- sleep", BAD_INPUT).contains("expected the port"));
+    assert!(dst(directory, "new scenario c.json none --port 80 -- true", BAD_INPUT).contains("remove --port"));
     assert!(dst(directory, "new scenario kv one --port 80 -- sleep", BAD_INPUT).contains("does not take a command"));
 }
 

@@ -188,7 +188,14 @@ fn check_flags(args: &NewScenarioArgs, template: Template<'_>) -> Result<()> {
         let help = "to test your own server, use the system `programs`";
         return Err(BadInput::error(format!("`{}` does not take a command", args.system), help));
     }
-    Ok(())
+
+    match (template, args.server.port) {
+        (Template::ComposeFile, Some(_)) => Err(BadInput::error("a Compose file has its own ports", "remove --port")),
+        (Template::Command, None) if !args.server.command.is_empty() => {
+            Err(BadInput::error("expected the port of the server, found none", "add --port before the command"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Validates the name of the new scenario, and returns the path of its file.

@@ -34,7 +34,7 @@ TLS certificates must be valid on the `date`. `quiet` is how long the server may
 pub(crate) struct ServerArgs {
     /// The TCP port on which the server listens
     #[arg(long, group = "place", requires = "command", value_parser = clap::value_parser!(u16).range(1..))]
-    port: Option<u16>,
+    pub port: Option<u16>,
     /// How to exercise the server: `redis` or `http` sends requests in that protocol, and `connect` checks only that
     /// the server recovers. Any other value is a client program, which receives HOST:PORT and its own name as arguments
     /// and prints a history [default: connect]
