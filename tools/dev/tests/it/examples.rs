@@ -127,9 +127,10 @@ fn in_markdown(line: &str) -> Vec<String> {
 /// Runs the commands of a text one after the other, in a directory of their own. Returns how many there were.
 fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     // Each adapter is a program of its own, and `.ci/run adapters` runs their examples. A node for Maelstrom has to be
-    // built, which `.ci/run programs_maelstrom` does, and `.ci/run programs_go` has the compiler of Go.
-    let is_elsewhere =
-        |command: &str| ["cd systems/adapters/", "maelstrom -", "test ./"].iter().any(|it| command.starts_with(it));
+    // built, which `.ci/run programs_maelstrom` does. `.ci/run programs_go` has the compiler of Go, and `.ci/run shop`
+    // has Docker Compose.
+    let elsewhere = ["cd systems/adapters/", "maelstrom -", "test ./", "new scenario compose.yaml"];
+    let is_elsewhere = |command: &str| elsewhere.iter().any(|it| command.starts_with(it));
     // The example systems are native, so they have no shell. The tests of `tools` run one.
     let is_ours =
         |command: &String| !command.contains(['{', '<']) && !is_elsewhere(command) && !command.ends_with("-- sh");
