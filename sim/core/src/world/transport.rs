@@ -255,6 +255,14 @@ impl World {
         self.reset_connections(self.ends_of(one, other));
     }
 
+    /// Ends a connection between two nodes. For the server, the client has closed it, and the client gets a reset.
+    pub fn close_connection(&mut self, client: Addr, server: Addr) {
+        for ConnectionEnd { node, socket } in self.ends_of(client, server) {
+            let end = if node == server.node { Socket::receive_close } else { Socket::receive_reset };
+            self.tcp(node, |stack, cx| stack.with(socket, cx, end));
+        }
+    }
+
     /// [Cuts off](Socket::cut_off) both ends of the connection between two ports.
     pub(super) fn cut_off_connection(&mut self, one: Addr, other: Addr, last_bytes: &[u8]) {
         for ConnectionEnd { node, socket } in self.ends_of(one, other) {

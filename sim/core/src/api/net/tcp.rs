@@ -114,8 +114,13 @@ impl TcpStream {
     /// Returns `ConnectionRefused` if the other node is powered on but nothing is listening, `TimedOut` if it does not
     /// respond for 131 s, and `NetworkUnreachable` if `to` is not a node of the cluster.
     pub async fn connect(to: Addr) -> io::Result<TcpStream> {
-        let socket = Socket::new(Family::Ipv4, Protocol::Tcp);
-        let to = SocketAddr::new(to.node.host().ip().into(), to.port);
+        TcpStream::connect_to_ip(SocketAddr::new(to.node.host().ip().into(), to.port)).await
+    }
+
+    /// As [`TcpStream::connect`], for a program that listens only on an address such as that of loopback.
+    #[doc(hidden)]
+    pub async fn connect_to_ip(to: SocketAddr) -> io::Result<TcpStream> {
+        let socket = Socket::new(if to.is_ipv4() { Family::Ipv4 } else { Family::Ipv6 }, Protocol::Tcp);
         poll_fn(|cx| or_wait(&socket, OUT, cx, socket.connect(to))).await?;
         Ok(TcpStream(socket))
     }

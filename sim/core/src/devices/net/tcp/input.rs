@@ -216,6 +216,17 @@ impl Socket {
             return self.receive_reset(cx);
         }
         self.incoming.buffer.extend(last_bytes);
+        self.make_up_fin(cx);
+    }
+
+    /// Receives a FIN that the peer has not sent, unless the connection is still opening or already closing.
+    pub(crate) fn receive_close(&mut self, cx: &mut Context<'_>) {
+        if self.state == State::Established {
+            self.make_up_fin(cx);
+        }
+    }
+
+    fn make_up_fin(&mut self, cx: &mut Context<'_>) {
         self.incoming.has_ended = true;
         self.incoming.is_cut_off = true;
         self.timers.acknowledge_at = NEVER;
