@@ -6,7 +6,7 @@ use crate::codecs::Codecs;
 use crate::part::{Content, Endpoint, Part, Side};
 use crate::status::Status;
 use crate::words::{self, begins_with, words};
-use crate::{grpc, http1, mysql, postgres, smtp, sql, tls};
+use crate::{grpc, http1, mysql, postgres, smtp, sql, text, tls};
 
 /// The most bytes of a request or a reply that a [`Call`] keeps.
 pub const KEPT_BYTES: usize = 4096;
@@ -47,6 +47,21 @@ const READS: [&str; 27] = [
 
 /// The commands of Redis and SMTP that set up, check or end a connection.
 const HANDSHAKES: [&str; 8] = ["AUTH", "CLIENT", "EHLO", "HELLO", "HELO", "INFO", "PING", "QUIT"];
+
+/// The commands with which a client of Redis waits for a job or a message.
+const WAITS: [&str; 11] = [
+    "BLMOVE",
+    "BLMPOP",
+    "BLPOP",
+    "BRPOP",
+    "BRPOPLPUSH",
+    "BZPOPMAX",
+    "BZPOPMIN",
+    "PSUBSCRIBE",
+    "SUBSCRIBE",
+    "XREAD",
+    "XREADGROUP",
+];
 
 /// How likely a fault at a call is to do damage, in descending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,6 +153,34 @@ impl Call {
     /// Whether the request is one of HTTP in any version, including gRPC.
     pub fn is_http(&self) -> bool {
         self.endpoint.is_some() || self.is_http1()
+    }
+
+    /// Whether the request is a command of Redis, in the encoding that client libraries use.
+    pub fn is_redis(&self) -> bool {
+        self.endpoint.is_none() && matches!(self.request[..], [b'*', b'1'..=b'9', ..])
+    }
+
+    /// Whether the request waits for a job or a message.
+    pub fn awaits_work(&self) -> bool {
+        begins_with(&self.request, &WAITS)
+    }
+
+    /// Whether the request executes a prepared SQL statement, and so has only values.
+    pub fn is_execution(&self) -> bool {
+        postgres::is_bind(&self.request) || mysql::is_execute(&self.request)
+    }
+
+    /// Whether the call is a [write](Class::Write), or changes rows within a transaction.
+    pub fn changes_data(&self) -> bool {
+        self.class() == Class::Write || postgres::completes_write(&self.reply) || mysql::has_changed_rows(&self.reply)
+    }
+
+    /// The request and the reply as texts.
+    pub fn texts(&self) -> [String; 2] {
+        if self.is_http() {
+            return [self.name(), self.status().to_string()];
+        }
+        [&self.request, &self.reply].map(|bytes| text::printable(bytes))
     }
 
     /// Whether the request is the text of a mail in SMTP.

@@ -5,6 +5,7 @@ use crate::words::begins_with;
 
 const OK: u8 = 0;
 const ERR: u8 = 0xff;
+const COM_STMT_EXECUTE: u8 = 0x17;
 
 /// The sequence number is 1 in the reply to a command, and higher during the login.
 pub(crate) fn is_login(reply: &[u8]) -> bool {
@@ -21,6 +22,15 @@ pub(crate) fn is_write(request: &[u8], reply: &[u8]) -> Option<bool> {
         [_length, 0, 0, 1, kind, rows, ..] => Some(begins_with(request, &["COMMIT"]) || (*kind == OK && *rows > 0)),
         _ => None,
     }
+}
+
+/// Whether a reply counts changed rows, even within a transaction.
+pub(crate) fn has_changed_rows(reply: &[u8]) -> bool {
+    matches!(reply, [_length, 0, 0, 1, OK, 1..=255, ..])
+}
+
+pub(crate) fn is_execute(request: &[u8]) -> bool {
+    matches!(request, [_, _, 0, 0, COM_STMT_EXECUTE, ..])
 }
 
 /// The status of a reply that is a single OK or ERR packet.

@@ -16,10 +16,14 @@ fn take_message<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     Some((*tag, body))
 }
 
-/// The body, if the bytes are exactly one message.
-pub(crate) fn only_body(mut bytes: &[u8]) -> Option<&[u8]> {
-    let (_, body) = take_message(&mut bytes)?;
-    bytes.is_empty().then_some(body)
+/// The bodies with a NUL between them, if the bytes are a sequence of whole messages.
+pub(crate) fn bodies(mut bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut bodies = Vec::new();
+    while !bytes.is_empty() {
+        let (_, body) = take_message(&mut bytes)?;
+        bodies.push(body);
+    }
+    Some(bodies.join(&0))
 }
 
 /// The server answers the request for TLS with one byte, and a login with a message of type `R`.
@@ -34,6 +38,20 @@ pub(crate) fn is_write(reply: &[u8]) -> Option<bool> {
     let completions = rest.strip_suffix(READY_FOR_QUERY)?;
     let mut commands = sql::WRITES.iter().map(|(verb, _)| *verb).chain(["COMMIT"]);
     Some(*state == b'I' && commands.any(|command| contains(completions, command.as_bytes())))
+}
+
+/// Whether a reply has the `CommandComplete` of a statement that changes rows, even within a transaction.
+pub(crate) fn completes_write(reply: &[u8]) -> bool {
+    // The middle of a long reply may be missing, so its messages cannot be followed from the beginning.
+    (0..reply.len()).any(|start| match &reply[start..] {
+        [b'C', 0, 0, 0, _length, tag @ ..] => sql::WRITES.iter().any(|(verb, _)| tag.starts_with(verb.as_bytes())),
+        _ => false,
+    })
+}
+
+/// Whether a request begins with `Bind`.
+pub(crate) fn is_bind(request: &[u8]) -> bool {
+    request.starts_with(b"B\0")
 }
 
 pub(crate) fn status(mut reply: &[u8]) -> Option<Status> {

@@ -85,7 +85,7 @@ fn size(bytes: &[u8]) -> String {
     if bytes.len() == 1 { "<1 byte>".to_owned() } else { format!("<{} bytes>", bytes.len()) }
 }
 
-fn printable(bytes: &[u8]) -> String {
+pub(crate) fn printable(bytes: &[u8]) -> String {
     strings(bytes).unwrap_or_else(|| size(bytes))
 }
 
@@ -95,8 +95,9 @@ fn strings(bytes: &[u8]) -> Option<String> {
     if let Some(error @ Status::SqlError { .. }) = sql_status(bytes) {
         return Some(error.to_string().replace(char::is_control, " "));
     }
-    // A byte of the length may be printable.
-    let text = String::from_utf8_lossy(postgres::only_body(bytes).unwrap_or(bytes));
+    // The tag of a message is printable, and a byte of its length may be.
+    let bodies = postgres::bodies(bytes);
+    let text = String::from_utf8_lossy(bodies.as_deref().unwrap_or(bytes));
     if text.matches(char::REPLACEMENT_CHARACTER).count() * 3 > bytes.len() {
         return None;
     }
