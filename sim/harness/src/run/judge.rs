@@ -46,7 +46,8 @@ impl<'a> Ended<'a> {
         let mut vacuous = if has_reason { None } else { self.vacuous(!failures.is_empty()) };
         let client_role = prepared.instance.client_role();
         let samples = prepared.samples(&self.finished.history, &prepared.take_backlog());
-        let faults = prepared.injector.injections();
+        // An attempt holds its only client for as long as it likes, which says nothing about the time of a recovery.
+        let faults = if prepared.attempt.is_some() { Vec::new() } else { prepared.injector.injections() };
         let metrics = prepared.measures.of(&self.finished, &faults, &samples, client_role.as_deref());
 
         // Windows need a complete main phase, which the power loss for a crash state cuts short.
