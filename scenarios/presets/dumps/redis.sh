@@ -1,6 +1,6 @@
-# Prints each element of each key of the local Redis or Valkey that does not expire, as a pattern of its key, a tab
-# and a JSON object. In the pattern, `*` replaces what looks like an identifier, so that `cart:17` and `cart:18` are one
-# table.
+# Prints each element of each key of the local Redis or Valkey, as a pattern of its key, a tab and a JSON object. In the
+# pattern, `*` replaces what looks like an identifier, so that `cart:17` and `cart:18` are one table. A `~` precedes the
+# pattern of a key that expires.
 set -e
 password="${REDIS_PASSWORD:-$VALKEY_PASSWORD}"
 [ -z "$password" ] || export REDISCLI_AUTH="$password"
@@ -41,14 +41,13 @@ local lines = {}
 for database in redis.call("INFO", "keyspace"):gmatch("db(%d+):") do
   redis.call("SELECT", database)
   for _, key in ipairs(redis.call("KEYS", "*")) do
-    if redis.call("PTTL", key) == -1 then
-      local reader = readers[redis.call("TYPE", key).ok] or readers.string
-      local values = redis.call(reader[3], key, unpack(reader, 4))
-      for index = 1, #values, reader[1] do
-        local row = reader[2](values[index], values[index + 1])
-        row._key = database == "0" and key or database .. "/" .. key
-        lines[#lines + 1] = pattern_of(key) .. "\t" .. cjson.encode(row)
-      end
+    local name = (redis.call("PTTL", key) == -1 and "" or "~") .. pattern_of(key)
+    local reader = readers[redis.call("TYPE", key).ok] or readers.string
+    local values = redis.call(reader[3], key, unpack(reader, 4))
+    for index = 1, #values, reader[1] do
+      local row = reader[2](values[index], values[index + 1])
+      row._key = database == "0" and key or database .. "/" .. key
+      lines[#lines + 1] = name .. "\t" .. cjson.encode(row)
     end
   end
 end

@@ -80,9 +80,50 @@ pub struct Points {
     pub requests: Vec<SuiteRequest>,
     /// The names of all tests, if the runner has marked them.
     pub tests: Vec<String>,
+    /// The names of the pairs of requests that have no points, since they cannot be sent again.
+    #[serde(default)]
+    pub unsendable_pairs: Vec<String>,
+    /// The race that has failed the run.
+    #[serde(default)]
+    pub race: Option<Race>,
 }
 
-/// A request of a test suite.
+/// Two requests of which one was held at a call while the other ran. The arrays are in the order of [`Contender`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Race {
+    /// What the report calls them.
+    pub names: [String; 2],
+    /// Their statuses. A job has none.
+    pub statuses: [Option<String>; 2],
+    /// Their calls, in the order in which these went to the servers.
+    pub steps: Vec<RaceStep>,
+}
+
+/// One side of a [`Race`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Contender {
+    /// The request that began first, and was held.
+    Held,
+    /// The request or the job that ran meanwhile.
+    Rival,
+}
+
+/// A call between services in a [`Race`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RaceStep {
+    /// The side that has caused it.
+    pub contender: Contender,
+    /// The name of the calling node.
+    pub caller: String,
+    /// The text of the call.
+    pub request: String,
+    /// The text of its reply, which may be empty.
+    pub reply: String,
+    /// Whether this is the call that was held.
+    pub is_held: bool,
+}
+
+/// A request of a test suite, or a pair of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SuiteRequest {
     /// The name that similar requests share, such as `POST /orders/*`.
@@ -182,6 +223,11 @@ pub fn release_stream(from: Addr, to: Addr) {
     world::with(|world| world.release_stream(from, to));
 }
 
+/// Ends a TCP connection between two nodes, as if its client had closed it. This does not count as a fault.
+pub fn close_connection(client: Addr, server: Addr) {
+    world::with(|world| world.close_connection(client, server));
+}
+
 impl Prepared<'_> {
     /// Hands the run to its director, if it has one.
     pub(super) fn make_attempt(&mut self, scope: Scope) -> Result<(), ScenarioError> {
@@ -245,6 +291,15 @@ impl Attempt<'_, '_> {
         if !is_live {
             self.prepared.injector.idle_until(deadline);
         }
+        self.check_alive()
+    }
+
+    /// Checks that the run may go on.
+    ///
+    /// # Errors
+    ///
+    /// If the run has failed.
+    pub fn check_alive(&self) -> Result<(), RunOver> {
         if world::has_failed() { Err(RunOver) } else { Ok(()) }
     }
 
@@ -359,7 +414,7 @@ impl Attempt<'_, '_> {
     }
 
     /// Ends the setup, and begins the attempt. For each point, `point_requests` has the position of its request among
-    /// all requests of the suite.
+    /// all requests of the suite. Points in one request that need different lookaheads have different positions.
     ///
     /// # Errors
     ///
@@ -428,8 +483,17 @@ impl Attempt<'_, '_> {
 
     /// Sets [`Points::is_unjudged`] in the report.
     pub fn leave_unjudged(&mut self) {
+        self.reported_points().is_unjudged = true;
+    }
+
+    /// Sets [`Points::race`] in the report.
+    pub fn report_race(&mut self, race: Race) {
+        self.reported_points().race = Some(race);
+    }
+
+    fn reported_points(&mut self) -> &mut Points {
         let points = self.prepared.attempt.as_mut().and_then(|notes| notes.points.as_mut());
-        points.expect("the points have been reported").is_unjudged = true;
+        points.expect("the points have been reported")
     }
 
     /// Adds a warning to the report.

@@ -112,7 +112,7 @@ pub(crate) struct Ledger {
     /// The obligations that were declared during the run.
     pub required: BTreeSet<(ObligationKind, String)>,
     pub evidence: Evidence,
-    /// Why the test of this run has skipped itself.
+    /// Why this run is skipped.
     pub why_skipped: Option<&'static str>,
 }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use anyhow::Result;
-use seedbed::Report;
 use seedbed::attempt::SuiteRequest;
+use seedbed::{Outcome, Report};
 use serde::{Deserialize, Serialize};
 
 use crate::exec::batch::Batch;
@@ -32,6 +32,9 @@ pub(crate) struct TriedPoints {
     with_points: BTreeSet<String>,
     /// The names of the requests at which a fault was injected.
     disturbed: BTreeSet<String>,
+    /// The pairs of requests that cannot be sent again.
+    #[serde(default)]
+    unsendable_pairs: BTreeSet<String>,
 }
 
 /// [`TriedPoints`] as the summary reports them.
@@ -46,6 +49,8 @@ pub(crate) struct PointCoverage {
     pub undisturbed: Vec<String>,
     /// The tests that cause no call between services.
     pub without_points: Vec<String>,
+    /// The pairs of requests that were not tried for races, since they cannot be sent again.
+    pub unsendable_pairs: Vec<String>,
 }
 
 /// The name under which a request is reported: that of its test, or else its own.
@@ -64,7 +69,9 @@ impl TriedPoints {
         self.add_list(points.request_of.len(), points.second_tier);
         self.tests.extend(points.tests.iter().cloned());
         self.with_points.extend(points.requests.iter().map(display_name));
-        if !report.faults.is_empty() && !points.is_unjudged {
+        self.unsendable_pairs.extend(points.unsendable_pairs.iter().cloned());
+        // A run is skipped if it finds that its pair of requests cannot race.
+        if (!report.faults.is_empty() || report.outcome == Outcome::Skipped) && !points.is_unjudged {
             self.tried.insert(points.tried);
             self.disturbed.insert(display_name(points.disturbed_request()));
         }
@@ -81,6 +88,7 @@ impl TriedPoints {
         self.tests.extend(other.tests.iter().cloned());
         self.with_points.extend(other.with_points.iter().cloned());
         self.disturbed.extend(other.disturbed.iter().cloned());
+        self.unsendable_pairs.extend(other.unsendable_pairs.iter().cloned());
     }
 
     /// Returns `None` if no run had any points.
@@ -92,6 +100,7 @@ impl TriedPoints {
             tried_in_second_tier: self.tried.range(self.total - self.second_tier..).count(),
             undisturbed: self.with_points.difference(&self.disturbed).cloned().collect(),
             without_points: self.tests.difference(&self.with_points).cloned().collect(),
+            unsendable_pairs: self.unsendable_pairs.iter().cloned().collect(),
         })
     }
 }

@@ -158,7 +158,7 @@ pub(crate) struct Counts {
     pub failed: u64,
     /// Runs in which a check gave up, that tested nothing, or that exceeded a limit.
     pub unknown: u64,
-    /// Runs of an existing test that has skipped itself.
+    /// Runs of an existing test that has skipped itself, or of a pair of requests that was not interleaved.
     pub skipped: u64,
 }
 

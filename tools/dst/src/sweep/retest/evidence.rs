@@ -123,7 +123,10 @@ impl<'a> Evidence<'a> {
             }
             RunClass::WithoutEvidence => self.note_reason(report),
         }
-        if report.outcome != Outcome::Unknown && self.is_of_request(report) {
+        // A pair of requests that could not be tried may be the very one that has the bug.
+        let is_untried = report.outcome == Outcome::Skipped
+            && report.programs.points.as_ref().is_some_and(|points| points.is_unjudged);
+        if report.outcome != Outcome::Unknown && !is_untried && self.is_of_request(report) {
             self.judged_points.extend(report.programs.points.as_ref().map(|points| points.tried));
         }
         class

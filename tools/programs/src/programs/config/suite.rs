@@ -43,6 +43,10 @@ pub(crate) struct Suite {
     /// The roles without a `dump` that may get the same mail or HTTP write several times.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub at_least_once: Vec<String>,
+    /// Regular expressions for the requests that never overlap another request or a job, by names such as
+    /// `POST /admin/import`. They are not tried for races. The empty expression matches all requests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sequential: Vec<Pattern>,
     /// Whether the partial effect of a failed request is also a failure after a kill, and across two servers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub atomic: bool,
@@ -117,6 +121,11 @@ impl Suite {
     /// Whether the calls with this name change nothing.
     pub(crate) fn is_read(&self, call: &str) -> bool {
         self.reads.iter().any(|pattern| pattern.0.is_match(call))
+    }
+
+    /// Whether the requests with this name are in no pair.
+    pub(crate) fn is_sequential(&self, request: &str) -> bool {
+        self.sequential.iter().any(|pattern| pattern.0.is_match(request))
     }
 
     /// Whether the test with this name must pass even during the faults.

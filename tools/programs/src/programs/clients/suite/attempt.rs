@@ -2,18 +2,26 @@
 //!
 //! The attempt takes the baseline, and then runs the suite up to the request of its point. There it makes the
 //! [control experiments](super::control), and hands over to the [`Judge`], which injects the fault. The baseline and
-//! these experiments are *lookaheads*: forks of the process that compute a result, and leave the run as it was.
+//! these experiments are *lookaheads*: forks of the process that compute a result, and leave the run as it was. The
+//! point of a [`race`] takes the same course, with other experiments and another judge.
 
 use std::rc::Rc;
 
 use seedbed::attempt::{Attempt, NextMove, RunOver};
 
-use super::baseline::Baseline;
+use super::baseline::{Baseline, Point, Target};
 use super::control::Control;
 use super::experiment::{Experiment, client};
 use super::judge::Judge;
+use super::race::{self, Serial, Untried};
 use super::{START_UP, traffic};
 use crate::programs::config::params::Params;
+
+/// The results of the control experiments for a [`Target`].
+enum Measured {
+    Request(Control),
+    Pair(Box<Result<Serial, Untried>>),
+}
 
 /// Directs a run from the end of its setup.
 pub(super) fn direct(run: &mut Attempt<'_, '_>, params: &Rc<Params>) -> Result<(), RunOver> {
@@ -31,7 +39,7 @@ pub(super) fn direct(run: &mut Attempt<'_, '_>, params: &Rc<Params>) -> Result<(
 
 fn why_no_points(run: &Attempt<'_, '_>, baseline: &Baseline) -> String {
     if baseline.has_calls {
-        return "`bad_links` and `kills` allow no fault at its calls".to_owned();
+        return "`bad_links` and `kills` allow no fault at its calls, and it has no pair that can race".to_owned();
     }
     if baseline.reaches_application {
         return "none of its requests makes a service call another".to_owned();
@@ -48,34 +56,44 @@ fn why_no_points(run: &Attempt<'_, '_>, baseline: &Baseline) -> String {
 /// a run with a point in request 5 may continue from a snapshot at request 2. It then goes round the loop again to
 /// reach request 5. This is why `run.index`, which selects the point, is read anew each time.
 fn try_point(run: &mut Attempt<'_, '_>, params: &Rc<Params>, baseline: &Baseline) -> Result<(), RunOver> {
-    // For each point, the index of the request in which it lies.
-    let point_requests = Vec::from_iter(baseline.points.iter().map(|point| point.request));
-    run.begin(&point_requests)?;
+    let positions = baseline.positions();
+    run.begin(&positions)?;
     let executed = run.spawn(client(params), baseline.execute_again(params));
 
     loop {
-        let request = point_requests[run.index(point_requests.len())];
+        let Target { request, pair } = baseline.target(&baseline.points[run.index(positions.len())]);
         let experiment = Experiment { params, baseline, request, executed: &executed };
         experiment.run_suite_until(run, &|traffic| traffic.requests.len() > request)?;
         let name = &experiment.usual().identity.name;
         let is_as_in_baseline =
             traffic::with(|traffic| traffic.requests.len() > request && traffic.name(request) == *name);
         if !is_as_in_baseline {
-            run.report_points(baseline.summary(run.index(point_requests.len())));
+            run.report_points(baseline.summary(run.index(positions.len())));
             run.give_up("the suite has not repeated the requests of its baseline");
             return Err(RunOver);
         }
-        let control = Control::measure(run, &experiment)?;
+        let measured = match pair {
+            None => Measured::Request(Control::measure(run, &experiment)?),
+            Some(pair) => Measured::Pair(Box::new(Serial::measure(run, &experiment, &baseline.pairs.all[pair]))),
+        };
+        // A lookahead without a result has failed the run, which must not become a snapshot then.
+        run.check_alive()?;
 
         // Nothing so far depends on the fault, so other runs can continue from a snapshot of this moment.
-        let next_move = run.part_from_others(&point_requests)?;
+        let next_move = run.part_from_others(&positions)?;
         if next_move == NextMove::AdvanceSuite {
             continue;
         }
 
-        let index = run.index(point_requests.len());
+        let index = run.index(positions.len());
         run.report_points(baseline.summary(index));
         baseline.note_evidence(experiment.usual());
-        return Judge { params, point: &baseline.points[index], control: &control, experiment }.try_point(run);
+        return match (&baseline.points[index], &measured) {
+            (Point::Fault(point), Measured::Request(control)) => {
+                Judge { params, point, control, experiment }.try_point(run)
+            }
+            (Point::Race(point), Measured::Pair(serial)) => race::try_race(run, &experiment, point, serial),
+            _ => unreachable!("a snapshot continues only with the points of its target"),
+        };
     }
 }

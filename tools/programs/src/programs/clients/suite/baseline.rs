@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
+use check::sort;
 use seedbed::NodeId;
 use seedbed::attempt::{Attempt, Nodes, Points, RunOver, SuiteRequest};
 use seedbed::scenario::Diagnostic;
@@ -14,24 +15,24 @@ use serde::{Deserialize, Serialize};
 use super::effects::{Dump, DumpError};
 use super::execution::{Executed, execute};
 use super::experiment::{client, on_client};
-use super::points::{self, Point};
+use super::points::{self, FaultPoint};
+use super::race::{Pairs, RacePoint};
 use super::status::Status;
 use super::traffic::{self, Known, Traffic};
 use super::verdict::{self, Usual};
-use super::{outgoing, reads, suite};
+use super::{JOB_DELAY, outgoing, reads, suite};
 use crate::programs::config::params::Params;
 
-/// How long the jobs of the last request may take after the suite has ended.
-const LAST_JOBS: Duration = Duration::from_secs(4);
-
-/// How long the idle application is watched after that. The calls that it makes in this time are periodic polls.
+/// How long the idle application is watched after its last jobs. The calls that it makes then are periodic polls.
 const IDLE: Duration = Duration::from_secs(6);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Baseline {
     pub usual: Usual,
     pub requests: Vec<UsualRequest>,
+    /// In the order in which the seeds try them.
     pub points: Vec<Point>,
+    pub pairs: Pairs,
     /// Whether any request is for the application.
     pub reaches_application: bool,
     /// Whether any request has made a service call another.
@@ -45,6 +46,20 @@ pub(super) struct Baseline {
     known: Known,
     /// The names of the tests that have passed, if the plugin for pytest has reported them.
     pub tests: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Point {
+    Fault(FaultPoint),
+    Race(RacePoint),
+}
+
+/// What a point disturbs: the request with an index, or a pair that begins with it. The points with one target share
+/// their control experiments.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Target {
+    pub request: usize,
+    pub pair: Option<usize>,
 }
 
 /// A request of the suite in the baseline.
@@ -70,8 +85,8 @@ impl Baseline {
         let Some(usual) = passed else { return Err(RunOver) };
 
         // Keep recording after the suite has ended, to tell its background jobs from periodic polls.
-        let idle_from = Duration::from_nanos(run.now_ns()) + LAST_JOBS;
-        run.run_until(LAST_JOBS + IDLE, &|| false)?;
+        let idle_from = Duration::from_nanos(run.now_ns()) + JOB_DELAY;
+        run.run_until(JOB_DELAY + IDLE, &|| false)?;
 
         let nodes = run.nodes();
         let mut baseline = traffic::with(|traffic| Baseline::from_traffic(traffic, params, usual, &nodes, idle_from));
@@ -85,7 +100,7 @@ impl Baseline {
 
         // An attempt may repeat the suite to see that the application has recovered. An application in the process of
         // the suite would then be a new one.
-        if baseline.points.iter().any(|point| point.key.caller != client(params)) {
+        if baseline.faults().any(|point| point.key.caller != client(params)) {
             let shared = params.clone();
             let mut usual = baseline.usual.clone();
             let repetition = async move { (usual.repeat(&shared).await.is_none(), usual) };
@@ -109,13 +124,21 @@ impl Baseline {
         let has_outgoing_calls = outgoing::dump(&traffic.calls, params, &relays).tables().next().is_some();
         let fingerprints = Vec::from_iter(traffic.indices().map(|index| traffic.fingerprint(index)));
         let passed = traffic.ended_tests.iter().filter(|test| test.failure.is_none());
+
+        let has_effects = has_outgoing_calls || params.replicas().next().is_some();
+        let (pairs, races) =
+            if has_effects { Pairs::list(traffic, suite(params), nodes, &polls) } else { Default::default() };
+        let faults = points::list(traffic, suite(params), nodes, &polls);
+        let mut points = Vec::from_iter(faults.into_iter().map(Point::Fault).chain(races.into_iter().map(Point::Race)));
+        sort::by_key(&mut points, |point| !point.is_in_first_tier());
         Baseline {
             usual,
             requests: traffic.indices().map(|index| UsualRequest::new(traffic, index, &fingerprints)).collect(),
-            points: points::list(traffic, suite(params), nodes, &polls),
-            reaches_application: traffic.indices().any(|index| is_for_application(traffic, index, nodes)),
+            points,
+            pairs,
+            reaches_application: traffic.indices().any(|index| traffic.is_for_application(index, nodes)),
             has_calls,
-            has_effects: has_outgoing_calls || params.replicas().next().is_some(),
+            has_effects,
             is_repeatable: false,
             relays,
             known: Known { polls, calls_of_suite: traffic.calls_of_suite() },
@@ -123,10 +146,32 @@ impl Baseline {
         }
     }
 
+    fn faults(&self) -> impl Iterator<Item = &FaultPoint> {
+        self.points.iter().filter_map(|point| if let Point::Fault(fault) = point { Some(fault) } else { None })
+    }
+
+    pub(super) fn target(&self, point: &Point) -> Target {
+        match point {
+            Point::Fault(fault) => Target { request: fault.request, pair: None },
+            Point::Race(race) => Target { request: self.pairs.all[race.pair].request, pair: Some(race.pair) },
+        }
+    }
+
+    /// The targets of all points, in the order in which the suite reaches them.
+    fn targets(&self) -> Vec<Target> {
+        Vec::from_iter(BTreeSet::from_iter(self.points.iter().map(|point| self.target(point))))
+    }
+
+    /// For each point, the position of its target among them.
+    pub(super) fn positions(&self) -> Vec<usize> {
+        let targets = self.targets();
+        self.points.iter().map(|point| targets.partition_point(|target| *target < self.target(point))).collect()
+    }
+
     /// Whether a request causes calls for which it does not wait.
     pub(super) fn has_job(&self, request: usize) -> bool {
-        let is_of_job = |point: &Point| point.is_background && !self.known.polls.contains(&point.key);
-        self.points.iter().any(|point| point.request == request && is_of_job(point))
+        let is_of_job = |point: &FaultPoint| point.is_background && !self.known.polls.contains(&point.key);
+        self.faults().any(|point| point.request == request && is_of_job(point))
     }
 
     /// Begins a new recording of the traffic, and returns the task that executes the suite.
@@ -150,17 +195,28 @@ impl Baseline {
 
     /// The points for the report of the run that tries one of them.
     pub(super) fn summary(&self, tried: usize) -> Points {
-        // The report lists only the requests that have points, and each point refers to its position in that list.
-        let with_points: BTreeSet<usize> = self.points.iter().map(|point| point.request).collect();
-        let with_points = Vec::from_iter(with_points);
-        let position = |point: &Point| with_points.partition_point(|request| *request < point.request);
+        let identity = |target: Target| match target.pair {
+            Some(pair) => self.pairs.all[pair].identity.clone(),
+            None => self.requests[target.request].identity.clone(),
+        };
         Points {
             tried,
             is_unjudged: false,
-            second_tier: self.points.iter().filter(|point| !point.is_in_first_tier).count(),
-            request_of: self.points.iter().map(position).collect(),
-            requests: with_points.iter().map(|request| self.requests[*request].identity.clone()).collect(),
+            second_tier: self.points.iter().filter(|point| !point.is_in_first_tier()).count(),
+            request_of: self.positions(),
+            requests: self.targets().into_iter().map(identity).collect(),
             tests: self.tests.clone(),
+            unsendable_pairs: self.pairs.unsendable.iter().cloned().collect(),
+            race: None,
+        }
+    }
+}
+
+impl Point {
+    fn is_in_first_tier(&self) -> bool {
+        match self {
+            Point::Fault(fault) => fault.is_in_first_tier,
+            Point::Race(race) => race.is_in_first_tier(),
         }
     }
 }
@@ -168,11 +224,10 @@ impl Baseline {
 impl UsualRequest {
     fn new(traffic: &Traffic, index: usize, fingerprints: &[u64]) -> UsualRequest {
         let request = &traffic.requests[index];
-        let next = traffic.requests.get(index + 1);
         UsualRequest {
             identity: SuiteRequest { name: traffic.name(index), test: request.test.clone() },
             status: traffic.status(index),
-            is_concurrent: request.overlaps || next.is_some_and(|next| next.overlaps),
+            is_concurrent: traffic.is_concurrent(index),
             is_repeated: fingerprints[index + 1..].contains(&fingerprints[index]),
             is_write: traffic.is_write(index),
             last_read: reads::after(traffic, index).pop(),
@@ -182,14 +237,5 @@ impl UsualRequest {
     /// Whether a status is the usual one. An error or an unknown status never is.
     pub(super) fn has_status(&self, status: &Status) -> bool {
         matches!(status, Status::Answer(_) | Status::Refusal(_)) && *status == self.status
-    }
-}
-
-/// Whether a request goes to the application.
-fn is_for_application(traffic: &Traffic, request: usize, nodes: &Nodes) -> bool {
-    match traffic.call_of(request) {
-        Some(call) if !call.is_loopback() => nodes.application.contains(&call.callee.node),
-        // The application runs in the process of the suite.
-        _ => true,
     }
 }

@@ -6,9 +6,9 @@ use seedbed::attempt::{Attempt, RunOver};
 
 use super::effects::{self, Baselines, Dump, DumpError, Expectation};
 use super::experiment::{Dumped, Experiment};
-use super::reads::{self, Read};
+use super::resend::Recorded;
 use super::wait::{self, Pace, Wait};
-use super::{suite, traffic};
+use super::{reads, suite, traffic};
 
 /// What a request with a fault is compared with.
 pub(super) struct Control {
@@ -16,7 +16,7 @@ pub(super) struct Control {
     /// The pace of the waits, which the attempt must keep.
     pub pace: Pace,
     /// The reads that follow the request in the baseline, and get no server error even if it is never made.
-    pub reads: Vec<Read>,
+    pub reads: Vec<Recorded>,
 }
 
 pub(super) enum ExpectedEffect {
@@ -73,10 +73,13 @@ impl Control {
 
 /// Lets the suite go on to the last read after the request. Those of the baseline would not do, since the suite may
 /// have chosen other names there.
-fn following_reads(run: &Attempt<'_, '_>, experiment: &Experiment<'_>, last: usize) -> Result<Vec<Read>, RunOver> {
+fn following_reads(run: &Attempt<'_, '_>, experiment: &Experiment<'_>, last: usize) -> Result<Vec<Recorded>, RunOver> {
     experiment.run_suite_until(run, &|traffic| traffic.requests.len() > last && !traffic.is_open(last))?;
     Ok(traffic::with(|traffic| {
-        reads::after(traffic, experiment.request).into_iter().filter_map(|index| Read::of(traffic, index)).collect()
+        reads::after(traffic, experiment.request)
+            .into_iter()
+            .filter_map(|index| reads::record(traffic, index))
+            .collect()
     }))
 }
 
@@ -85,15 +88,16 @@ fn without_request(
     run: &Attempt<'_, '_>,
     experiment: &Experiment<'_>,
     pace: Pace,
-    reads: &[Read],
-) -> Result<(Dumped, Vec<Read>), RunOver> {
+    reads: &[Recorded],
+) -> Result<(Dumped, Vec<Recorded>), RunOver> {
     experiment.hold_suite(run, 0);
     experiment.settle(run, pace)?;
     let dump = experiment.dump(run)?;
 
     // No test reads what it has failed to create, so an application may answer that with a server error, or even crash.
     // Such a crash ends only this fork.
-    let works = |read: &&Read| read.send(run, experiment.params).is_ok_and(|status| !status.is_error());
+    _ = experiment.disconnect_suite(run, reads);
+    let works = |read: &&Recorded| experiment.resend(run, read).is_ok_and(|status| !status.is_error());
     let working = reads.iter().filter(works).cloned().collect();
     Ok((dump, working))
 }

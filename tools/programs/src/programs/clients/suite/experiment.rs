@@ -6,6 +6,7 @@
 //! in a fork of the process.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use seedbed::attempt::{self, Attempt, RunOver};
 use super::baseline::{Baseline, UsualRequest};
 use super::effects::{Dump, DumpError};
 use super::execution::Executed;
-use super::points::Point;
+use super::points::FaultPoint;
+use super::resend::Recorded;
 use super::status::Status;
 use super::traffic::{self, Traffic, Trigger};
 use super::wait::{self, Pace, Wait};
@@ -97,7 +99,7 @@ impl Experiment<'_> {
     }
 
     /// Prepares the fault of a point, which then fires at its message.
-    pub(super) fn arm(&self, run: &Attempt<'_, '_>, point: &Point) {
+    pub(super) fn arm(&self, run: &Attempt<'_, '_>, point: &FaultPoint) {
         let lasts = point.lasts(self.recovery());
         let inject = run.prepare_fault(&point.injected(), lasts);
         let trigger = Trigger::Armed { key: point.key.clone(), skipped: point.skipped, lasts, inject };
@@ -172,6 +174,25 @@ impl Experiment<'_> {
         });
     }
 
+    /// Closes the connections of the held suite to the servers of some requests. A server that takes one connection at a
+    /// time could not answer these requests otherwise. The suite must not be released afterwards.
+    pub(super) fn disconnect_suite(&self, run: &Attempt<'_, '_>, requests: &[Recorded]) -> Result<(), RunOver> {
+        // The handshake of the latest connection may still be on its way.
+        wait::run_until(run, SENDING, &|| false)?;
+        let connections = traffic::with(|traffic| BTreeSet::from_iter(traffic.calls_from(0).map(|call| call.ends())));
+        for (suite, server) in connections {
+            if requests.iter().any(|request| request.server == server) && attempt::is_connected(suite, server) {
+                attempt::close_connection(suite, server);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a request of the suite again, and returns its status.
+    pub(super) fn resend(&self, run: &Attempt<'_, '_>, request: &Recorded) -> Result<Status, RunOver> {
+        on_client(run, self.params, request.clone().send())
+    }
+
     /// Waits until both the request and the fault, if one fires, have been over for `recovery`.
     pub(super) fn settle(&self, run: &Attempt<'_, '_>, pace: Pace) -> Result<(), RunOver> {
         let mut wait = Wait::new(run, pace);
@@ -182,8 +203,13 @@ impl Experiment<'_> {
         }
     }
 
-    /// The data of the servers, and the outgoing calls since the request began.
+    /// The lasting data of the servers, and the outgoing calls since the request began.
     pub(super) fn dump(&self, run: &Attempt<'_, '_>) -> Result<Dumped, RunOver> {
+        Ok(self.dump_with_expiring(run)?.map(Dump::without_expiring))
+    }
+
+    /// The same with the rows that expire. After a fault they may rightly remain, as does the lock of a killed process.
+    pub(super) fn dump_with_expiring(&self, run: &Attempt<'_, '_>) -> Result<Dumped, RunOver> {
         let calls = traffic::with(|traffic| {
             // An earlier test may have used the same idempotency key.
             let calls = &traffic.calls[traffic.requests[self.request].first_call..];

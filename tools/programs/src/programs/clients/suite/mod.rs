@@ -14,10 +14,11 @@
 //! | `workloads` | the runs with ordinary faults |
 //! | `baseline`, `points` | the execution without faults, and the faults to try at its calls |
 //! | `effects`, `outgoing` | the changes that a request makes to the dumps; the calls that count as such changes |
-//! | `reads` | the reads that follow a request |
+//! | `reads`, `resend` | the reads that follow a request; how a request is sent again |
 //! | `experiment`, `wait` | the continuations of a run from the beginning of a request; how time passes in them |
 //! | `control` | those continuations that have no fault |
 //! | `attempt`, `judge` | the course of an attempt, and the rules that it checks |
+//! | `race` | the attempts that run two requests at once |
 
 mod attempt;
 mod baseline;
@@ -30,7 +31,9 @@ mod junit;
 mod marks;
 mod outgoing;
 mod points;
+mod race;
 mod reads;
+mod resend;
 mod status;
 mod traffic;
 mod verdict;
@@ -59,6 +62,9 @@ pub(crate) const POINTS_PER_SWARM: u8 = 15;
 /// The time that services get to finish their start, since a worker has no port that shows when it is ready. The calls
 /// of its start must not be taken for points.
 const START_UP: Duration = Duration::from_secs(5);
+
+/// The job of a request is expected to make its calls within this time.
+const JOB_DELAY: Duration = Duration::from_secs(4);
 
 /// No test runner gives up on a test sooner than this.
 const SHORTEST_TIMEOUT: Duration = Duration::from_secs(1);

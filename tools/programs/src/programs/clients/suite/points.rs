@@ -26,7 +26,7 @@ const STATUS: u16 = 503;
 /// How long a killed caller stays down.
 const RESTART: Duration = Duration::from_millis(100);
 
-/// The faults at a message. [`Point::describe`] has a sentence for each.
+/// The faults at a message. [`FaultPoint::describe`] has a sentence for each.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Fault {
     LostRequest,
@@ -39,7 +39,7 @@ pub(super) enum Fault {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Point {
+pub(super) struct FaultPoint {
     /// The index of the request that causes the message.
     pub request: usize,
     pub key: Key,
@@ -83,7 +83,7 @@ struct MessageKind {
 }
 
 /// Lists the points of a baseline. A handshake or a poll has them only at its first occurrence.
-pub(super) fn list(traffic: &Traffic, suite: &Suite, nodes: &Nodes, polls: &BTreeSet<Key>) -> Vec<Point> {
+pub(super) fn list(traffic: &Traffic, suite: &Suite, nodes: &Nodes, polls: &BTreeSet<Key>) -> Vec<FaultPoint> {
     // For each request, link and name, the first such call.
     let mut first_calls = BTreeMap::new();
     let mut seen_kinds = BTreeSet::new();
@@ -108,7 +108,7 @@ pub(super) fn list(traffic: &Traffic, suite: &Suite, nodes: &Nodes, polls: &BTre
             continue;
         }
 
-        let request = cause(traffic, message);
+        let request = traffic.cause(message);
         let first_call = *first_calls.entry((request, caller, callee, call.name())).or_insert(message.call);
         let is_distinct = seen_kinds.insert(MessageKind {
             endpoint: (traffic.name(request), traffic.status(request)),
@@ -137,7 +137,7 @@ pub(super) fn list(traffic: &Traffic, suite: &Suite, nodes: &Nodes, polls: &BTre
             let call = call.name();
             ranked.push((
                 rank,
-                Point { request, key: key.clone(), skipped, is_background, fault, is_in_first_tier, call },
+                FaultPoint { request, key: key.clone(), skipped, is_background, fault, is_in_first_tier, call },
             ));
         }
     }
@@ -157,19 +157,6 @@ fn is_essential(fault: Fault, class: Class, is_background: bool, is_http: bool) 
         (Class::Write, _) => is_http,
         (Class::Other, _) => false,
     }
-}
-
-/// The request that has caused a message. A background job is attributed to the latest write, since the reads after
-/// that write often only poll for the job's result.
-fn cause(traffic: &Traffic, message: &Message) -> usize {
-    // A server may still clean up after its reply, but a write then is the work of a job in its own process.
-    let is_write = traffic.calls[message.call].decoded.class() == Class::Write;
-    let is_cleanup = message.key.caller == traffic.server(message.request) && !is_write;
-    if !message.is_background || is_cleanup {
-        return message.request;
-    }
-
-    (0..=message.request).rev().find(|request| traffic.is_write(*request)).unwrap_or(message.request)
 }
 
 /// The faults that suit a message, and that the scenario allows on its nodes.
@@ -194,7 +181,7 @@ impl Fault {
     }
 }
 
-impl Point {
+impl FaultPoint {
     /// The fault as a scenario would have it.
     pub(super) fn injected(&self) -> fault::Fault<Vec<String>> {
         fault::Fault::Message(match self.fault {

@@ -44,6 +44,11 @@ impl Status {
         matches!(self, Status::Error(_))
     }
 
+    /// Whether the service says that it has done what was asked.
+    pub(super) fn is_success(&self) -> bool {
+        matches!(self, Status::Answer(text) if !text.parse().is_ok_and(|code| AMBIGUOUS.contains(&code)))
+    }
+
     /// GraphQL reports its errors in the body, which may be compressed or too long.
     fn from_graphql(body: &[u8]) -> Status {
         let compact = Vec::from_iter(body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()));

@@ -28,6 +28,9 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// A call that has had no reply for this long is not expected to get one.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// The limit of a wait for a late effect. A limit of CPU time would make the verdict depend on the host.
+pub(super) const STEPS_OF_LONG_WAIT: u64 = 500_000;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pace {
     /// The nodes run all the time.
@@ -97,7 +100,7 @@ impl Wait {
         let left = || end.saturating_sub(now(run));
         let is_done = || traffic::with(|traffic| done(traffic));
         while !left().is_zero() && self.has_steps_left(run) && !is_done() {
-            run_until(run, left().min(AWAKE), &|| false)?;
+            run_until(run, left().min(AWAKE), &is_done)?;
             attempt::note_progress();
             let may_pause = self.pace == Pace::Skipping && left() > LAST_AWAKE && !is_done();
             if may_pause && traffic::with(|traffic| self.is_idle(traffic, now(run))) {

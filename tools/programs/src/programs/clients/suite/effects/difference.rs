@@ -17,6 +17,8 @@ pub(in super::super) struct Difference {
     detail: Detail,
     /// A row that shows the difference, as the dump has printed it.
     line: String,
+    /// Whether that row is a usual one, which the table now lacks.
+    is_missing: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -37,9 +39,8 @@ struct WrongValue {
 impl Difference {
     /// Returns `None` if the two changes are the same.
     pub(super) fn of(table: &Table, found: &Change, usual: &Change) -> Option<Difference> {
-        // Both changes begin with the same rows. So a row that only the usual one removes is a surplus too.
-        let surplus = found.gained.minus(&usual.gained).plus(&usual.lost.minus(&found.lost));
-        let missing = usual.gained.minus(&found.gained).plus(&found.lost.minus(&usual.lost));
+        let surplus = found.surplus_over(usual);
+        let missing = usual.surplus_over(found);
         let (row, line) = surplus.iter().chain(missing.iter()).next()?;
 
         let values = if surplus.len() == missing.len() { wrong_values(row, line, &missing) } else { Vec::new() };
@@ -48,7 +49,12 @@ impl Difference {
         } else {
             Detail::Values(values)
         };
-        Some(Difference { table: table.clone(), detail, line: shorten(line, ROW_WIDTH) })
+        Some(Difference {
+            table: table.clone(),
+            detail,
+            line: shorten(line, ROW_WIDTH),
+            is_missing: surplus.is_empty(),
+        })
     }
 
     /// Returns a clause such as "`orders` gains 2 rows instead of 1" or "`balance` is 80 instead of 90 in `accounts`".
@@ -59,10 +65,10 @@ impl Difference {
                 let describe =
                     |WrongValue { column, found, usual }: &_| format!("`{column}` is {found} instead of {usual}");
                 let clauses = Vec::from_iter(values.iter().take(SHOWN_COLUMNS).map(describe));
-                let receiver = if *kind == Kind::Stored { String::new() } else { format!(" to {server}") };
+                let receiver = if self.table.has_calls() { format!(" to {server}") } else { String::new() };
                 format!("{} in `{name}`{receiver}", clauses.join(" and "))
             }
-            (Detail::Counts { .. }, Kind::Stored) => {
+            (Detail::Counts { .. }, Kind::Stored | Kind::Expiring) => {
                 let describe = |(verb, found, usual)| format!("{verb} {} instead of {usual}", count(found, "row"));
                 format!("`{name}` {}", Vec::from_iter(self.unusual_counts().map(describe)).join(" and "))
             }
@@ -72,9 +78,9 @@ impl Difference {
         }
     }
 
-    /// The row that shows the difference, after the name of its table.
+    /// A clause with the row that shows the difference.
     pub(in super::super) fn row(&self) -> String {
-        format!("{} {}", self.table.name, self.line)
+        format!("`{}` {} {}", self.table.name, if self.is_missing { "lacks" } else { "has" }, self.line)
     }
 
     /// Returns a text such as "orders gains more". It has no values, so it is equal for differences with one cause.
@@ -104,7 +110,7 @@ impl Difference {
 
     /// Whether a service has accepted another number of calls than usual.
     pub(in super::super) fn is_count_of_calls(&self) -> bool {
-        self.table.kind != Kind::Stored && matches!(self.detail, Detail::Counts { .. })
+        self.table.has_calls() && matches!(self.detail, Detail::Counts { .. })
     }
 
     /// The verb, the found number and the usual number of each count that differs.
@@ -129,7 +135,9 @@ fn wrong_values(row: &Row, line: &str, missing: &Rows) -> Vec<WrongValue> {
         };
         Vec::from_iter(columns.into_iter().map(value))
     };
-    missing.iter().map(compare).min_by_key(Vec::len).unwrap_or_default()
+    // An identifier that is in too many rows also differs from the one row that rightly has it.
+    let looks_right = |values: &[WrongValue]| values.iter().all(|value| value.found == value.usual);
+    missing.iter().map(compare).min_by_key(|values| (looks_right(values), values.len())).unwrap_or_default()
 }
 
 /// The value of a column without its mask, as in JSON.

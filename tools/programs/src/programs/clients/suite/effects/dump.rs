@@ -24,6 +24,8 @@ pub(in super::super) struct Table {
 pub(in super::super) enum Kind {
     /// The data of a server with a `dump`.
     Stored,
+    /// Such data that expires, like the entries of a cache. A dump marks it with `~` before the name of its table.
+    Expiring,
     /// The [outgoing calls](crate::programs::clients::suite::outgoing) with one name that a service has accepted.
     Calls,
     /// The same for a service that the scenario lists in `at_least_once`.
@@ -31,6 +33,10 @@ pub(in super::super) enum Kind {
 }
 
 impl Table {
+    pub(super) fn has_calls(&self) -> bool {
+        matches!(self.kind, Kind::Calls | Kind::RepeatableCalls)
+    }
+
     pub(in super::super) fn as_witness(&self) -> Witness {
         Witness::Table(self.name.clone())
     }
@@ -70,11 +76,17 @@ impl Dump {
             for line in lines.iter().filter(|line| !line.is_empty()) {
                 let parts = line.split_once([' ', '\t']);
                 let (name, row) = parts.ok_or_else(|| error(format!("expected a table and a row, found {line:?}")))?;
-                self.add(Table { server: server.name.clone(), name: name.to_owned(), kind: Kind::Stored }, row);
+                let (name, kind) = name.strip_prefix('~').map_or((name, Kind::Stored), |name| (name, Kind::Expiring));
+                self.add(Table { server: server.name.clone(), name: name.to_owned(), kind }, row);
             }
         }
         self.0.retain(|table, _| !suite(&params).is_exempt(&table.name));
         Ok(self)
+    }
+
+    pub(in super::super) fn without_expiring(mut self) -> Dump {
+        self.0.retain(|table, _| table.kind != Kind::Expiring);
+        self
     }
 
     pub(in super::super) fn add(&mut self, table: Table, line: &str) {

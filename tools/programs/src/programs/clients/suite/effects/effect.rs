@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::difference::Difference;
-use super::dump::{Kind, Table};
+use super::dump::Table;
 use super::rows::Rows;
 
 /// The rows that one table gains and loses. An update counts as both.
@@ -17,6 +17,19 @@ impl Change {
     /// Sets equal rows off against each other.
     pub(super) fn net(&self) -> Change {
         Change { gained: self.gained.minus(&self.lost), lost: self.lost.minus(&self.gained) }
+    }
+
+    /// The rows that a table has after this change, and lacks after another. Both begin with the same rows, so these
+    /// include those that only the other change removes.
+    pub(super) fn surplus_over(&self, other: &Change) -> Rows {
+        self.gained.minus(&other.gained).plus(&other.lost.minus(&self.lost))
+    }
+
+    /// Whether both changes only add rows, with the same values in each column, though perhaps in other rows.
+    pub(super) fn has_values_of(&self, other: &Change) -> bool {
+        self.lost.is_empty()
+            && self.counts() == other.counts()
+            && self.gained.differing_columns(&other.gained).is_empty()
     }
 
     /// The numbers of the rows that are gained and lost.
@@ -71,7 +84,7 @@ impl Effect {
 
     /// Removes the outgoing calls that another effect lacks.
     pub(in super::super) fn drop_calls_missing_from(&mut self, found: &Effect) {
-        for (table, change) in self.0.iter_mut().filter(|(table, _)| table.kind != Kind::Stored) {
+        for (table, change) in self.0.iter_mut().filter(|(table, _)| table.has_calls()) {
             let made = found.change(table).gained;
             change.gained.truncate(|row| made.count(row));
         }

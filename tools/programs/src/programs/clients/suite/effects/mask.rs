@@ -9,12 +9,14 @@
 //! | ignored | a time of day, a count of tries, an error, a duration | a column that changes without a request |
 //! | masked | an identifier, a long token | a column that differs between two baselines |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use regex_lite::{Captures, Regex};
 
-use super::dump::{Delta, Dump, Table};
+use super::dump::{Delta, Dump, Kind, Table};
 use super::effect::{Change, Effect};
+use super::references::{References, names_executor};
 use super::rows::{self, Row, Rows};
 use crate::programs::config::events::Pattern;
 
@@ -51,6 +53,9 @@ const IDENTIFIERS: &[&str] = &[
     "pid", "pk", "ref", "salt", "secret", "seq", "sequence", "slug", "token", "uuid", "worker",
 ];
 
+/// In a race, these words of [`BOOKKEEPING`] name identifiers, since two requests may give two rows the same one.
+const VERSIONS: [&str; 2] = ["revision", "version"];
+
 /// The values that a program stores when it has no identifier. They are never masked by the name of their column.
 const BLANKS: [&str; 3] = ["", "0", "false"];
 
@@ -79,6 +84,8 @@ pub(super) struct Mask {
     /// The tables that change without a request. A request shifts the identifiers of their later rows, so these are set
     /// off against each other even after they were masked.
     drifting: BTreeSet<Table>,
+    /// Set for a pair of requests, whose identifiers are masked only if they are new.
+    references: Option<Rc<References>>,
 }
 
 impl Mask {
@@ -90,7 +97,19 @@ impl Mask {
             ignored: BTreeSet::new(),
             masked: BTreeSet::new(),
             drifting: BTreeSet::new(),
+            references: None,
         }
+    }
+
+    /// Stops masking references to earlier data, and lets the mask of any other identifier show how many rows share it.
+    /// That reveals a number which two requests have both computed as `max(number) + 1`.
+    pub(super) fn narrow(&mut self, references: References) {
+        self.references = Some(Rc::new(references));
+    }
+
+    /// The mask without the effect of [`Mask::narrow`].
+    pub(super) fn widened(&self) -> Mask {
+        Mask { references: None, ..self.clone() }
     }
 
     pub(super) fn apply(&self, delta: &Delta<'_>) -> Effect {
@@ -150,7 +169,8 @@ impl Mask {
 
         let quotes = |delta: &Delta<'_>, (table, column): &Column, numbers: &BTreeSet<&str>| {
             let rows = self.read(table, delta.get(table).map_or(&[], |lines| &lines.gained));
-            rows.values(column).iter().flat_map(|value| numbers_in(value)).any(|number| numbers.contains(number))
+            let values = rows.values(column).into_iter().filter(|value| !self.is_reference(column, value));
+            values.flat_map(|value| numbers_in(value)).any(|number| numbers.contains(number))
         };
         let mut columns = self.differing_columns(usual, found);
         columns.retain(|column| quotes(usual, column, &replaced) && quotes(found, column, &replacements));
@@ -163,7 +183,8 @@ impl Mask {
         for (&table, lines) in delta {
             for (row, _) in self.read(table, &lines.gained).iter() {
                 for (column, value) in row {
-                    if is_identifier(column) && value.parse::<u64>().is_ok_and(|number| number > 0) {
+                    let is_new = is_identifier(column) && !self.is_reference(column, value);
+                    if is_new && value.parse::<u64>().is_ok_and(|number| number > 0) {
                         numbers.insert(((table.clone(), column.clone()), value.clone()));
                     }
                 }
@@ -200,13 +221,25 @@ impl Mask {
         lines.iter().filter_map(|line| Some((read_line(line)?, *line))).collect()
     }
 
+    fn is_narrowed(&self, table: &Table) -> bool {
+        self.references.is_some() && !self.drifting.contains(table)
+    }
+
+    fn is_version(&self, table: &Table, column: &str) -> bool {
+        self.is_narrowed(table) && ends_in(column, &VERSIONS)
+    }
+
+    fn is_reference(&self, column: &str, value: &str) -> bool {
+        self.references.as_ref().is_some_and(|references| references.contains(column, value))
+    }
+
     fn is_ignored(&self, table: &Table, column: &str) -> bool {
         let full_name = format!("{}.{column}", table.name);
         // In a key-value store the name of the key tells what its value is, as in `orders:next_id`.
         let name = if column == "value" { &table.name } else { column };
-        let is_sequence = column == "value" && words(name).last().is_some_and(|word| ["id", "seq"].contains(&&**word));
+        let is_sequence = column == "value" && ends_in(name, &["id", "seq"]);
         is_sequence
-            || words(name).iter().any(|word| BOOKKEEPING.contains(&word.as_str()))
+            || (words(name).iter().any(|word| BOOKKEEPING.contains(&word.as_str())) && !self.is_version(table, column))
             || self.ignored.contains(&(table.clone(), column.to_owned()))
             || self.exempt.iter().any(|pattern| pattern.0.is_match(&full_name))
     }
@@ -222,10 +255,25 @@ impl Mask {
     }
 
     fn mask(&self, table: &Table, rows: &Rows) -> Rows {
+        let is_narrowed = self.is_narrowed(table);
+        let mut copies: BTreeMap<_, usize> = BTreeMap::new();
+        if is_narrowed && table.kind == Kind::Stored {
+            for cell in rows.iter().flat_map(|(row, _)| row).filter(|(column, _)| !names_executor(column)) {
+                *copies.entry(cell).or_default() += 1;
+            }
+        }
         let mask_value = |column: &String, value: &String| {
-            let is_named = is_identifier(column) && !BLANKS.contains(&value.as_str());
-            let is_learned = self.masked.contains(&(table.clone(), column.clone()));
-            if is_named || is_learned { MASKED.to_owned() } else { mask_tokens(value) }
+            if self.masked.contains(&(table.clone(), column.clone())) {
+                MASKED.to_owned()
+            } else if is_narrowed && self.is_reference(column, value) {
+                value.clone()
+            } else if !(is_identifier(column) || self.is_version(table, column)) || BLANKS.contains(&value.as_str()) {
+                mask_tokens(value)
+            } else if let Some(copies) = copies.get(&(column, value)) {
+                format!("{MASKED} in {copies} rows")
+            } else {
+                MASKED.to_owned()
+            }
         };
         let mask_row =
             |row: &Row| row.iter().map(|(column, value)| (column.clone(), mask_value(column, value))).collect();
@@ -238,7 +286,7 @@ fn columns_of(table: &Table, names: Vec<String>) -> impl Iterator<Item = Column>
 }
 
 /// The words of a name such as `retry_count` or `payload.orderId`, in lower case.
-fn words(name: &str) -> Vec<String> {
+pub(super) fn words(name: &str) -> Vec<String> {
     let mut spaced = String::new();
     let mut follows_lower_case = false;
     for character in name.chars() {
@@ -252,7 +300,11 @@ fn words(name: &str) -> Vec<String> {
 }
 
 fn is_identifier(column: &str) -> bool {
-    words(column).last().is_some_and(|word| IDENTIFIERS.contains(&word.as_str()))
+    ends_in(column, IDENTIFIERS)
+}
+
+fn ends_in(name: &str, last_words: &[&str]) -> bool {
+    words(name).last().is_some_and(|word| last_words.contains(&word.as_str()))
 }
 
 fn numbers_in(text: &str) -> impl Iterator<Item = &str> {
@@ -264,15 +316,25 @@ fn mask_name(column: String) -> String {
     if column.bytes().filter(u8::is_ascii_digit).count() > 4 { mask_tokens(&column) } else { column }
 }
 
-/// Replaces each long run of digits mixed with letters or dashes.
+fn ends_token(character: char) -> bool {
+    !character.is_ascii_alphanumeric() && !"-_".contains(character)
+}
+
+/// Whether a token is a long run of digits mixed with letters or dashes.
+fn is_random(token: &str) -> bool {
+    let digits = token.bytes().filter(u8::is_ascii_digit).count();
+    token.len() >= TOKEN_LENGTH && digits > 0 && digits < token.len()
+}
+
+pub(super) fn random_tokens(text: &str) -> impl Iterator<Item = &str> {
+    text.split(ends_token).filter(|token| is_random(token))
+}
+
 fn mask_tokens(text: &str) -> String {
-    let is_in_token = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
     let mut masked = String::new();
-    for piece in text.split_inclusive(|character| !is_in_token(character)) {
-        let token = piece.trim_end_matches(|character| !is_in_token(character));
-        let digits = token.bytes().filter(u8::is_ascii_digit).count();
-        let is_random = token.len() >= TOKEN_LENGTH && digits > 0 && digits < token.len();
-        masked += if is_random { MASKED } else { token };
+    for piece in text.split_inclusive(ends_token) {
+        let token = piece.trim_end_matches(ends_token);
+        masked += if is_random(token) { MASKED } else { token };
         masked += &piece[token.len()..];
     }
     masked

@@ -6,13 +6,18 @@
 //! | file | contents |
 //! |---|---|
 //! | `dump`, `rows` | the data of the servers as lines; the columns of a line |
-//! | `mask` | the columns and values that are not compared |
+//! | `mask`, `references` | the columns and values that are not compared; the identifiers that a race does compare |
 //! | `effect`, `difference` | the comparison of two effects, and its words |
+//! | `concurrent` | the comparison after a race |
+//! | `report` | the evidence and the hints of a comparison |
 
+mod concurrent;
 mod difference;
 mod dump;
 mod effect;
 mod mask;
+mod references;
+mod report;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -23,6 +28,7 @@ pub(super) use difference::Difference;
 pub(super) use dump::{Dump, DumpError, Kind, Table};
 pub(super) use effect::{Comparison, Effect};
 use mask::Mask;
+pub(super) use report::{exemptions, note_as_witnesses};
 
 use crate::programs::config::events::Pattern;
 
@@ -59,8 +65,8 @@ pub(super) struct Expectation {
     dropped: BTreeSet<Table>,
     /// The servers on which the names of new tables are random, as the keys of Redis may be.
     with_random_names: BTreeSet<String>,
-    /// What is not compared, as sentences for the user.
-    pub warnings: Vec<String>,
+    /// The columns that change without a request.
+    drifting_columns: Vec<(Table, String)>,
 }
 
 /// The two effects that are compared.
@@ -78,34 +84,51 @@ impl Expectation {
     pub(super) fn new(Baselines { before, usual, second, later }: Baselines, exempt: &[Pattern]) -> Expectation {
         let mut mask = Mask::new(exempt);
         let drift = later.since(&usual);
-        let ignored = mask.learn_drift(&usual, &drift);
-        let mut varying = Vec::from_iter(ignored.into_iter().map(|(table, column)| format!("{}.{column}", table.name)));
+        let drifting_columns = mask.learn_drift(&usual, &drift);
 
         // Rows that are appended in the background can be subtracted. It is not known which are deleted next.
         let drift = mask.apply(&drift);
         let shrinking = drift.iter().filter(|(_, change)| !change.lost.is_empty());
-        let mut dropped = BTreeSet::from_iter(shrinking.map(|(table, _)| table.clone()));
+        let dropped = BTreeSet::from_iter(shrinking.map(|(table, _)| table.clone()));
 
-        let mut with_random_names = BTreeSet::new();
+        let with_random_names = BTreeSet::new();
+        let mut expectation =
+            Expectation { before, usual: usual.clone(), later, mask, dropped, with_random_names, drifting_columns };
         if let Some(second) = &second {
-            let [first_delta, second_delta] = [&usual, second].map(|dump| dump.since(&before));
-            mask.learn_chance(&first_delta, &second_delta);
-            let differences = mask.apply(&second_delta).differences(&mask.apply(&first_delta));
-            dropped.extend(differences.into_iter().map(|difference| difference.table));
-            let unseen = second.tables().filter(|table| !usual.has(table) && !before.has(table));
-            with_random_names.extend(unseen.map(|table| table.server.clone()));
+            expectation.learn_chance(&usual, second);
         }
+        expectation
+    }
 
-        let has_own_name = |table: &&Table| before.has(table) || !with_random_names.contains(&table.server);
-        varying.extend(dropped.iter().filter(has_own_name).map(|table| table.name.clone()));
+    /// Learns from the dumps after two executions that differ only in their random draws.
+    pub(super) fn learn_chance(&mut self, first: &Dump, second: &Dump) {
+        let [first_delta, second_delta] = [first, second].map(|dump| dump.since(&self.before));
+        self.mask.learn_chance(&first_delta, &second_delta);
+        let differences = self.mask.apply(&second_delta).differences(&self.mask.apply(&first_delta));
+        self.dropped.extend(differences.into_iter().map(|difference| difference.table));
+        let unseen = second.tables().filter(|table| !first.has(table) && !self.before.has(table));
+        self.with_random_names.extend(unseen.map(|table| table.server.clone()));
+    }
+
+    /// What is not compared, as sentences for the user. It is no news that rows which expire vary.
+    fn warnings(&self) -> Vec<String> {
+        let is_lasting = |table: &Table| table.kind != Kind::Expiring;
+        let has_own_name = |table: &Table| self.before.has(table) || !self.with_random_names.contains(&table.server);
+        let columns = self.drifting_columns.iter().filter(|(table, _)| is_lasting(table));
+        let mut varying = Vec::from_iter(columns.map(|(table, column)| format!("{}.{column}", table.name)));
+        let tables = self.dropped.iter().filter(|table| is_lasting(table) && has_own_name(table));
+        varying.extend(tables.map(|table| table.name.clone()));
         let warn = |name| format!("`{name}` is not compared, since it also varies without faults; see `tests.exempt`");
-        let warnings = varying.into_iter().map(warn).collect();
-        Expectation { before, usual, later, mask, dropped, with_random_names, warnings }
+        varying.into_iter().map(warn).collect()
     }
 
     /// The usual effect and that which has led to a dump, both without what cannot be compared.
     pub(super) fn effects(&self, found: &Dump, timing: Timing) -> Effects {
-        let [usual_delta, found_delta] = [&self.usual, found].map(|dump| dump.since(&self.before));
+        self.effects_of([&self.usual, found], timing)
+    }
+
+    fn effects_of(&self, usual_and_found: [&Dump; 2], timing: Timing) -> Effects {
+        let [usual_delta, found_delta] = usual_and_found.map(|dump| dump.since(&self.before));
         let mut mask = self.mask.clone();
         mask.learn_renumbering(&usual_delta, &found_delta);
         let mut effects = Effects { usual: mask.apply(&usual_delta), found: mask.apply(&found_delta) };
@@ -131,7 +154,7 @@ impl Expectation {
         let is_final = |difference: &Difference| {
             let grows_by_itself = !drift.change(&difference.table).gained.is_empty();
             match difference.table.kind {
-                Kind::Stored => difference.is_surplus() && grows_by_itself,
+                Kind::Stored | Kind::Expiring => difference.is_surplus() && grows_by_itself,
                 Kind::Calls | Kind::RepeatableCalls => difference.is_surplus() || !difference.is_count_of_calls(),
             }
         };
@@ -139,11 +162,11 @@ impl Expectation {
     }
 
     /// The tables of the baselines that are compared.
-    pub(super) fn compared_tables(&self) -> impl Iterator<Item = &Table> {
+    fn compared_tables(&self) -> impl Iterator<Item = &Table> {
         self.before.tables().chain(self.usual.tables()).filter(|table| self.is_compared(table))
     }
 
-    pub(super) fn dropped_tables(&self) -> impl Iterator<Item = &Table> {
+    fn dropped_tables(&self) -> impl Iterator<Item = &Table> {
         self.dropped.iter()
     }
 
@@ -153,7 +176,7 @@ impl Expectation {
     }
 
     /// Whether the request changes tables, but none that can be compared.
-    pub(super) fn is_blind(&self) -> bool {
+    fn is_blind(&self) -> bool {
         let usual = self.mask.apply(&self.usual.since(&self.before));
         let drift = self.mask.apply(&self.later.since(&self.usual));
         let is_visible = |table: &Table| self.is_compared(table) && drift.change(table).gained.len() <= COUNTABLE_ROWS;

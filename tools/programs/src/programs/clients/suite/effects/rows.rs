@@ -68,10 +68,10 @@ impl Rows {
         self.0.iter().flat_map(|(row, lines)| lines.iter().map(move |line| (row, line.as_str())))
     }
 
-    /// Keeps at most `limit(row)` copies of each row.
+    /// Keeps at most `limit(row)` copies of each row. These are the last ones, since a surplus is usually the newest.
     pub(super) fn truncate(&mut self, limit: impl Fn(&Row) -> usize) {
         self.0.retain(|row, lines| {
-            lines.truncate(limit(row));
+            lines.drain(..lines.len().saturating_sub(limit(row)));
             !lines.is_empty()
         });
     }

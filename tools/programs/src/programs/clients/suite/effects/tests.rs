@@ -120,7 +120,7 @@ fn only_the_column_that_changes_by_itself_is_ignored() {
     let baselines = || Baselines { later: dump(&["nodes 9 busy"]), ..expect(&["nodes 4 idle"], &["nodes 4 busy"]) };
     assert_eq!(differences(baselines(), &["nodes 6 busy"]), "");
     assert_eq!(differences(baselines(), &["nodes 6 lost"]), r#"`2` is "lost" instead of "busy" in `nodes`"#);
-    assert!(Expectation::new(baselines(), &[]).warnings[0].contains("`nodes.1` is not compared"));
+    assert!(Expectation::new(baselines(), &[]).warnings()[0].contains("`nodes.1` is not compared"));
 }
 
 /// Rows as `[server, table, contents]`, of which one occurs twice. A *state* is a subset of them, as a bit mask.
@@ -163,5 +163,42 @@ fn the_comparison_agrees_with_a_reference_for_all_small_states() {
                 assert_eq!(found_effect.compare(usual_effect), reference(before, usual, found));
             }
         }
+    }
+}
+
+/// The differences of some new rows after a race from those after a serial order.
+fn after_race(before: &[&str], serial: &[&str], found: &[&str]) -> String {
+    let serial = [before, serial].concat();
+    let mut expectation = Expectation::new(expect(before, &serial), &[]);
+    expectation.compare_references([&dump(&serial)].into_iter());
+    let differences = expectation.differences_from_serial(&dump(&serial), &dump(&[before, found].concat()));
+    differences.iter().map(Difference::describe).collect()
+}
+
+#[test]
+fn a_race_must_not_change_a_reference_to_an_earlier_row() {
+    let seats = [r#"seats {"id": 1}"#, r#"seats {"id": 2}"#];
+    let [first, second] = [r#"tickets {"seat_id": 1}"#, r#"tickets {"seat_id": 2}"#];
+    assert_eq!(after_race(&seats, &[first, second], &[first, first]), "`seat_id` is 1 instead of 2 in `tickets`");
+    assert_eq!(after_race(&seats, &[second], &[first]), "`seat_id` is 1 instead of 2 in `tickets`");
+    // A new row may get any number.
+    assert_eq!(after_race(&[r#"seats {"id": 0}"#], &[seats[0], first], &[seats[1], second]), "");
+
+    let tokens = ["a0123456789abcdef", "b0123456789abcdef"];
+    let rows = |column: &str| tokens.map(|token| format!(r#"t {{"{column}": "{token}"}}"#));
+    let [one, other] = rows("id");
+    let [owner, other_owner] = rows("owner");
+    assert_ne!(after_race(&[&one, &other], &[&owner], &[&other_owner]), "");
+    assert_eq!(after_race(&[], &[&owner], &[&other_owner]), "");
+    let [worker, other_worker] = rows("worker");
+    assert_eq!(after_race(&[&one, &other], &[&worker], &[&other_worker]), "");
+}
+
+#[test]
+fn a_race_may_change_a_new_identifier_but_not_repeat_it() {
+    for column in ["number", "previous_digest", "version"] {
+        let [one, two, three] = [1, 2, 3].map(|value| format!(r#"t {{"{column}": {value}}}"#));
+        assert_eq!(after_race(&[], &[&one, &two], &[&one, &one]), format!("`{column}` is 1 instead of 2 in `t`"));
+        assert_eq!(after_race(&[], &[&one, &two], &[&one, &three]), "");
     }
 }

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedbed::attempt::{Attempt, RunOver};
-use seedbed::system::{Witness, with_evidence};
 use serde::{Deserialize, Serialize};
-use toolchains::test::suite::{EFFECT, WRONG_EFFECT};
+use toolchains::test::suite::WRONG_EFFECT;
 
 use super::Judge;
-use crate::programs::clients::suite::effects::{Difference, Table};
+use crate::programs::clients::suite::effects::{self, Difference, Table};
 use crate::programs::clients::suite::experiment::Reply;
 use crate::violations::report_violation_at;
 
@@ -21,6 +20,8 @@ pub(super) struct Damage {
     pub is_despite_refusal: bool,
     /// The time from the beginning of the request to the dump.
     pub waited: Duration,
+    /// Whether a service or its dump has failed in the wait after that.
+    pub is_wait_interrupted: bool,
     /// The tables that the request has changed, with or without the fault.
     pub tables: BTreeSet<Table>,
 }
@@ -37,45 +38,16 @@ impl Judge<'_> {
         };
         let clauses = Vec::from_iter(differences.iter().map(Difference::describe));
         let mut text = format!("{}, {conjunction} {}", self.describe(reply), clauses.join(", and "));
-        text += &format!("\n  after a wait of {}: {}", describe_wait(damage.waited), differences[0].row());
-        for (condition, line) in self.exemptions(differences) {
-            text += &format!("\n  if {condition}, add this to the role `client`: tests.{line}");
+        text += &format!("\n  after a wait of {}, {}", describe_wait(damage.waited), differences[0].row());
+        if damage.is_wait_interrupted {
+            text += "\n  a longer wait was not possible, since a service or its dump failed in it";
         }
+        text += &effects::exemptions(self.params, differences);
 
         let about = format!("{WRONG_EFFECT}{}:{}", self.request_name(), differences[0].table.name);
-        with_evidence(|evidence| {
-            // A table that has rows only because of the bug is missing from all dumps after the fix.
-            let tables = differences.iter().map(|difference| difference.table.as_witness());
-            evidence.of_failure.extend(tables.filter(|table| evidence.given.contains(table)));
-            evidence.of_failure.insert(Witness::Check(EFFECT.to_owned()));
-        });
+        effects::note_as_witnesses(differences);
         let place = Vec::from_iter(differences.iter().map(Difference::kind)).join(",");
         self.report(run, move || report_violation_at(&about, Some(&place), text))
-    }
-
-    /// The lines of the scenario that would allow the differences, each with the condition under which that is right.
-    fn exemptions(&self, differences: &[Difference]) -> Vec<(&'static str, String)> {
-        let mut exempt = BTreeSet::new();
-        let mut reads = BTreeSet::new();
-        let mut repeated = BTreeSet::new();
-        for difference in differences {
-            let patterns = difference.names().into_iter().map(|name| format!("'^{}$'", regex_lite::escape(&name)));
-            if difference.is_count_of_calls() { &mut reads } else { &mut exempt }.extend(patterns);
-            if difference.is_count_of_calls() && difference.is_surplus() {
-                let services = self.params.nodes().iter().filter(|node| node.name == difference.table.server);
-                repeated.extend(services.map(|node| format!("'{}'", node.role)));
-            }
-        }
-
-        let keys = [
-            ("that does no harm", "exempt", exempt),
-            ("the service may get a call twice", "at_least_once", repeated),
-            ("the call changes nothing", "reads", reads),
-        ];
-        let needed = keys.into_iter().filter(|(_, _, items)| !items.is_empty());
-        needed
-            .map(|(condition, key, items)| (condition, format!("{key} = [{}]", Vec::from_iter(items).join(", "))))
-            .collect()
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedbed::attempt::{Attempt, RunOver};
-use seedbed::system::{Excuse, ObligationKind, Witness, note_attempts, note_effects, note_excuse, with_evidence};
+use seedbed::system::{Excuse, Witness, note_excuse, with_evidence};
 use serde::{Deserialize, Serialize};
 use toolchains::test::suite::EFFECT;
 
@@ -65,7 +65,7 @@ impl Judge<'_> {
         let name = self.request_name();
         let finding = self.examine(run, expectation, reply, hold)?;
         if !matches!(finding, Finding::DumpFailed(_)) {
-            note_comparison(run, expectation);
+            expectation.note_comparison(run);
         }
         match finding {
             Finding::Right => {}
@@ -116,12 +116,16 @@ impl Judge<'_> {
             }
             Finding::Right if self.may_repeat_job() => {
                 let after_repetition = |run: &Attempt<'_, '_>| self.compare_after_repetition(run, expectation, reply);
-                // If a service does not survive the pauses of that wait, nothing more is known.
-                match run.look_ahead(|run| Some(after_repetition(run).unwrap_or(Finding::Right)))? {
+                match run.look_ahead(|run| Some(after_repetition(run).ok()))? {
                     // The trace must show what the fork has seen.
-                    Finding::Wrong(_) => after_repetition(run),
-                    _ => Ok(Finding::Right),
+                    Some(Finding::Wrong(_)) => return after_repetition(run),
+                    None | Some(Finding::DumpFailed(_)) => run.warn(format!(
+                        "a repeated job of `{}` would not be noticed, since a service or its dump fails in a long wait",
+                        self.request_name()
+                    )),
+                    Some(_) => {}
                 }
+                Ok(Finding::Right)
             }
             other => Ok(other),
         }
@@ -155,7 +159,7 @@ impl Judge<'_> {
     fn apply_rule(&self, Effects { mut usual, found }: Effects, reply: &Reply, waited: Duration) -> Finding {
         let tables = BTreeSet::from_iter(usual.tables().chain(found.tables()).cloned());
         let wrong = |differences, is_despite_refusal| {
-            Finding::Wrong(Damage { differences, is_despite_refusal, waited, tables })
+            Finding::Wrong(Damage { differences, is_despite_refusal, waited, is_wait_interrupted: false, tables })
         };
         let has_failed = !self.is_usual(reply);
         // A refused request rightly makes some of its calls, such as that for an access token.
@@ -192,23 +196,6 @@ impl Judge<'_> {
 
     fn skip_effect(&self, run: &mut Attempt<'_, '_>, why: &str) {
         run.warn(format!("the effect of `{}` was not compared, since {why}", self.request_name()));
-        run.leave_unjudged();
-    }
-}
-
-/// Notes which tables were compared. The check has had no evidence unless there is one.
-fn note_comparison(run: &mut Attempt<'_, '_>, expectation: &Expectation) {
-    let compared = Vec::from_iter(expectation.compared_tables().map(Table::as_witness));
-    note_attempts(ObligationKind::Check, EFFECT, 1);
-    note_effects(ObligationKind::Check, EFFECT, u64::from(!compared.is_empty()));
-    with_evidence(|evidence| {
-        evidence.given.extend(compared);
-        evidence.skipped.extend(expectation.dropped_tables().map(Table::as_witness));
-    });
-    for warning in &expectation.warnings {
-        run.warn(warning.clone());
-    }
-    if expectation.is_blind() {
         run.leave_unjudged();
     }
 }

@@ -17,11 +17,9 @@ use crate::programs::clients::suite::experiment::Reply;
 use crate::programs::clients::suite::points::Fault;
 use crate::programs::clients::suite::suite;
 use crate::programs::clients::suite::traffic::{self, Traffic};
-use crate::programs::clients::suite::wait::{self, Pace, Wait};
+use crate::programs::clients::suite::wait::{self, Pace, STEPS_OF_LONG_WAIT, Wait};
 
-/// The limits of a wait. A limit of CPU time would make the verdict depend on the host.
 const LONGEST_WAIT: Duration = Duration::from_secs(2 * 3600);
-const STEPS_OF_WAIT: u64 = 500_000;
 
 /// The data is compared at these times after the request, unless the disturbed call is repeated before.
 const STAGES: [Duration; 4] =
@@ -50,7 +48,7 @@ impl Judge<'_> {
         if !expectation.can_heal(&first.differences) {
             return Finding::Wrong(first);
         }
-        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, STEPS_OF_WAIT);
+        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, STEPS_OF_LONG_WAIT);
         let mut waited = first.waited;
         let mut has_repeated = false;
         for stage in STAGES {
@@ -72,7 +70,7 @@ impl Judge<'_> {
                     }
                     Ok(partial @ Finding::Partial(_)) => return partial,
                     // A service may not survive long pauses. That ends the wait, and is no failure of the run itself.
-                    _ => return Finding::Wrong(Damage { waited, ..first }),
+                    _ => return Finding::Wrong(Damage { waited, is_wait_interrupted: true, ..first }),
                 }
             }
         }
@@ -92,7 +90,7 @@ impl Judge<'_> {
         expectation: &Expectation,
         reply: &Reply,
     ) -> Result<Finding, RunOver> {
-        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, STEPS_OF_WAIT);
+        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, STEPS_OF_LONG_WAIT);
         if !self.await_repetition(run, &mut wait, LONGEST_WAIT)? {
             return Ok(Finding::Right);
         }

@@ -29,7 +29,7 @@ use seedbed::attempt::{Attempt, RunOver};
 
 use super::control::Control;
 use super::experiment::{Experiment, Reply, on_client};
-use super::points::Point;
+use super::points::FaultPoint;
 use super::suite;
 use super::wait::Pace;
 use crate::programs::config::params::Params;
@@ -37,7 +37,7 @@ use crate::programs::config::params::Params;
 /// An attempt whose suite has just begun the request that is to be disturbed.
 pub(super) struct Judge<'a> {
     pub params: &'a Rc<Params>,
-    pub point: &'a Point,
+    pub point: &'a FaultPoint,
     pub control: &'a Control,
     pub experiment: Experiment<'a>,
 }
@@ -65,13 +65,7 @@ impl Judge<'_> {
     /// Lets the suite go on, and looks at the data in forks.
     fn judge_undisturbed_suite(&self, run: &mut Attempt<'_, '_>, reply: &Reply) -> Result<(), RunOver> {
         self.check_effect(run, reply, Hold::InFork)?;
-        let mut unreadable = None;
-        if !self.is_usual(reply) && !self.control.reads.is_empty() {
-            unreadable = run.look_ahead(|run| {
-                self.settle(run, reply).ok()?;
-                self.find_unreadable(run, reply).ok()
-            })?;
-        }
+        let unreadable = self.find_unreadable(run, reply, Hold::InFork)?;
         let failures = self.check_tests(run, reply)?;
         self.check_recovery(run, failures, Hold::InFork)?;
         unreadable.map_or(Ok(()), |read| self.report_unreadable(run, reply, read))
@@ -81,7 +75,7 @@ impl Judge<'_> {
     fn judge_held_suite(&self, run: &mut Attempt<'_, '_>, reply: &Reply) -> Result<(), RunOver> {
         self.settle(run, reply)?;
         self.check_effect(run, reply, Hold::InRun)?;
-        let unreadable = self.find_unreadable(run, reply)?;
+        let unreadable = self.find_unreadable(run, reply, Hold::InRun)?;
         self.experiment.release_suite(run);
         let failures = self.run_tests_until_recovery(run)?;
         // An application that is broken altogether fails the reads too, and that is the better description.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Hold, Judge};
 use crate::programs::clients::suite::experiment::{Reply, client};
+use crate::programs::clients::suite::resend::Recorded;
 use crate::programs::clients::suite::status::Status;
 use crate::programs::clients::suite::suite;
 use crate::programs::clients::suite::traffic::{self, Message, Traffic};
@@ -27,7 +28,7 @@ const PAUSES_OF_READS: [u64; 5] = [0, 1, 1, 1, 120];
 /// A read with a lasting server error.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Unreadable {
-    name: String,
+    read: Recorded,
     status: Status,
 }
 
@@ -156,21 +157,41 @@ impl Judge<'_> {
         self.report(run, move || outage.report(&moment, &failures))
     }
 
-    /// Sends the reads that follow a failed request in the baseline, while the suite is held.
-    pub(super) fn find_unreadable(&self, run: &Attempt<'_, '_>, reply: &Reply) -> Result<Option<Unreadable>, RunOver> {
-        if self.is_usual(reply) {
+    /// Sends the reads that follow a failed request in the baseline, in a fork in which the suite is held.
+    pub(super) fn find_unreadable(
+        &self,
+        run: &mut Attempt<'_, '_>,
+        reply: &Reply,
+        hold: Hold,
+    ) -> Result<Option<Unreadable>, RunOver> {
+        if self.is_usual(reply) || self.control.reads.is_empty() {
             return Ok(None);
         }
+        let unreadable = run.look_ahead(|run| {
+            if hold == Hold::InFork {
+                self.settle(run, reply).ok()?;
+            }
+            self.send_reads(run).ok()
+        })?;
+        if let Some(Unreadable { read, .. }) = unreadable.as_ref().filter(|_| hold == Hold::InRun) {
+            // The trace must show what the fork has seen.
+            self.experiment.resend(run, read)?;
+        }
+        Ok(unreadable)
+    }
+
+    fn send_reads(&self, run: &Attempt<'_, '_>) -> Result<Option<Unreadable>, RunOver> {
+        self.experiment.disconnect_suite(run, &self.control.reads)?;
         'reads: for read in &self.control.reads {
             let mut status = Status::Unknown;
             for pause in PAUSES_OF_READS.map(Duration::from_secs) {
                 Wait::new(run, Pace::Skipping).until(run, wait::now(run) + pause)?;
-                status = read.send(run, self.params)?;
+                status = self.experiment.resend(run, read)?;
                 if !status.is_error() {
                     continue 'reads;
                 }
             }
-            return Ok(Some(Unreadable { name: read.name.clone(), status }));
+            return Ok(Some(Unreadable { read: read.clone(), status }));
         }
         Ok(None)
     }
@@ -179,9 +200,9 @@ impl Judge<'_> {
         &self,
         run: &Attempt<'_, '_>,
         reply: &Reply,
-        read: Unreadable,
+        unreadable: Unreadable,
     ) -> Result<(), RunOver> {
-        let Unreadable { name, status } = read;
+        let Unreadable { read: Recorded { name, .. }, status } = unreadable;
         let text = format!(
             "{}, and from then on `{name}` gets {status}\n  that read works both with and without the request",
             self.describe(reply)

@@ -6,7 +6,7 @@ use seedbed::system::{Excuse, note_excuse};
 use super::Judge;
 use crate::programs::clients::suite::control::ExpectedEffect;
 use crate::programs::clients::suite::experiment::Reply;
-use crate::programs::clients::suite::points::{Fault, Point};
+use crate::programs::clients::suite::points::{Fault, FaultPoint};
 use crate::programs::clients::suite::traffic::{self, Firing, Traffic};
 use crate::programs::clients::suite::verdict::{self, Failed};
 use crate::programs::clients::suite::{SHORTEST_TIMEOUT, suite};
@@ -76,7 +76,7 @@ impl Judge<'_> {
 
     /// Whether tests may fail, given the reply to the disturbed request.
     pub(super) fn excuses_tests(&self, reply: &Reply) -> bool {
-        let Point { fault, is_background, .. } = *self.point;
+        let FaultPoint { fault, is_background, .. } = *self.point;
         // No test can be expected to wait for a restart, or for a job that is stuck until its timeout.
         let is_delayed = fault == Fault::KilledCaller || (fault == Fault::LateReply && is_background);
         // A job may rightly take longer than a test waits. Its effect shows whether it has done its work in the end.

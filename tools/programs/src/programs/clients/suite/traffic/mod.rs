@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use protocols::{Class, Connection, Content, Part, Side};
-use seedbed::attempt::{self, SeenWrite};
+use seedbed::attempt::{self, Nodes, SeenWrite};
 use seedbed::{Addr, NodeId, history};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
@@ -48,6 +48,8 @@ pub(super) struct Traffic {
     pub messages: Vec<Message>,
     /// The connections, by caller and callee.
     flows: BTreeMap<(Addr, Addr), Flow>,
+    /// The connections on which a request is [sent again](super::resend).
+    pub unrecorded: BTreeSet<(Addr, Addr)>,
     /// The marked test that is running, and those that have ended.
     pub test: Option<String>,
     pub ended_tests: Vec<Test>,
@@ -101,6 +103,8 @@ pub(super) struct Call {
     /// Its number on the connection.
     pub number: u64,
     pub decoded: protocols::Call,
+    /// All bytes of the caller, if that is the suite. `decoded` shortens them.
+    pub sent: Vec<u8>,
     /// The latest statement on its connection that changes rows, since the previous commit.
     pub statement: Option<String>,
     /// Whether the call is a [`Request`] of the suite, as opposed to a call between services.
@@ -151,6 +155,8 @@ pub(super) enum Trigger {
 pub(super) struct Firing {
     /// When the fault is over.
     pub ends: Duration,
+    /// The index of the message that it has hit.
+    pub message: usize,
     /// The latest request at the moment of the fault.
     pub request: usize,
 }
@@ -193,6 +199,9 @@ impl Traffic {
     /// Adds the parts of a write to their calls. Returns the function that injects the fault, if that is due now.
     fn add_write(&mut self, write: &SeenWrite<'_>) -> Option<Box<dyn FnOnce()>> {
         let (caller, callee) = if write.is_reply { (write.to, write.from) } else { (write.from, write.to) };
+        if self.unrecorded.contains(&(caller, callee)) {
+            return None;
+        }
         let side = if write.is_reply { Side::Callee } else { Side::Caller };
         let parts = self.flow(caller, callee).connection.read(side, write.bytes);
 
@@ -239,6 +248,9 @@ impl Traffic {
         call.request_count_at_last_write = self.requests.len();
 
         if call.is_from_suite {
+            if let (Side::Caller, Content::Bytes(bytes)) = (part.side, &part.content) {
+                call.sent.extend(bytes);
+            }
             if is_beginning && part.side == Side::Callee && call.is_loopback() {
                 self.linger(index);
             }
@@ -295,6 +307,7 @@ impl Traffic {
             callee,
             number,
             decoded: protocols::Call::new(&Libraries),
+            sent: Vec::new(),
             statement,
             is_from_suite,
             request_count_at_last_write: 0,
@@ -337,7 +350,9 @@ impl Traffic {
         let message = self.messages.last()?;
         match std::mem::take(&mut self.trigger) {
             Trigger::Armed { key, skipped: 0, lasts, inject } if key == message.key => {
-                self.trigger = Trigger::Fired(Firing { ends: message.at + lasts, request: message.request });
+                let ends = message.at + lasts;
+                self.trigger =
+                    Trigger::Fired(Firing { ends, message: self.messages.len() - 1, request: message.request });
                 return Some(inject);
             }
             Trigger::Armed { key, skipped, lasts, inject } if key == message.key => {
@@ -423,6 +438,33 @@ impl Traffic {
         }
     }
 
+    /// The request that has caused a message. A background job is attributed to the latest write, since the reads after
+    /// that write often only poll for the job's result.
+    pub(super) fn cause(&self, message: &Message) -> usize {
+        // A server may still clean up after its reply, but a write then is the work of a job in its own process.
+        let is_write = self.calls[message.call].decoded.class() == Class::Write;
+        let is_cleanup = message.key.caller == self.server(message.request) && !is_write;
+        if !message.is_background || is_cleanup {
+            return message.request;
+        }
+
+        (0..=message.request).rev().find(|request| self.is_write(*request)).unwrap_or(message.request)
+    }
+
+    /// Whether a request goes to the application.
+    pub(super) fn is_for_application(&self, request: usize, nodes: &Nodes) -> bool {
+        match self.call_of(request) {
+            Some(call) if !call.is_loopback() => nodes.application.contains(&call.callee.node),
+            // The application runs in the process of the suite.
+            _ => true,
+        }
+    }
+
+    /// Whether another request is in progress at the same time.
+    pub(super) fn is_concurrent(&self, request: usize) -> bool {
+        self.requests[request..].iter().take(2).any(|request| request.overlaps)
+    }
+
     /// The requests from an index on that have got an error.
     pub(super) fn errors(&self, from: usize) -> impl Iterator<Item = usize> {
         (from..self.requests.len()).filter(|request| self.status(*request).is_error())
@@ -446,7 +488,7 @@ impl Call {
 
     /// A short name. The execution of a prepared statement has only values, so it is named after that statement.
     pub(super) fn name(&self) -> String {
-        let is_write = self.decoded.class() == Class::Write;
+        let is_write = self.decoded.changes_data();
         match &self.statement {
             Some(statement) if is_write && self.decoded.is_commit() => format!("`COMMIT` of `{statement}`"),
             Some(statement) if is_write => format!("`{statement}`"),
