@@ -26,6 +26,6 @@ pub(super) fn paragraphs(lines: &[String]) -> String {
 }
 
 /// Escapes a text, and removes the colour codes that a program has printed.
-fn printable(text: &str) -> String {
+pub(super) fn printable(text: &str) -> String {
     escaped(&escape::for_file(text))
 }

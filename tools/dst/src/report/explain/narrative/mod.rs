@@ -15,6 +15,7 @@
 //! | `interruptions`, `responses` | the rules for what surrounds a fault or a selected message |
 //! | `application` | the rules for an application with a test suite |
 //! | `calls`, `interactions`, `clues` | the input of the rules for an application |
+//! | `race` | the two requests of a race, side by side |
 //! | `inspection` | the command that looks inside the run |
 //! | `sentences`, `call_sentences`, `values`, `numbers`, `times`, `headline`, `addresses` | the wording |
 //! | `emphasis`, `terminal`, `html`, `diagram` | the presentation in a terminal and on the page |
@@ -40,6 +41,7 @@ mod interruptions;
 mod logs;
 mod numbers;
 mod operations;
+mod race;
 mod responses;
 mod routine;
 mod selection;
@@ -62,6 +64,7 @@ use diagram::Diagram;
 use facts::Facts;
 use groups::Group;
 use numbers::LongNumbers;
+use race::SideBySide;
 use sentences::Sentence;
 use times::Precision;
 
@@ -74,6 +77,7 @@ pub(crate) struct Narrative {
     explanation: Vec<String>,
     /// A few lines that name the missed write, and say which events the timeline omits.
     headline: Vec<String>,
+    race: SideBySide,
     /// The timeline.
     sentences: Vec<Sentence>,
     /// The lines after the timeline, such as the stacks of goroutines and the legend of IP addresses.
@@ -111,10 +115,12 @@ impl Narrative {
             terminal::verdict(&format!("UNKNOWN {signature}"), Outcome::Unknown)
         };
         let all_events = text::count(run.records.len() as u64, "recorded event");
+        let race = run.report.programs.points.as_ref().and_then(|points| points.race.as_ref());
         Narrative {
             title: format!("{verdict} at {}: {run_name}", Stamp(facts.failure.at_ns)),
             explanation: headline::explanation(&facts, precision),
             headline: headline::lines(&facts, &groups, precision),
+            race: race.map(SideBySide::new).unwrap_or_default(),
             notes: notes(&facts, application, &groups, &sentences, precision),
             diagram: Diagram::new(&facts, &groups, &sentences),
             sentences,
@@ -131,6 +137,7 @@ impl Narrative {
         if !self.headline.is_empty() {
             text += &format!("\n{}\n", self.headline.join("\n"));
         }
+        text += &self.race.text();
 
         if let Some(last) = self.sentences.last() {
             text += &format!("\n{}\n", "events that led to the failure".bold());
@@ -148,10 +155,11 @@ impl Narrative {
     }
 
     /// Renders the parts of the narrative in HTML, with their names in the template `page/narrative.html`.
-    pub(super) fn html(&self) -> [(&'static str, String); 4] {
+    pub(super) fn html(&self) -> [(&'static str, String); 5] {
         [
             ("explanation", html::paragraphs(&self.explanation)),
             ("headline", html::paragraphs(&self.headline)),
+            ("race", self.race.html()),
             ("sentences", self.sentences.iter().map(html::item).collect()),
             ("notes", html::paragraphs(&self.notes)),
         ]
