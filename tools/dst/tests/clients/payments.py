@@ -8,6 +8,7 @@ handler of `POST /pay/ID`, and may go on with these words:
     slow-start      the API opens its port after 20 seconds
     cron            the API adds a payment of its own every ten seconds
     registers       the API notes each of its starts in the database
+    one-thread      the API takes one connection at a time
     once            the tests fail if they have run before
 """
 
@@ -194,7 +195,10 @@ def serve(port, talk):
     def accept():
         while True:
             with contextlib.suppress(OSError):
-                threading.Thread(target=answer, args=[listener.accept()[0]], daemon=True).start()
+                thread = threading.Thread(target=answer, args=[listener.accept()[0]], daemon=True)
+                thread.start()
+                if "one-thread" in CASE:
+                    thread.join()
 
     thread = threading.Thread(target=accept, daemon=True)
     thread.start()

@@ -32,9 +32,12 @@ mod limits;
 mod moments;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod outputs;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod pairs;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod payments;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod points;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;

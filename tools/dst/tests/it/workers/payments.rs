@@ -6,7 +6,7 @@ use super::points::{DUMP, only_bug, sweep};
 use super::{BUG_FOUND, INCONCLUSIVE, PASSED};
 use crate::dst::assert_has;
 
-/// Writes `a.toml` for a value of CASE, with further keys for the client's table `tests`.
+/// Writes `a.toml` for a value of CASE, with a further key for the client's table `tests`. `pairs` tests races.
 fn payments(case: &str, keys: &str) -> Project {
     let role = |name: &str| {
         format!(
@@ -14,6 +14,7 @@ fn payments(case: &str, keys: &str) -> Project {
              files.'/app.py'.include = 'payments.py'"
         )
     };
+    let keys = if keys.is_empty() { String::new() } else { format!("tests.{keys}") };
     let scenario = format!(
         "
         [system]
@@ -33,7 +34,8 @@ fn payments(case: &str, keys: &str) -> Project {
 
         [system.roles.client]
         {client}
-        tests = {{ {keys} }}
+        tests.sequential = ['']
+        {keys}
 
         [swarm]
         application = ['api']
@@ -119,7 +121,8 @@ fn the_retries_of_the_suite_are_one_request() {
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_failed_request_must_not_break_the_reads_that_follow_it() {
     assert_has(&bug_of("leaves_dangling_index", "2"), &["program:unreadable:POST /pay/*", "`GET /pay/*` gets 500"]);
-    assert_passes("fails_on_unknown_payment", "");
+    assert_has(&bug_of("leaves_dangling_index one-thread", "2"), &["program:unreadable:POST /pay/*"]);
+    assert_passes("fails_on_unknown_payment one-thread", "");
     sweep(&payments("crashes_on_unknown_payment", ""), "2", PASSED);
 }
 

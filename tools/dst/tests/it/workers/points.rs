@@ -183,6 +183,8 @@ fn a_service_that_stays_broken_is_one_bug() {
 fn a_request_in_the_process_of_the_suite_needs_a_mark() {
     // A call through Werkzeug's test client is recognized as a request, but a direct call only in a marked test.
     assert_has(&only_bug(&orders("retry in-process", DUMP, ""), "2"), &["wrong-effect:POST /*", "client-0's `RPUSH"]);
+    let summary = sweep(&orders("retry in-process", DUMP, ""), "1", PASSED);
+    assert_has(&summary["scenarios"][0]["points"]["unsendable_pairs"].to_string(), &["POST /* with its copy"]);
     assert_has(&only_bug(&orders("retry direct marked", DUMP, ""), "2"), &["wrong-effect:TEST test_order"]);
     assert_has(
         &sweep(&orders("retry direct", DUMP, ""), "1", INCONCLUSIVE).to_string(),

@@ -1,0 +1,242 @@
+"""An HTTP API on Redis with one handler for each race and each odd but correct design, its worker, and its test.
+
+The argument is the role: `api`, `worker` or `tests`. The variable CASE begins with the name of the handler, and may go
+on with these words:
+
+    in-process      the API listens on loopback in the process of the test
+    one-thread      the API takes one connection at a time
+    shared          all requests use one connection to Redis, without waiting for each other's replies
+
+The test sends the requests in the variable REQUESTS. Each is a method and the argument of the handler, as in `POST 1`.
+"""
+
+import contextlib
+import os
+import queue
+import socket
+import sys
+import threading
+import time
+
+CASE = os.environ["CASE"].split()
+
+
+class Connection:
+    """A pipelined connection to Redis. A reply is an integer, None, or its last string."""
+
+    def __init__(self):
+        self.socket = socket.create_connection(("db", 6379))
+        self.lines = self.socket.makefile("r")
+        self.waiting = queue.Queue()
+        self.lock = threading.Lock()
+        threading.Thread(target=self.dispatch, daemon=True).start()
+
+    def call(self, words):
+        reply = queue.Queue()
+        with self.lock:
+            self.waiting.put(reply)
+            self.socket.sendall(f"*{len(words)}\r\n".encode() + b"".join(b"$%d\r\n%s\r\n" % (len(w), w) for w in words))
+        return reply.get()
+
+    def dispatch(self):
+        while True:
+            self.waiting.get().put(self.read())
+
+    def read(self):
+        line = self.lines.readline().strip()
+        if line[0] == ":":
+            return int(line[1:])
+        if line[1:] == "-1":
+            return None
+        if line[0] == "*":
+            return [self.read() for _ in range(int(line[1:]))][-1]
+        return self.lines.readline().strip() if line[0] == "$" else line[1:]
+
+
+connections = {}
+locks = [threading.Lock(), threading.Lock()]
+
+
+def redis(command):
+    user = "all" if "shared" in CASE else threading.current_thread()
+    if user not in connections:
+        connections[user] = Connection()
+    return connections[user].call(command.encode().split())
+
+
+# The handlers. They return nothing or a status.
+
+
+def loses_update(*_):
+    redis(f"SET total {int(redis('GET total') or 0) + 1}")
+
+
+def increments(*_):
+    redis("INCR total")
+
+
+def waits_for_lease(*_):
+    while not redis("SET lease held NX PX 1000"):
+        time.sleep(0.02)
+    loses_update()
+    redis("DEL lease")
+
+
+def fails_on_conflict(*_):
+    redis("INCR rate")
+    redis("EXPIRE rate 3600")
+    if not redis("SET lease held NX PX 1000"):
+        return 500
+    loses_update()
+    redis("DEL lease")
+
+
+def charges_loser(*_):
+    redis("DECR balance")
+    return fails_on_conflict()
+
+
+def deadlocks(_, guest):
+    with locks[int(guest) % 2]:
+        increments()
+        with locks[1 - int(guest) % 2]:
+            increments()
+
+
+def gives_up_on_slow_write(*_):
+    total = int(redis("GET total") or 0) + 1
+    with socket.create_connection(("db", 6379), timeout=0.1) as connection, contextlib.suppress(TimeoutError):
+        connection.sendall(f"SET total {total}\r\n".encode())
+        connection.recv(16)
+    redis("SET seen yes")
+
+
+def repeats_number(*_):
+    redis(f'RPUSH invoices {{"number":{redis("LLEN invoices") + 1}}}')
+
+
+def draws_from_two_sequences(_, guest):
+    redis(f'RPUSH guests {{"guest":{guest},"badge":{redis("INCR badges")},"luck":"{os.urandom(2).hex()}"}}')
+    redis(f'RPUSH seats {{"guest":{guest},"seat":{redis("INCR taken")},"second":{int(time.time()) % 60}}}')
+
+
+def has_two_winners(_, guest):
+    if redis("GET room") not in (None, guest):
+        return 409
+    redis(f"SET room {guest}")
+
+
+def has_one_winner(_, guest):
+    if not redis(f"SET room {guest} NX") and redis("GET room") != guest:
+        return 409
+
+
+def caches_stale_price(method, price):
+    if method == "POST":
+        redis(f"SET price {price}")
+        redis("DEL cached")
+    elif price := redis("GET price"):
+        redis(f"SET cached {price} EX 3600")
+
+
+def checks_cached_price(method, price):
+    caches_stale_price(method, price)
+    if redis("GET cached") != redis("GET price"):
+        redis("DEL cached")
+
+
+def queues_job_early(*_):
+    redis("RPUSH jobs finish")
+    redis("SET state queued")
+
+
+def queues_job_last(*_):
+    redis("SET state queued")
+    redis("RPUSH jobs finish")
+
+
+def loses_update_in_job(*_):
+    redis("RPUSH jobs loses_update")
+
+
+def loses_update_in_slow_job(*_):
+    redis("RPUSH jobs count_slowly")
+
+
+def mails_current_total(*_):
+    increments()
+    redis("RPUSH jobs mail_total")
+
+
+def throttles_job(*_):
+    if redis("SET queued yes NX EX 10"):
+        redis("RPUSH jobs increments")
+
+
+def recounts_later(*_):
+    redis("RPUSH visits visit")
+    loses_update()
+    threading.Timer(60, lambda: redis(f"SET total {redis('LLEN visits')}")).start()
+
+
+def fails_when_repeated(*_):
+    return 200 if redis("SET room taken NX") else 500
+
+
+# The further jobs.
+
+
+def count_slowly():
+    time.sleep(3)
+    loses_update()
+
+
+def mail_total():
+    redis(f"RPUSH mails {redis('GET total')}")
+
+
+def finish():
+    time.sleep(0.1)
+    redis("SET state done")
+
+
+def answer(connection):
+    with connection, connection.makefile("r") as lines:
+        head = list(iter(lambda: lines.readline().strip(), ""))
+        if head:
+            method, path, _ = head[0].split()
+            status = globals()[CASE[0]](method, path.split("/")[-1]) or 200
+            connection.sendall(f"HTTP/1.0 {status} Status\r\n\r\n".encode())
+
+
+def serve(listener):
+    while True:
+        thread = threading.Thread(target=answer, args=[listener.accept()[0]], daemon=True)
+        thread.start()
+        if "one-thread" in CASE:
+            thread.join()
+
+
+def test(host):
+    for request in os.environ["REQUESTS"].split(","):
+        method, argument = request.split()
+        if method == "QUEUE":
+            redis(f"RPUSH jobs {argument}")
+            continue
+        with socket.create_connection((host, 80), timeout=2) as connection:
+            # The header makes the request longer than the part that is kept for decoding.
+            connection.sendall(f"{method} /book/{argument} HTTP/1.0\r\nPadding: {'x' * 5000}\r\n\r\n".encode())
+            connection.makefile("r").read()
+
+
+role = sys.argv[1]
+if role == "api":
+    serve(socket.create_server(("", 80)))
+elif role == "worker":
+    while True:
+        globals()[redis("BLPOP jobs 0")]()
+elif "in-process" in CASE:
+    threading.Thread(target=serve, args=[socket.create_server(("127.0.0.1", 80))], daemon=True).start()
+    test("127.0.0.1")
+else:
+    test("api")

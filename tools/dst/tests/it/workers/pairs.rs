@@ -1,0 +1,206 @@
+//! Tests of the races between requests, each with a broken program and a correct one. They are the handlers of
+//! `clients/bookings.py`. The scenario has no other fault, so all of its points are those of pairs.
+
+use serde_json::Value;
+
+use super::images::Project;
+use super::points::{DUMP, only_bug, sweep};
+use super::{BUG_FOUND, INCONCLUSIVE, PASSED};
+use crate::dst::assert_has;
+
+/// Writes `a.toml` for values of CASE and REQUESTS, with a further key for the table `roles`.
+fn write_bookings(project: &Project, case: &str, requests: &str, key: &str) {
+    let role = |name: &str, argument: &str| {
+        format!(
+            "
+            {name}.command = '/usr/bin/python3'
+            {name}.args = ['-S', '/app.py', '{argument}']
+            {name}.env = {{ CASE = '{case}', REQUESTS = '{requests}' }}
+            {name}.files.'/app.py'.include = 'bookings.py'
+            "
+        )
+    };
+    let roles = [role("api", "api"), role("worker", "worker"), role("client", "tests")].concat();
+    let scenario = format!(
+        "
+        [system]
+        name = 'programs'
+
+        [system.roles]
+        {roles}
+        worker.depends_on.db = 'ready'
+        client.tests.recovery = '35s'
+        {key}
+
+        [system.roles.db]
+        command = 'redis-server'
+        args = ['--protected-mode', 'no', '--hz', '1']
+        ready.port = 6379
+        {DUMP}
+
+        [swarm]
+        application = ['api', 'worker']
+        bad_links = false
+        kills = false
+        points = 99
+
+        [run]
+        setup_timeout = '200s'
+        seeds_per_setup = 100
+        "
+    );
+    project.write("bookings.py", include_str!("../../clients/bookings.py"));
+    project.write("a.toml", scenario);
+}
+
+fn bookings(case: &str, requests: &str, key: &str) -> Project {
+    let project = Project::new();
+    write_bookings(&project, case, requests, key);
+    project
+}
+
+#[track_caller]
+fn first_bug(project: &Project) -> String {
+    only_bug(project, "40 --fail-fast")
+}
+
+/// Asserts that some seeds try all points and pass, and returns their warnings.
+#[track_caller]
+fn warnings_of_pass(project: &Project, seeds: &str) -> String {
+    let summary = sweep(project, seeds, PASSED);
+    let points = points(&summary);
+    assert_eq!(points["tried"], points["total"], "{summary}");
+    summary["warnings"].to_string()
+}
+
+fn points(summary: &Value) -> &Value {
+    &summary["scenarios"][0]["points"]
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_lost_update_is_reported_explained_side_by_side_and_retested() {
+    let project = bookings("loses_update", "POST 1", "");
+    let sentence = "during `POST /book/*`, a copy runs between api-0's `GET total` and `SET total`, and then `value` \
+                    is 1 instead of 2 in `total`, against either serial order";
+    let line = r"tests.sequential = ['^POST /book/\*$']";
+    assert_has(&first_bug(&project), &["program:race:POST /book/*:total", sentence, line]);
+
+    let narrative = project.dst("explain a.toml 1 --text").expect(PASSED).out;
+    let calls = narrative.lines().filter(|line| line.trim_start().starts_with("api-0: "));
+    let is_of_rival = Vec::from_iter(calls.map(|line| line.starts_with(' ')));
+    assert_eq!(is_of_rival, [false, true, true, false], "{narrative}");
+
+    let summary = sweep(&project, "2", BUG_FOUND);
+    let retest =
+        format!("retest a.toml {}", summary["failures"][0]["replay"].as_str().unwrap().rsplit(' ').next().unwrap());
+    project.dst(&retest).expect(BUG_FOUND);
+    write_bookings(&project, "loses_update", "POST 1", &format!("client.{line}"));
+    project.dst(&retest).expect(INCONCLUSIVE);
+    write_bookings(&project, "gives_up_on_slow_write", "POST 1", "");
+    assert_has(&project.dst(&retest).expect(INCONCLUSIVE).out, &["had no verdict"]);
+    write_bookings(&project, "increments", "POST 1", "");
+    assert_has(&project.dst(&retest).expect(PASSED).out, &["FIXED", "`POST /book/* with its copy`"]);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_hold_ends_before_a_lease_and_a_loser_may_fail_without_an_effect() {
+    assert_eq!(warnings_of_pass(&bookings("waits_for_lease", "POST 1", ""), "4"), "[]");
+    let warnings = warnings_of_pass(&bookings("fails_on_conflict", "POST 1", "client.tests.atomic = true"), "6");
+    assert_eq!(warnings.matches("`POST /book/*` can get 500").count(), 1, "{warnings}");
+    assert_has(&first_bug(&bookings("charges_loser", "POST 1", "")), &["race:POST /book/*:total"]);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn two_different_writes_must_not_both_win() {
+    let bug = first_bug(&bookings("has_two_winners", "POST 1,POST 2", ""));
+    assert_has(&bug, &["race:POST /book/*:status", "both succeed, although `POST /book/*` gets 409"]);
+    warnings_of_pass(&bookings("has_one_winner", "POST 1,POST 2", ""), "3");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_number_may_come_in_another_order_but_not_twice() {
+    assert_has(&first_bug(&bookings("repeats_number", "POST 1", "")), &["`value.number` is 1 instead of 2"]);
+    warnings_of_pass(&bookings("draws_from_two_sequences", "POST 1,POST 2", ""), "16");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_key_that_expires_may_be_absent_but_not_different() {
+    let requests = "POST 10,GET 0,POST 12";
+    let bug = first_bug(&bookings("caches_stale_price", requests, ""));
+    assert_has(&bug, &["race:GET /book/*:cached", "gains 1 row instead of 0", "`value` is 10 instead of 12"]);
+    warnings_of_pass(&bookings("checks_cached_price", requests, ""), "30");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_job_must_not_overtake_its_request_even_if_the_suite_does_not_wait_for_it() {
+    let bug = first_bug(&bookings("queues_job_early", "POST 1,PUT 1", ""));
+    assert_has(&bug, &["during `POST /book/*`, its job runs between", r#"is "queued" instead of "done""#]);
+    warnings_of_pass(&bookings("queues_job_last", "POST 1", ""), "4");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_service_that_handles_one_request_or_job_at_a_time_needs_a_second_instance() {
+    for (case, role) in [("loses_update one-thread", "api"), ("loses_update_in_job", "worker")] {
+        let warnings = warnings_of_pass(&bookings(case, "POST 1", ""), "3");
+        assert_has(&warnings, &[&format!("`{role}` handles only one"), "count = 2"]);
+        assert_has(&first_bug(&bookings(case, "POST 1", &format!("{role}.count = 2"))), &["1 instead of 2"]);
+    }
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn races_are_found_on_loopback_on_a_shared_connection_and_from_a_queue() {
+    let cases =
+        [("loses_update in-process", "POST 1"), ("loses_update shared", "POST 1"), ("none", "QUEUE loses_update")];
+    for (case, requests) in cases {
+        assert_has(&first_bug(&bookings(case, requests, "worker.count = 2")), &["1 instead of 2"]);
+    }
+    warnings_of_pass(&bookings("waits_for_lease in-process", "POST 1", ""), "4");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn data_that_is_repaired_later_is_a_warning() {
+    assert_has(&warnings_of_pass(&bookings("recounts_later", "POST 1", ""), "3"), &["longer than `recovery`"]);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_pair_whose_serial_order_is_broken_is_not_tried() {
+    let summary = sweep(&bookings("fails_when_repeated", "POST 1", ""), "1", INCONCLUSIVE);
+    assert_has(&summary["warnings"].to_string(), &["gets 500 even in a serial order"]);
+    assert_eq!(points(&summary)["tried"], 0);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn pairs_from_snapshots_equal_those_from_the_start_and_shards_add_up() {
+    let project = bookings("has_two_winners", "POST 1,POST 2", "");
+    let whole = sweep(&project, "4 --verify", BUG_FOUND);
+    assert_eq!(whole["failures"].as_array().unwrap().len(), 1, "{whole}");
+    for shard in 1..=2 {
+        project.dst(&format!("sweep a.toml --seeds 4 --shard slice:{shard}/2 --results results"));
+    }
+    assert_eq!(points(&project.dst("merge results --json").expect(BUG_FOUND).summary()), points(&whole));
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn slow_jobs_race_too_and_a_job_may_see_the_final_state_or_be_throttled() {
+    assert_has(&first_bug(&bookings("loses_update_in_slow_job", "POST 1", "worker.count = 2")), &["1 instead of 2"]);
+    warnings_of_pass(&bookings("mails_current_total", "POST 1", ""), "5");
+    warnings_of_pass(&bookings("throttles_job", "POST 1", ""), "4");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_deadlock_is_a_failure() {
+    assert_has(&first_bug(&bookings("deadlocks", "POST 1,POST 2", "")), &["race:POST /book/*:no-reply"]);
+}
