@@ -1,4 +1,4 @@
-# A shop with four planted bugs, and its integration tests. `./build-images` builds the images without a daemon.
+# A shop with five planted bugs, and its integration tests. `./build-images` builds the images without a daemon.
 # The variable PLANTED selects the bugs: `all`, `none`, or one of the names in README.md.
 
 x-app: &app

@@ -16,6 +16,7 @@ func serve() {
 	route("/shipped", shipped)
 	route("/price", price)
 	route("/set-price", setPrice)
+	route("/restock", restock)
 	log.Fatal(http.ListenAndServe(":8080", nil))
 }
 
@@ -70,11 +71,17 @@ func price(r *http.Request) (string, error) {
 	if cached, err := redis.String(cache("GET", "price:"+product)); err == nil {
 		return cached, nil
 	}
-	price, err := query("SELECT price FROM products WHERE name = $1", product)
-	if err == nil {
-		cache("SET", "price:"+product, price, "EX", 600)
+	const lookup = "SELECT price FROM products WHERE name = $1"
+	price, err := query(lookup, product)
+	if err != nil {
+		return "", err
 	}
-	return price, err
+	cache("SET", "price:"+product, price, "EX", 600)
+	// If the price has changed since the lookup, its invalidation may have come before this entry.
+	if current, _ := query(lookup, product); current != price {
+		cache("DEL", "price:"+product)
+	}
+	return price, nil
 }
 
 func setPrice(r *http.Request) (string, error) {
@@ -86,4 +93,20 @@ func setPrice(r *http.Request) (string, error) {
 		return "", cacheErr
 	}
 	return price, err
+}
+
+func restock(r *http.Request) (units string, err error) {
+	product, delivered := r.FormValue("product"), r.FormValue("units")
+	const upsert = "INSERT INTO stock VALUES ($1, $2) ON CONFLICT (product) DO UPDATE SET units = "
+	if planted("lost-update") {
+		// The bug: a delivery that is booked between these two statements is overwritten.
+		units, err = query("SELECT coalesce(sum(units), 0) + $2 FROM stock WHERE product = $1", product, delivered)
+		if err != nil {
+			return "", err
+		}
+		return query(upsert+"$2 RETURNING units", product, units)
+	}
+	// An addition must not be repeated after an error, since it may have taken effect.
+	err = db.QueryRow(upsert+"stock.units + $2 RETURNING units", product, delivered).Scan(&units)
+	return units, err
 }

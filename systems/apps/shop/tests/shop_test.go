@@ -36,6 +36,13 @@ func TestPriceChange(t *testing.T) {
 	}
 }
 
+func TestRestock(t *testing.T) {
+	product := unique("milk")
+	if units := call[int](t, "POST", "/restock?units=5&product="+product); units != 5 {
+		t.Fatalf("5 units of %s were delivered, but the shop has %d", product, units)
+	}
+}
+
 func unique(prefix string) string {
 	return prefix + time.Now().Format("-150405.000")
 }

@@ -236,7 +236,7 @@ fn each_bug_of_the_shop_is_found_alone() {
         shell.check(&format!("dst sweep scenarios/programs/{bug}.toml --seeds 160 --fail-fast"), &expected);
     }
     shell.check("PLANTED=none dst new scenario compose.yaml none", "...\n");
-    shell.check("dst sweep scenarios/programs/none.toml --seeds 200", "...\nPASS: 200 runs, 200 passed, …\n");
+    shell.check("dst sweep scenarios/programs/none.toml --seeds 256", "...\nPASS: 256 runs, … 0 failed, 0 unknown…\n");
 }
 
 /// The kind and the body of each code block of a page.
