@@ -174,8 +174,8 @@ impl Experiment<'_> {
         });
     }
 
-    /// Closes the connections of the held suite to the servers of some requests. A server that takes one connection at a
-    /// time could not answer these requests otherwise. The suite must not be released afterwards.
+    /// Closes the connections of the held suite to the servers of some requests. A server that takes one connection at
+    /// a time could not answer these requests otherwise. The suite must not be released afterwards.
     pub(super) fn disconnect_suite(&self, run: &Attempt<'_, '_>, requests: &[Recorded]) -> Result<(), RunOver> {
         // The handshake of the latest connection may still be on its way.
         wait::run_until(run, SENDING, &|| false)?;

@@ -39,7 +39,7 @@ impl References {
         }
     }
 
-    /// Whether a value is a token of the earlier data, or is in a column such as `seat_id` while `seats` has no new row.
+    /// Whether a value is a token of the earlier data, or is in a column like `seat_id` while `seats` has no new row.
     pub(super) fn contains(&self, column: &str, value: &str) -> bool {
         if names_executor(column) {
             return false;

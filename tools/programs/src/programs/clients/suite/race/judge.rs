@@ -179,8 +179,8 @@ impl Judge<'_> {
         let is_idle = of_rival.callers.contains(&caller) && !callers.contains(&caller);
         if is_only_instance && is_idle && has_reached_it && has_served_it_later && !self.driver.is_in_process() {
             run.warn(format!(
-                "`{role}` handles only one request or job at a time in some pairs, so that they cannot race; if you run \
-                 several instances of it, set `count = 2` in its role"
+                "`{role}` handles only one request or job at a time in some pairs, so that they cannot race; if you \
+                 run several instances of it, set `count = 2` in its role"
             ));
         }
     }

@@ -130,8 +130,8 @@ impl Serial {
     /// How the data after an interleaving differs from that of one of the outcomes.
     pub(super) fn differences(&self, serial: &Dump, found: &Dump) -> Vec<Difference> {
         let mut differences = self.expectation.differences_from_serial(serial, found);
-        // Even with a sequential client, both jobs may run after both requests. Each then reports the final state, as it
-        // does when its request comes second.
+        // Even with a sequential client, both jobs may run after both requests. Each then reports the final state, as
+        // it does when its request comes second.
         let dump = |order: &[usize]| self.outcomes.iter().find(|it| it.order() == order).map(|it| &it.dump);
         if self.expects_job
             && let Some(forwards) = dump(&[0]).zip(dump(&[0, 1]))
@@ -217,8 +217,8 @@ impl Driver<'_> {
         Ok((outcomes, works))
     }
 
-    /// A pause in which the jobs of either request end. It is no longer than that, since a correct application may treat
-    /// two requests differently if they are far apart, as when it sends at most one mail in ten seconds.
+    /// A pause in which the jobs of either request end. It is no longer than that, since a correct application may
+    /// treat two requests differently if they are far apart, as when it sends at most one mail in ten seconds.
     fn gap_after(&self, work: &[Work]) -> Duration {
         let longest = work.iter().map(|work| work.duration).max().unwrap_or_default();
         self.time_for_jobs().min(2 * longest + POLL_OF_WORKER)

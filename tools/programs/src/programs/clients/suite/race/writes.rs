@@ -75,5 +75,7 @@ fn previous_statement(call: &Call, earlier: &[&Call]) -> Option<String> {
     let has_text = |earlier: &&&Call| earlier.caller.node == call.caller.node && !earlier.decoded.is_execution();
     let mut names = earlier.iter().rev().filter(has_text).map(|earlier| earlier.name());
     // A driver may prepare the held statement in a call of its own.
-    names.find(|name| !name.starts_with("`BEGIN") && !(call.decoded.is_execution() && *name == call.name()))
+    let is_preparation = |name: &String| call.decoded.is_execution() && *name == call.name();
+    let is_beginning = |name: &String| ["`BEGIN", "`START"].iter().any(|word| name.to_uppercase().starts_with(word));
+    names.find(|name| !is_beginning(name) && !is_preparation(name))
 }
