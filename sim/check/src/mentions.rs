@@ -24,6 +24,11 @@ pub struct Mentions {
     pub actual: Option<Json>,
     /// All lines in which dumps of the data differ.
     pub lines: Vec<String>,
+    /// Those of the lines whose object is only in the earlier dump, or in that of most replicas. The object of a line
+    /// is its first word, or its name if it has the form `"name": value`.
+    pub lost_lines: Vec<String>,
+    /// Those of the lines whose object is only in the other dump. The objects of all further lines have changed.
+    pub added_lines: Vec<String>,
     /// The times at which the operations that witness it have completed, in nanoseconds.
     pub times_ns: Vec<u64>,
     /// The message of the assertion or the test that has failed.

@@ -29,6 +29,7 @@ mod detection;
 mod examples;
 mod exports;
 mod github;
+mod known;
 mod minimal;
 mod new;
 mod programs;

@@ -138,7 +138,8 @@ struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
     rate: Option<f64>,
     /// Regular expressions for the fields `nodes`, `keys`, `lines` and `explanation` of the failure. The entry applies
-    /// only if each of the given fields has a value, and all of its values match.
+    /// only if each of the given fields has a value, and all of its values match. With `lost`, `added` or `changed`,
+    /// each line in which dumps differ must match the expression for its direction.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, String>")]
     fields: BTreeMap<FailureField, FieldPattern>,
@@ -234,6 +235,11 @@ impl Known {
         failure.matches(&self.signature)
     }
 
+    /// Whether the failure matches the entry's `fields`, regardless of its signature and its other conditions.
+    pub fn matches_fields(&self, failure: &Failure) -> bool {
+        fields::mismatch(&self.fields, failure).is_none()
+    }
+
     /// The first condition that a failure or its run does not meet, in words.
     pub(crate) fn unmet_condition(&self, failure: &Failure, run: &Circumstances<'_>) -> Option<String> {
         if let Some(unmet) = self.unmet_release(&run.releases) {
@@ -257,7 +263,7 @@ impl Known {
             }
         }
 
-        self.fields.iter().find_map(|(field, pattern)| pattern.mismatch(*field, failure))
+        fields::mismatch(&self.fields, failure)
     }
 
     fn affects(&self, release: &Release) -> bool {

@@ -82,6 +82,16 @@ fn all_values_of_a_field_must_match() {
 }
 
 #[test]
+fn a_known_difference_is_limited_to_its_directions() {
+    dst_on(&with_known("fields = { lost = '.', added = '.', changed = '.' }"), "replay FILE 1").expect(Exit::Passed);
+    assert_has(&failure(&with_known("fields = { lost = '.', added = '.' }")), &["needs no changed line"]);
+    assert_has(
+        &failure(&with_known("fields = { lost = '.', added = '.', changed = '^$' }")),
+        &["needs changed lines that match"],
+    );
+}
+
+#[test]
 fn a_known_failure_can_need_a_boolean_setting() {
     let scenario = with_known("with.'system.settings.reverse' = true");
     dst_on(&format!("settings.reverse = true\n{scenario}"), "replay FILE 1").expect(Exit::Passed);
