@@ -240,7 +240,7 @@ impl<'a> Retest<'a> {
             let has_failed = has_failed || evidence.failing.is_some();
             progress.now(if has_failed {
                 "for the rate of a failure".into()
-            } else if evidence.passed >= needed {
+            } else if evidence.completed() >= needed {
                 "for a rare remainder of the bug".into()
             } else {
                 format!("of {needed} that must pass")
@@ -325,8 +325,9 @@ impl<'a> Retest<'a> {
             && !self.old_code_skips_too(search, evidence.runs)?
         {
             format!("{witness} only in some runs, and the others may have had the bug")
-        } else if evidence.passed < needed {
-            format!("{passed} passed before the time ran out, but {needed} must; {}", advice(evidence.passed, needed))
+        } else if evidence.completed() < needed {
+            let advice = advice(evidence.completed(), needed);
+            format!("{passed} passed before the time ran out, but {needed} must; {advice}")
         } else if let Some((fault, runs)) = evidence.rare_fault() {
             format!(
                 "{passed} passed, but the fault `{fault}` took effect in too few of them; {}",

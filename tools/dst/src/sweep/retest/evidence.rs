@@ -69,6 +69,8 @@ pub(crate) struct Evidence<'a> {
     pub runs: u64,
     /// The runs that could have shown the bug, and have not.
     pub passed: u64,
+    /// The runs whose pair of requests cannot race at their point, and which were therefore skipped.
+    without_race: u64,
     /// The runs that a declared failure has ended, or one of the other failures of the original sweep.
     pub failed_otherwise: u64,
     /// The runs that have hung or reached a limit.
@@ -95,6 +97,7 @@ impl<'a> Evidence<'a> {
             goal,
             runs: 0,
             passed: 0,
+            without_race: 0,
             failed_otherwise: 0,
             cut_short: 0,
             failing: None,
@@ -128,6 +131,7 @@ impl<'a> Evidence<'a> {
             && report.programs.points.as_ref().is_some_and(|points| points.is_unjudged);
         if report.outcome != Outcome::Unknown && !is_untried && self.is_of_request(report) {
             self.judged_points.extend(report.programs.points.as_ref().map(|points| points.tried));
+            self.without_race += u64::from(report.outcome == Outcome::Skipped && self.bug.request.is_some());
         }
         class
     }
@@ -213,9 +217,15 @@ impl<'a> Evidence<'a> {
         Rate { failed, runs: failed + self.passed }
     }
 
+    /// The runs that count towards the needed number. That is made of whole rounds, and so includes the points at which
+    /// a pair cannot race.
+    pub(crate) fn completed(&self) -> u64 {
+        self.passed + self.without_race
+    }
+
     /// The number of independent chances that the bug has had. It may lie at a single point, so a round counts as one.
     pub(crate) fn trials(&self) -> u64 {
-        self.passed / self.points.max(1)
+        self.completed() / self.points.max(1)
     }
 
     /// Whether the search should end, since each further run may cost a whole timeout.
@@ -223,9 +233,9 @@ impl<'a> Evidence<'a> {
         self.cut_short >= MAX_HANGS
     }
 
-    /// Whether this many runs have passed, and each fault of the bug has taken effect.
+    /// Whether this many runs are completed, and each fault of the bug has taken effect.
     pub(crate) fn suffices(&self, needed: u64) -> bool {
-        self.passed >= needed && self.why_inconclusive().is_none()
+        self.completed() >= needed && self.why_inconclusive().is_none()
     }
 
     /// Whether so many runs have said nothing about the bug that more are unlikely to.
