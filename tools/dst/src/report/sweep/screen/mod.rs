@@ -97,8 +97,8 @@ fn progress_of_points(row: &ScenarioRow, is_verbose: bool) -> Option<String> {
     text += "\n";
     text += &list_requests("met no fault yet", &points.undisturbed, is_verbose);
     text += &list_requests("met no fault, for lack of calls between services", &points.without_points, is_verbose);
-    text +=
-        &list_requests("not tried for races, since they cannot be sent again", &points.unsendable_pairs, is_verbose);
+    let unsendable = "not tried for races, which need sequential HTTP/1 on a socket";
+    text += &list_requests(unsendable, &points.unsendable_pairs, is_verbose);
     Some(text)
 }
 
