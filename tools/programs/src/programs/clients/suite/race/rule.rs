@@ -60,7 +60,10 @@ pub(super) fn apply(
     are_different_writes: bool,
     compare: impl Fn(&Dump) -> Vec<Difference>,
 ) -> Ruling {
-    let succeeded = Vec::from_iter((0..statuses.len()).filter(|request| statuses[*request].is_success()));
+    // A form that usually redirects may show a conflict on a page with the status 200.
+    let is_usual = |sent: &(usize, Status)| outcomes.iter().any(|outcome| outcome.statuses.contains(sent));
+    let successes = statuses.iter().cloned().enumerate().filter(|sent| sent.1.is_success() && is_usual(sent));
+    let succeeded = Vec::from_iter(successes.map(|(request, _)| request));
     let has_failure = succeeded.len() < statuses.len();
     let allowed = outcomes.iter().filter(|outcome| succeeded.iter().all(|request| outcome.has(*request)));
     let mut compared = Vec::from_iter(allowed.map(|outcome| (outcome, compare(&outcome.dump))));
@@ -153,8 +156,8 @@ mod tests {
 
     #[test]
     fn the_rules_agree_with_a_search_for_a_serial_execution() {
-        for amounts in pairs_of(&[-4, -3, -2, 1]) {
-            for codes in pairs_of(&[200, 409, 500]) {
+        for amounts in pairs_of(&[-3, -2, -1, 1]) {
+            for codes in pairs_of(&[200, 302, 409, 500]) {
                 for balance in -2..=5 {
                     let expected = has_serial_execution(amounts, codes, balance);
                     assert_eq!(is_allowed(amounts, codes, balance), expected, "{amounts:?} {codes:?} {balance}");
