@@ -113,6 +113,12 @@ impl Difference {
         self.table.has_calls() && matches!(self.detail, Detail::Counts { .. })
     }
 
+    /// Whether a service has accepted some of the usual calls, but not all, and no others.
+    pub(in super::super) fn lacks_only_some_calls(&self) -> bool {
+        let has_some = matches!(self.detail, Detail::Counts { found: [found, _], .. } if found > 0);
+        self.table.has_calls() && self.is_missing && has_some
+    }
+
     /// The verb, the found number and the usual number of each count that differs.
     fn unusual_counts(&self) -> impl Iterator<Item = (&'static str, usize, usize)> {
         let counts = match self.detail {

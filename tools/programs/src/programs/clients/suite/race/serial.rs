@@ -139,6 +139,8 @@ impl Serial {
             let backwards = dump(&[1]).zip(dump(&[1, 0])).unwrap_or(forwards);
             let excused = self.expectation.tables_as_if_both_were_second([forwards, backwards], found);
             differences.retain(|difference| !excused.contains(&difference.table));
+            // A queue may also merge two jobs that are waiting at the same time.
+            differences.retain(|difference| !difference.lacks_only_some_calls());
         }
         differences
     }
@@ -196,9 +198,12 @@ impl Driver<'_> {
         for request in 0..different_requests {
             let (outcome, work) = in_fork(run, |run| self.alone(run, request))?;
             let (_, status) = &outcome.statuses[0];
+            let name = &self.requests[request].name;
             if request == 0 && !self.experiment.usual().has_status(status) {
-                let name = &self.requests[0].name;
                 return Err(Untried::Because(format!("`{name}` gets {status} on another connection")));
+            }
+            if status.is_error() || *status == Status::Unknown {
+                return Err(Untried::Because(format!("`{name}` gets {status} when it comes first")));
             }
             let has_effect = !effects::changed_tables(&outcomes[0].dump, &outcome.dump, exempt).is_empty();
             if !has_effect || work.writes.is_empty() || !status.is_success() {
@@ -221,7 +226,8 @@ impl Driver<'_> {
     /// treat two requests differently if they are far apart, as when it sends at most one mail in ten seconds.
     fn gap_after(&self, work: &[Work]) -> Duration {
         let longest = work.iter().map(|work| work.duration).max().unwrap_or_default();
-        self.time_for_jobs().min(2 * longest + POLL_OF_WORKER)
+        let limit = if self.expects_job { self.experiment.recovery() } else { Duration::ZERO };
+        limit.min(2 * longest + POLL_OF_WORKER)
     }
 
     fn alone(&self, run: &Attempt<'_, '_>, request: usize) -> Result<(Outcome, Work), Untried> {
