@@ -9,7 +9,7 @@ use seedbed::fault::{Fault, MessageFault};
 
 use super::driver::Driver;
 use super::pairs::RacePoint;
-use super::serial::{Serial, Untried};
+use super::serial::{Serial, Untried, Work};
 use super::writes::{self, Write};
 use crate::programs::clients::suite::SHORTEST_TIMEOUT;
 use crate::programs::clients::suite::status::Status;
@@ -57,14 +57,26 @@ impl Interleaving {
         let inject = run.prepare_fault(&Fault::Message(MessageFault::Delay), lasts);
         let trigger = Trigger::Armed { key: write.key.clone(), skipped: write.skipped, lasts, inject };
         traffic::with(|traffic| traffic.trigger = trigger);
-        let mut pending = BTreeMap::from([(held, driver.send(run, held))]);
 
-        // A slow rival needs a head start to reach its own calls during the hold.
-        let head_start = of_rival.min(write.at.saturating_sub(wait::now(run))).saturating_sub(LONGEST_HOLD / 2);
-        let limit = write.at + LONGEST_HOLD + driver.time_for_jobs();
+        // A slow rival needs a head start to reach its own calls during the hold. It may even have to begin first.
+        let mut pending = BTreeMap::new();
+        let mut held_at = write.at;
+        if let Some(rival) = rival
+            && let Some(lead) = lead_over(write, &serial.work[rival])
+        {
+            pending.insert(rival, driver.send(run, rival));
+            Wait::new(run, Pace::Steady).until(run, wait::now(run) + lead)?;
+            held_at += lead;
+        }
+        pending.insert(held, driver.send(run, held));
+
+        let head_start = of_rival.min(held_at.saturating_sub(wait::now(run))).saturating_sub(LONGEST_HOLD / 2);
+        let limit = held_at + LONGEST_HOLD + driver.time_for_jobs();
         let await_hold = |end| Wait::new(run, Pace::Steady).until_or(run, end, &|traffic| traffic.firing().is_some());
-        await_hold(if head_start.is_zero() { limit } else { write.at - head_start })?;
-        pending.extend(rival.map(|rival| (rival, driver.send(run, rival))));
+        await_hold(if head_start.is_zero() { limit } else { held_at - head_start })?;
+        if let Some(rival) = rival {
+            pending.entry(rival).or_insert_with(|| driver.send(run, rival));
+        }
         await_hold(limit)?;
         let Some(firing) = traffic::with(|traffic| traffic.firing()) else {
             return untried("the application has not repeated its calls");
@@ -120,6 +132,13 @@ impl Interleaving {
         steps.extend(held_step);
         steps
     }
+}
+
+/// How long before the held request its rival must begin, so that its first write to the same server falls into the
+/// hold. Returns `None` if it need not.
+fn lead_over(held: &Write, rival: &Work) -> Option<Duration> {
+    let first = rival.writes.iter().find(|write| write.key.callee == held.key.callee)?;
+    first.at.checked_sub(held.at + LONGEST_HOLD / 2)
 }
 
 fn length_of_hold(driver: &Driver<'_>, of_rival: Duration, is_for_job: bool) -> Duration {
