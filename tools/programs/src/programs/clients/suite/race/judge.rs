@@ -167,6 +167,10 @@ impl Judge<'_> {
     /// Warns if the service that has made the held call has not even begun its part of the rival.
     fn warn_if_single_threaded(&self, run: &mut Attempt<'_, '_>) {
         let Some(of_rival) = self.serial.work.get(1 - self.held) else { return };
+        // A worker with several processes acknowledges its jobs in the one that fetches them, so that hold stops all.
+        if self.write.is_bookkeeping {
+            return;
+        }
         let nodes = self.driver.experiment.params.nodes();
         let caller = self.write.key.caller;
         let role = &nodes[caller.index()].role;

@@ -54,8 +54,8 @@ enum Rank {
     Related,
     /// One follows the other, and the runner does not tell whether they are in the same test.
     Adjacent,
-    /// The second tier: an earlier point has the same endpoints and the same statement.
-    Repeated,
+    /// The second tier: the write is bookkeeping, or an earlier point has the same endpoints and the same statements.
+    SecondTier,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -75,7 +75,7 @@ impl RacePoint {
     }
 
     pub(in super::super) fn is_in_first_tier(&self) -> bool {
-        self.rank != Rank::Repeated
+        self.rank != Rank::SecondTier
     }
 }
 
@@ -95,7 +95,7 @@ impl Pairs {
             let began = |candidate: &Candidate| traffic.requests[candidate.index].began;
             let latest_with_job = candidates[..position].iter().rfind(|earlier| earlier.has_job());
             let follows_job = latest_with_job.is_some_and(|earlier| began(first) < began(earlier) + JOB_DELAY);
-            for (rival, second, rank) in rivals(traffic, first, &candidates[position + 1..]) {
+            for (rival, second, rank) in rivals(first, &candidates[position + 1..]) {
                 let pair = Pair::new(first, rival, second, follows_job);
                 if !first.is_sendable || !second.is_sendable {
                     pairs.unsendable.insert(pair.identity.name);
@@ -104,8 +104,10 @@ impl Pairs {
 
                 for (held, write) in holds(first, rival, second) {
                     let endpoints = (pair.identity.name.clone(), &first.status, &second.status);
-                    let kind = (endpoints, first.subject == second.subject, held, &write.name, write.namesakes > 0);
-                    let rank = if seen.insert(kind) { rank } else { Rank::Repeated };
+                    // The same write may be safe after the creation of its row, and racy after a mere read of that.
+                    let window = (&write.previous, &write.name, write.namesakes > 0);
+                    let kind = (endpoints, first.subject == second.subject, held, window);
+                    let rank = if !write.is_bookkeeping && seen.insert(kind) { rank } else { Rank::SecondTier };
                     points.push(RacePoint { pair: pairs.all.len(), held, write: write.clone(), rank });
                 }
                 pairs.all.push(pair);
@@ -130,7 +132,7 @@ impl Pair {
 }
 
 /// The rivals of a request, each with the request that provides it.
-fn rivals<'c>(traffic: &Traffic, first: &'c Candidate, later: &'c [Candidate]) -> Vec<(Rival, &'c Candidate, Rank)> {
+fn rivals<'c>(first: &'c Candidate, later: &'c [Candidate]) -> Vec<(Rival, &'c Candidate, Rank)> {
     let mut rivals = Vec::new();
     if first.has_job() && !holds(first, Rival::OwnJob, first).is_empty() {
         rivals.push((Rival::OwnJob, first, Rank::Related));
@@ -140,7 +142,7 @@ fn rivals<'c>(traffic: &Traffic, first: &'c Candidate, later: &'c [Candidate]) -
     for (distance, second) in later.iter().take(NEIGHBOURS).enumerate() {
         // No client could send a request before it has got the identifiers that it uses.
         let must_follow = second.depends_on >= Some(first.index);
-        if must_follow || traffic.fingerprint(first.index) == traffic.fingerprint(second.index) {
+        if must_follow || second.is_copy_of(first) {
             continue;
         }
         if first.is_related_to(second) {
@@ -159,6 +161,10 @@ fn holds<'c>(first: &'c Candidate, rival: Rival, second: &'c Candidate) -> Vec<(
         // No job exists before the first write.
         Rival::OwnJob => of_first.skip(1).filter(|(_, write)| !write.is_background).collect(),
         Rival::Copy => of_first.collect(),
-        Rival::Neighbour(_) => of_first.chain(second.writes.iter().map(|write| (1, write))).collect(),
+        Rival::Neighbour(_) => {
+            // The baseline does not show what a refused request would write. Its competitor's writes stand for that.
+            let model = if second.writes.is_empty() && second.is_refused() { first } else { second };
+            of_first.chain(model.writes.iter().map(|write| (1, write))).collect()
+        }
     }
 }

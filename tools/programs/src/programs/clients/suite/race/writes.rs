@@ -21,6 +21,8 @@ pub(super) struct Write {
     /// Its virtual time.
     pub at: Duration,
     pub is_background: bool,
+    /// Whether it names a key of Redis that the scenario exempts, such as a private one of a job queue.
+    pub is_bookkeeping: bool,
     /// The name of the call, and that of its caller's statement before it.
     pub name: String,
     pub previous: Option<String>,
@@ -62,12 +64,18 @@ pub(super) fn among(traffic: &Traffic, work: &[&Message], suite: &Suite) -> Vec<
                 namesakes: writes.iter().filter(|earlier| earlier.name == name).count(),
                 at: message.at,
                 is_background: message.is_background,
+                is_bookkeeping: names_exempt_key(call, suite),
                 name,
                 previous: previous_statement(call, &calls[..index]),
             });
         }
     }
     writes
+}
+
+fn names_exempt_key(call: &Call, suite: &Suite) -> bool {
+    let [request, _] = call.decoded.texts();
+    call.decoded.is_redis() && request.split_whitespace().any(|word| suite.is_exempt(word))
 }
 
 /// The name of the latest statement that the caller has made before a call.

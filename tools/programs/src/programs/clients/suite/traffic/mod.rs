@@ -398,15 +398,21 @@ impl Traffic {
         (first..self.requests.len()).filter_map(|request| self.call_of(request))
     }
 
-    /// A hash that is equal for the tries of one request. The headers of HTTP are left out, since they may count tries.
+    /// A hash that is equal for the tries of one request.
     pub(super) fn fingerprint(&self, request: usize) -> u64 {
-        let mut content = format!("{:?} {} ", self.requests[request].test, self.name(request)).into_bytes();
+        let test = format!("{:?} ", self.requests[request].test);
+        XxHash3_64::oneshot(&[test.into_bytes(), self.content(request)].concat())
+    }
+
+    /// What a request asks for. The headers of HTTP are left out, since they may count tries.
+    pub(super) fn content(&self, request: usize) -> Vec<u8> {
+        let mut content = format!("{} ", self.name(request)).into_bytes();
         if let Some(Call { decoded, .. }) = self.call_of(request) {
             let mut lines = decoded.request().split_inclusive(|byte| *byte == b'\n');
             content.extend(lines.next().unwrap_or_default());
             content.extend(lines.skip_while(|line| decoded.is_http1() && *line != b"\r\n").flatten());
         }
-        XxHash3_64::oneshot(&content)
+        content
     }
 
     /// The node that serves a request.
