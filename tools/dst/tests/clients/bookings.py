@@ -5,9 +5,11 @@ on with these words:
 
     in-process      the API listens on loopback in the process of the test
     one-thread      the API takes one connection at a time
+    dispatcher      the worker notes each job in the key `unacked`, and then runs it in a thread
     shared          all requests use one connection to Redis, without waiting for each other's replies
 
 The test sends the requests in the variable REQUESTS. Each is a method and the argument of the handler, as in `POST 1`.
+An argument that begins with `@` is sent as the user, and not in the path.
 """
 
 import contextlib
@@ -71,6 +73,12 @@ def loses_update(*_):
     redis(f"SET total {int(redis('GET total') or 0) + 1}")
 
 
+def loses_update_of_existing_key(*_):
+    total = redis("GET total")
+    with locks[0]:
+        redis(f"SET total {int(total or redis('MGET total') or 0) + 1}")
+
+
 def increments(*_):
     redis("INCR total")
 
@@ -131,6 +139,37 @@ def has_one_winner(_, guest):
         return 409
 
 
+def cancels_blindly(method, _):
+    if method == "POST":
+        return None if redis("SET order shipped NX") else 409
+    if redis("GET order"):
+        return 409
+    redis("SET order cancelled")
+
+
+def is_slow_to_add(method, _):
+    if method == "PUT":
+        time.sleep(3)
+        return increments()
+    return loses_update()
+
+
+def fails_when_first(method, _):
+    if method == "PUT" and not redis("GET total"):
+        return 500
+    increments()
+
+
+def accepts(*_):
+    pass
+
+
+def debounces_job(*_):
+    increments()
+    if redis("SET queued yes NX"):
+        redis("RPUSH jobs notify")
+
+
 def caches_stale_price(method, price):
     if method == "POST":
         redis(f"SET price {price}")
@@ -157,6 +196,10 @@ def queues_job_last(*_):
 
 def loses_update_in_job(*_):
     redis("RPUSH jobs loses_update")
+
+
+def increments_in_job(*_):
+    redis("RPUSH jobs increments")
 
 
 def loses_update_in_slow_job(*_):
@@ -195,6 +238,12 @@ def mail_total():
     redis(f"RPUSH mails {redis('GET total')}")
 
 
+def notify():
+    time.sleep(1)
+    redis("DEL queued")
+    send("hooks", "POST", "0")
+
+
 def finish():
     time.sleep(0.1)
     redis("SET state done")
@@ -205,7 +254,8 @@ def answer(connection):
         head = list(iter(lambda: lines.readline().strip(), ""))
         if head:
             method, path, _ = head[0].split()
-            status = globals()[CASE[0]](method, path.split("/")[-1]) or 200
+            user = head[1].removeprefix("Authorization:").strip()
+            status = globals()[CASE[0]](method, user or path.split("/")[-1]) or 200
             connection.sendall(f"HTTP/1.0 {status} Status\r\n\r\n".encode())
 
 
@@ -217,24 +267,39 @@ def serve(listener):
             thread.join()
 
 
+def work():
+    while True:
+        job = globals()[redis("BLPOP jobs 0")]
+        if "dispatcher" in CASE:
+            redis("INCR unacked")
+            threading.Thread(target=job).start()
+        else:
+            job()
+
+
+def send(host, method, argument):
+    path, _, user = argument.partition("@")
+    # The padding makes the request longer than the part that is kept for decoding.
+    head = f"{method} /book/{path or 0} HTTP/1.0\r\nAuthorization: {user}\r\nPadding: {'x' * 5000}\r\n\r\n"
+    with socket.create_connection((host, 80), timeout=5) as connection:
+        connection.sendall(head.encode())
+        connection.makefile("r").read()
+
+
 def test(host):
     for request in os.environ["REQUESTS"].split(","):
         method, argument = request.split()
         if method == "QUEUE":
             redis(f"RPUSH jobs {argument}")
-            continue
-        with socket.create_connection((host, 80), timeout=2) as connection:
-            # The header makes the request longer than the part that is kept for decoding.
-            connection.sendall(f"{method} /book/{argument} HTTP/1.0\r\nPadding: {'x' * 5000}\r\n\r\n".encode())
-            connection.makefile("r").read()
+        else:
+            send(host, method, argument)
 
 
 role = sys.argv[1]
 if role == "api":
     serve(socket.create_server(("", 80)))
 elif role == "worker":
-    while True:
-        globals()[redis("BLPOP jobs 0")]()
+    work()
 elif "in-process" in CASE:
     threading.Thread(target=serve, args=[socket.create_server(("127.0.0.1", 80))], daemon=True).start()
     test("127.0.0.1")

@@ -105,6 +105,13 @@ fn a_lost_update_is_reported_explained_side_by_side_and_retested() {
 
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
+fn the_first_tier_has_a_write_again_if_it_follows_another_statement() {
+    let project = bookings("loses_update_of_existing_key", "POST 1,POST 1", "");
+    assert_has(&project.dst("sweep a.toml").expect(BUG_FOUND).out, &["race:POST /book/*:total"]);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_hold_ends_before_a_lease_and_a_loser_may_fail_without_an_effect() {
     assert_eq!(warnings_of_pass(&bookings("waits_for_lease", "POST 1", ""), "4"), "[]");
     let warnings = warnings_of_pass(&bookings("fails_on_conflict", "POST 1", "client.tests.atomic = true"), "6");
@@ -117,7 +124,31 @@ fn a_hold_ends_before_a_lease_and_a_loser_may_fail_without_an_effect() {
 fn two_different_writes_must_not_both_win() {
     let bug = first_bug(&bookings("has_two_winners", "POST 1,POST 2", ""));
     assert_has(&bug, &["race:POST /book/*:status", "both succeed, although `POST /book/*` gets 409"]);
-    warnings_of_pass(&bookings("has_one_winner", "POST 1,POST 2", ""), "3");
+    warnings_of_pass(&bookings("has_one_winner", "POST 1,POST 2", ""), "4");
+    assert_has(&first_bug(&bookings("has_two_winners", "POST @1,POST @2", "")), &["race:POST /book/*:status"]);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_request_that_the_suite_sees_refused_is_held_too() {
+    assert_has(&first_bug(&bookings("cancels_blindly", "POST 1,PUT 1", "")), &["race:PUT /book/*:status"]);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_slow_rival_begins_before_the_held_request() {
+    let summary = sweep(&bookings("is_slow_to_add", "POST 1,PUT 1", ""), "6", BUG_FOUND);
+    assert_eq!(summary["failures"][0]["count"], 2, "both the copy and the slow rival must race: {summary}");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_queue_may_merge_two_jobs() {
+    let hooks = "hooks.command = '/usr/bin/python3'
+        hooks.args = ['-S', '/app.py', 'api']
+        hooks.env.CASE = 'accepts'
+        hooks.files.'/app.py'.include = 'bookings.py'";
+    warnings_of_pass(&bookings("debounces_job", "POST 1", hooks), "7");
 }
 
 #[test]
@@ -152,6 +183,8 @@ fn a_service_that_handles_one_request_or_job_at_a_time_needs_a_second_instance()
         assert_has(&warnings, &[&format!("`{role}` handles only one"), "count = 2"]);
         assert_has(&first_bug(&bookings(case, "POST 1", &format!("{role}.count = 2"))), &["1 instead of 2"]);
     }
+    let threaded = bookings("increments_in_job dispatcher", "POST 1", "client.tests.exempt = ['^unacked$']");
+    assert_eq!(warnings_of_pass(&threaded, "5"), "[]");
 }
 
 #[test]
@@ -177,6 +210,9 @@ fn a_pair_whose_serial_order_is_broken_is_not_tried() {
     let summary = sweep(&bookings("fails_when_repeated", "POST 1", ""), "1", INCONCLUSIVE);
     assert_has(&summary["warnings"].to_string(), &["gets 500 even in a serial order"]);
     assert_eq!(points(&summary)["tried"], 0);
+
+    let summary = sweep(&bookings("fails_when_first", "POST 1,PUT 1", ""), "4", PASSED);
+    assert_has(&summary["warnings"].to_string(), &["`PUT /book/*` gets 500 when it comes first"]);
 }
 
 #[test]
