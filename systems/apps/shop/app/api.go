@@ -106,7 +106,15 @@ func restock(r *http.Request) (units string, err error) {
 		}
 		return query(upsert+"$2 RETURNING units", product, units)
 	}
-	// An addition must not be repeated after an error, since it may have taken effect.
-	err = db.QueryRow(upsert+"stock.units + $2 RETURNING units", product, delivered).Scan(&units)
-	return units, err
+	// An addition must not be repeated after an error, since it may have taken effect. Outside of a transaction,
+	// database/sql would repeat it by itself if the connection is closed before the reply.
+	tx, err := db.Begin()
+	if err != nil {
+		return "", err
+	}
+	defer tx.Rollback()
+	if err := tx.QueryRow(upsert+"stock.units + $2 RETURNING units", product, delivered).Scan(&units); err != nil {
+		return "", err
+	}
+	return units, tx.Commit()
 }
