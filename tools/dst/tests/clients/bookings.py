@@ -155,9 +155,8 @@ def is_slow_to_add(method, _):
 
 
 def fails_when_first(method, _):
-    if method == "PUT" and not redis("GET total"):
+    if redis("INCR total") == 1 and method == "PUT":
         return 500
-    increments()
 
 
 def accepts(*_):

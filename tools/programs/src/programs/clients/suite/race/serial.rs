@@ -202,12 +202,13 @@ impl Driver<'_> {
             if request == 0 && !self.experiment.usual().has_status(status) {
                 return Err(Untried::Because(format!("`{name}` gets {status} on another connection")));
             }
-            if status.is_error() || *status == Status::Unknown {
-                return Err(Untried::Because(format!("`{name}` gets {status} when it comes first")));
-            }
+            // Many applications answer with a server error if the request needs a row that the other one creates.
             let has_effect = !effects::changed_tables(&outcomes[0].dump, &outcome.dump, exempt).is_empty();
-            if !has_effect || work.writes.is_empty() || !status.is_success() {
+            if !has_effect || work.writes.is_empty() || matches!(status, Status::Refusal(_)) {
                 return Err(Untried::NoEffect);
+            }
+            if !status.is_success() {
+                return Err(Untried::Because(format!("`{name}` gets {status} when it comes first")));
             }
             outcomes.push(outcome);
             works.push(work);
