@@ -7,6 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
@@ -244,6 +245,13 @@ impl MemoryFile {
             self.set_len(self.len.get().max(offset.saturating_add(bytes.len() as u64)))?;
         }
         self.contents.write_all_at(bytes, offset).map_err(host_failure)
+    }
+
+    /// `FALLOC_FL_PUNCH_HOLE`.
+    pub(crate) fn punch(&self, range: Range<u64>) -> Result<()> {
+        require(!self.is_sealed_for_writing(), EPERM)?;
+        loader::punch_hole(&self.contents, range).map_err(host_failure)?;
+        self.set_len(self.len.get())
     }
 
     /// Sets the length, and updates the modification time even if the length stays the same. Writes rely on that.

@@ -331,7 +331,9 @@ pub(super) async fn fallocate(thread: &Thread, fd: Fd, mode: i32, offset: i64, l
             }
             Ok(())
         }
-        Object::Memory(_) if mode != 0 => Err(decline("punching a hole into a file in memory", EOPNOTSUPP)),
+        Object::Memory(memory) if mode == FALLOC_FL_PUNCH_HOLE => memory.punch(range),
+        // A tmpfs cannot zero a range on Linux either.
+        Object::Memory(_) if mode == FALLOC_FL_ZERO_RANGE => Err(EOPNOTSUPP),
         Object::Memory(memory) if !keeps_size => memory.set_len(memory.metadata().len.max(range.end)),
         _ => Ok(()),
     }

@@ -16,8 +16,8 @@ pub use area::{Area, Backing, OnFork};
 pub use error::{LoadError, is_denial};
 pub use layout::PAGE;
 pub(crate) use layout::*;
-pub use memory_file::mutable_memory_file;
 pub(crate) use memory_file::{MUTABLE_NAME, memory_file};
+pub use memory_file::{mutable_memory_file, punch_hole};
 
 /// The instruction with which a breakpoint replaces the first byte of another. It faults in user mode.
 pub(crate) const HLT: u8 = 0xF4;

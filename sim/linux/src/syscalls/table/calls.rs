@@ -109,8 +109,7 @@ table! {
         Partial pipe2(into: Out<[i32; 2]>, flags: DescriptorFlags) => events::pipe(thread, into, flags);
         Full eventfd(count: u32) => events::eventfd(thread, count, 0);
         Full eventfd2(count: u32, flags: DescriptorFlags) => events::eventfd(thread, count, flags);
-        /// Huge pages, `MFD_EXEC` and `MFD_NOEXEC_SEAL` are declined, as on Linux 6.1. Punching a hole in the file is
-        /// also declined.
+        /// Huge pages, `MFD_EXEC` and `MFD_NOEXEC_SEAL` are declined, as on Linux 6.1.
         Partial memfd_create(name: Text, flags: MemfdFlags) => open::memfd_create(thread, name, flags);
     }
 
