@@ -69,6 +69,8 @@ pub(super) async fn ioctl(thread: &Thread, fd: Fd, request: u32, argument: Ptr<i
         // A request for terminals fails on any other file on Linux too, which is how isatty(3) works.
         _ if driver(request) == driver(libc::TCGETS) => Err(ENOTTY),
         (libc::SIOCGIFCONF, Ok(_)) => list_interfaces(thread, argument.cast()),
+        // Neither interface has a driver that ethtool(8) could ask.
+        (libc::SIOCETHTOOL, Ok(_)) => interface_named(&thread.read(argument.cast())?).and(Err(EOPNOTSUPP)),
         (_, Ok(_)) => interface_ioctl(thread, request, argument.cast()),
         (_, Err(_)) => Err(unknown(request)),
     }
@@ -153,10 +155,15 @@ fn interface_ioctl(thread: &Thread, request: Ioctl, at: Ptr<InterfaceRequest>) -
 
     let asked = thread.read(at)?;
     // `SIOCGIFNAME` selects the interface by its index, and all other requests by its name.
-    let is_meant = |interface: &Interface| match request {
-        libc::SIOCGIFNAME => asked.value.starts_with(interface.index.as_bytes()),
-        _ => asked.name.split(|byte| *byte == 0).next() == Some(interface.name.as_bytes()),
-    };
-    let interface = interfaces::all().into_iter().find(is_meant).ok_or(ENODEV)?;
+    let interface = if request == libc::SIOCGIFNAME { interface_numbered(&asked) } else { interface_named(&asked) }?;
     thread.write(at, InterfaceRequest::answer(&interface, &property(&interface)))
+}
+
+fn interface_named(asked: &InterfaceRequest) -> Result<Interface> {
+    let name = asked.name.split(|byte| *byte == 0).next();
+    interfaces::all().into_iter().find(|interface| name == Some(interface.name.as_bytes())).ok_or(ENODEV)
+}
+
+fn interface_numbered(asked: &InterfaceRequest) -> Result<Interface> {
+    interfaces::all().into_iter().find(|interface| asked.value.starts_with(interface.index.as_bytes())).ok_or(ENODEV)
 }
