@@ -108,6 +108,14 @@ pub(crate) struct Scheduling {
     pub excluded_cpus: u64,
 }
 
+impl Scheduling {
+    /// The processors that it allows on a node with this many, one bit for each.
+    pub(crate) fn affinity(self, cpus: usize) -> u64 {
+        let all_cpus = u64::MAX >> (64 - cpus);
+        all_cpus & !self.excluded_cpus
+    }
+}
+
 /// The system call that a thread is in.
 #[derive(Default)]
 pub(crate) struct Call {
@@ -379,8 +387,7 @@ impl Thread {
 
     /// The processors that it may run on, one bit for each.
     pub(crate) fn affinity(&self) -> u64 {
-        let all_cpus = u64::MAX >> (64 - self.process.program().cpus);
-        all_cpus & !self.scheduling.get().excluded_cpus
+        self.scheduling.get().affinity(self.process.program().cpus)
     }
 
     /// The words of its random stream from an index on.

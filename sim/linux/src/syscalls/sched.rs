@@ -6,13 +6,18 @@ use std::rc::Rc;
 use libc::{SCHED_BATCH, SCHED_FIFO, SCHED_IDLE, SCHED_OTHER, SCHED_RR};
 
 use crate::abi::errno::*;
-use crate::abi::{Ptr, Result, require};
+use crate::abi::{INIT, Ptr, Result, require};
 use crate::process::{Process, Scheduling, Thread};
 
 /// The thread that an argument names, where 0 is the caller.
 pub(super) fn target(thread: &Thread, id: i32) -> Result<Rc<Thread>> {
     require(id >= 0, EINVAL)?;
     thread.process.table().thread(if id == 0 { thread.id } else { id })
+}
+
+/// The parameters of the thread that an argument names. Init has no thread, and keeps the defaults.
+pub(super) fn parameters(thread: &Thread, id: i32) -> Result<Scheduling> {
+    if id == INIT { Ok(Scheduling::default()) } else { Ok(target(thread, id)?.scheduling.get()) }
 }
 
 pub(super) fn sched_yield(thread: &Thread) -> Result<()> {
@@ -23,8 +28,8 @@ pub(super) fn sched_yield(thread: &Thread) -> Result<()> {
 /// sched_getaffinity(2). The system call returns the size of the kernel's mask, which is one word here.
 pub(super) fn getaffinity(thread: &Thread, id: i32, len: u32, into: Ptr<u64>) -> Result {
     require(len > 0 && len.is_multiple_of(8), EINVAL)?;
-    let target = target(thread, id).map_err(|_| ESRCH)?;
-    thread.write(into, target.affinity())?;
+    let target = parameters(thread, id).map_err(|_| ESRCH)?;
+    thread.write(into, target.affinity(thread.process.program().cpus))?;
     Ok(size_of::<u64>())
 }
 
@@ -74,7 +79,7 @@ pub(super) fn setscheduler(thread: &Thread, id: i32, policy: Option<i32>, priori
 
 pub(super) fn getparam(thread: &Thread, id: i32, into: Ptr<i32>) -> Result<()> {
     require(!into.is_null(), EINVAL)?;
-    target(thread, id)?;
+    parameters(thread, id)?;
     // No thread can have a real-time priority.
     thread.write(into, 0)
 }
@@ -100,9 +105,17 @@ fn targets(thread: &Thread, which: i32, who: i32) -> Result<Vec<Rc<Thread>>> {
     }
 }
 
+/// The parameters of the [`targets`], or those of init.
+fn parameters_of_targets(thread: &Thread, which: i32, who: i32) -> Result<Vec<Scheduling>> {
+    if (which as u32, who) == (libc::PRIO_PROCESS, INIT) {
+        return Ok(vec![parameters(thread, INIT)?]);
+    }
+    Ok(targets(thread, which, who)?.iter().map(|target| target.scheduling.get()).collect())
+}
+
 /// The call returns 20 minus the nice value, so that it is never negative.
 pub(super) fn getpriority(thread: &Thread, which: i32, who: i32) -> Result<i32> {
-    targets(thread, which, who)?.iter().map(|target| 20 - target.scheduling.get().nice).max().ok_or(ESRCH)
+    parameters_of_targets(thread, which, who)?.iter().map(|target| 20 - target.nice).max().ok_or(ESRCH)
 }
 
 /// A process without privileges can only raise its nice value.
@@ -116,7 +129,7 @@ pub(super) fn setpriority(thread: &Thread, which: i32, who: i32, nice: i32) -> R
 }
 
 pub(super) fn ioprio_get(thread: &Thread, which: i32, who: i32) -> Result<i32> {
-    targets(thread, which.wrapping_sub(1), who)?.iter().map(|it| it.scheduling.get().io_priority).min().ok_or(ESRCH)
+    parameters_of_targets(thread, which.wrapping_sub(1), who)?.iter().map(|it| it.io_priority).min().ok_or(ESRCH)
 }
 
 pub(super) fn ioprio_set(thread: &Thread, which: i32, who: i32, io_priority: i32) -> Result<()> {

@@ -387,7 +387,7 @@ table! {
         Full sched_yield() => sched::sched_yield(thread);
         Full getcpu(cpu: Out<u32>, node: Out<u32>) => sched::getcpu(thread, cpu, node);
         Full sched_getaffinity(id: i32, len: u32, into: Ptr<u64>) => sched::getaffinity(thread, id, len, into);
-        Full sched_getscheduler(id: i32) => sched::target(thread, id).map(|target| target.scheduling.get().policy);
+        Full sched_getscheduler(id: i32) => sched::parameters(thread, id).map(|target| target.policy);
         Full sched_getparam(id: i32, into: Out<i32>) => sched::getparam(thread, id, into);
         Full sched_get_priority_min(policy: Policy) => sched::priorities(policy).map(|[lowest, _]| lowest);
         Full sched_get_priority_max(policy: Policy) => sched::priorities(policy).map(|[_, highest]| highest);
