@@ -90,6 +90,17 @@ impl Timing {
     }
 }
 
+/// The transfers that a device has begun in one direction.
+#[derive(Clone, Copy, Default)]
+pub struct Transfers {
+    /// Their number.
+    pub count: u64,
+    /// Their total size.
+    pub bytes: u64,
+    /// The sum of their latencies, without the time in the queue.
+    pub latency_ns: u64,
+}
+
 /// The settings of an active fault.
 pub(super) struct Patch {
     pub fault: u32,
@@ -106,6 +117,10 @@ pub struct Device {
     pub(super) key: Key,
     /// The number of operations so far, which keys the draws of the next one.
     begun: u64,
+    /// The reads since the power came on.
+    pub reads: Transfers,
+    /// The syncs since then, which are all that writes to the device.
+    pub syncs: Transfers,
     /// The settings without any fault.
     pub(super) base: DiskConfig,
     /// Active patches, oldest first.
@@ -194,6 +209,8 @@ impl Device {
         let mut device = Device {
             key,
             begun: 0,
+            reads: Transfers::default(),
+            syncs: Transfers::default(),
             base,
             patches: Vec::new(),
             effective: base,
@@ -271,8 +288,14 @@ impl Device {
             }
         };
 
-        // A device without limits has no queue.
         let occupied = busy_time(config.iops, config.bandwidth, bytes);
+
+        let transfers = if matches!(operation, Operation::Read(_)) { &mut self.reads } else { &mut self.syncs };
+        transfers.count += 1;
+        transfers.bytes = transfers.bytes.saturating_add(bytes);
+        transfers.latency_ns = transfers.latency_ns.saturating_add(latency);
+
+        // A device without limits has no queue.
         if occupied == 0 {
             return Timing { number: self.begun, start: now, transfer: 0, latency };
         }

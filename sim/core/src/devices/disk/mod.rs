@@ -47,6 +47,7 @@ pub use changes::{DirNo, Entry};
 pub use config::{DiskConfig, DiskPatch};
 pub(crate) use content::Content;
 pub(crate) use crash::Counts;
+pub use device::Transfers;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};
 pub(crate) use inode::{Handle, Inode};
 pub use metadata::{Attributes, Metadata, Owner};
@@ -357,6 +358,8 @@ impl Disk {
     /// Loses power, with this outcome or a drawn one. Returns the effects, and a hash of the surviving data.
     pub(crate) fn crash(&mut self, state: Option<&ChosenState>) -> (Counts, u64) {
         self.device.busy_until = 0;
+        self.device.reads = Transfers::default();
+        self.device.syncs = Transfers::default();
         self.device.aborted = None;
         self.crashes += 1;
         let outcome = self.outcome(&self.draws(self.key, self.crashes, state));
