@@ -20,6 +20,9 @@ pub(crate) const SECTOR: u64 = 512;
 pub(crate) const ANONYMOUS_INODES: u64 = 1 << 40;
 pub(crate) const DEVICE_INODES: u64 = 1 << 41;
 pub(crate) const TMPFS_INODES: u64 = 1 << 42;
+pub(crate) const PROC_INODES: u64 = 1 << 43;
+pub(crate) const SYSFS_INODES: u64 = 1 << 44;
+pub(crate) const CGROUP_INODES: u64 = 1 << 45;
 pub(crate) const HASHED_INODES: u64 = 1 << 62;
 
 /// One second in nanoseconds, the unit of the disk's timestamps.
@@ -97,12 +100,15 @@ pub(crate) fn inode_number(metadata: &Metadata) -> u64 {
 ///
 /// `/dev/shm` must have a number of its own: InnoDB (MariaDB 10.11) assumes that a log on the same device as `/dev/shm`
 /// is in persistent memory, and never syncs it.
-fn device(metadata: &Metadata) -> u32 {
-    match metadata.inode {
+pub(crate) fn device(inode: u64) -> u32 {
+    match inode {
         ..ANONYMOUS_INODES | HASHED_INODES.. => 1,
         ANONYMOUS_INODES..DEVICE_INODES => 2,
         DEVICE_INODES..TMPFS_INODES => 3,
-        _ => 4,
+        TMPFS_INODES..PROC_INODES => 4,
+        PROC_INODES..SYSFS_INODES => 5,
+        SYSFS_INODES..CGROUP_INODES => 6,
+        CGROUP_INODES..HASHED_INODES => 7,
     }
 }
 
@@ -123,7 +129,7 @@ impl Stat {
         let Attributes { mode, atime, mtime, ctime, .. } = metadata.attributes;
         let [major, minor] = special_device(metadata);
         Stat {
-            device: libc::makedev(0, device(metadata)),
+            device: libc::makedev(0, device(metadata.inode)),
             inode: inode_number(metadata),
             links: metadata.links.into(),
             mode,
@@ -160,7 +166,7 @@ impl Statx {
             ctime: split(ctime),
             mtime: split(mtime),
             special_device: special_device(metadata),
-            device: [0, device(metadata)],
+            device: [0, device(metadata.inode)],
             direct_memory_alignment: SECTOR as u32,
             direct_offset_alignment: SECTOR as u32,
             ..Statx::new_zeroed()

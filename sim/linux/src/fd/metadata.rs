@@ -7,6 +7,7 @@ use seedbed_core::api::fs::Metadata;
 use seedbed_core::devices::disk::Attributes;
 use seedbed_core::trace::digest::hash_bytes;
 
+use super::file_systems::FileSystem;
 use super::stream::StreamKind;
 use crate::abi::stat::{ANONYMOUS_INODES, DEVICE_INODES, HASHED_INODES, TMPFS_INODES};
 
@@ -34,7 +35,13 @@ pub(crate) fn new(mode: u32, len: u64, inode: u64, time: i64) -> Metadata {
 
 /// As [`new`], for a file that is known by its path.
 pub(crate) fn at_path(path: &str, mode: u32, len: u64, time: i64) -> Metadata {
-    new(mode, len, hashed_inode(hash_bytes(path.as_bytes())), time)
+    let hash = hash_bytes(path.as_bytes());
+    let inode = match FileSystem::of_kernel_at(path) {
+        // Each of their ranges has room for 40 bits.
+        Some(mounted) => mounted.first_inode | hash >> 24,
+        None => hashed_inode(hash),
+    };
+    new(mode, len, inode, time)
 }
 
 /// As [`at_path`], for an entry of the host, which may have an owner.

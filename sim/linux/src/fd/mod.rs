@@ -9,6 +9,7 @@
 //! | `regular`, `directory` | files and directories, on the node's disk and over it |
 //! | `tmpfs` | files in memory |
 //! | `metadata` | the status of files that are not on the disk |
+//! | `file_systems` | the file systems that are mounted on a node |
 //! | `locks` | the locks of flock(2) and fcntl(2) |
 //! | `stream` | the operations of the files below, which have no offset and can be waited for |
 //! | `socket` | sockets of all families |
@@ -24,6 +25,7 @@ pub(crate) mod device;
 pub(crate) mod directory;
 pub(crate) mod epoll;
 pub(crate) mod eventfd;
+pub(crate) mod file_systems;
 pub(crate) mod inotify;
 pub(crate) mod locks;
 pub(crate) mod metadata;

@@ -13,6 +13,7 @@ use seedbed_core::devices::disk::Follow;
 use super::open::{KNOWN_FLAGS, open_path};
 use crate::abi::errno::*;
 use crate::abi::{Fd, Ptr, Result, require};
+use crate::fd::file_systems::FileSystem;
 use crate::paths::{self, MAX_SYMLINKS, PathArg, generated};
 use crate::process::Thread;
 
@@ -117,8 +118,7 @@ fn walk(thread: &Thread, at: Fd, path: &str, resolve: u64, follows_last: bool) -
     Ok(format!("/{here}"))
 }
 
-/// The mount point of the file system that has an absolute path.
+/// The normalized mount point of the file system that has an absolute path.
 fn mount_of(path: &str) -> &'static str {
-    let has = |point: &&str| path.strip_prefix(*point).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-    ["/dev/shm", "/dev", "/proc", "/sys"].into_iter().find(has).unwrap_or("/")
+    FileSystem::at(path.trim_start_matches('/')).point
 }

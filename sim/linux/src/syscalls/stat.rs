@@ -4,16 +4,16 @@ use libc::{
     AT_EMPTY_PATH, AT_NO_AUTOMOUNT, AT_SYMLINK_NOFOLLOW, S_IFMT, S_ISGID, S_ISUID, S_IXGRP, UTIME_NOW, UTIME_OMIT, W_OK,
 };
 use seedbed_core::api::fs::{Metadata, names};
-use seedbed_core::devices::disk::{Attributes, FileSystem, Owner};
-use seedbed_core::world;
+use seedbed_core::devices::disk::{Attributes, Owner};
 
 use super::credentials::optional_id;
 use crate::abi::capability::{CAP_CHOWN, CAP_FOWNER, CAP_FSETID};
 use crate::abi::errno::*;
 use crate::abi::stat::{BLOCK, SECOND, Stat, Statfs, Statx};
 use crate::abi::time::{Timespec, Timeval};
-use crate::abi::{Fd, MEMORY, Ptr, Result, require};
+use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::Object;
+use crate::fd::file_systems::FileSystem;
 use crate::fd::tmpfs::{MemoryFile, Tmpfs};
 use crate::paths::copy_up::writable;
 use crate::paths::{PathArg, Resolved, of_descriptor};
@@ -200,8 +200,7 @@ pub(super) async fn utime(thread: &Thread, name: PathArg, times: Ptr<[i64; 2]>) 
     utimensat(thread, name, times, 0).await
 }
 
-/// statfs(2). Files that overlay the disk count as a part of its file system, except for those in `/proc`, `/dev/shm`
-/// and `/sys/fs/cgroup`.
+/// statfs(2).
 pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Result<()> {
     /// `ST_VALID` and `ST_NOATIME`.
     const FLAGS: u64 = 0x20 | 0x400;
@@ -217,7 +216,7 @@ pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Resu
         // Everything else is reported like the root, whose normalized path is empty.
         _ => String::new(),
     };
-    let Usage { magic, size, free } = usage_at(&path);
+    let FileSystem { magic, size, free, .. } = FileSystem::at(&path);
 
     let status = Statfs {
         magic: magic as u64,
@@ -233,38 +232,4 @@ pub(super) fn statfs(thread: &Thread, file: Resolved, into: Ptr<Statfs>) -> Resu
         ..Statfs::default()
     };
     thread.write(into, status)
-}
-
-/// The type of a file system, with its total and its free bytes.
-struct Usage {
-    magic: i64,
-    size: u64,
-    free: u64,
-}
-
-/// Describes the file system that contains a normalized path.
-fn usage_at(path: &str) -> Usage {
-    if path.starts_with("dev/shm") {
-        // By default, a tmpfs may use half of the memory.
-        Usage { magic: libc::TMPFS_MAGIC, size: MEMORY / 2, free: MEMORY / 2 }
-    } else if path.starts_with("sys/fs/cgroup") {
-        Usage { magic: libc::CGROUP2_SUPER_MAGIC, size: 0, free: 0 }
-    } else if path.split('/').next() == Some("proc") {
-        Usage { magic: libc::PROC_SUPER_MAGIC, size: 0, free: 0 }
-    } else {
-        world::with(|world| {
-            let (size, free) = world.disk().usage();
-            Usage { magic: magic_of(world.disk().file_system()), size, free }
-        })
-    }
-}
-
-fn magic_of(model: FileSystem) -> i64 {
-    match model {
-        // No real file system has this number, so a program cannot assume the guarantees of any of them.
-        FileSystem::Posix => 0x05EE_DBED,
-        FileSystem::Ext4 => libc::EXT4_SUPER_MAGIC,
-        FileSystem::Xfs => libc::XFS_SUPER_MAGIC,
-        FileSystem::Btrfs => libc::BTRFS_SUPER_MAGIC,
-    }
 }
