@@ -154,6 +154,12 @@ impl AddressSpace {
         let [_argc, argv0]: [usize; 2] = self.memory().read(stack_pointer).expect("the stack was just written");
         let arguments_len: usize = exec.args.iter().map(|arg| arg.len() + 1).sum();
         self.layout.arguments = argv0..argv0 + arguments_len;
+
+        // As on Linux, `/proc/PID/auxv` is a copy. It follows `argc` and two lists, each of which ends in a null.
+        let start = size_of::<usize>() * (exec.args.len() + exec.env.len() + 3);
+        let (entries, _) = stack[start..].as_chunks::<{ size_of::<[usize; 2]>() }>();
+        let last = entries.iter().position(|entry| *entry == [0; _]).expect("`AT_NULL` ends the vector");
+        self.layout.auxiliary_vector = entries[..=last].as_flattened().into();
         Ok(stack_pointer)
     }
 

@@ -49,7 +49,7 @@ mod patch;
 mod space;
 mod thread;
 
-pub use crate::arch::processor::cpuinfo;
+pub use crate::arch::processor::{CACHES, Cache, CacheKind, cpuinfo};
 pub use crate::arch::{Counters, Fault, check_platform};
 pub use crate::base::{Area, Backing, LoadError, OnFork, PAGE, is_denial, mutable_memory_file, punch_hole};
 pub use crate::breakpoints::{Access, AccessFilter, Breakpoint, Functions, Selection, SiteFilter};

@@ -127,12 +127,9 @@ fn without_features(leaf: u32, subleaf: u32) -> [u32; 4] {
         (leaf::VENDOR, _) => [leaf::LAST_BASIC, word(VENDOR, 0), word(VENDOR, 2), word(VENDOR, 1)],
         // One logical processor with the APIC id 0, whose `clflush` covers 8 words.
         (leaf::FEATURES, _) => [SIGNATURE, 0x0001_0800, 0, 0],
-        // One byte for each of the four caches below. These descriptors save glibc dozens of traps at each start.
+        // One byte for each of the four caches. These descriptors save glibc dozens of traps at each start.
         (leaf::CACHE_DESCRIPTORS, _) => [1, 0, 0, 0x21E4_302C],
-        (leaf::CACHES, 0) => Cache { kind: CacheKind::Data, level: 1, kib: 32, ways: 8 }.encode(),
-        (leaf::CACHES, 1) => Cache { kind: CacheKind::Instructions, level: 1, kib: 32, ways: 8 }.encode(),
-        (leaf::CACHES, 2) => Cache { kind: CacheKind::Unified, level: 2, kib: 256, ways: 8 }.encode(),
-        (leaf::CACHES, 3) => Cache { kind: CacheKind::Unified, level: 3, kib: 8192, ways: 16 }.encode(),
+        (leaf::CACHES, _) => CACHES.get(subleaf as usize).map_or([0; 4], Cache::encode),
         // A core has one thread, and a package has one core. ecx has the type of the level (1 for threads, 2 for cores)
         // above its number.
         (leaf::TOPOLOGY, 0 | 1) => [0, 1, ((subleaf + 1) << 8) | subleaf, 0],
@@ -145,7 +142,7 @@ fn without_features(leaf: u32, subleaf: u32) -> [u32; 4] {
             let first_word = 4 * (leaf - leaf::FIRST_OF_BRAND);
             [0, 1, 2, 3].map(|index| word(BRAND, first_word + index))
         }
-        // 256 KiB, 8 ways, and lines of 64 bytes, as above.
+        // 256 KiB, 8 ways, and lines of 64 bytes, as in `CACHES`.
         (leaf::LEVEL_2_CACHE, _) => [0, 0, 0x0100_6040, 0],
         // The time-stamp counter is invariant.
         (leaf::POWER_MANAGEMENT, _) => [0, 0, 0, 1 << 8],
@@ -162,28 +159,53 @@ fn word(text: &str, index: u32) -> u32 {
     u32::from_le_bytes(bytes)
 }
 
-enum CacheKind {
+/// The caches, in the order of their subleaves.
+pub const CACHES: [Cache; 4] = [
+    Cache { kind: CacheKind::Data, level: 1, kib: 32, ways: 8 },
+    Cache { kind: CacheKind::Instruction, level: 1, kib: 32, ways: 8 },
+    Cache { kind: CacheKind::Unified, level: 2, kib: 256, ways: 8 },
+    Cache { kind: CacheKind::Unified, level: 3, kib: 8192, ways: 16 },
+];
+
+/// What a cache holds. The names are those of sysfs.
+#[derive(Clone, Copy, Debug)]
+pub enum CacheKind {
+    /// Only data.
     Data = 1,
-    Instructions,
+    /// Only instructions.
+    Instruction,
+    /// Both.
     Unified,
 }
 
-struct Cache {
-    kind: CacheKind,
-    level: u32,
-    kib: u32,
-    ways: u32,
+/// A cache of the processor.
+#[derive(Clone, Copy)]
+pub struct Cache {
+    /// What it holds.
+    pub kind: CacheKind,
+    /// 1 for the caches nearest to a core.
+    pub level: u32,
+    /// Its size in KiB.
+    pub kib: u32,
+    /// The number of lines in a set.
+    pub ways: u32,
 }
 
 impl Cache {
+    /// The bytes of a line.
+    pub const LINE: u32 = 64;
+
+    /// The number of its sets.
+    pub fn sets(&self) -> u32 {
+        self.kib * 1024 / self.ways / Cache::LINE
+    }
+
     /// The subleaf of [`leaf::CACHES`] that describes this cache. Each count is stored minus one.
-    fn encode(self) -> [u32; 4] {
-        const LINE: u32 = 64;
+    fn encode(&self) -> [u32; 4] {
         const SELF_INITIALIZING: u32 = 1 << 8;
 
-        let Cache { kind, level, kib, ways } = self;
-        let sets = kib * 1024 / ways / LINE;
-        [SELF_INITIALIZING | (level << 5) | kind as u32, ((ways - 1) << 22) | (LINE - 1), sets - 1, 0]
+        let Cache { kind, level, ways, .. } = *self;
+        [SELF_INITIALIZING | (level << 5) | kind as u32, ((ways - 1) << 22) | (Cache::LINE - 1), self.sets() - 1, 0]
     }
 }
 

@@ -60,6 +60,8 @@ pub(crate) struct Layout {
     pub linker: Range<usize>,
     /// The strings of the arguments. Those of the environment follow them.
     pub arguments: Range<usize>,
+    /// See [`AddressSpace::auxiliary_vector`].
+    pub auxiliary_vector: Rc<[u8]>,
     /// A mapping with `PROT_NONE` is placed elsewhere if its hint is a common address below this one. It is 0 unless
     /// the program is known to work without these addresses.
     pub ignores_hints_below: usize,
@@ -137,6 +139,11 @@ impl AddressSpace {
             bytes.push(0);
         }
         bytes
+    }
+
+    /// The auxiliary vector with which the program has started, in the format of `/proc/PID/auxv`.
+    pub fn auxiliary_vector(&self) -> &[u8] {
+        &self.layout.auxiliary_vector
     }
 
     /// The mapped areas, in the order of their addresses.
