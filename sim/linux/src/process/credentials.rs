@@ -123,6 +123,7 @@ impl Thread {
         // The process keeps the ids of its main thread, since a zombie has no threads.
         if self.id == self.process.id {
             self.process.user.set(self.credentials().user);
+            self.process.group.set(self.credentials().group);
         }
     }
 

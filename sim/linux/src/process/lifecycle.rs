@@ -54,6 +54,7 @@ impl Process {
             tree,
             relations: Relations::of_leader(id),
             user: Cell::default(),
+            group: Cell::default(),
             descriptors: RefCell::default(),
             record_locks: Default::default(),
             fs: FsContext { directory: RefCell::default(), umask: Cell::new(0o022) },

@@ -80,6 +80,8 @@ pub(crate) struct Process {
     pub relations: relations::Relations,
     /// The user ids of its main thread, which a zombie still has.
     pub user: Cell<credentials::Ids>,
+    /// The group ids of that thread.
+    pub group: Cell<credentials::Ids>,
     pub descriptors: RefCell<Descriptors>,
     pub record_locks: RecordLocks,
     pub fs: FsContext,
@@ -175,7 +177,7 @@ impl Process {
     }
 
     /// A value of prctl(2) whose default is 0.
-    fn setting(&self, operation: i32) -> usize {
+    pub(crate) fn setting(&self, operation: i32) -> usize {
         self.settings.borrow().get(&operation).copied().unwrap_or(0)
     }
 

@@ -3,11 +3,13 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::{Process, Thread};
 use crate::abi::errno::{EAGAIN, EPERM, ESRCH};
 use crate::abi::{INIT, Result, require};
 use crate::host::declined::decline;
+use crate::time::cpu_time;
 
 /// The most processes of a node, with zombies. It stands for the `pids.max` of a container, but counts no threads.
 const MAX_PROCESSES: usize = 512;
@@ -20,6 +22,8 @@ const FIRST_ID: i32 = 100;
 pub(crate) struct ProcessTable {
     processes: RefCell<BTreeMap<i32, Rc<Process>>>,
     used_ids: Cell<i32>,
+    /// The steps of the processes that have been reaped.
+    steps_of_reaped: Cell<u64>,
 }
 
 seedbed_core::node_local! {
@@ -40,9 +44,7 @@ impl ProcessTable {
 
     /// Checks that `RLIMIT_NPROC` of a process allows one more thread on the node.
     pub(crate) fn check_room_for_thread(&self, creator: &Process) -> Result<()> {
-        // A zombie has no threads, but still counts.
-        let threads: usize = self.processes.borrow().values().map(|process| process.thread_count().max(1)).sum();
-        require((threads as u64) < creator.limits.soft(libc::RLIMIT_NPROC), EAGAIN)
+        require((self.thread_count() as u64) < creator.limits.soft(libc::RLIMIT_NPROC), EAGAIN)
     }
 
     pub(crate) fn check_room_for_process(&self) -> Result<()> {
@@ -58,7 +60,30 @@ impl ProcessTable {
     }
 
     pub(super) fn remove(&self, id: i32) -> Option<Rc<Process>> {
-        self.processes.borrow_mut().remove(&id)
+        let process = self.processes.borrow_mut().remove(&id)?;
+        self.steps_of_reaped.update(|steps| steps + process.clocks.steps.get());
+        Some(process)
+    }
+
+    /// The number of processes and threads that have been created.
+    pub(crate) fn created(&self) -> i32 {
+        self.used_ids.get()
+    }
+
+    /// The id that was assigned last.
+    pub(crate) fn last_id(&self) -> i32 {
+        FIRST_ID + self.used_ids.get() - 1
+    }
+
+    /// The number of threads. A zombie has none, but still counts as one.
+    pub(crate) fn thread_count(&self) -> usize {
+        self.processes.borrow().values().map(|process| process.thread_count().max(1)).sum()
+    }
+
+    /// The processor time of all processes that there have been.
+    pub(crate) fn cpu_time(&self) -> Duration {
+        let of_present: u64 = self.processes.borrow().values().map(|process| process.clocks.steps.get()).sum();
+        cpu_time(of_present + self.steps_of_reaped.get())
     }
 
     /// The process with an id, which may be a zombie. Nobody may act on init.

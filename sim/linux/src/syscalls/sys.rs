@@ -54,7 +54,7 @@ pub(super) fn uname(thread: &Thread, into: Ptr<[[u8; 65]; 6]>) -> Result<()> {
 
 pub(super) fn sysinfo(thread: &Thread, into: Ptr<SystemInformation>) -> Result<()> {
     let uptime = Clock::Monotonic.now().as_secs();
-    let processes = thread.process.thread_count() as u64;
+    let processes = thread.process.table().thread_count() as u64;
     let information = SystemInformation {
         uptime,
         memory: MEMORY,

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use seedbed_core::api::node;
 use seedbed_core::world;
 
-use super::Generated;
+use super::table::Generated;
 use crate::fd::socket::name_server;
 
 /// This file has the defaults of os-release(5), so that a run does not depend on the host's distribution.

@@ -1,4 +1,5 @@
-//! Generates the files of `/proc/PID` that describe the memory of a process: `maps`, `smaps` and `statm`.
+//! Generates the files of `/proc/PID` that describe the memory of a process: `maps`, `smaps`, `smaps_rollup` and
+//! `statm`.
 
 use std::ops::Range;
 use std::path::Path;
@@ -11,15 +12,45 @@ use crate::paths::linker::PRELOADED;
 use crate::paths::mounts;
 use crate::process::{Process, Thread};
 
-/// The total size of all mappings, in bytes.
-pub(super) fn virtual_size(thread: &Thread) -> usize {
-    let memory = thread.process.memory();
-    let Some(space) = memory.space() else { return 0 };
-    space.visible_areas().map(|(range, _)| range.len()).sum()
+/// The sizes of the mappings of a process, in bytes.
+#[derive(Default)]
+pub(super) struct Sizes {
+    pub total: usize,
+    pub stack: usize,
+    /// The code of its executable.
+    pub executable: usize,
+    /// The code of all other files.
+    pub libraries: usize,
 }
 
+impl Sizes {
+    pub(super) fn of(process: &Process) -> Sizes {
+        let mut sizes = Sizes::default();
+        let memory = process.memory();
+        let Some(space) = memory.space() else { return sizes };
+
+        let exe = process.exe();
+        for (range, area) in space.visible_areas() {
+            sizes.total += range.len();
+            match &area.backing {
+                Backing::Stack => sizes.stack += range.len(),
+                _ if area.protection & PROT_EXEC == 0 => {}
+                Backing::File { name, .. } if Path::new(&**name) == exe.file.contents.path() => {
+                    sizes.executable += range.len();
+                }
+                Backing::File { .. } => sizes.libraries += range.len(),
+                Backing::Anonymous | Backing::Reserved => {}
+            }
+        }
+        sizes
+    }
+}
+
+/// The columns are the size, the resident, the shared, the code and the data pages, and two that are always 0.
 pub(super) fn statm(thread: &Thread) -> String {
-    format!("{} {} 0 0 0 0 0\n", virtual_size(thread) / PAGE, RESIDENT / PAGE)
+    let Sizes { total, executable, .. } = Sizes::of(&thread.process);
+    let resident = RESIDENT / PAGE;
+    format!("{} {resident} 0 {} 0 {resident} 0\n", total / PAGE, executable / PAGE)
 }
 
 pub(super) fn maps(thread: &Thread) -> String {
@@ -41,14 +72,27 @@ pub(super) fn smaps(thread: &Thread) -> String {
 
         text += &describe_mapping(&thread.process, &space, range, area);
         text += &format!("Size: {} kB\n", range.len() / 1024);
-        for name in ["Rss", "Pss", "Private_Dirty", "Referenced"] {
-            text += &format!("{name}: {} kB\n", resident / 1024);
-        }
-        for name in ["Shared_Clean", "Shared_Dirty", "Private_Clean", "Swap"] {
-            text += &format!("{name}: 0 kB\n");
-        }
+        text += &describe_usage(resident);
     }
     text
+}
+
+/// The sums of `smaps`, below a line that spans all mappings.
+pub(super) fn smaps_rollup(thread: &Thread) -> String {
+    let memory = thread.process.memory();
+    let Some(space) = memory.space() else { return String::new() };
+
+    let ranges = Vec::from_iter(space.visible_areas().map(|(range, _)| range));
+    let [first, .., last] = ranges[..] else { return String::new() };
+    let resident = RESIDENT.min(ranges.iter().map(|range| range.len()).sum());
+    format!("{:x}-{:x} ---p 00000000 00:00 0 [rollup]\n{}", first.start, last.end, describe_usage(resident))
+}
+
+/// The lines of `smaps` for this many resident bytes, all of which are private and dirty.
+fn describe_usage(resident: usize) -> String {
+    let all = ["Rss", "Pss", "Private_Dirty", "Referenced", "Anonymous"].map(|name| (name, resident));
+    let none = ["Shared_Clean", "Shared_Dirty", "Private_Clean", "Swap", "SwapPss", "Locked"].map(|name| (name, 0));
+    all.iter().chain(&none).map(|(name, bytes)| format!("{name}: {} kB\n", bytes / 1024)).collect()
 }
 
 /// One line of `maps`, such as `400000-452000 r-xp 00000000 00:00 0 /usr/bin/cat`.
@@ -83,8 +127,8 @@ fn path_on_node(process: &Process, address: usize, name: &str) -> String {
     if path == exe.file.contents.path() {
         format!("/{}", exe.file.path)
     } else if name.is_empty() {
-        // Only the simulator's preloaded library has no name.
-        PRELOADED.to_owned()
+        // Only the simulator's preloaded library has no name. Nothing but the dynamic linker can open it.
+        format!("{PRELOADED} (deleted)")
     } else if process.memory().mappings.at(address).is_some() {
         // It is a file of the node, so this is already the path that the program knows.
         name.to_owned()

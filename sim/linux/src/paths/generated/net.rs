@@ -1,4 +1,5 @@
-//! The tables in `/proc/net`, in the formats of proc_pid_net(5), which ss(8), netstat(8) and lsof(8) read.
+//! The tables in `/proc/PID/net`, which ss(8), netstat(8) and lsof(8) read, and the interfaces in `/sys/class/net`.
+//! Their formats are those of proc_pid_net(5) and of Linux's `sysfs-class-net`.
 //!
 //! The tables of sockets list those that some process has open. A connection that is waiting to be accepted, or that
 //! only the kernel still holds, is left out.
@@ -8,21 +9,45 @@ use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 
 use libc::{AF_INET, AF_INET6, SOCK_DGRAM, SOCK_STREAM};
+use seedbed_core::devices::disk::path_from_bytes;
 
-use super::Generated;
-use crate::abi::socket::Address;
+use super::table::{Directories, Generated};
+use crate::abi::socket::{Address, UnixName};
+use crate::fd::socket::Socket;
 use crate::fd::socket::inet::InetSocket;
-use crate::fd::socket::{Socket, interfaces};
+use crate::fd::socket::interfaces::{self, Interface, LOOPBACK_INDEX};
+use crate::fd::socket::unix::UnixSocket;
+use crate::fd::stream::Pollable;
 use crate::process::Thread;
 
+/// The paths are relative to the directory of a process.
 pub(super) const FILES: &[Generated] = &[
-    ("proc/net/dev", |_| devices()),
-    ("proc/net/route", |_| routes()),
-    ("proc/net/tcp", |thread| table(thread, AF_INET, SOCK_STREAM)),
-    ("proc/net/tcp6", |thread| table(thread, AF_INET6, SOCK_STREAM)),
-    ("proc/net/udp", |thread| table(thread, AF_INET, SOCK_DGRAM)),
-    ("proc/net/udp6", |thread| table(thread, AF_INET6, SOCK_DGRAM)),
+    ("net/dev", |_| devices()),
+    ("net/if_inet6", |_| ipv6_addresses()),
+    ("net/route", |_| routes()),
+    ("net/tcp", |thread| table(thread, AF_INET, SOCK_STREAM)),
+    ("net/tcp6", |thread| table(thread, AF_INET6, SOCK_STREAM)),
+    ("net/udp", |thread| table(thread, AF_INET, SOCK_DGRAM)),
+    ("net/udp6", |thread| table(thread, AF_INET6, SOCK_DGRAM)),
+    ("net/unix", unix_table),
 ];
+
+pub(super) const INTERFACES: Directories<Interface> = Directories {
+    parent: "sys/class/net",
+    members: |_| interfaces::all().map(|interface| (interface.name.to_owned(), interface)).into(),
+    files: &[
+        ("addr_len", |it| format!("{}\n", it.hardware_address.len())),
+        ("address", |it| it.hardware_address.map(|byte| format!("{byte:02x}")).join(":") + "\n"),
+        ("carrier", |_| "1\n".into()),
+        // Linux derives `IFF_RUNNING` from `operstate`, and does not store it.
+        ("flags", |it| format!("{:#x}\n", it.flags & !libc::IFF_RUNNING)),
+        ("ifindex", |it| format!("{}\n", it.index)),
+        ("iflink", |it| format!("{}\n", it.index)),
+        ("mtu", |it| format!("{}\n", it.mtu)),
+        ("operstate", |it| if it.index == LOOPBACK_INDEX { "unknown\n" } else { "up\n" }.into()),
+        ("type", |it| format!("{}\n", it.hardware_type)),
+    ],
+};
 
 const HEADING: &str =
     "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode";
@@ -43,24 +68,66 @@ fn devices() -> String {
 /// The only route is that to the network of the cluster.
 fn routes() -> String {
     let heading = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT";
-    let [_, interfaces::Interface { name, ipv4: (address, prefix), .. }] = interfaces::all();
+    let [_, Interface { name, ipv4: (address, prefix), .. }] = interfaces::all();
     let mask = (u32::MAX << (32 - prefix)).to_be();
     let network = address.to_bits().to_be() & mask;
     format!("{heading}\n{name}\t{network:08X}\t00000000\t0001\t0\t0\t0\t{mask:08X}\t0\t0\t0\n")
 }
 
-fn table(thread: &Thread, family: i32, style: i32) -> String {
-    // The rows are keyed by inode, because several descriptors and processes may share one socket.
+/// The columns are the address, the interface's index, the prefix length, the scope, the flags (here always
+/// `IFA_F_PERMANENT`) and the interface's name.
+fn ipv6_addresses() -> String {
+    const HOST_SCOPE: u8 = 0x10;
+    let row = |Interface { index, name, ipv6: (ip, prefix), .. }| {
+        let scope = if index == LOOPBACK_INDEX { HOST_SCOPE } else { 0 };
+        format!("{:032x} {index:02x} {prefix:02x} {scope:02x} 80 {name:>8}\n", ip.to_bits())
+    };
+    interfaces::all().map(row).concat()
+}
+
+/// Describes the open sockets of one type, each with the user of a process that has it. The keys are their inodes,
+/// because several descriptors and processes may share one socket.
+fn open_sockets<S: Pollable, T>(thread: &Thread, describe: impl Fn(&S) -> Option<T>) -> BTreeMap<u64, (T, u32)> {
     let mut rows = BTreeMap::new();
     for process in thread.process.table().select(|_| true) {
         for (_, file) in process.descriptors.borrow().files() {
-            let is_wanted = |socket: &&InetSocket| (socket.kind().family, socket.kind().style) == (family, style);
-            if let Some(row) = file.downcast::<InetSocket>().filter(is_wanted).and_then(row) {
+            if let Some(row) = file.downcast::<S>().and_then(&describe) {
                 // Programs see each inode number plus one: see `abi::stat::inode_number`.
                 rows.insert(file.anonymous_inode() + 1, (row, process.user.get().effective));
             }
         }
     }
+    rows
+}
+
+fn unix_table(thread: &Thread) -> String {
+    /// `__SO_ACCEPTCON`.
+    const LISTENING: u32 = 1 << 16;
+    // From Linux's `socket_state`.
+    const UNCONNECTED: u8 = 1;
+    const CONNECTED: u8 = 3;
+
+    let rows = open_sockets(thread, |socket: &UnixSocket| {
+        let flags = if socket.is_listening() { LISTENING } else { 0 };
+        let state = if socket.peer().is_ok() { CONNECTED } else { UNCONNECTED };
+        let name = match socket.name() {
+            Address::Unix(UnixName::Path(path)) => format!(" {}", path_from_bytes(&path)),
+            Address::Unix(UnixName::Abstract(name)) => format!(" @{}", path_from_bytes(&name).replace('\0', "@")),
+            _ => String::new(),
+        };
+        Some((format!("{flags:08X} {:04X} {state:02X}", socket.kind().style), name))
+    });
+
+    let mut text = "Num       RefCount Protocol Flags    Type St Inode Path\n".to_owned();
+    for (inode, ((row, name), _)) in rows {
+        _ = writeln!(text, "0000000000000000: 00000002 00000000 {row} {inode}{name}");
+    }
+    text
+}
+
+fn table(thread: &Thread, family: i32, style: i32) -> String {
+    let is_wanted = |socket: &InetSocket| (socket.kind().family, socket.kind().style) == (family, style);
+    let rows = open_sockets(thread, |socket| if is_wanted(socket) { row(socket) } else { None });
 
     let mut text = format!("{HEADING}\n");
     for (index, (inode, (row, user))) in rows.into_iter().enumerate() {

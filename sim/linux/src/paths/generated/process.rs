@@ -1,5 +1,4 @@
-//! Generates `/proc/PID` and `/proc/PID/task/TID`, in the formats of proc_pid(5). Init and zombies have only a few of
-//! the files.
+//! Generates `/proc/PID` and `/proc/PID/task/TID` for a running process, in the formats of proc_pid(5).
 //!
 //! Paths have no leading slash. In a function that takes a path, `thread` is the thread that looks it up, and the
 //! *owner* is the thread that the path describes.
@@ -7,73 +6,72 @@
 use std::fmt::Write;
 use std::rc::{Rc, Weak};
 
-use seedbed_core::devices::disk::FileSystem;
-use seedbed_core::world;
+use loader::AddressSpace;
 
-use super::status::{self, Summary};
-use super::{Generated, maps};
+use super::table::{self, Generated};
+use super::{descriptors, disk, maps, net, status};
 use crate::abi::errno::{EACCES, EINVAL, ESRCH};
 use crate::abi::{Fd, INIT, Result, require};
-use crate::fd::Object;
-use crate::fd::device::Device;
 use crate::fd::stream::{CallingThread, Pollable, Stream, StreamKind};
 use crate::paths::{below, path_of_descriptor};
 use crate::process::{MAX_THREAD_NAME, Process, Thread};
 
-/// The regular files in the directory of a running process, each with the function that generates its text.
+/// The files of text in the directory of a process.
 const FILES: &[Generated] = &[
-    ("cgroup", |_| CGROUP.into()),
     ("children", children),
-    ("cmdline", cmdline),
     ("comm", |thread| format!("{}\n", thread.command_name())),
-    ("environ", environ),
     ("io", io),
     ("limits", limits),
     ("maps", maps::maps),
-    ("mountinfo", |_| mountinfo()),
-    ("mounts", |_| mounts()),
     ("oom_score_adj", |thread| format!("{}\n", thread.process.oom_score_adjustment.get())),
     ("smaps", maps::smaps),
+    ("smaps_rollup", maps::smaps_rollup),
     ("stat", status::stat),
     ("statm", maps::statm),
     ("status", status::status),
 ];
 
-/// The files of a process without threads, which is either init or a zombie.
-const THREADLESS_FILES: [&str; 5] = ["cgroup", "cmdline", "comm", "stat", "status"];
+/// Those that describe a namespace, and so are the same for all processes.
+pub(super) const OF_NAMESPACES: [&[Generated]; 2] = [
+    &[
+        // All processes are in the root of the unified hierarchy.
+        ("cgroup", |_| "0::/\n".into()),
+        ("mountinfo", |_| disk::mountinfo()),
+        ("mounts", |_| disk::mounts()),
+    ],
+    net::FILES,
+];
 
-/// All processes are in the root of the unified hierarchy.
-const CGROUP: &str = "0::/\n";
+/// The name of a file, and the function that copies its bytes from a process.
+type Copied = (&'static str, fn(&Process) -> Vec<u8>);
 
-/// The links and the subdirectories in the directory of a process.
-const OTHER_NAMES: [&str; 5] = ["cwd", "exe", "fd", "root", "task"];
+const BINARY_FILES: [Copied; 3] = [
+    ("auxv", |process| copy_from(process, |space| space.auxiliary_vector().to_vec())),
+    ("cmdline", |process| copy_from(process, AddressSpace::command_line)),
+    ("environ", |process| process.exe().env.iter().flat_map(|variable| variable.iter().chain(&[0])).copied().collect()),
+];
+
+/// The links and the further subdirectories in the directory of a process.
+const OTHER_NAMES: [&str; 6] = ["cwd", "exe", "fd", "fdinfo", "root", "task"];
 
 /// Splits a path in `proc/PID` or `proc/PID/task/TID` into the thread that it describes and the rest of the path. The
-/// directory of a process describes its oldest thread.
+/// directory of a process describes its oldest thread. As on Linux, `proc/TID` exists too, although it is not listed.
 fn split<'a>(thread: &Thread, path: &'a str) -> Option<(Rc<Thread>, &'a str)> {
-    let (process_id, rest) = split_id(below(path, "proc")?)?;
-    let process = thread.process.table().get(process_id).ok()?;
-    let Some(in_task) = rest.strip_prefix("task/") else {
-        let oldest = process.threads().into_iter().next()?;
-        return Some((oldest, rest));
-    };
-    let (thread_id, rest) = split_id(in_task)?;
-    let owner = process.thread(thread_id).ok()?;
-    Some((owner, rest))
-}
-
-/// As [`split`], for a path in the directory of init or of a zombie.
-fn split_threadless<'a>(thread: &Thread, path: &'a str) -> Option<(Summary, &'a str)> {
     let (id, rest) = split_id(below(path, "proc")?)?;
-    if id == INIT {
-        return Some((Summary::of_init(), rest));
-    }
-    let process = thread.process.table().get(id).ok()?;
-    if process.has_ended() { Some((Summary::of_zombie(&process), rest)) } else { None }
+    let table = thread.process.table();
+    let named = match table.get(id) {
+        Ok(process) => process.threads().into_iter().next()?,
+        Err(_) => table.thread(id).ok()?,
+    };
+    let Some(in_task) = rest.strip_prefix("task/") else { return Some((named, rest)) };
+    let (thread_id, rest) = split_id(in_task)?;
+    let owner = named.process.thread(thread_id).ok()?;
+    // The directory of a thread has no list of threads, or a walk of the tree would never end.
+    below(rest, "task").is_none().then_some((owner, rest))
 }
 
 /// Splits a path such as `100/fd/3` into 100 and `fd/3`.
-fn split_id(path: &str) -> Option<(i32, &str)> {
+pub(super) fn split_id(path: &str) -> Option<(i32, &str)> {
     let (id, rest) = path.split_once('/').unwrap_or((path, ""));
     let id = id.parse().ok()?;
     Some((id, rest))
@@ -84,23 +82,20 @@ pub(crate) fn owner_of(thread: &Thread, path: &str) -> Option<Rc<Thread>> {
     split(thread, path).map(|(owner, _)| owner)
 }
 
-/// The contents of a regular file in `proc/PID`.
+/// The contents of a file of text in `proc/PID`.
 pub(super) fn text_at(thread: &Thread, path: &str) -> Option<String> {
-    if let Some((owner, file)) = split(thread, path) {
-        let (_, generate) = FILES.iter().find(|(name, _)| *name == file)?;
-        return Some(generate(&owner));
+    let (owner, file) = split(thread, path)?;
+    match file.strip_prefix("fdinfo/") {
+        Some(number) => descriptors::info(&owner, Fd(number.parse().ok()?)),
+        None => table::text_of(FILES.iter().chain(OF_NAMESPACES.into_iter().flatten()), file, &owner),
     }
+}
 
-    let (summary, file) = split_threadless(thread, path)?;
-    match file {
-        "cgroup" => Some(CGROUP.to_owned()),
-        "cmdline" if summary.id == INIT => Some("/sbin/init\0".to_owned()),
-        "cmdline" => Some(String::new()),
-        "comm" => Some(format!("{}\n", summary.name)),
-        "stat" => Some(summary.stat()),
-        "status" => Some(summary.status()),
-        _ => None,
-    }
+/// The contents of any other regular file there.
+pub(super) fn bytes_at(thread: &Thread, path: &str) -> Option<Vec<u8>> {
+    let (owner, file) = split(thread, path)?;
+    let (_, copy) = BINARY_FILES.iter().find(|(name, _)| *name == file)?;
+    Some(copy(&owner.process))
 }
 
 /// One of the writable files in `/proc/PID`, when it is open for writing.
@@ -158,7 +153,7 @@ pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {
         "root" => Some("/".to_owned()),
         _ => {
             let number = rest.strip_prefix("fd/")?.parse().ok()?;
-            describe_descriptor(&owner, Fd(number))
+            descriptors::target(&owner, Fd(number))
         }
     }
 }
@@ -169,43 +164,29 @@ pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
         let processes = thread.process.table().select(|_| true);
         return processes.iter().map(|process| process.id).chain([INIT]).map(|id| id.to_string()).collect();
     }
-    if let Some((owner, rest)) = split(thread, directory) {
-        return names_in_process(&owner.process, rest);
+    let Some((owner, rest)) = split(thread, directory) else { return Vec::new() };
+    let mut names = names_in_process(&owner.process, rest);
+    if directory.contains("/task/") {
+        names.retain(|name| name != "task");
     }
-    match split_threadless(thread, directory) {
-        Some((_, "")) => THREADLESS_FILES.map(str::to_owned).into(),
-        _ => Vec::new(),
-    }
+    names
+}
+
+/// Whether a path is the directory `fd` or `fdinfo` of a process, which exists even if it is empty.
+pub(super) fn is_directory_of_descriptors(thread: &Thread, path: &str) -> bool {
+    matches!(split(thread, path), Some((_, "fd" | "fdinfo")))
 }
 
 /// The entries of a directory, whose path is relative to the directory of a running process.
 fn names_in_process(process: &Process, directory: &str) -> Vec<String> {
     match directory {
-        "" => FILES.iter().map(|(name, _)| name).chain(&OTHER_NAMES).map(|name| (*name).to_owned()).collect(),
-        "fd" => process.descriptors.borrow().files().map(|(Fd(number), _)| number.to_string()).collect(),
+        "fd" | "fdinfo" => process.descriptors.borrow().files().map(|(Fd(number), _)| number.to_string()).collect(),
         "task" => process.threads().iter().map(|thread| thread.id.to_string()).collect(),
-        _ => Vec::new(),
-    }
-}
-
-/// The target of a link in `/proc/self/fd`.
-fn describe_descriptor(thread: &Thread, fd: Fd) -> Option<String> {
-    let file = thread.file(fd).ok()?;
-    match &file.object {
-        Object::Regular(_) | Object::ReadOnly(_) | Object::Directory(_) => path_of_descriptor(thread, fd),
-        Object::Memory(memory) => Some(memory.path.clone()),
-        // Programs see each inode number plus one: see `abi::stat::inode_number`.
-        Object::Socket(_) => Some(format!("socket:[{}]", file.anonymous_inode() + 1)),
-        Object::Stream(stream) => match stream.kind() {
-            StreamKind::Pipe => Some(format!("pipe:[{}]", file.anonymous_inode() + 1)),
-            StreamKind::Terminal => Some("/dev/pts/0".to_owned()),
-            StreamKind::Anonymous(name) => Some(format!("anon_inode:{name}")),
-            StreamKind::Device(..) => {
-                let opened = file.downcast::<Device>()?;
-                let (path, _) = super::DEVICES.iter().find(|(_, device)| device == opened)?;
-                Some(format!("/{path}"))
-            }
-        },
+        _ => {
+            let texts = [FILES].iter().chain(&OF_NAMESPACES).flat_map(|files| table::names_in(files, directory));
+            let others = OTHER_NAMES.iter().filter(|_| directory.is_empty()).map(|name| (*name).to_owned());
+            texts.chain(table::names_in(&BINARY_FILES, directory)).chain(others).collect()
+        }
     }
 }
 
@@ -213,36 +194,8 @@ fn children(thread: &Thread) -> String {
     thread.children().iter().map(|child| format!("{} ", child.id)).collect()
 }
 
-fn cmdline(thread: &Thread) -> String {
-    let bytes = thread.process.memory().space().map(|space| space.command_line()).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-fn environ(thread: &Thread) -> String {
-    thread.process.exe().env.iter().map(|variable| String::from_utf8_lossy(variable) + "\0").collect()
-}
-
-fn mountinfo() -> String {
-    let mut text = String::new();
-    for (id, (path, kind)) in (1..).zip(file_systems()) {
-        _ = writeln!(text, "{id} 1 0:{id} / {path} rw,noatime - {kind} {kind} rw");
-    }
-    text
-}
-
-fn mounts() -> String {
-    file_systems().map(|(path, kind)| format!("{kind} {path} {kind} rw,noatime 0 0\n")).concat()
-}
-
-/// Each mount point with the type of its file system.
-fn file_systems() -> [(&'static str, &'static str); 5] {
-    let root = match world::with(|world| world.disk().file_system()) {
-        FileSystem::Posix => "seedbed",
-        FileSystem::Ext4 => "ext4",
-        FileSystem::Xfs => "xfs",
-        FileSystem::Btrfs => "btrfs",
-    };
-    [("/", root), ("/proc", "proc"), ("/sys", "sysfs"), ("/sys/fs/cgroup", "cgroup2"), ("/dev/shm", "tmpfs")]
+fn copy_from(process: &Process, copy: fn(&AddressSpace) -> Vec<u8>) -> Vec<u8> {
+    process.memory().space().map(|space| copy(&space)).unwrap_or_default()
 }
 
 /// Transfers between the page cache and the disk are not attributed to processes.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use loader::{Backing, PAGE};
+use seedbed_core::devices::disk::Owner;
 
-use super::maps::virtual_size;
-use super::system;
+use super::cpu::CpuSet;
+use super::maps::Sizes;
 use crate::abi::signal::{SIGNALS, SignalSet, set_of};
 use crate::abi::time::ticks;
 use crate::abi::{Fd, INIT, RESIDENT};
@@ -20,6 +21,7 @@ mod field {
     pub(super) const SESSION: usize = 6;
     pub(super) const TPGID: usize = 8;
     pub(super) const UTIME: usize = 14;
+    pub(super) const CUTIME: usize = 16;
     pub(super) const PRIORITY: usize = 18;
     pub(super) const NICE: usize = 19;
     pub(super) const NUM_THREADS: usize = 20;
@@ -27,6 +29,9 @@ mod field {
     pub(super) const VSIZE: usize = 23;
     pub(super) const RSS: usize = 24;
     pub(super) const STARTSTACK: usize = 28;
+    pub(super) const EXIT_SIGNAL: usize = 38;
+    pub(super) const PROCESSOR: usize = 39;
+    pub(super) const POLICY: usize = 41;
 }
 
 /// The 52 fields of `/proc/PID/stat`, indexed by their numbers, which begin at 1.
@@ -41,6 +46,8 @@ pub(super) struct Summary {
     group: i32,
     session: i32,
     started: Duration,
+    user_ids: Ids,
+    group_ids: Ids,
 }
 
 impl Summary {
@@ -53,6 +60,8 @@ impl Summary {
             group: INIT,
             session: INIT,
             started: Duration::ZERO,
+            user_ids: Ids::all(0),
+            group_ids: Ids::all(0),
         }
     }
 
@@ -70,16 +79,31 @@ impl Summary {
             group: relations.group.get(),
             session: relations.session.get(),
             started: process.started,
+            user_ids: process.user.get(),
+            group_ids: process.group.get(),
         }
+    }
+
+    /// The owner of its directory.
+    pub(super) fn owner(&self) -> Owner {
+        Owner { user: self.user_ids.effective, group: self.group_ids.effective }
     }
 
     pub(super) fn status(&self) -> String {
         let Summary { id, name, state, parent, .. } = self;
-        format!("Name:\t{name}\nState:\t{state}\nTgid:\t{id}\nPid:\t{id}\nPPid:\t{parent}\n")
+        let users = format_ids(&self.user_ids);
+        let groups = format_ids(&self.group_ids);
+        format!(
+            "Name:\t{name}\nState:\t{state}\nTgid:\t{id}\nPid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\n\
+             Uid:\t{users}\nGid:\t{groups}\nThreads:\t1\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n"
+        )
     }
 
     pub(super) fn stat(&self) -> String {
-        self.stat_with([0; _])
+        let mut fields: StatFields = [0; _];
+        fields[field::PRIORITY] = 20;
+        fields[field::NUM_THREADS] = 1;
+        self.stat_with(fields)
     }
 
     /// Formats the line of `stat`. The caller provides the fields that are not part of the summary.
@@ -125,12 +149,16 @@ pub(super) fn stat(thread: &Thread) -> String {
 
     let mut fields: StatFields = [0; _];
     fields[field::UTIME] = ticks(cpu_time(steps.get())) as i64;
+    fields[field::CUTIME] = ticks(cpu_time(process.relations.steps_of_children.get())) as i64;
     fields[field::PRIORITY] = 20 + nice;
     fields[field::NICE] = nice;
     fields[field::NUM_THREADS] = process.thread_count() as i64;
-    fields[field::VSIZE] = virtual_size(thread) as i64;
+    fields[field::VSIZE] = Sizes::of(process).total as i64;
     fields[field::RSS] = (RESIDENT / PAGE) as i64;
     fields[field::STARTSTACK] = stack_top(process).map_or(0, |top| top - PAGE) as i64;
+    fields[field::EXIT_SIGNAL] = if thread.id == process.id { process.relations.exit_signal.get().into() } else { -1 };
+    fields[field::PROCESSOR] = thread.affinity().trailing_zeros().into();
+    fields[field::POLICY] = (thread.scheduling.get().policy & !libc::SCHED_RESET_ON_FORK).into();
 
     Summary::new(process, thread.id, thread.command_name(), state(thread)).stat_with(fields)
 }
@@ -140,14 +168,15 @@ pub(super) fn status(thread: &Thread) -> String {
     let ignored = signals_where(|signal| process.signals.action(signal).handler == libc::SIG_IGN);
     let caught = signals_where(|signal| process.signals.is_handled(signal));
     let Credentials { user, group, groups, capabilities } = &*thread.credentials();
-    let size = format!("{:>8} kB", virtual_size(thread) >> 10);
-    let resident = format!("{:>8} kB", RESIDENT >> 10);
+    let sizes = Sizes::of(process);
+    let kib = |bytes: usize| format!("{:>8} kB", bytes >> 10);
 
     let fields = [
         ("Name", thread.command_name()),
         ("Umask", format!("{:04o}", process.fs.umask.get())),
         ("State", state(thread).to_owned()),
         ("Tgid", process.id.to_string()),
+        ("Ngid", "0".to_owned()),
         ("Pid", thread.id.to_string()),
         ("PPid", process.relations.parent.get().to_string()),
         ("TracerPid", "0".to_owned()),
@@ -155,13 +184,25 @@ pub(super) fn status(thread: &Thread) -> String {
         ("Gid", format_ids(group)),
         ("FDSize", descriptor_slots(process).to_string()),
         ("Groups", groups.iter().map(|group| format!("{group} ")).collect()),
-        ("VmPeak", size.clone()),
-        ("VmSize", size),
-        ("VmHWM", resident.clone()),
-        ("VmRSS", resident.clone()),
-        ("RssAnon", resident.clone()),
-        ("VmData", resident),
-        ("VmSwap", format!("{:>8} kB", 0)),
+        ("NStgid", process.id.to_string()),
+        ("NSpid", thread.id.to_string()),
+        ("NSpgid", process.relations.group.get().to_string()),
+        ("NSsid", process.relations.session.get().to_string()),
+        ("VmPeak", kib(sizes.total)),
+        ("VmSize", kib(sizes.total)),
+        ("VmLck", kib(0)),
+        ("VmPin", kib(0)),
+        ("VmHWM", kib(RESIDENT)),
+        ("VmRSS", kib(RESIDENT)),
+        ("RssAnon", kib(RESIDENT)),
+        ("RssFile", kib(0)),
+        ("RssShmem", kib(0)),
+        ("VmData", kib(RESIDENT)),
+        ("VmStk", kib(sizes.stack)),
+        ("VmExe", kib(sizes.executable)),
+        ("VmLib", kib(sizes.libraries)),
+        ("VmPTE", kib(0)),
+        ("VmSwap", kib(0)),
         ("Threads", process.thread_count().to_string()),
         ("SigPnd", format!("{:016x}", thread.own_pending_signals())),
         ("ShdPnd", format!("{:016x}", process.signals.pending_set())),
@@ -173,7 +214,12 @@ pub(super) fn status(thread: &Thread) -> String {
         ("CapEff", format!("{:016x}", capabilities.effective)),
         ("CapBnd", format!("{:016x}", capabilities.bounding)),
         ("CapAmb", format!("{:016x}", capabilities.ambient)),
-        ("Cpus_allowed_list", system::cpu_list(thread)),
+        ("NoNewPrivs", process.setting(libc::PR_SET_NO_NEW_PRIVS).to_string()),
+        ("Seccomp", "0".to_owned()),
+        ("Cpus_allowed", CpuSet::allowed(thread).mask()),
+        ("Cpus_allowed_list", CpuSet::allowed(thread).list()),
+        ("Mems_allowed", "1".to_owned()),
+        ("Mems_allowed_list", "0".to_owned()),
         ("voluntary_ctxt_switches", "0".to_owned()),
         ("nonvoluntary_ctxt_switches", "0".to_owned()),
     ];
