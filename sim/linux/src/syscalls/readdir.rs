@@ -24,8 +24,8 @@ fn dirent(name: &str, found: &Metadata) -> Dirent {
     }
 }
 
-/// Lists a directory, including the entries that are not on the disk. The order is drawn from the seed. As on ext4, `.`
-/// and `..` can be anywhere in it.
+/// Lists a directory, including the entries that are not on the disk. Outside `/proc`, the order is drawn from the
+/// seed. As on ext4, `.` and `..` can be anywhere in it.
 fn list(thread: &Thread, directory: &Directory) -> Result<Vec<Dirent>> {
     let mut entries = match directory.place()? {
         Place::Disk(dir) => list_on_disk(dir),
@@ -48,6 +48,11 @@ fn list(thread: &Thread, directory: &Directory) -> Result<Vec<Dirent>> {
         }
     }
 
+    // Linux lists processes, threads and descriptors by their numbers, and ps(1) does not sort them again.
+    if path.split('/').next() == Some("proc") {
+        entries.sort_by_key(|entry| entry.name.parse::<u32>().ok());
+        return Ok(entries);
+    }
     let dir = directory.number().unwrap_or(ROOT);
     world::with(|world| entries.sort_unstable_by_key(|entry| world.disk().rank(dir, &entry.name)));
     Ok(entries)
