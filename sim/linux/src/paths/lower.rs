@@ -1,15 +1,16 @@
 //! The files of the host that lie below the node's disk, as the lower layer of an overlay file system does.
 //!
 //! A name that the disk lacks is looked up here. The layer is either a whole root directory, or else the host's `/usr`
-//! with the installations of the program, its overlays, and the targets of the symbolic links in all of these. Nothing
-//! here is ever written: a file is [copied to the disk](super::copy_up) before a program changes it.
+//! and its [data in `/etc`](package_data), with the installations of the program, its overlays, and the targets of the
+//! symbolic links in all of these. Nothing here is ever written: a file is [copied to the disk](super::copy_up) before
+//! a program changes it.
 //!
 //! In this file, `real` is a path on the host, and `at` and `path` are [normalized](super) paths on the node.
 //!
 //! The layer is a list of *entries*, each of which shows the host's `real` at the node's `at`. With an entry for
 //! `/build/out` at `opt/server`, for example, the path `opt/server/a.so` is the host's `/build/out/a.so`. The first
 //! entry that covers a path provides it. The list grows during a run: whenever [`find`] meets a symbolic link, it adds
-//! the target.
+//! the target, unless that is in `/etc`.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ use seedbed_core::devices::disk::{Attributes, Owner};
 use seedbed_core::world;
 
 use super::links::{self, LastLink};
-use super::{Resolved, below, implied, installation, mounts, next_name, normalize};
+use super::{Resolved, below, implied, installation, mounts, next_name, normalize, package_data};
 use crate::abi::Result;
 use crate::abi::errno::{ENOENT, ENOTDIR, EXDEV};
 use crate::host::files::{self, Entry, Found, Links, to_path, to_text};
@@ -27,9 +28,6 @@ use crate::process::{LowerEntry, ProcessTree, Spawn};
 
 /// The host's own software. Most distributions have all of it in `/usr`, to which the other names are links.
 const SYSTEM: [&str; 5] = ["usr", "bin", "sbin", "lib", "lib64"];
-
-/// The time zone of the host, which no run may see. `/usr/share/zoneinfo` has a link to it.
-const TIME_ZONE: &str = "etc/localtime";
 
 /// The installations of a program's executable, and of the further executables that it may use.
 fn installations(program: &Spawn) -> impl Iterator<Item = PathBuf> {
@@ -95,11 +93,11 @@ fn is_created_by_runtime(tree: &ProcessTree, path: &str) -> bool {
     leads_to_volume || program.directory.as_ref().is_some_and(|working| below(&normalize(working), path).is_some())
 }
 
-/// Adds a file or a directory of the host at a normalized path, unless the layer has something there already.
+/// Adds a file or a directory of the host at a normalized path, unless an entry covers that already.
 fn add(tree: &ProcessTree, at: &str, real: &Path) {
-    // The host's root, its time zone and its kernel's files never become visible, not even as the target of a link.
-    let is_forbidden = at.is_empty() || at == TIME_ZONE || super::generated::is_kernel_path(at);
-    if !is_forbidden && real_path(tree, at).is_none() {
+    // The host's root and its kernel's files never become visible, not even as the target of a link.
+    let is_forbidden = at.is_empty() || super::generated::is_kernel_path(at);
+    if !is_forbidden && in_entry(tree, at).is_none() {
         tree.lower.borrow_mut().push(LowerEntry { at: at.to_owned(), real: real.to_owned() });
     }
 }
@@ -109,14 +107,19 @@ pub(super) fn add_at_own_path(tree: &ProcessTree, real: &Path) {
     add(tree, &normalize(&to_text(real)), real);
 }
 
-/// Adds the target of a symbolic link of the host to the layer, so that the link works on the node too. Debian's Java,
-/// for example, reaches its configuration in `/etc` in this way. `link` is the normalized path of the link on the node,
-/// and `real_link` is its path on the host.
+/// Adds the target of a symbolic link of the host to the layer, so that the link works on the node too. An example is
+/// a link from `/opt/kafka` to the directory of one release. `link` is the normalized path of the link on the node, and
+/// `real_link` is its path on the host.
 pub(super) fn add_target(tree: &ProcessTree, link: &str, real_link: &Path, target: &Path) {
     // A relative target begins in the directory of the link.
     let directory = Path::new(link).with_file_name("");
     let at = normalize(&to_text(&directory.join(target)));
     let real = real_link.with_file_name("").join(target);
+
+    // What a node has in `/etc` is settled at its start.
+    if below(&at, package_data::DIRECTORY).is_some() {
+        return;
+    }
 
     // If the target has the same path on the host as on the node, its normalized path is used. A path with `..` would
     // fail in a replay from saved files, which have no copy of a directory that the run has only passed through.
@@ -136,6 +139,14 @@ pub(super) fn real_path(tree: &ProcessTree, path: &str) -> Option<PathBuf> {
 
 /// As [`real_path`], and also says which links in that path the host may follow: only those above the layer's entry.
 fn on_host(tree: &ProcessTree, path: &str) -> Option<(PathBuf, Links)> {
+    in_entry(tree, path).or_else(|| {
+        let rest = below(path, package_data::DIRECTORY)?;
+        package_data::includes(path).then(|| (Path::new("/").join(to_path(path)), Links::beneath(rest)))
+    })
+}
+
+/// As [`on_host`], without the data of packages.
+fn in_entry(tree: &ProcessTree, path: &str) -> Option<(PathBuf, Links)> {
     tree.lower.borrow().iter().find_map(|LowerEntry { at, real }| {
         let rest = below(path, at)?;
         let links = if path.is_empty() { Links::Follow } else { Links::beneath(rest) };
@@ -147,6 +158,11 @@ fn on_host(tree: &ProcessTree, path: &str) -> Option<(PathBuf, Links)> {
 /// Looks up a normalized path without links. Returns `None` if the layer lacks it, or if a program has removed it.
 /// The only error is `ENOTDIR`, for a path that leads through a file.
 pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
+    // Every program looks into `/etc`, and no run should depend on when the host has last changed that directory.
+    if path == package_data::DIRECTORY && in_entry(tree, path).is_none() {
+        return Some(Ok(Found::ANCESTOR));
+    }
+
     let Some((real, links)) = on_host(tree, path) else {
         // The directories above an entry exist too, such as `opt` for `opt/kafka`.
         let is_ancestor = tree.lower.borrow().iter().any(|entry| next_name(&entry.at, path).is_some());

@@ -20,6 +20,7 @@
 //! | `resolved` | the object to which a path leads |
 //! | `mounts` | the read-only files and directories that a program was given, and its executable |
 //! | `lower` | the host's software, or a root directory, below the disk |
+//! | `package_data` | the part of the host's `/etc` that belongs to its software |
 //! | `copy_up` | copies those files to the disk when a program changes them |
 //! | `generated` | `/dev`, `/proc`, `/sys` and the files of `/etc` |
 //! | `implied` | the directories that appear on the disk when they are first used, such as `/tmp` |
@@ -38,6 +39,7 @@ mod linker;
 pub(crate) mod links;
 pub(crate) mod lower;
 pub(crate) mod mounts;
+mod package_data;
 pub(crate) mod patterns;
 mod resolved;
 pub(crate) mod search;
