@@ -318,14 +318,16 @@ fn look_up_copy(
 }
 
 /// Asks the host's file system about `real`, which the report knows as `path`. Devices, FIFOs and sockets give
-/// `EACCES`.
+/// `EACCES`. So does a [private](is_private) file, unless it is asked for by name, with [`Links::Follow`].
 fn look_up_on_host(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
     let _passthrough = Passthrough::begin();
     let metadata = if links == Links::Follow { fs::metadata(real) } else { fs::symlink_metadata(real) };
     let metadata = metadata.inspect_err(|error| void_if_host_error(real, error))?;
     let modified = metadata.mtime().saturating_mul(1_000_000_000).saturating_add(metadata.mtime_nsec());
 
-    if metadata.is_dir() {
+    if links != Links::Follow && is_private(real) {
+        Err(io::Error::from_raw_os_error(libc::EACCES))
+    } else if metadata.is_dir() {
         Ok(Found { entry: Entry::Directory, modified, is_executable: true })
     } else if metadata.is_symlink() {
         let target = fs::read_link(real)?;
@@ -337,6 +339,13 @@ fn look_up_on_host(path: &Path, real: &Path, links: Links) -> io::Result<Found> 
     } else {
         Err(io::Error::from_raw_os_error(libc::EACCES))
     }
+}
+
+/// Whether a path is in `/etc`, and not every user may read it. The simulator may be running as root, and what a run
+/// reads can end up in a bundle.
+fn is_private(real: &Path) -> bool {
+    let is_public = |path| fs::symlink_metadata(path).is_ok_and(|metadata| metadata.mode() & libc::S_IROTH != 0);
+    !real.ancestors().take_while(|path| path.starts_with("/etc")).all(is_public)
 }
 
 /// Returns the contents of a file from [`OPENED`], and adds them there if the file is new or has changed.

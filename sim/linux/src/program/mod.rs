@@ -84,8 +84,8 @@
 //! | `/usr`, with `/bin`, `/lib` and the like; the installation of the executable; [overlays](Program::overlay) | the host's files, unless the disk has files with the same names; a file is copied to the disk before it changes |
 //! | `/`, with a [root directory](Program::root) | that directory, in the same way and in place of the previous row |
 //! | `/dev` | `null`, `zero`, `full`, `random`, `urandom`, `stdin`, `stdout`, `stderr`, `fd`, and `shm`, which is kept in memory |
-//! | `/etc` | `hosts`, which lists all nodes, `hostname`, `passwd`, `group`, `nsswitch.conf`, `resolv.conf`, `services` and a few more |
-//! | `/proc`, `/sys` | the information that runtimes and tools read about processes, sockets, the processors, the memory and the control group |
+//! | `/etc` | `hosts`, which lists all nodes, `hostname`, `passwd`, `group`, `nsswitch.conf`, `resolv.conf`, `services` and a few more; the host's data of packages, such as the root certificates and `alternatives` |
+//! | `/proc`, `/sys` | the information that runtimes and tools read about processes, sockets, the processors, the memory, the disk, the interfaces and the control group |
 //!
 //! The *installation* of an executable is its directory in `/opt`, or else the conventional entries of the directory
 //! above its `bin`, `sbin`, `libexec` or `lib`: these, `lib64`, `libs`, `share`, `etc`, `conf` and `include`. It is all
@@ -95,7 +95,8 @@
 //! directory, `/tmp` or the like.
 //!
 //! Symbolic links of the host are links on the node too. Those of an installation or an overlay make their targets
-//! visible. Those of a mount or a root directory lead only to what the node has anyway.
+//! visible, unless these are in `/etc`. Those of a mount or a root directory lead only to what the node has anyway. A
+//! file of the host's `/etc` that not every user may read is visible only if it is mounted itself.
 //!
 //! Each node has a name server at 127.0.0.53. It resolves the name of a node to its IPv4 address, the name of a role to
 //! the addresses of all its nodes, and an address to its name.
