@@ -1,6 +1,6 @@
 //! What the programs of a run have used of the host.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,6 +16,9 @@ pub struct HostUse {
     /// The calls that were declined, although the host might have answered them: see `ProgramsReport::declined`. Each
     /// is listed once, and the most recent comes last.
     pub declined: Vec<String>,
+    /// The latest paths that were not found, and that lie outside of the host's visible files. The most recent comes
+    /// last. The host is asked whether it has them only after a failed start.
+    pub missing: VecDeque<String>,
     /// See `ProgramsReport::probed`.
     pub probed: BTreeSet<String>,
     /// See `ProgramsReport::hints`.

@@ -92,11 +92,9 @@ pub fn note_hint(hint: String) {
     world::with(|world| world.host.hints.insert(hint));
 }
 
-/// What may explain a failure of the setup that has this explanation: the hints, and the declined requests.
+/// What may explain a failure of the setup that has this explanation: the hints, and the requests in vain.
 pub(crate) fn hints(explanation: &str) -> Vec<String> {
-    world::with(|world| {
-        world.host.hints.iter().cloned().chain(declined::describe(&world.host.declined, explanation)).collect()
-    })
+    world::with(|world| world.host.hints.iter().cloned().chain(declined::describe(world, explanation)).collect())
 }
 
 /// The diagnostic of [`refuse`], with its [`hints`].

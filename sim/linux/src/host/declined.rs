@@ -12,6 +12,9 @@ use crate::abi::Sysno;
 /// The most requests that are kept, so that a program that tries endless variations does not flood the report.
 const MAX_NOTES: usize = 100;
 
+/// The most missing paths that are kept. A program that gives up does so soon after the lookup.
+const MAX_MISSING: usize = 1000;
+
 /// Notes a request that is not simulated, and returns the error that a kernel or a container without it gives.
 pub(crate) fn decline(what: impl Display, error: Errno) -> Errno {
     note(what.to_string());
@@ -58,6 +61,17 @@ pub(crate) fn note_hidden(path: &Path) {
     if !path.starts_with("/tmp") && !path.starts_with("/var/run/nscd") && exists() {
         note(path.display().to_string());
     }
+}
+
+/// Notes an absolute path that a node lacks. Unlike [`note_hidden`], this leaves it to a failed start to ask the host.
+pub(crate) fn note_missing(path: String) {
+    world::with(|world| {
+        let missing = &mut world.host.missing;
+        if missing.len() == MAX_MISSING {
+            missing.pop_front();
+        }
+        missing.push_back(path);
+    });
 }
 
 /// Adds a hint to the report if a line of output is an error that the simulated environment may have caused: see

@@ -184,10 +184,8 @@ fn resolve_on_node(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Resul
         // In the first two cases no other layer has the path, so it is a name on the disk, which may be missing.
         None if may_create(follow) => ensure_parent_on_disk(thread, dentry).map(Resolved::Disk),
         None => {
-            // A test sees only some directories of the host, its overlays. Its report lists the files of the host that
-            // it has looked for in vain.
-            if is_missing(&dentry) && !thread.process.program().overlays.is_empty() {
-                declined::note_hidden(&to_path(&format!("/{}", dentry.path)));
+            if is_missing(&dentry) {
+                note_missing(thread, &dentry.path);
             }
             Ok(Resolved::Disk(dentry.complete()?))
         }
@@ -201,6 +199,17 @@ fn resolve_on_node(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Resul
         }
         Some(Resolved::File(_) | Resolved::Device(_)) if path.ends_with('/') => Err(ENOTDIR),
         Some(resolved) => Ok(resolved),
+    }
+}
+
+/// Notes a normalized path that no layer has, in case the host does.
+fn note_missing(thread: &Thread, path: &str) {
+    let program = thread.process.program();
+    if !program.overlays.is_empty() {
+        // A test is expected to see what it sees on the host, so each of its reports lists the differences.
+        declined::note_hidden(&to_path(&format!("/{path}")));
+    } else if lower::real_path(&thread.process.tree, path).is_none() {
+        declined::note_missing(format!("/{path}"));
     }
 }
 
@@ -279,9 +288,12 @@ fn ensure_parent_on_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
         Some((parent, _)) if !goes_up => parent,
         _ => return Err(error.into()),
     };
-    let in_lower_layer = lower::look_up(&thread.process.tree, parent).unwrap_or(Err(ENOENT))?;
+    let Some(in_lower_layer) = lower::look_up(&thread.process.tree, parent) else {
+        note_missing(thread, parent);
+        return Err(ENOENT);
+    };
     // This fails with `ENOTDIR` unless the parent is a directory.
-    in_lower_layer.directory()?;
+    in_lower_layer?.directory()?;
     copy_up::copy(thread, parent)?;
 
     // The second walk finds the parent. It keeps a trailing slash, on which the errors of the call depend.

@@ -42,6 +42,15 @@ fn the_error_has_the_message_of_a_long_stack_trace_and_the_likeliest_declined_re
 }
 
 #[test]
+fn the_error_names_the_paths_that_only_the_host_has() {
+    let script = "exec 2>/dev/null; cat /etc/ld.so.conf /etc/made-up /usr/made-up; echo >/var/log/server.log; exit 1";
+    let error = error(&server("", script, "ready.port = 80"));
+    let (_, list) = error.split_once("paths that the host has and their node lacks").expect(&error);
+    assert_has(list, &["/etc/ld.so.conf", "/var/log"]);
+    assert!(!list.contains("made-up"), "{error}");
+}
+
+#[test]
 fn a_step_that_fails_shows_the_output_of_the_server() {
     let scenario = server("setup = 'exit 7'", "echo the bucket is missing; sleep 99", "ready.line = 'bucket'");
     assert_has(&error(&scenario), &["exited with code 7", "the last output of server-0", "the bucket is missing"]);
