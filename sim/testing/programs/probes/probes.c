@@ -1204,4 +1204,5 @@ CASE(tee_and_vmsplice) {
 #include "addresses.c"
 #include "jobs.c"
 #include "paths.c"
+#include "kernel_files.c"
 #include "users.c"
