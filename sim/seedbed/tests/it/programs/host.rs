@@ -15,19 +15,9 @@ use seedbed_linux::program::{InitialDisk, OWNERS};
 
 use super::*;
 
-fn shell(line: &str) -> Program {
-    Program::new("/bin/sh").args(["-c", line])
-}
-
 /// A shell that runs in a root directory of its own, as in a container.
 fn shell_in(root: impl AsRef<Path>, line: &str) -> Program {
     Program::new("sh").args(["-c", line]).root(root.as_ref())
-}
-
-/// Runs a program on the node `a`, and returns the lines of its standard output.
-fn lines(program: &Program) -> Vec<String> {
-    let (lines, _) = run(program, 1, Policy::Random).value;
-    lines
 }
 
 /// Runs a program on the node `a`, and returns its exit code.

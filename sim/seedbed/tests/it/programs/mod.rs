@@ -10,6 +10,7 @@ mod failures;
 mod host;
 mod kernel;
 mod linux;
+mod machine;
 mod mappings;
 mod nodes;
 mod panics;
@@ -55,6 +56,16 @@ fn run(program: &Program, seed: u64, policy: Policy) -> Simulated<(Vec<String>, 
         .unwrap();
     assert_eq!(run.failures, [], "seed {seed}");
     run
+}
+
+fn shell(line: &str) -> Program {
+    Program::new("/bin/sh").args(["-c", line])
+}
+
+/// Runs a program on the node `a`, and returns the lines of its standard output.
+fn lines(program: &Program) -> Vec<String> {
+    let (lines, _) = run(program, 1, Policy::Random).value;
+    lines
 }
 
 /// Runs a world, and returns the lines that its programs have printed on standard output.

@@ -7,14 +7,6 @@ use seedbed::{Failure, NodeId};
 
 use super::*;
 
-fn shell(line: &str) -> Program {
-    Program::new("/bin/sh").args(["-c", line])
-}
-
-fn lines(program: Program) -> Vec<String> {
-    run(&program, 1, Policy::Random).value.0
-}
-
 /// Serves a shell line for ten seconds, with a fault after the first one.
 fn served(line: &str, fault: impl FnOnce(Vec<NodeId>) -> Fault<Vec<NodeId>> + Send) -> Vec<String> {
     let run = printed(1, |sim| {
@@ -45,20 +37,20 @@ fn the_seed_decides_a_race_between_processes() {
 
 #[test]
 fn output_ends_when_the_last_descendant_has_closed_it() {
-    assert_eq!(lines(shell("(sleep 1; echo late) & sleep 1000 >/dev/null & echo early")), ["early", "late"]);
+    assert_eq!(lines(&shell("(sleep 1; echo late) & sleep 1000 >/dev/null & echo early")), ["early", "late"]);
 }
 
 #[test]
 fn a_given_script_is_executable_and_the_disk_hides_a_command() {
     let program = shell("/opt/greet you; cp /opt/greet /tmp/x; mv /tmp/x /usr/bin/date; /usr/bin/date me");
-    assert_eq!(lines(program.file("/opt/greet", "#!/bin/sh\necho $0 $1")), ["/opt/greet you", "/usr/bin/date me"]);
+    assert_eq!(lines(&program.file("/opt/greet", "#!/bin/sh\necho $0 $1")), ["/opt/greet you", "/usr/bin/date me"]);
 }
 
 #[test]
 fn a_node_has_a_limit_of_processes() {
     let line =
         "(n=2; while :; do sleep 99 >/dev/null & n=$((n + 1)); echo $n >count; done) 2>error; read n <count; echo $n";
-    assert_eq!(lines(shell(line)), ["512"]);
+    assert_eq!(lines(&shell(line)), ["512"]);
 }
 
 const WITH_WORKER: &str = "echo up; (sleep 2; echo worker) & sleep 1000; echo woken; sleep 2000";
@@ -117,7 +109,7 @@ fn the_crash_of_a_child_fails_the_node_unless_the_program_judges_it() {
         explanation.contains("process 101 received SIGSEGV") && explanation.contains("write_through"),
         "{explanation}"
     );
-    assert_eq!(lines(program.allow_panics()), ["139"]);
+    assert_eq!(lines(&program.allow_panics()), ["139"]);
 }
 
 #[test]
