@@ -73,6 +73,7 @@ jobs:
           - differential
           - libuv
           - cpython
+          - psutil
           - filesystems
           - template
           - package

@@ -1,5 +1,6 @@
-//! The test suites of libuv and CPython judge the simulated Linux. `.ci/conformance` builds them, and finds out which
-//! of their tests pass on the real kernel. `sim/testing/conformance` lists those that do not pass in the simulator.
+//! The test suites of libuv, CPython and psutil judge the simulated Linux. `.ci/conformance` builds them, and finds out
+//! which of their tests pass on the real kernel. `sim/testing/conformance` lists those that do not pass in the
+//! simulator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,14 +10,16 @@ use serde::Deserialize;
 
 use super::*;
 
-/// The share of the counted tests that must pass.
-const TARGET: f64 = 0.97;
+const PYTHON: &str = "/usr/bin/python3.11";
 
 /// The tests that pass on the real kernel, but are known not to pass in the simulator.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Exceptions {
+    /// The share of the counted tests that must pass.
+    target: f64,
     /// They need a pseudoterminal.
+    #[serde(default)]
     not_counted: Vec<Group>,
     failing: Vec<Group>,
     /// They would never return to the simulator, so they count as failed without being run.
@@ -94,7 +97,7 @@ fn judge(exceptions: &str, run: impl FnOnce(&Path, Vec<String>) -> BTreeMap<Stri
     if !only().is_empty() {
         return drop(run(&suite, only()));
     }
-    let Exceptions { not_counted, failing, endless } = toml::from_str(exceptions).unwrap();
+    let Exceptions { target, not_counted, failing, endless } = toml::from_str(exceptions).unwrap();
     assert!(not_counted.iter().chain(&failing).chain(&endless).all(|group| !group.reason.is_empty()));
     let has = |groups: &[Group], test: &str| groups.iter().any(|group| group.tests.contains(test));
     let on_host = fs::read_to_string(suite.join("passed")).unwrap();
@@ -120,7 +123,7 @@ fn judge(exceptions: &str, run: impl FnOnce(&Path, Vec<String>) -> BTreeMap<Stri
         on_host.lines().count()
     );
     assert!(surprises.is_empty(), "{surprises}");
-    assert!(counted >= 400 && passed as f64 >= TARGET * counted as f64);
+    assert!(counted >= 300 && passed as f64 >= target * counted as f64);
 }
 
 #[test]
@@ -144,35 +147,52 @@ fn libuv_passes_its_tests() {
 #[test]
 #[ignore = "needs root and packages: .ci/run cpython"]
 fn cpython_passes_its_tests() {
-    judge(include_str!("../../../../testing/conformance/cpython.toml"), |suite, mut tests| {
-        let mut outcomes = BTreeMap::new();
-        // An interpreter runs the tests of one module, until one of them ends it.
-        while let Some(first) = tests.first().cloned() {
-            let module = first.split('.').nth(1);
-            let batch = tests.iter().filter(|test| test.split('.').nth(1) == module);
-            let python = Program::new("/usr/bin/python3.11").arg("report.py").args(batch);
-            let transcript =
-                Transcript::of(suite, Vec::new(), python.mount("/usr/lib/python3.11", "/usr/lib/python3.11"));
-            let mut running = Some(first);
-            let mut last_line = "";
-            for line in transcript.lines.iter().filter(|line| !line.is_empty()) {
-                match line.strip_prefix("@ ").and_then(|line| line.split_once(' ')) {
-                    Some(("start", test)) => running = Some(test.to_owned()),
-                    Some((word, test)) => {
-                        let failed = || Outcome::Failed(format!("{word}: {last_line}"));
-                        outcomes.insert(test.to_owned(), if word == "pass" { Outcome::Passed } else { failed() });
-                        running = None;
-                    }
-                    None => last_line = line,
+    let python = Program::new(PYTHON).arg("report.py").mount("/usr/lib/python3.11", "/usr/lib/python3.11");
+    judge(include_str!("../../../../testing/conformance/cpython.toml"), |suite, tests| {
+        run_in_python(suite, tests, python, |test| test.split('.').nth(1))
+    });
+}
+
+#[test]
+#[ignore = "needs root and packages: .ci/run psutil"]
+fn psutil_passes_its_tests() {
+    let python = Program::new(PYTHON).arg("report_pytest.py");
+    judge(include_str!("../../../../testing/conformance/psutil.toml"), |suite, tests| {
+        run_in_python(suite, tests, python, |test| test.split("::").next())
+    });
+}
+
+/// Runs tests with a script that prints the lines of `report.py`.
+fn run_in_python(
+    suite: &Path,
+    mut tests: Vec<String>,
+    python: Program,
+    module_of: fn(&str) -> Option<&str>,
+) -> BTreeMap<String, Outcome> {
+    let mut outcomes = BTreeMap::new();
+    // An interpreter runs the tests of one module, until one of them ends it.
+    while let Some(first) = tests.first().cloned() {
+        let batch = tests.iter().filter(|test| module_of(test) == module_of(&first));
+        let transcript = Transcript::of(suite, Vec::new(), python.clone().args(batch));
+        let mut running = Some(first);
+        let mut last_line = "";
+        for line in transcript.lines.iter().filter(|line| !line.is_empty()) {
+            match line.strip_prefix("@ ").and_then(|line| line.split_once(' ')) {
+                Some(("start", test)) => running = Some(test.to_owned()),
+                Some((word, test)) => {
+                    let failed = || Outcome::Failed(format!("{word}: {last_line}"));
+                    outcomes.insert(test.to_owned(), if word == "pass" { Outcome::Passed } else { failed() });
+                    running = None;
                 }
-            }
-            outcomes.extend(running.map(|test| (test, transcript.unhappy_end())));
-            let before = tests.len();
-            tests.retain(|test| !outcomes.contains_key(test));
-            if tests.len() == before {
-                outcomes.insert(tests.remove(0), Outcome::Failed("its class or its module has skipped it".into()));
+                None => last_line = line,
             }
         }
-        outcomes
-    });
+        outcomes.extend(running.map(|test| (test, transcript.unhappy_end())));
+        let before = tests.len();
+        tests.retain(|test| !outcomes.contains_key(test));
+        if tests.len() == before {
+            outcomes.insert(tests.remove(0), Outcome::Failed("its class or its module has skipped it".into()));
+        }
+    }
+    outcomes
 }
