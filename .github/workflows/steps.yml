@@ -46,6 +46,7 @@ jobs:
           - searches
           - corners
           - software_sweeps
+          - software_restarts
           - programs_presets
           - programs_gates
           - programs_clients

@@ -18,6 +18,7 @@ use crate::{files, root};
 struct Software {
     preset: Table,
     example: BTreeMap<String, Example>,
+    restart: BTreeMap<String, Restart>,
 }
 
 /// A group of example scenarios. All paths are relative to the directory `scenarios`.
@@ -29,6 +30,14 @@ struct Example {
     servers: Rows,
     runtimes: Rows,
 }
+
+/// A scenario in [`RESTARTS`], which only a further step of CI runs.
+#[derive(Deserialize)]
+struct Restart {
+    title: String,
+}
+
+const RESTARTS: &str = "servers/restarts";
 
 /// Each piece of software, with the scenario that shows it.
 type Rows = BTreeMap<String, String>;
@@ -49,7 +58,13 @@ pub(super) fn generate() -> String {
     page += &section("Servers and databases", software.example.values().flat_map(|example| &example.servers).collect());
     page +=
         &section("Languages and runtimes", software.example.values().flat_map(|example| &example.runtimes).collect());
+    page += &section("Further software", restarts().iter().collect());
     page
+}
+
+fn restarts() -> Rows {
+    let entries = software().restart.into_iter();
+    entries.map(|(name, restart)| (restart.title, format!("{RESTARTS}/{name}.toml"))).collect()
 }
 
 fn section(heading: &str, mut rows: Vec<(&String, &String)>) -> String {
@@ -65,7 +80,9 @@ fn scenario_path(path: &str) -> PathBuf {
 }
 
 fn all_examples() -> Vec<PathBuf> {
-    ["apps", "servers"].map(|directory| files(&scenario_path(directory), "toml")).concat()
+    let mut examples = ["apps", "servers"].map(|directory| files(&scenario_path(directory), "toml")).concat();
+    examples.retain(|file| !file.starts_with(scenario_path(RESTARTS)));
+    examples
 }
 
 /// Reads a scenario, and merges it with the files that it extends.
@@ -98,6 +115,14 @@ fn every_command_of_an_example_has_a_row() {
 fn every_preset_has_a_row() {
     let listed: BTreeSet<String> = software().preset.keys().cloned().collect();
     assert_eq!(listed, seedbed_tools::presets().names().map(str::to_owned).collect());
+}
+
+#[test]
+fn every_restart_has_a_row() {
+    let listed: BTreeSet<PathBuf> = restarts().values().map(|file| scenario_path(file)).collect();
+    let mut found = files(&scenario_path(RESTARTS), "toml");
+    found.retain(|file| !file.ends_with("common/base.toml"));
+    assert_eq!(listed, BTreeSet::from_iter(found));
 }
 
 #[test]

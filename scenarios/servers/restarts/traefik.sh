@@ -1,0 +1,7 @@
+before() {
+  expect OK request server-0:8080/health
+}
+
+after() {
+  expect OK request server-0:8080/health
+}
