@@ -197,7 +197,7 @@ impl Programs {
 
         let mut executables = Vec::from_iter(role.versions.values().map(|command| installed(command)));
         executables.extend(role.executable());
-        let mut requests = vec![&role.init, &role.after_start, &role.dump];
+        let mut requests = vec![&role.init, &role.before_restart, &role.after_start, &role.dump];
         requests.extend(role.operations.all());
         if let Some(connect) = &role.connect {
             requests.push(&connect.handshake);
@@ -270,7 +270,7 @@ fn may_be_writable(entry: &Value) -> bool {
 /// The values in the table of a role that can run commands.
 fn requests_of(role: &Value) -> Vec<&Value> {
     let mut all = Vec::new();
-    for key in ["init", "after_start", "dump"] {
+    for key in ["init", "before_restart", "after_start", "dump"] {
         all.extend(role.get(key));
     }
     all.extend(role.get("connect").and_then(|connect| connect.get("handshake")));

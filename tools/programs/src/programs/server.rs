@@ -142,6 +142,7 @@ pub(crate) async fn serve(params: Rc<Params>) {
         setup::wait_for_dependencies(&params).await;
     }
     setup::prepare(&params).await;
+    setup::prepare_restart(&params).await;
     params.starts.borrow_mut().entry(this).or_default().has_started = true;
 
     let server = params.program();

@@ -114,6 +114,8 @@ pub(crate) struct Requests {
 pub(crate) enum Place {
     /// A step of `init`.
     Init,
+    /// A step of `before_restart`.
+    BeforeRestart,
     /// A step of `setup` or of an action.
     Step,
     /// A step of `after_start` or `dump`.
@@ -195,11 +197,12 @@ impl Request {
         if self.http.is_some() && (self.run.is_some() || self.send.is_some()) {
             return Some(("http", "use only one of `run`, `send` and `http`"));
         }
-        if self.send.is_some() && place == Place::Init {
-            return Some(("send", "a step of `init` must use `run`"));
+        let precedes_start = matches!(place, Place::Init | Place::BeforeRestart);
+        if self.send.is_some() && precedes_start {
+            return Some(("send", "a step of `init` or `before_restart` must use `run`"));
         }
-        if self.http.is_some() && place == Place::Init {
-            return Some(("http", "a step of `init` must use `run`"));
+        if self.http.is_some() && precedes_start {
+            return Some(("http", "a step of `init` or `before_restart` must use `run`"));
         }
         if self.body.is_some() && self.http.is_none() && !self.uses("body") {
             return Some(("body", "refer to it as `{body}` in the request"));
@@ -215,7 +218,8 @@ impl Request {
 
     /// Checks the keys that say where and how often a step runs.
     fn unused_step_key(&self, place: Place) -> Option<UnusedKey> {
-        let is_step = matches!(place, Place::Init | Place::Step | Place::OnServer | Place::HealthCheck);
+        let is_step =
+            matches!(place, Place::Init | Place::BeforeRestart | Place::Step | Place::OnServer | Place::HealthCheck);
         if self.on.is_some() && place != Place::Step {
             return Some(("on", "it applies only to steps of `setup` or an action"));
         }

@@ -79,6 +79,10 @@ pub(crate) struct Role {
     /// Commands that run on a server before its first start, and again after its disk is wiped.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub init: Requests,
+    /// Commands that run on a server before each of its starts but the first, such as a repair of its log. If one fails,
+    /// they begin again after a second.
+    #[serde(default, skip_serializing_if = "Requests::is_empty")]
+    pub before_restart: Requests,
     /// Steps that run on a server after each of its starts, as soon as it is ready. Each is repeated until it succeeds.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub after_start: Requests,
@@ -335,6 +339,7 @@ impl Role {
             ("restart_on_exit", self.restart_on_exit),
             ("versions", !self.versions.is_empty()),
             ("init", !self.init.is_empty()),
+            ("before_restart", !self.before_restart.is_empty()),
             ("after_start", !self.after_start.is_empty()),
             // A client program may embed the store, so a client can have a dump that consists of calls.
             ("dump", self.dump.iter().any(|step| step.call.is_none())),

@@ -168,6 +168,12 @@ impl Params {
         }
 
         role.after_start.validate(&format!("{table}.after_start"), Place::OnServer, self.connect(), scope)?;
+        role.before_restart.validate(
+            &format!("{table}.before_restart"),
+            Place::BeforeRestart,
+            self.connect(),
+            scope,
+        )?;
         role.dump.validate(&format!("{table}.dump"), Place::OnServer, self.connect(), scope)?;
         role.init.validate(&format!("{table}.init"), Place::Init, self.connect(), scope)?;
         Ok(())

@@ -1,4 +1,5 @@
-//! Prepares a server's disk from the keys `files` and `init`: before its first start, and again after a wipe.
+//! Prepares a server's disk from the keys `files` and `init`: before its first start, and again after a wipe. Also
+//! runs `before_restart`.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -7,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::scenario::Diagnostic;
-use seedbed::system::{Excuse, note_excuse, refuse, setup_time_left};
+use seedbed::system::{Excuse, note_excuse, note_hint, refuse, setup_time_left};
 use seedbed::{NodeId, fs, node, time};
 
 use super::cache::Recipe;
@@ -54,6 +55,20 @@ pub(crate) async fn prepare(params: &Rc<Params>) {
         time::sleep(RETRY_PAUSE).await;
     }
     PREPARED.with_borrow_mut(|prepared| prepared.insert(this));
+}
+
+/// Runs the steps of `before_restart` on the running server until they succeed, unless this is its first boot.
+pub(crate) async fn prepare_restart(params: &Rc<Params>) {
+    if node::incarnation() == 1 {
+        return;
+    }
+    let role = &params.this().role;
+    let steps = Steps { params, table: format!("roles.{role}.before_restart"), deadline: None, recorded: None };
+    while let Err(failed) = steps.run(&params.roles[role].before_restart).await {
+        note_excuse(Excuse::RetriedStep);
+        note_hint(format!("`before_restart` has failed on {}: {}", params.this().name, failed.problem));
+        time::sleep(RETRY_PAUSE).await;
+    }
 }
 
 async fn is_wiped() -> bool {

@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `disk`, `init` | what happens on a server before its first start |
+//! | `disk`, `init` | what happens on a server before it starts |
 //! | `cache` | the disks that the cached steps of `init` leave |
 //! | `ready` | the wait for the servers, and their health checks |
 //! | `steps` | the steps of `init`, of `after_start`, of `setup` and of actions |
@@ -33,7 +33,7 @@ use crate::programs::session::Session;
 use crate::programs::wire::Problem;
 use crate::programs::wire::program::{CLOSE, Call};
 pub(super) use cache::hold_initial_disks;
-pub(super) use init::prepare;
+pub(super) use init::{prepare, prepare_restart};
 pub(super) use ready::{check_health, wait_for_dependencies};
 use steps::{StepError, Steps};
 
