@@ -25,7 +25,8 @@ A client is a subclass of `Client` with a method for each operation, action and 
     seedbed.serve(Store)
 
 Each session has a thread and an instance of its own. Seedbed ends a session that does not answer in time, so a client
-needs no timeouts.
+needs no timeouts. The variables that the scenario draws `per_run` appear in `os.environ` only after the setup, so read
+them where they are used.
 """
 
 import contextlib
@@ -275,6 +276,7 @@ def serve(client_class):
     sessions = {}
     for request in map(json.loads, sys.stdin.buffer):
         number = request.get("session")
+        os.environ.update(request.get("env", {}))
         if request["f"] == "close":
             if number in sessions:
                 sessions.pop(number).close()

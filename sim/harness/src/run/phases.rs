@@ -124,6 +124,9 @@ impl<'a> Prepared<'a> {
         if let Some(assignment) = snapshots::at_end_of_setup() {
             self.continue_as(&assignment)?;
         }
+        if self.run.plan.has_per_run_params() {
+            system::setup::set_per_run_params(self.run.plan.system_params());
+        }
         if self.run.shares_setup() {
             self.injector.leave_shared_setup();
         } else if self.run.has_snapshots() && self.run.plan.frozen().is_none() {

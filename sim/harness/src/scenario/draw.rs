@@ -4,7 +4,11 @@
 //! Each draw is replaced in the tree before deserialization. Its value depends only on the seed and on its own key
 //! path, so adding or removing a draw changes no other draw. Three draws stay in the plan, because a fault repeats them
 //! each time it fires: `every`, `for`, and the `one_of` directly under `do`.
+//!
+//! A sweep with shared setups has few of them. So the first setups *cover* the draws of `[system]` and `[disk]`: they
+//! take the distinct values of each in turn, whatever their weights. The first seeds do so for the keys in `per_run`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -15,6 +19,7 @@ use serde::de::value::{Error, StrDeserializer};
 use toml::Spanned;
 
 use super::error::Diagnostic;
+use super::per_run;
 use crate::document::{self, Table, Value};
 
 /// The source of the results of draws.
@@ -23,7 +28,7 @@ pub(super) enum Choices {
     /// The seed.
     Seed(u64),
     /// The seed, and for the draws that the setup phase reads the [first seed with that setup](setup_seed).
-    Shared { seed: u64, setup: u64 },
+    Shared { seed: u64, seeds_per_setup: u64 },
     /// The n-th validation pass: every `one_of` gives its n-th alternative, every range one of its ends, and every
     /// entry with a `chance` is enabled.
     Pass(usize),
@@ -74,9 +79,7 @@ impl Choices {
     /// These choices for a scenario in which so many seeds share their setup.
     pub(super) fn sharing(self, seeds_per_setup: u64) -> Choices {
         match self {
-            Choices::Seed(seed) if seeds_per_setup > 1 => {
-                Choices::Shared { seed, setup: setup_seed(seed, seeds_per_setup) }
-            }
+            Choices::Seed(seed) if seeds_per_setup > 1 => Choices::Shared { seed, seeds_per_setup },
             other => other,
         }
     }
@@ -84,7 +87,10 @@ impl Choices {
     pub(super) fn draw(self, path: &str) -> Draw {
         match self {
             Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, path).draw(0, 0),
-            Choices::Shared { seed, setup } => Choices::Seed(if is_of_setup(path) { setup } else { seed }).draw(path),
+            Choices::Shared { seed, seeds_per_setup } if is_of_setup(path) => {
+                Choices::Seed(setup_seed(seed, seeds_per_setup)).draw(path)
+            }
+            Choices::Shared { seed, .. } => Choices::Seed(seed).draw(path),
             Choices::Pass(n) => [LOW, HIGH][n % 2],
             Choices::Corner(seed) => match Corner::of(seed) {
                 Corner::Lowest => LOW,
@@ -117,6 +123,55 @@ impl Choices {
     }
 }
 
+/// The source of the result of one draw.
+#[derive(Clone, Copy)]
+struct Chooser<'p> {
+    path: &'p str,
+    choices: Choices,
+    /// The number of the setup or of the seed, if the first ones cover the values of this draw.
+    turn: Option<u64>,
+}
+
+impl Chooser<'_> {
+    fn draw(self) -> Draw {
+        self.choices.draw(self.path)
+    }
+
+    /// The index of the value whose turn it is among so many distinct ones, unless all have had theirs.
+    fn covering(self, count: usize) -> Option<usize> {
+        let turn = self.turn.filter(|turn| *turn < count as u64)?;
+        // Each draw begins elsewhere, so that the first setup does not have the first value of every setting.
+        Some((Choices::Seed(0).index(self.path, count) + turn as usize) % count)
+    }
+
+    fn alternative(self, alternatives: &[Spanned<Value>]) -> usize {
+        if self.turn.is_some_and(|turn| turn < alternatives.len() as u64) {
+            let mut texts = BTreeSet::new();
+            let is_new = |index: &usize| texts.insert(alternatives[*index].get_ref().to_string());
+            let distinct = Vec::from_iter((0..alternatives.len()).filter(is_new));
+            if let Some(index) = self.covering(distinct.len()) {
+                return distinct[index];
+            }
+        }
+        self.choices.index(self.path, alternatives.len())
+    }
+
+    fn chance(self, chance: f64) -> bool {
+        match self.covering(2) {
+            Some(index) if 0.0 < chance && chance < 1.0 => index == 1,
+            _ => self.draw().chance(Probability::new(chance)),
+        }
+    }
+
+    fn within_limits(self) -> Pick {
+        match self.covering(3).unwrap_or_else(|| self.choices.index(self.path, 3)) {
+            0 => Pick::Lowest,
+            1 => Pick::LogUniform(self.draw().again()),
+            _ => Pick::Highest,
+        }
+    }
+}
+
 /// The result of a draw.
 enum Drawn {
     /// A value, and its text in TOML.
@@ -128,6 +183,8 @@ enum Drawn {
 /// The draws of a file.
 pub(super) struct Draws {
     choices: Choices,
+    /// The key paths that `per_run` lists, or `None` for the draws of a swarm, which are never covered.
+    per_run: Option<Vec<String>>,
     /// The key path of each draw with its result as TOML, inner draws first.
     pub made: Vec<(String, String)>,
     /// The largest number of alternatives of a draw. That many validation passes cover all alternatives.
@@ -168,7 +225,7 @@ pub(super) fn is_draw(value: &Value) -> bool {
 /// In key paths, entries count from one, as the default names of faults do. A named fault goes by its name, so that the
 /// removal of another fault does not change its draws.
 pub(super) fn resolve(root: &mut Table, choices: Choices) -> Draws {
-    let mut draws = Draws::new(choices);
+    let mut draws = Draws { per_run: Some(per_run::paths(root)), ..Draws::new(choices) };
     for (key, value) in root {
         match value.get_mut() {
             Value::Array(rules) if key.get_ref() == "fault" => {
@@ -182,6 +239,56 @@ pub(super) fn resolve(root: &mut Table, choices: Choices) -> Draws {
         }
     }
     draws
+}
+
+/// Lists the values of the draws in `root` as TOML, by key path: the alternatives of a `one_of`, the results of a
+/// `chance`, and the ends of `limits`. The faults are left out, since a sweep requires an effect of each.
+pub(super) fn values(root: &Table) -> BTreeMap<String, BTreeSet<String>> {
+    let mut values = BTreeMap::new();
+    for (key, value) in root.iter().filter(|(key, _)| !["fault", "expect"].contains(&key.get_ref().as_str())) {
+        add_values(key.get_ref(), value, &mut values);
+    }
+    values.retain(|_, values| !values.is_empty());
+    values
+}
+
+fn add_values(path: &str, value: &Spanned<Value>, values: &mut BTreeMap<String, BTreeSet<String>>) {
+    let own = match parts(value.get_ref()) {
+        Some((Kind::OneOf, alternatives)) => {
+            // An alternative with a draw has no text of its own. Its values are listed under its own path.
+            let alternatives = alternatives.get_ref().as_array().unwrap_or_default();
+            alternatives.iter().filter(|alternative| !may_draw(alternative)).map(text_of).collect()
+        }
+        Some((Kind::Chance, chance)) => match number(chance.get_ref()) {
+            Some(chance) if 0.0 < chance && chance < 1.0 => [false, true].map(|yes| yes.to_string()).into(),
+            _ => BTreeSet::new(),
+        },
+        Some((Kind::Limits, range)) => {
+            let ends = [Pick::Lowest, Pick::Highest].map(|end| bounds("limits", range).ok()?.between(end).ok());
+            let text = |end| if let Some(Drawn::Value(_, text)) = end { Some(text) } else { None };
+            ends.into_iter().filter_map(text).collect()
+        }
+        Some((Kind::Draw, _)) | None => BTreeSet::new(),
+    };
+    values.insert(path.to_owned(), own);
+
+    match value.get_ref() {
+        Value::Table(table) => {
+            for (key, value) in table.iter().filter(|(_, value)| may_draw(value)) {
+                add_values(&format!("{path}.{}", key.get_ref()), value, values);
+            }
+        }
+        Value::Array(array) => {
+            for (i, value) in array.iter().enumerate().filter(|(_, value)| may_draw(value)) {
+                add_values(&format!("{path}[{}]", i + 1), value, values);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn text_of(value: &Spanned<Value>) -> String {
+    document::from_value::<toml::Value>(value).map(|value| value.to_string()).unwrap_or_default()
 }
 
 /// Whether a value is a draw or contains one. Other values need no key path.
@@ -202,7 +309,22 @@ fn begins_at_zero(range: &Value) -> bool {
 
 impl Draws {
     pub(super) fn new(choices: Choices) -> Draws {
-        Draws { choices, made: Vec::new(), widest: 1, problems: Vec::new() }
+        Draws { choices, per_run: None, made: Vec::new(), widest: 1, problems: Vec::new() }
+    }
+
+    fn chooser<'p>(&self, path: &'p str) -> Chooser<'p> {
+        let mut chooser = Chooser { path, choices: self.choices, turn: None };
+        let (Choices::Shared { seed, seeds_per_setup }, Some(per_run)) = (self.choices, &self.per_run) else {
+            return chooser;
+        };
+        let is_below = |key: &str| path.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+        if per_run.iter().any(|key| is_below(key)) {
+            chooser.choices = Choices::Seed(seed);
+            chooser.turn = Some(seed);
+        } else if is_below("system") || is_below("disk") {
+            chooser.turn = Some(seed / seeds_per_setup);
+        }
+        chooser
     }
 
     /// Replaces the draws of a `[[fault]]`, except those that it repeats each time it fires.
@@ -240,8 +362,12 @@ impl Draws {
 
     /// Replaces the draws in the value at a key path.
     pub(super) fn visit(&mut self, path: &str, value: &mut Spanned<Value>) {
+        // These keys of a known failure are made a part of the scenario before any draw, or else never.
+        if path.starts_with("expect.known[") && path.ends_with("].avoid") {
+            return;
+        }
         // The draw comes before those of its children, so the ends of a range cannot be draws.
-        let drawn = parts(value.get_ref()).map(|parts| draw(path, value.span(), parts, self.choices));
+        let drawn = parts(value.get_ref()).map(|parts| draw(self.chooser(path), value.span(), parts));
         self.visit_children(path, value.get_mut());
         match drawn {
             Some(Ok((drawn, alternatives))) => {
@@ -266,7 +392,7 @@ impl Draws {
                 let all = format!("{path}.one_of[");
                 let chosen = format!("{path}.one_of[{}]", index + 1);
                 self.made.retain(|(path, _)| !path.starts_with(&all) || path.starts_with(&chosen));
-                document::from_value::<toml::Value>(value).map(|value| value.to_string()).unwrap_or_default()
+                text_of(value)
             }
         };
         self.made.push((path.to_owned(), text));
@@ -275,11 +401,11 @@ impl Draws {
 
 /// Makes one draw. Also returns the number of its alternatives.
 fn draw(
-    path: &str,
+    chooser: Chooser<'_>,
     span: Range<usize>,
     (kind, argument): (Kind, &Spanned<Value>),
-    choices: Choices,
 ) -> Result<(Drawn, usize), Diagnostic> {
+    let Chooser { path, choices, .. } = chooser;
     if path == "system.name" {
         return Err(Diagnostic::error("the system cannot be drawn")
             .at(span)
@@ -287,12 +413,12 @@ fn draw(
             .help("write one scenario for each system"));
     }
     match kind {
-        Kind::OneOf => match argument.get_ref().as_array().map(<[_]>::len) {
+        Kind::OneOf => match argument.get_ref().as_array() {
             None => Err(expected_array("one_of", argument)),
-            Some(0) => Err(Diagnostic::error("`one_of` has nothing to choose from")
+            Some([]) => Err(Diagnostic::error("`one_of` has nothing to choose from")
                 .at(argument.span())
                 .label("expected at least one value")),
-            Some(len) => Ok((Drawn::Alternative(choices.index(path, len)), len)),
+            Some(alternatives) => Ok((Drawn::Alternative(chooser.alternative(alternatives)), alternatives.len())),
         },
         Kind::Chance => {
             let chance = number(argument.get_ref()).filter(|chance| (0.0..=1.0).contains(chance)).ok_or_else(|| {
@@ -301,15 +427,13 @@ fn draw(
                     .label("expected a number from 0 to 1")
             })?;
             let entry = path.ends_with("].enabled");
-            let yes = (entry && choices.enables_all_entries()) || choices.draw(path).chance(Probability::new(chance));
+            let yes = (entry && choices.enables_all_entries()) || chooser.chance(chance);
             Ok((Drawn::Value(Value::Boolean(yes), yes.to_string()), 2))
         }
         Kind::Draw | Kind::Limits => {
-            let (name, pick) = match (kind == Kind::Limits).then(|| choices.index(path, 3)) {
-                None => ("draw", Pick::Uniform(choices.draw(path))),
-                Some(0) => ("limits", Pick::Lowest),
-                Some(1) => ("limits", Pick::LogUniform(choices.draw(path).again())),
-                Some(_) => ("limits", Pick::Highest),
+            let (name, pick) = match kind {
+                Kind::Limits => ("limits", chooser.within_limits()),
+                _ => ("draw", Pick::Uniform(chooser.draw())),
             };
             let drawn = bounds(name, argument)?.between(pick).map_err(|(low, high)| {
                 Diagnostic::error(format!("the range of a draw is empty: {low} is above {high}"))

@@ -22,6 +22,7 @@ pub(crate) mod max_down;
 mod merge;
 pub(crate) mod parse;
 mod paths;
+mod per_run;
 pub(crate) mod permanent;
 pub(crate) mod plan;
 pub(crate) mod point;

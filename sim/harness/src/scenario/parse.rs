@@ -8,6 +8,7 @@
 //! validation reads the draft in several *passes*: the n-th pass takes the n-th alternative of each `one_of`, and one
 //! end of each range. The result of one pass, or of one seed, is a `Sample`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -112,6 +113,12 @@ impl Draft {
     pub fn seeds_per_setup(&self) -> u64 {
         let written = locate::value_at(&self.tree, &["run", "seeds_per_setup"]);
         written.and_then(|value| document::from_value(value).ok()).unwrap_or(1).max(1)
+    }
+
+    /// Lists the values that the draws of the file can yield, by key path and in the form of [`Plan::draws`]. Of a range
+    /// it has only the ends of `limits`, and it leaves out the faults.
+    pub fn values_of_draws(&self) -> BTreeMap<String, BTreeSet<String>> {
+        draw::values(&self.tree)
     }
 
     /// Resolves the draws and reads the plan, recovering from each error. With a system, the plan also has its swarm

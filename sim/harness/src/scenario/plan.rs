@@ -28,7 +28,7 @@ use super::target::Targets;
 use super::when::{Edge, Trigger, Until, When};
 use super::window::{WindowTable, is_occurrence_of};
 use crate::system::Witness;
-use crate::system::{Description, Instance, NodeSpec, Swarm};
+use crate::system::{Description, Instance, NodeSpec, Swarm, overlay};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -173,8 +173,13 @@ impl Plan {
     /// The tables `system`, `run`, `network` and `disk` with all their defaults. `instance` is the system with this
     /// plan's parameters.
     pub(crate) fn settings(&self, instance: &dyn Instance) -> toml::Table {
+        // The instance may be that of another seed with the same setup.
+        let mut system = instance.params();
+        if self.has_per_run_params() {
+            overlay(&mut system, &self.system_params());
+        }
         let tables = [
-            ("system", Ok(toml::Value::Table(instance.params()))),
+            ("system", Ok(toml::Value::Table(system))),
             ("run", toml::Value::try_from(&self.run)),
             ("network", toml::Value::try_from(self.network.get_ref())),
             ("disk", toml::Value::try_from(self.disk)),

@@ -58,7 +58,9 @@ pub use release::{Release, note_release};
 pub use seedbed_core::base::NodeSpec;
 pub(crate) use seedbed_core::base::{OPERATOR, of_role};
 pub(crate) use seedbed_core::world::RoleMain;
-pub use setup::{fail_as_not_ready, note_hint, refuse, run_on, setup_time_left, skip_smoke_test, time_out_setup};
+pub use setup::{
+    fail_as_not_ready, note_hint, per_run_params, refuse, run_on, setup_time_left, skip_smoke_test, time_out_setup,
+};
 pub use shared::PerGroup;
 pub(crate) use shared::{NamedSelector, Protections};
 pub use swarm::{Affected, Swarm};

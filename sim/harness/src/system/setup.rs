@@ -1,6 +1,7 @@
 //! What a system needs to set up a cluster of programs inside of a run.
 
 use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed_core::api::sync::oneshot;
@@ -12,6 +13,7 @@ use super::declined;
 thread_local! {
     // Each run has a thread of its own.
     static SETUP_ENDS_NS: Cell<Option<u64>> = const { Cell::new(None) };
+    static PER_RUN_PARAMS: RefCell<Option<Rc<toml::Table>>> = const { RefCell::new(None) };
     static REFUSAL: RefCell<Option<Diagnostic>> = const { RefCell::new(None) };
     static TIMED_OUT: RefCell<Option<Diagnostic>> = const { RefCell::new(None) };
     static SMOKE_TEST: Cell<SmokeTestState> = const { Cell::new(SmokeTestState::Optional) };
@@ -54,6 +56,16 @@ pub fn setup_time_left() -> Option<Duration> {
 
 pub(crate) fn set_setup_end(ends_ns: Option<u64>) {
     SETUP_ENDS_NS.set(ends_ns);
+}
+
+/// Returns the system's parameters as this run has drawn them, once the main phase has begun and if they have a list
+/// `per_run`. The parameters that the nodes were booted with may have another seed's values for the keys in that list.
+pub fn per_run_params() -> Option<Rc<toml::Table>> {
+    PER_RUN_PARAMS.with_borrow(Option::clone)
+}
+
+pub(crate) fn set_per_run_params(params: toml::Table) {
+    PER_RUN_PARAMS.set(Some(Rc::new(params)));
 }
 
 /// Ends the run because of an error in the scenario that only a run can reveal, such as a setup step that fails. The

@@ -95,7 +95,7 @@ fn setup_of(plan: &Plan) -> String {
     // The pattern names all fields, so that a new one is not forgotten.
     let Plan {
         faults_off: _,
-        system,
+        system: _,
         run,
         network,
         disk,
@@ -114,6 +114,6 @@ fn setup_of(plan: &Plan) -> String {
     let point = run.point.clone().map(|point| PointTable { number: 0, ..point });
     let run = RunTable { main, quiet, max_down, restart_budget, point, ..run.clone() };
     let workloads = Vec::from_iter(workloads.iter().filter(|workload| workload.phase == Phase::Setup));
-    let parts = (system, &run, network, disk, workloads, expect.harmless_signatures());
+    let parts = (plan.system_of_setup(), &run, network, disk, workloads, expect.harmless_signatures());
     serde_json::to_string(&parts).expect("what was read from TOML can be written as JSON")
 }

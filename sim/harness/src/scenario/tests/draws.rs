@@ -182,3 +182,54 @@ fn limits_favour_the_ends_and_reach_all_magnitudes() {
     let digits: BTreeSet<usize> = drawn("[0, 1_000_000]").iter().map(String::len).collect();
     assert_eq!(digits, (1..=7).collect());
 }
+
+/// Ten seeds share a setup. Each draw has a value that chance would rarely give.
+const SHARED: &str = "
+    per_run = ['choice']
+    choice.one_of = [0, 0, 0, 0, 0, 0, 0, 0, 1, 2]
+    servers.one_of = [3, 3, 3, 3, 3, 3, 3, 3, 1, 5]
+    rare.chance = 0.01
+    size.limits = [1, 1000]
+    [run]
+    seeds_per_setup = 10
+";
+
+/// The values of a draw in [`SHARED`] with these seeds.
+fn shared_values(key: &str, seeds: impl IntoIterator<Item = u64>) -> Vec<String> {
+    let scenario = scenario(&format!("{HEADER}{SHARED}"));
+    seeds.into_iter().map(|seed| scenario.plan(seed).unwrap().system_params()[key].to_string()).collect()
+}
+
+#[test]
+fn the_first_setups_have_each_value_and_the_later_ones_keep_the_weights() {
+    let first = |key: &str| BTreeSet::from_iter(shared_values(key, [0, 10, 20]));
+    assert_eq!(first("servers"), ["1", "3", "5"].map(str::to_owned).into());
+    assert!(first("rare").contains("true") && first("rare").contains("false"));
+    assert!(first("size").contains("1") && first("size").contains("1000"));
+
+    let later = shared_values("servers", (3..203).map(|setup| setup * 10));
+    assert!((140..180).contains(&later.iter().filter(|value| *value == "3").count()), "{later:?}");
+}
+
+#[test]
+fn only_the_keys_in_per_run_differ_within_a_setup() {
+    assert_eq!(BTreeSet::from_iter(shared_values("servers", 0..10)).len(), 1);
+    assert_eq!(BTreeSet::from_iter(shared_values("choice", 0..3)).len(), 3);
+
+    let [first, second] = [0, 1].map(|seed| scenario(&format!("{HEADER}{SHARED}")).plan(seed).unwrap());
+    assert_eq!(first.system_of_setup(), second.system_of_setup());
+}
+
+#[test]
+fn the_listed_values_of_the_draws_are_those_that_seeds_yield() {
+    let source = format!("{HEADER}nested.one_of = ['a', {{ limits = ['1ms', '2s'] }}]\nany.draw = [1, 9]\n{SHARED}");
+    let scenario = scenario(&source);
+    let mut values = scenario.draft().values_of_draws();
+    let keys = ["choice", "nested", "nested.one_of[2]", "rare", "servers", "size"];
+    assert_eq!(Vec::from_iter(values.keys().cloned()), keys.map(|key| format!("system.{key}")));
+
+    for (path, value) in (0..50).flat_map(|setup| scenario.plan(setup * 10).unwrap().draws) {
+        values.entry(path).or_default().remove(&value);
+    }
+    assert!(values.values().all(BTreeSet::is_empty), "{values:?}");
+}

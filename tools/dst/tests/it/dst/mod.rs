@@ -23,6 +23,7 @@ mod narratives;
 mod obligations;
 mod pages;
 mod parity;
+pub(crate) mod per_run;
 mod program_errors;
 mod program_events;
 mod program_histories;

@@ -89,6 +89,19 @@ fn seeds_that_share_a_setup_boot_once_and_equal_their_runs_from_the_start() {
 }
 
 #[test]
+fn seeds_that_draw_their_own_choices_share_a_setup_and_equal_their_runs_from_the_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let system = crate::dst::per_run::scenario("'settings.color', 'roles.client.value_bytes'");
+    let system = system.replace("value_bytes = 400", "value_bytes.limits = [8, 400]");
+    let scenario = format!("[run]\n{SHARED}main = '1s'\n[system]\nname = 'programs'\n{system}");
+    fs::write(directory.path().join("store.toml"), scenario).unwrap();
+
+    let (ended, [_, snapshots, continuations]) = count_processes(&directory, "sweep . --seeds 8 --jobs 1 --verify");
+    ended.expect(PASSED);
+    assert!((1..=2).contains(&snapshots) && continuations > 0, "{snapshots} {continuations}");
+}
+
+#[test]
 fn seeds_that_share_a_setup_differ_from_the_main_phase_on() {
     let directory = store("sync", &format!("{SHARED}{CRASH}"));
     let replay = |seed| {

@@ -17,8 +17,10 @@ use seedbed::check::{Check, Conclusion, Finished, Verdict};
 use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse};
 
 use super::history::Printed;
+use super::shared::record_settings;
 use crate::programs::base::record;
 use crate::programs::config::history::Checker;
+use crate::programs::config::params::Params;
 
 /// The names of the obligations that these checks count.
 pub(crate) const DELETE: &str = "delete";
@@ -59,14 +61,23 @@ checks! {
 
 /// Applies a check to the recording, with the search budget of the run.
 fn judge<T: Into<Verdict>>(run: &Finished, check: impl FnOnce(&Recording) -> T) -> Result<Verdict, String> {
+    record_level_of_run();
     record::with(|recording| {
         recording.options.budget = run.budget;
         Ok(check(recording).into())
     })
 }
 
+/// The recording may have the level of another seed with the same setup, if no client has worked since then.
+fn record_level_of_run() {
+    if let Some(params) = Params::of_run() {
+        record_settings(&params);
+    }
+}
+
 /// Checks the history against its model, if the scenario has selected this checker.
 fn check_model(run: &Finished, checker: Checker) -> Result<Verdict, String> {
+    record_level_of_run();
     let operations = run.history.of::<Printed>();
     let options = record::with(|recording| Options { budget: run.budget, ..recording.options.clone() });
     let model = match options.model {

@@ -79,7 +79,7 @@ impl<'a> Invoker<'a> {
     }
 
     pub(super) fn is_eventual(&self) -> bool {
-        self.shared.settings.is_eventual()
+        self.shared.settings.borrow().is_eventual()
     }
 
     /// The ways in which the scenario can write a new value, apart from a compare-and-set. There is at least one.

@@ -28,7 +28,9 @@ use crate::programs::config::params::Params;
 
 /// The state that the clients of a run share. It survives their crashes.
 pub(crate) struct SharedState {
-    pub settings: CheckSettings,
+    pub settings: RefCell<CheckSettings>,
+    /// Whether the settings and the values are those that `per_run` has drawn.
+    has_choices_of_run: Cell<bool>,
     /// The number of sessions that have begun.
     sessions: Cell<i64>,
     /// The last result of [`SharedState::next_number`].
@@ -66,14 +68,24 @@ thread_local! {
 impl SharedState {
     /// The state of the current run. The first client that asks for it creates it from its parameters.
     pub(super) fn current(params: &Params) -> Rc<SharedState> {
-        SHARED.with(|shared| shared.get_or_init(|| Rc::new(SharedState::new(params))).clone())
+        let shared = SHARED.with(|shared| shared.get_or_init(|| Rc::new(SharedState::new(params))).clone());
+        if let Some(params) = Params::of_run()
+            && !shared.has_choices_of_run.replace(true)
+        {
+            shared.settings.replace(record_settings(&params));
+            shared.values.borrow_mut().adopt_lengths(&params.roles[CLIENT]);
+        }
+        shared
     }
 
     fn new(params: &Params) -> SharedState {
-        let settings = params.history().expect("it has been validated");
-        record::with(|recording| recording.options = settings.options());
+        // A run that ends during the setup has its own parameters, so its checks get the right level. But nothing that
+        // the clients do may depend on that, since other seeds may continue this setup.
+        record_settings(params);
+        let params = params.of_setup();
         SharedState {
-            settings,
+            settings: RefCell::new(params.history().expect("it has been validated")),
+            has_choices_of_run: Cell::new(false),
             sessions: Cell::new(0),
             numbers: Cell::new(0),
             abandoned: RefCell::default(),
@@ -113,11 +125,18 @@ impl SharedState {
 
     /// Records an invocation of the built-in client on the running node.
     pub(super) fn invoke(&self, request: Request) -> Pending {
-        let invocation = request.invocation(self.settings.model());
+        let invocation = request.invocation(self.settings.borrow().model());
         let call = history::invoke(Printed::from_invocation(&invocation));
         let index = record::with(|recording| recording.invoke(request));
         Pending { index, call }
     }
+}
+
+/// Tells the checks the model and the level of the history, and returns them.
+pub(super) fn record_settings(params: &Params) -> CheckSettings {
+    let settings = params.history().expect("it has been validated");
+    record::with(|recording| recording.options = settings.options());
+    settings
 }
 
 /// An operation of the built-in client that has been invoked, but not completed. If it is dropped, its outcome

@@ -79,6 +79,11 @@ impl ValueFormat {
         ValueFormat { bytes, lengths: BTreeMap::new(), words, is_text: false, separators: None, has_repeats: false }
     }
 
+    /// Gives the values from now on the lengths that this role `client` asks for.
+    pub(super) fn adopt_lengths(&mut self, client: &Role) {
+        self.bytes = ValueFormat::for_client(client).bytes;
+    }
+
     /// The most bytes that a value can have.
     pub(super) fn longest(&self) -> usize {
         *self.bytes.end()

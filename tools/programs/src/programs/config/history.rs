@@ -46,6 +46,11 @@ impl CheckSettings {
         Ok(CheckSettings { level: level.transpose()?, ..self })
     }
 
+    /// These settings with the default level.
+    pub(crate) fn without_level(self) -> CheckSettings {
+        CheckSettings { level: None, ..self }
+    }
+
     /// The key, if it is set, that applies only to a history that a program prints.
     pub(crate) fn key_of_programs(&self) -> Option<&'static str> {
         self.initial.is_some().then_some("history.initial")

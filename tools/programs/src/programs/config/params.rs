@@ -38,6 +38,11 @@ pub(crate) struct Params {
     #[serde(default, deserialize_with = "template::read_settings", skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, template::Setting>")]
     pub(crate) settings: Settings,
+    /// The keys that each run draws for itself, even if it shares its setup with others: `settings.NAME`,
+    /// `roles.client.env.NAME` and `roles.client.value_bytes`. They are absent during the setup. A client program then
+    /// receives its further variables with a request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) per_run: Vec<String>,
     /// The packages that provide the executables and the host's files. They are listed in the error if one of those is
     /// missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

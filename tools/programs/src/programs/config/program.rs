@@ -7,7 +7,7 @@ use super::params::Params;
 use super::role::Role;
 use super::source::{first_installed, installed};
 use crate::image::Image;
-use crate::programs::base::template::{Node, Scope, Values};
+use crate::programs::base::template::{CLIENT, Node, Scope, Values};
 
 impl Params {
     /// The program of the running node's role.
@@ -71,7 +71,8 @@ impl Params {
         for name in &role.aliases {
             program = program.alias(name);
         }
-        for (name, value) in &role.env {
+        let of_setup = (node.role == CLIENT && !self.per_run.is_empty()).then(|| self.of_setup());
+        for (name, value) in &of_setup.as_ref().unwrap_or(self).roles[&node.role].env {
             program = program.env(name, value.fill(scope));
         }
 

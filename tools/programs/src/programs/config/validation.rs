@@ -34,7 +34,8 @@ impl Params {
         if let Some(suite) = &self.roles[CLIENT].tests {
             suite.validate(&self.roles)?;
         }
-        self.check_dump()
+        self.check_dump()?;
+        self.check_per_run()
     }
 
     fn check_names(&self) -> Result<(), Diagnostic> {

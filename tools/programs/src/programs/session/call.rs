@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::{Address, Link, Session, silence};
 use crate::programs::base::template::{CLIENT, Values};
+use crate::programs::config::params::Params;
 use crate::programs::wire::process::Channel;
 use crate::programs::wire::program::{Call, Kind, Message};
 use crate::programs::wire::{Problem, Reply, readable};
@@ -44,7 +45,7 @@ impl Session<'_> {
     }
 
     /// Writes the line of a request, and reads that of its reply.
-    async fn exchange_line(&mut self, call: Call<'_>, timeout: Duration) -> Result<Message, Problem> {
+    async fn exchange_line(&mut self, mut call: Call<'_>, timeout: Duration) -> Result<Message, Problem> {
         let mut channel = self.take_channel()?;
         let host = call.host;
 
@@ -52,6 +53,11 @@ impl Session<'_> {
         let is_new = channel.is_unused();
         note_attempts(ObligationKind::ClientProgram, CLIENT, is_new.into());
 
+        if let Some(params) = Params::of_run()
+            && channel.claim_late_variables()
+        {
+            call.env = params.late_variables();
+        }
         let line = channel.send(call);
         note_request(Some(host), || readable(&line));
         let result = time::timeout(timeout, channel.receive(Kind::Ok)).await;
@@ -80,7 +86,7 @@ impl Session<'_> {
     /// The program of the role `client`, with the module `seedbed` at the end of its `PYTHONPATH`.
     fn client_program(&self) -> Program {
         let mut python_path = MODULE_DIRECTORY.to_owned();
-        if let Some(given) = self.params.roles[CLIENT].env.get("PYTHONPATH") {
+        if let Some(given) = self.params.of_setup().roles[CLIENT].env.get("PYTHONPATH") {
             let given = given.fill(self.params.scope(self.this, &Values::new()));
             python_path = format!("{given}:{MODULE_DIRECTORY}");
         }

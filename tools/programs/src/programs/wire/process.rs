@@ -53,6 +53,8 @@ struct Process {
     /// The number of sessions so far, including the closed ones.
     session_count: Cell<u64>,
     has_had_request: Cell<bool>,
+    /// Whether a request has brought it further variables.
+    has_late_variables: Cell<bool>,
 }
 
 impl Process {
@@ -83,6 +85,7 @@ impl Process {
             is_concurrent,
             session_count: Cell::new(0),
             has_had_request: Cell::new(false),
+            has_late_variables: Cell::new(false),
         });
 
         // A concurrent process must outlive its sessions, so its task holds a handle too.
@@ -191,6 +194,11 @@ impl Channel {
     /// Whether its process has had no request yet.
     pub(crate) fn is_unused(&self) -> bool {
         !self.process.has_had_request.get()
+    }
+
+    /// Notes that its process receives the variables that follow the setup. Returns false if it has them already.
+    pub(crate) fn claim_late_variables(&self) -> bool {
+        !self.process.has_late_variables.replace(true)
     }
 
     /// Sends a request, and returns its line.

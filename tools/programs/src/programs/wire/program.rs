@@ -5,6 +5,8 @@
 //! reply:   {"type":"ok","value":"v0000001"}
 //! ```
 
+use std::collections::BTreeMap;
+
 use check::recording::Numbers;
 use seedbed::OpError;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -42,6 +44,9 @@ pub(crate) struct Call<'a> {
     /// Whether the faults have been healed.
     #[serde(rename = "final", skip_serializing_if = "std::ops::Not::not")]
     pub is_final: bool,
+    /// The variables that `per_run` adds to the program's environment.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, String>,
 }
 
 /// A line that a client program prints.

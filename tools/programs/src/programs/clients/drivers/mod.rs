@@ -107,7 +107,7 @@ pub(super) struct Driver<'a> {
 impl<'a> Driver<'a> {
     pub(super) fn new(params: &'a Rc<Params>, shared: Rc<SharedState>) -> Driver<'a> {
         let model_operations =
-            ModelOperations::for_model(shared.settings.model()).expect("the model has been validated");
+            ModelOperations::for_model(shared.settings.borrow().model()).expect("the model has been validated");
         Driver {
             operations: params.operations(),
             model_operations,

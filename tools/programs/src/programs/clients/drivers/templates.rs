@@ -88,7 +88,7 @@ impl Driver<'_> {
     async fn send_requests(&mut self, kind: Kind, values: &mut Values) -> Result<Reply, Unsuccessful> {
         let is_ack = kind == Kind::Ack;
         let may_imply_ack =
-            kind == Kind::Dequeue && self.shared.settings.is_eventual() && !self.operations.has(Kind::Ack);
+            kind == Kind::Dequeue && self.shared.settings.borrow().is_eventual() && !self.operations.has(Kind::Ack);
         let implied_ack = std::mem::take(&mut self.implied_ack);
         // The scenario lists an implied acknowledgement under `dequeue`, so its errors must name that operation.
         let (kind, requests) = match self.operations.get(kind) {
