@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """Sweeps a preset, and prints the operations that succeed before the heal and the faults, per CPU second.
 
-Usage: presets.py DST PRESET FLAG...
+It also counts the different configurations of the clients among the runs.
 
-PRESET is a name or an absolute path, and the flags are those of `dst sweep`. To compare two builds, run both at once.
+Usage: presets.py DST PRESET FIRST..END FLAG...
+
+PRESET is a name or an absolute path, FIRST..END are the seeds, and the flags are those of `dst sweep`. To compare two
+builds, run both at once.
 """
 
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -24,21 +28,44 @@ do.clock = {{ nodes = "client-0", drift_ppm = 1 }}
 """
 
 
-def sweep(dst, preset, flags):
-    """Runs the sweep, and returns its summary."""
-    with tempfile.NamedTemporaryFile("w", suffix=".toml") as scenario:
-        scenario.write(SCENARIO.format(preset=json.dumps(preset)))
-        scenario.flush()
-        ended = subprocess.run([dst, "sweep", scenario.name, "--jobs=1", "--json", *flags], stdout=subprocess.PIPE)
+# This has the same draws in `[system]`, and its plan needs no setup.
+WITHOUT_SETUP = """
+extends = [{preset}, "-swarm", "-expect"]
+workload = []
+"""
+
+# The draws that configure the clients, whether a setup or a run makes them.
+OF_CLIENTS = re.compile(
+    r"system\.(roles\.client\.(env|history|value_bytes)"
+    r"|settings\.(extreme_ids|initial_keys|isolation|largest_value|leases_in_writes|revisions_in_writes))"
+)
+
+
+def last_object(*command):
+    """Runs `dst`, and returns the last object of its output."""
+    ended = subprocess.run([*command, "--json"], stdout=subprocess.PIPE)
     if not ended.stdout.strip():
         # There is no summary, and `dst` has printed the reason to its standard error.
         sys.exit(ended.returncode)
     return json.loads(ended.stdout.splitlines()[-1])
 
 
+def configuration(dst, scenario, seed):
+    draws = last_object(dst, "check", scenario, "--plan", f"--seed={seed}")["draws"]
+    return frozenset((path, value) for path, value in draws.items() if OF_CLIENTS.match(path))
+
+
 def main():
-    dst, preset, *flags = sys.argv[1:]
-    summary = sweep(dst, preset, flags)
+    dst, preset, seeds, *flags = sys.argv[1:]
+    first, end = map(int, seeds.split(".."))
+    with tempfile.NamedTemporaryFile("w", suffix=".toml") as scenario:
+        scenario.write(SCENARIO.format(preset=json.dumps(preset)))
+        scenario.flush()
+        summary = last_object(dst, "sweep", scenario.name, "--jobs=1", f"--seeds={first}..{end}", *flags)
+    with tempfile.NamedTemporaryFile("w", suffix=".toml") as scenario:
+        scenario.write(WITHOUT_SETUP.format(preset=json.dumps(preset)))
+        scenario.flush()
+        configurations = {configuration(dst, scenario.name, seed) for seed in range(first, first + summary["runs"])}
     seconds = summary["cpu_seconds"]
     counters = summary["counters"]
 
@@ -50,7 +77,7 @@ def main():
     attempted = sum(action["attempts"] for action in actions)
     completed = sum(action["effects"] for action in actions)
 
-    print(f"{summary['runs']} runs in {seconds:.0f} CPU s")
+    print(f"{summary['runs']} runs in {seconds:.0f} CPU s, with {len(configurations)} configurations of the clients")
     print(f"per CPU s: {counters['during.main'] / seconds:.1f} operations, {faults / seconds:.2f} faults")
     print(f"{completed} of {attempted} actions completed")
     for failure in summary["failures"]:
