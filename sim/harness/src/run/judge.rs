@@ -78,6 +78,7 @@ impl<'a> Ended<'a> {
         }
 
         let (known, known_bugs) = self.take_known(&mut failures);
+        self.warnings.extend(self.avoids_other_release());
         self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
 
         let declared = self.take_declared(&mut failures);

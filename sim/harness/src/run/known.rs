@@ -11,8 +11,8 @@ use seedbed_core::base::{Failure, FailureKind};
 use seedbed_core::world;
 
 use super::ended::Ended;
-use crate::scenario::{Circumstances, Known, KnownBug};
-use crate::system::releases;
+use crate::scenario::{AvoidKnown, Circumstances, Known, KnownBug};
+use crate::system::{Release, releases};
 
 /// The entries of `known`, with the facts about one run on which their conditions depend.
 struct KnownFailures<'a> {
@@ -48,9 +48,25 @@ impl Ended<'_> {
         }
 
         let entries = known.iter().filter_map(|failure| list.excusing_entry(failure));
-        let bugs = entries.filter_map(Known::described_bug).cloned().collect();
+        let bugs = entries.filter_map(|entry| entry.bug_in(&list.run.releases)).collect();
         keep_first_differences(&mut known);
         (known, bugs)
+    }
+
+    /// Warns if `avoid_known` names a release whose known bugs are not those of the servers.
+    pub(super) fn avoids_other_release(&self) -> Option<String> {
+        let expect = &self.prepared.run.plan.expect;
+        let Some(named @ AvoidKnown::Of(other)) = &expect.avoid_known else { return None };
+        let has_other_bugs = |release: &&Release| {
+            let actual = AvoidKnown::Of(Release::clone(release));
+            let mut avoidable = expect.known.iter().filter(|known| known.avoid.is_some());
+            avoidable.any(|known| named.covers(known) != actual.covers(known))
+        };
+        let releases = releases();
+        let release = releases.iter().find(has_other_bugs)?;
+        // An upgrade has several releases.
+        let wanted = if releases.len() > 1 { "all".to_owned() } else { release.to_string() };
+        Some(format!("`avoid_known` names {other}, but {release} has other known bugs: write \"{wanted}\""))
     }
 
     fn known_failures(&self) -> KnownFailures<'_> {
@@ -116,16 +132,18 @@ impl KnownFailures<'_> {
         self.entries.iter().any(|entry| !entry.ends_run && self.excuses(entry, failure))
     }
 
-    /// For a failure that is not excused, names the known bug that it may be, or says how it differs from the known bug
-    /// with the same signature.
+    /// For a failure that is not excused, names each known bug that it may be, or says how it differs from the known
+    /// bug with the same signature.
     fn describe_resemblance(&self, failure: &Failure) -> Option<String> {
-        // The pattern `*` stands for any wrong result, but not for a crash or a hang.
-        let is_wrong_result = matches!(failure.kind, FailureKind::Violation { .. } | FailureKind::Assertion { .. });
-        let mut candidates = self.entries.iter().filter(|entry| is_wrong_result || entry.signature != "*");
-        let suspect = candidates.find(|entry| entry.matches(failure, &self.run));
-        if let Some(Known { bug, avoid: Some(setting), .. }) = suspect {
+        let mut remarks = Vec::new();
+        for entry in self.entries.iter().filter(|entry| entry.matches(failure, &self.run)) {
+            let Some(avoidance) = entry.avoid.as_ref().filter(|it| it.is_avoided != Some(true)) else { continue };
+            let bug = entry.bug_in(&self.run.releases).expect("an entry with `avoid` has a description");
             let remark = format!("this may be a known bug, which cannot be told from a new one: {bug}");
-            return Some(format!("{remark}; to leave out its cause, set {setting}"));
+            remarks.push(format!("{remark}; to leave out its cause, set {avoidance}"));
+        }
+        if !remarks.is_empty() {
+            return Some(remarks.join("\n"));
         }
 
         let similar = self.entries.iter().find(|entry| entry.avoid.is_none() && entry.names(failure))?;

@@ -11,7 +11,7 @@ use toml::Spanned;
 
 use super::error::{Diagnostic, suggest};
 use super::source::{self, Source, SpanOrigin};
-use super::{merge, paths, renamed, translate};
+use super::{known, merge, paths, renamed, translate};
 use crate::document::{self, Table, Value};
 
 /// The scenarios that `extends` can name without a path, and the files that they include, by their relative paths. The
@@ -47,13 +47,14 @@ pub(super) fn compose(source: Source, home: &Path, presets: &Presets) -> Compose
     }
 
     let mut composer = Composer { home, presets, files: vec![source.clone()], chain: Vec::new() };
-    let merged = match composer.resolve(Path::new(source.path()), tree) {
+    let mut merged = match composer.resolve(Path::new(source.path()), tree) {
         Ok(merged) => merged,
         Err(problems) => {
             let source = Source::composed(source.path(), source.text(), composer.files, Vec::new());
             return Composed { source, tree: Table::new(), problems };
         }
     };
+    known::avoid_known(&mut merged, &composer.files);
     let names_no_other_file = composer.files.len() == 1;
     if names_no_other_file {
         return Composed { source, tree: merged, problems: Vec::new() };

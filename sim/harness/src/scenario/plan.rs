@@ -20,7 +20,7 @@ use toml::Spanned;
 
 use super::bounds::Bounds;
 use super::counters::Availability;
-use super::known::Known;
+use super::known::{AvoidKnown, Known};
 use super::max_down::MaxDown;
 use super::point::PointTable;
 use super::schema;
@@ -650,6 +650,10 @@ pub struct Expect {
     /// Failures that are already understood. They are counted, but do not fail a run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<Known>,
+    /// The release whose known bugs the runs avoid, such as `"etcd 3.4.23"`, or `"all"`. The scenario then has the keys
+    /// in `avoid` of each entry of `known` for that release, unless they turn off kills or power losses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub avoid_known: Option<AvoidKnown>,
     /// The `sometimes!` and `reachable!` probes that this scenario cannot reach. `*` matches any characters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<String>,
@@ -663,9 +667,15 @@ pub const KNOWN: &str = "known:";
 pub const DECLARED: &str = "declared_failures";
 
 impl Expect {
-    /// The signatures of all known failures.
+    /// The signatures of all failures that an entry of `known` excuses.
     pub(crate) fn known_signatures(&self) -> Vec<String> {
-        self.known.iter().map(|known| known.signature.clone()).collect()
+        self.known.iter().filter(|known| known.avoid.is_none()).map(|known| known.signature.clone()).collect()
+    }
+
+    /// What the runs do not test, because `avoid_known` has left it out.
+    pub fn untested(&self) -> impl Iterator<Item = &str> {
+        let avoidances = self.known.iter().filter_map(|known| known.avoid.as_ref());
+        avoidances.filter(|avoidance| avoidance.is_avoided == Some(true)).map(|avoidance| avoidance.untested.as_str())
     }
 
     /// The signatures of the known failures after which a run goes on.

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
+use std::str::FromStr;
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,25 @@ impl Release {
         let minor = numbers.next().unwrap_or(0);
         let patch = numbers.next().unwrap_or(0);
         Some(Version::new(major, minor, patch))
+    }
+
+    /// Whether this is a later release of the same software.
+    pub(crate) fn is_newer_than(&self, other: &Release) -> bool {
+        self.name == other.name && self.numbers() > other.numbers()
+    }
+}
+
+/// Reads a release as it is displayed, such as `etcd 3.5.16`.
+impl FromStr for Release {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Release, String> {
+        let (name, version) = text.rsplit_once(' ').unwrap_or_default();
+        let release = Release { name: name.to_owned(), version: version.to_owned() };
+        if name.is_empty() || release.numbers().is_none() {
+            return Err(format!("expected a name and a version, such as \"etcd 3.5.16\", found {text:?}"));
+        }
+        Ok(release)
     }
 }
 

@@ -4,21 +4,24 @@ use seedbed_core::base::Counters;
 
 use super::{Consequence, Extent, Shortfall, Tally, count};
 use crate::run::report::Report;
-use crate::scenario::{Bounds, DECLARED, Expect, is_minimum_a_guarantee};
+use crate::scenario::{Bounds, DECLARED, Expect, Known, is_minimum_a_guarantee};
 
 /// The number of runs after which minimums are enforced, unless the scenario sets `sweep_seeds`. If an event occurs in
 /// one run of twenty, this many runs all miss it with a probability of 1 in 28,000.
 const SWEEP_SEEDS: u64 = 200;
 
-/// The prefix of the counters for known failures that have a `rate`. The signature of the scenario's entry follows it,
-/// and the counter is the number of runs with that failure.
+/// The prefix of the counters for known failures that have a `rate`. The description of the scenario's entry follows
+/// it, or else its signature. The counter is the number of runs with that failure.
 pub const RATED: &str = "rated:";
 
 /// The counters under [`RATED`] of one run.
 pub fn rated_failures(expect: &Expect, report: &Report) -> Counters {
+    let has_occurred = |known: &&Known| match known.described_bug() {
+        Some(bug) => report.known_bugs.iter().any(|occurred| occurred.description == bug.description),
+        None => report.known.iter().any(|failure| known.names(failure)),
+    };
     let rated = expect.known.iter().filter(|known| known.rate.is_some());
-    let met = rated.filter(|known| report.known.iter().any(|failure| known.names(failure)));
-    met.map(|known| (format!("{RATED}{}", known.signature), 1)).collect()
+    rated.filter(has_occurred).map(|known| (format!("{RATED}{}", known.label()), 1)).collect()
 }
 
 /// The largest number of runs, out of `runs`, that may have a known failure with the recorded `rate`. The true rate may
@@ -110,15 +113,15 @@ impl Tally<'_> {
     /// The known failures that have become far more frequent, so that their signatures may cover a new bug.
     pub(super) fn exceeded_rates(&self) -> Vec<Shortfall> {
         let mut all = Vec::new();
-        for (signature, &rate) in &self.expectations.known_rates {
-            let name = format!("{RATED}{signature}");
+        for (label, &rate) in &self.expectations.known_rates {
+            let name = format!("{RATED}{label}");
             let expected = Bounds { max: Some(most_failures(rate, self.runs)), ..Bounds::default() };
             let found = self.counters.get(&name).copied().unwrap_or(0);
             if !expected.is_exceeded(found) {
                 continue;
             }
             let explanation = format!(
-                "the known failure `{signature}` has a `rate` of {rate}, but occurred in {found} of {}: it may hide a \
+                "the known failure `{label}` has a `rate` of {rate}, but occurred in {found} of {}: it may hide a \
                  new bug, so look at those runs, or record the new rate",
                 count(self.runs, "run")
             );

@@ -37,8 +37,8 @@ impl Expectations {
     /// The expectations of a scenario, given the plan of any of its seeds.
     pub fn of(plan: &Plan) -> Expectations {
         let expect = &plan.expect;
-        let known_rates =
-            expect.known.iter().filter_map(|known| known.rate.map(|rate| (known.signature.clone(), rate)));
+        // A scenario's own entries precede the inherited ones, and override their rates.
+        let known_rates = expect.known.iter().rev().filter_map(|known| Some((known.label().to_owned(), known.rate?)));
         let mut expectations = Expectations {
             bounds: plan.expect_sweep(),
             runs_for_minimums: expect.sweep_seeds,

@@ -76,9 +76,16 @@ pub(super) fn fail_node(process: &Process, how: ProgramFailure, function: Option
 
 /// As [`fail_node`], but does not append the last output, because the text has been extracted from that output.
 pub(super) fn fail_node_without_output(process: &Process, how: ProgramFailure, function: Option<&str>, text: &str) {
+    let failure = failure_of(process, how, text);
+    end_node(if let Some(function) = function { failure.refined(function) } else { failure });
+}
+
+fn failure_of(process: &Process, how: ProgramFailure, text: &str) -> Failure {
     let text = format!("{} on {} {text}", process.name(), node::this().name());
-    let failure = Failure::new(kind_of(process, how), world::now(), text);
-    let failure = if let Some(function) = function { failure.refined(function) } else { failure };
+    Failure::new(kind_of(process, how), world::now(), text)
+}
+
+fn end_node(failure: Failure) {
     world::with(|world| world::panics::end(world, world.kernel.here(), failure));
 }
 
@@ -96,7 +103,13 @@ pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
             let is_daemon = code == 0 && process.tree.process_count() > 0;
             let help =
                 if is_daemon { ", leaving other processes behind: run the daemon in the foreground" } else { "" };
-            fail_node(process, how, None, &format!("exited with code {code}{help}"));
+            let mut failure = failure_of(process, how, &format!("exited with code {code}{help}{output}"));
+            // An entry of `known` can then tell apart the messages that share the text of a cause.
+            let line = known_cause.and_then(|cause| output.lines().rfind(|line| line.contains(&cause.text)));
+            if let Some(line) = line {
+                failure.mentions.add("actual", line.trim().into());
+            }
+            end_node(failure);
         }
         ExitStatus::Signaled(signal) => {
             let name = signal_name(signal);

@@ -70,7 +70,7 @@ fn a_scenario_for_a_preset_is_short_and_names_the_packages_if_the_server_is_miss
             dst(directory.path(), &format!("new scenario {preset} first"), PASSED).contains("first.toml --for 2m\n")
         );
         let text = fs::read_to_string(directory.path().join(format!("scenarios/{preset}/first.toml"))).unwrap();
-        assert!(text.lines().count() <= 15, "{text}");
+        assert!(text.lines().count() <= 18, "{text}");
         assert!(text.starts_with("extends = "), "{text}");
         assert!(text.contains("\ndate = "), "{text}");
 

@@ -211,7 +211,7 @@ pub(crate) struct ScenarioRow {
     pub counters: Counters,
     /// What the scenario declares, and how often that took effect.
     pub obligations: Obligations,
-    /// The releases, the faults that were off, and the known bugs.
+    /// The releases, what no run has tried, and the known bugs.
     #[serde(flatten)]
     pub scope: Scope,
     /// How often each excuse was used.

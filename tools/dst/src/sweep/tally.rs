@@ -253,7 +253,7 @@ impl<'a> Tally<'a> {
         }
         row.unmatched.add_run(&report.programs.unmatched_replies);
         row.points.add_run(report);
-        row.scope.add_run(report);
+        row.scope.add_run(&subject.loaded, report);
         add_excuses(&mut row.excuses, report.excuses.clone());
         add_excuses(&mut row.excuses, [(Excuse::RetriedRun, u64::from(report.measured.is_retry))]);
         row.setup_cpu += report.measured.setup_cpu;

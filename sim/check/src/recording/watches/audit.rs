@@ -145,7 +145,8 @@ impl<'r, 'c> Audit<'r, 'c> {
         if let Some((_, from)) = subscription.from
             && subscription.is_early(notification)
         {
-            self.report("duplicate", notification, &format!("although it was to begin at {from}"));
+            let violation = self.violation("duplicate", notification, &format!("although it was to begin at {from}"));
+            self.violations.add(violation.with("is_early", &true));
             return;
         }
         // Deletions without numbers cannot be told apart, and are left to the search.
@@ -165,8 +166,12 @@ impl<'r, 'c> Audit<'r, 'c> {
     }
 
     fn report(&mut self, about: &str, notification: &Notification, reason: &str) {
+        self.violations.add(self.violation(about, notification, reason));
+    }
+
+    fn violation(&self, about: &str, notification: &Notification, reason: &str) -> Violation {
         let text = format!("{} delivered {notification}, {reason}", self.subscription);
-        self.violations.add(Violation::about(about, text).at(notification.at.ns).with("key", &notification.key));
+        Violation::about(about, text).at(notification.at.ns).with("key", &notification.key)
     }
 
     /// The change that a notification shows, or `None` if no request that began before it can have made that change.
@@ -257,7 +262,8 @@ impl<'r, 'c> Audit<'r, 'c> {
             let id = change.id;
             if let Some(later) = self.first_successor(change) {
                 let text = format!("{subscription} skipped {}, but delivered a later change, {later}", id.describe());
-                self.violations.add(Violation::about("gap", text).at(later.at.ns).with("key", id.key));
+                let violation = Violation::about("gap", text).at(later.at.ns).with("key", id.key);
+                self.violations.add(violation.with("is_deletion", &id.value.is_none()));
             } else if let Some(due) = subscription.due
                 && change.deadline < due
             {

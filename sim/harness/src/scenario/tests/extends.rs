@@ -14,7 +14,7 @@ use crate::scenario::{Draft, Presets, Scenario, ScenarioError, Source};
 const CLIENT: &str = "def f():\n\treturn {name}, {{}}, '''\\n''', \"\"\"é\"\"\"\r\n";
 
 /// Loads the first of some files. There is one preset, which includes a file.
-fn load(files: &[(&str, &str)]) -> Result<Scenario, ScenarioError> {
+pub(super) fn load(files: &[(&str, &str)]) -> Result<Scenario, ScenarioError> {
     let home = tempfile::tempdir().unwrap();
     for (path, text) in files {
         fs::create_dir_all(home.path().join(path).parent().unwrap()).unwrap();
@@ -28,7 +28,7 @@ fn load(files: &[(&str, &str)]) -> Result<Scenario, ScenarioError> {
 
 /// Loads the first of some files, and returns its composed text as a table.
 #[track_caller]
-fn composed(files: &[(&str, &str)]) -> Table {
+pub(super) fn composed(files: &[(&str, &str)]) -> Table {
     load(files).unwrap_or_else(|error| panic!("{error}")).source().parse().unwrap()
 }
 

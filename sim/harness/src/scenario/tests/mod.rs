@@ -1,6 +1,7 @@
 //! Tests of whole scenario files: validation, diagnostics and draws.
 
 mod at_once;
+mod avoid;
 mod draws;
 mod errors;
 mod extends;

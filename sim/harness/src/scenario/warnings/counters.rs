@@ -66,6 +66,8 @@ impl Linter<'_, '_> {
         let is_requested = expect.run.contains_key(name) || expect.sweep.contains_key(name);
         let uncounted = || Diagnostic::error(format!("`{name}` is not counted here"));
         let error = match self.classify(name, counters) {
+            // A scenario without the swarm of its base still inherits the known failures.
+            Counted::Never if scope == Scope::Needs && self.is_rule_of_any_swarm(name) => return None,
             Counted::Never => self.unknown_counter(name, counters),
             Counted::OnRequest if !is_requested => {
                 uncounted().help("it is counted only if [expect.run] or [expect.sweep] also has a bound on it")
@@ -137,6 +139,10 @@ impl Linter<'_, '_> {
     pub(super) fn has_rule(&self, rule: &str, counters: &[String]) -> bool {
         counted_as(rule).is_some_and(|counter| counters.iter().any(|known| is_occurrence_of(known, &counter)))
             || self.is_generated(rule)
+    }
+
+    fn is_rule_of_any_swarm(&self, counter: &str) -> bool {
+        counter.strip_prefix("rule.").is_some_and(|rule| swarm::may_generate(rule, self.description))
     }
 
     fn is_generated(&self, rule: &str) -> bool {

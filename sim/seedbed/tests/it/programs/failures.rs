@@ -52,7 +52,9 @@ fn an_exit_has_the_cause_that_its_output_shows() {
     let other = subject("exit").exit_cause("other", "never printed");
     assert_eq!(failure_of(other.clone()).signature, "program:subject:exit-3");
     let told = other.exit_cause("told", "to exit");
-    assert_eq!(failure_of(told.clone()).signature, "program:subject:exit-3:told");
+    let failure = failure_of(told.clone());
+    assert_eq!(failure.signature, "program:subject:exit-3:told");
+    assert!(failure.mentions.actual.unwrap().text().contains("to exit"));
     assert_eq!(failure_of(told.restart_on_exit()).signature, "program:subject:exit-3:told");
 }
 

@@ -74,7 +74,7 @@ async fn server(params: Rc<Params>) {
         let call = calls.recv().await;
         served += 1;
         observe!(Served { defect: params.defect.clone() });
-        always!(!params.has("always is false"), "it-holds", "after {served}");
+        always!(!params.has("always is false"), "it-holds", served, "after {served}");
         match params.defect.as_str() {
             "never answers" => continue,
             "server panics" if served == 5 => panic!("out of luck after {served} calls"),
@@ -378,8 +378,8 @@ fn a_known_violation_hides_no_other_of_its_check() {
 
 #[test]
 fn a_known_violation_hides_no_later_one_with_other_fields() {
-    // The assertion fails in every call, and its explanation ends with the number of that call.
-    let entry = "{ continue_after = 'always:it-holds', fields.explanation = 'after [12]$' }";
+    // The assertion fails in every call, and names the number of that call.
+    let entry = "{ continue_after = 'always:it-holds', fields.subjects.served = '^[12]$' }";
     let report = run("always is false", &format!("{MAIN}[expect]\nknown = [{entry}]"));
     assert_eq!(report.known.len(), 1);
     let explanation = report.failure.unwrap().explanation;

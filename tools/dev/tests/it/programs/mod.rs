@@ -121,7 +121,14 @@ impl Dst {
         scenario
     }
 
-    /// The same without `fails`, so that a sweep reports the failure that the scenario demonstrates.
+    /// The same for a preset without `avoid_known`, so that it can reach the known bugs.
+    fn unavoiding_scenario(&self, name: &str) -> Table {
+        let mut scenario = self.scenario(name);
+        scenario.remove("expect");
+        scenario
+    }
+
+    /// A [scenario](Dst::scenario) without `fails`, so that a sweep reports the failure that it demonstrates.
     fn failing_scenario(&self, name: &str) -> Table {
         let mut scenario = self.scenario(name);
         *key(&mut scenario, "expect.fails") = toml::Value::Array(Vec::new());

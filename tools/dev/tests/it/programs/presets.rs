@@ -100,10 +100,8 @@ fn gates_upgrade_zookeeper() {
     let classpath = "/next/zookeeper-jute.jar:/next/zookeeper.jar:/usr/share/java/slf4j-simple.jar";
     *key(&mut preset, "system.roles.server.files./next.host") = jars.into();
     *key(&mut preset, "swarm.upgrade.settings.classpath") = classpath.into();
-    // These leave out the causes of known bugs.
+    // `avoid_known` leaves out the causes of the other known bugs.
     *key(&mut preset, "swarm.crashes") = false.into();
-    *key(&mut preset, "swarm.disk_errors") = false.into();
-    *key(&mut preset, "system.settings.snapshot_sync") = true.into();
     assert_passes_with_two_releases(&dst, &preset);
 }
 

@@ -144,7 +144,7 @@ fn bugs_of_etcd_are_absent_from_other_releases() {
 /// The preset of a database without faults, and with many sessions at one isolation level. It finds an anomaly within a
 /// few seeds, and avoids the server's other bugs.
 fn dense_preset(dst: &Dst, name: &str, level: &str, main: &str) -> Table {
-    let mut preset = dst.scenario(name);
+    let mut preset = dst.unavoiding_scenario(name);
     omit(&mut preset, "swarm");
     keep_isolation_levels(&mut preset, &[level]);
     preset.extend(toml! { workload = [{ name = "mixed", args = { concurrency = 12, custom = 0.0 } }] });
@@ -197,7 +197,7 @@ fn bugs_of_mariadb_are_absent_with_snapshot_isolation() {
 #[ignore = "needs etcd and an old PostgreSQL: .ci/run programs_bugs"]
 fn bugs_are_found_by_the_presets_without_their_known_failures() {
     let debian = Dst::in_scratch().preferring("/usr/bin");
-    let mut etcd = debian.scenario("etcd");
+    let mut etcd = debian.unavoiding_scenario("etcd");
     omit(&mut etcd, "expect.known");
     assert_finds(&debian, &etcd, 100, &["always:a progress notification"]);
 
@@ -210,5 +210,5 @@ fn bugs_are_found_by_the_presets_without_their_known_failures() {
     assert_finds(&debian, &etcd, 400, &["watch:duplicate"]);
 
     let old = with_release("OLD_POSTGRES");
-    assert_finds(&old, &old.scenario("postgres"), 200, &["isolation:G2-item"]);
+    assert_finds(&old, &old.unavoiding_scenario("postgres"), 200, &["isolation:G2-item"]);
 }

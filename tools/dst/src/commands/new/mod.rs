@@ -218,7 +218,7 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
     let text = match template {
         Template::Native(entry) if args.no_swarm => scenario::crashes(entry)?.to_string(),
         Template::Native(entry) => scenario::swarm(entry)?.to_string(),
-        Template::Preset => presets::scenario(&args.system)?,
+        Template::Preset => presets::scenario(&args.system, registry)?,
         Template::ComposeFile => {
             let scenario = compose::scenario(args.system.as_ref(), &args.suite, &args.server.command)?;
             // This comment lists what the import has left out, which the user should see at once.

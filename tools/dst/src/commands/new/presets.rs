@@ -5,16 +5,20 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 use anyhow::Result;
 use seedbed::Scenario;
 use seedbed::scenario::{Draft, Presets, Source};
+use seedbed::system::Release;
 use serde_json::json;
 use toml::{Table, Value};
 
 use super::programs::tomorrow;
 use crate::base::exit::BadScenarios;
 use crate::catalog::presets::presets;
+use crate::catalog::registry::Registry;
+use crate::catalog::scenarios::load_draft;
 
 /// The servers of MariaDB and of MySQL. The preset `mariadb` can test both.
 const MARIADB: &str = "mariadbd";
@@ -22,8 +26,11 @@ const MYSQL: &str = "mysqld";
 
 /// A scenario that only extends a preset.
 fn load(name: &str) -> Result<Scenario> {
-    let source = Source::new("scenario", &assignment("extends", name));
-    Ok(Scenario::of(&Draft::compose(source, Path::new(""), presets())).map_err(BadScenarios::from)?)
+    Ok(Scenario::of(&compose(&assignment("extends", name))).map_err(BadScenarios::from)?)
+}
+
+fn compose(text: &str) -> Draft {
+    Draft::compose(Source::new("scenario", text), Path::new(""), presets())
 }
 
 /// The relative path and the text of a preset, and of each file that it names.
@@ -39,9 +46,37 @@ pub(super) fn files(name: &str) -> Result<Vec<(PathBuf, Vec<u8>)>> {
 }
 
 /// The text of a scenario that extends a preset. It has no path of this host, so that it can move to another.
-pub(super) fn scenario(name: &str) -> Result<String> {
+pub(super) fn scenario(name: &str, registry: &Registry<'_>) -> Result<String> {
     let search_path: Vec<PathBuf> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
-    scenario_for_host(name, &search_path)
+    let mut text = scenario_for_host(name, &search_path)?;
+    if load(name)?.plan(0).map_err(BadScenarios::from)?.expect.known.iter().any(|known| known.avoid.is_some()) {
+        let release = installed_release(&compose(&text), registry).map_or("all".to_owned(), |it| it.to_string());
+        let comment = "Leaves out the causes of its known bugs. The summary of a sweep lists them.";
+        text += &format!("\n[expect]\n{} # {comment}\n", assignment("avoid_known", &release));
+    }
+    Ok(text)
+}
+
+/// Asks the executables of a scenario for their versions, until one names a software among its `releases`. Returns
+/// `None` if the server is not installed, or if it is no executable, like a server in Java.
+fn installed_release(draft: &Draft, registry: &Registry<'_>) -> Option<Release> {
+    let loaded = load_draft(draft, registry).ok()?;
+    let params = loaded.scenario.plan(0).ok()?.system_params();
+    let names = params.get("releases")?.as_table()?;
+    loaded.entry.description.executables.iter().find_map(|executable| {
+        let output = Command::new(executable.prepare().ok()?).arg("--version").stdin(Stdio::null()).output().ok()?;
+        release_in(&String::from_utf8_lossy(&output.stdout), names.keys())
+    })
+}
+
+/// The release in the output of `--version`, whose first line must have one of these names.
+fn release_in<'a>(output: &str, mut names: impl Iterator<Item = &'a String>) -> Option<Release> {
+    let line = output.lines().next()?.to_lowercase();
+    // The line may begin with the path of the executable, which can have any name and any number.
+    let line = if line.starts_with('/') { line.split_at(line.split(' ').next()?.rfind('/')?).1 } else { &line };
+    let name = names.find(|name| line.contains(*name))?;
+    let version = line.split(|c: char| !c.is_ascii_digit() && c != '.').find(|word| word.contains('.'))?;
+    format!("{name} {version}").parse().ok()
 }
 
 /// The name of a preset's server on a host with this search path.
@@ -152,12 +187,31 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_release_is_read_from_the_first_line_of_a_version() {
+        let names = ["etcd", "mariadb", "mysql", "nats", "postgres", "redis", "valkey"].map(str::to_owned);
+        for (output, expected) in [
+            ("etcd Version: 3.4.23\nGo Version: go1.19.8\n", Some("etcd 3.4.23")),
+            ("Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64\n", Some("redis 7.0.15")),
+            ("nats-server: v2.9.10\n", Some("nats 2.9.10")),
+            ("postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)\n", Some("postgres 15.18")),
+            (
+                "/opt/mysql-5.7/mariadbd  Ver 10.11.19-MariaDB-0+deb12u1 for debian-linux-gnu\n",
+                Some("mariadb 10.11.19"),
+            ),
+            ("Python 3.11.2\n", None),
+            ("", None),
+        ] {
+            let release = release_in(output, names.iter()).map(|release| release.to_string());
+            assert_eq!(release.as_deref(), expected, "{output}");
+        }
+    }
+
     /// The scenario that is written for a preset, merged with that preset.
     fn composed_scenario(name: &str, search_path: &[PathBuf]) -> Table {
         let text = scenario_for_host(name, search_path).unwrap();
         assert!(text.lines().count() <= 15, "{text}");
-        let draft = Draft::compose(Source::new("first.toml", &text), Path::new(""), presets());
-        Scenario::of(&draft).unwrap_or_else(|error| panic!("{error}")).source().parse().unwrap()
+        Scenario::of(&compose(&text)).unwrap_or_else(|error| panic!("{error}")).source().parse().unwrap()
     }
 
     #[test]

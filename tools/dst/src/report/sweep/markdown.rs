@@ -90,6 +90,8 @@ impl Page {
             self.table(&title, ["guarantee", "runs that checked it"], cells.into_iter());
             self.section("Faults that were off", BEFORE_LIST, row.scope.faults_off.iter().map(list_item));
         }
+        let title = format!("Untested in {}, to avoid known bugs", code(&row.path));
+        self.section(&title, BEFORE_LIST, row.scope.untested.iter().map(list_item));
         let bugs = checked::known_bugs(row).map(list_item);
         self.section(&format!("Known bugs in {}", code(&row.path)), BEFORE_LIST, bugs);
     }

@@ -35,10 +35,15 @@ impl TestExpectations {
         let Some(file) = directory.ancestors().map(|it| it.join(FILE)).find(|file| file.exists()) else {
             return Ok(TestExpectations::default());
         };
-        toml::from_str(&files::read_text(&file)?).map_err(|error| {
+        let expectations: TestExpectations = toml::from_str(&files::read_text(&file)?).map_err(|error| {
             let title = format!("`{}` is invalid: {}", file.display(), error.to_string().trim_end());
             BadInput::error(title, "write a table such as [expect.\"NAME OF TEST\"], with the keys of [expect]")
-        })
+        })?;
+        if expectations.expect.values().any(|table| table.avoid_known.is_some()) {
+            let title = format!("`avoid_known` has no effect in `{}`", file.display());
+            return Err(BadInput::error(title, "remove the key, which applies only to a scenario file"));
+        }
+        Ok(expectations)
     }
 
     /// The union of the tables that match any of these tests.
@@ -46,7 +51,8 @@ impl TestExpectations {
         let mut union = Expect::default();
         for (pattern, table) in &self.expect {
             if tests.iter().any(|test| glob_matches(pattern, test)) {
-                let Expect { run, sweep, windows, sweep_seeds, fails, known, unreachable } = table.clone();
+                let Expect { run, sweep, windows, sweep_seeds, fails, known, avoid_known: _, unreachable } =
+                    table.clone();
                 union.run.extend(run);
                 union.sweep.extend(sweep);
                 union.sweep_seeds = union.sweep_seeds.max(sweep_seeds);

@@ -37,6 +37,13 @@ fn with_known(keys: &str) -> String {
     format!("{}{RESTARTS}[[expect.known]]\n{entry}\n{keys}\n", store("recovers-in-reverse"))
 }
 
+/// As [`with_known`], for an entry that avoids the defect of releases before 3 and excuses nothing.
+fn with_avoidable(keys: &str) -> String {
+    let avoid =
+        "avoid.system.roles.server.args.one_of = [['']]\nuntested = 'reverse recovery'\nreleases.store = ['<3']";
+    with_known(&format!("{avoid}\n{keys}")).replace("signature = 'restart:differs'\n", "")
+}
+
 /// A scenario whose server runs a shell line once, which must succeed. Further keys of that role may follow.
 fn job(line: &str) -> String {
     format!(
@@ -69,7 +76,7 @@ fn a_known_failure_is_limited_to_its_releases() {
 
 #[test]
 fn all_values_of_a_field_must_match() {
-    let fields = "fields = { lines = '.', nodes = '^server-0$', explanation = 'has changed' }";
+    let fields = "fields = { lines = '.', nodes = '^server-0$' }";
     dst_on(&with_known(fields), "replay FILE 1").expect(Exit::Passed);
 
     let explanation = failure(&with_known("fields.keys = '.'"));
@@ -120,9 +127,66 @@ fn a_sweep_names_a_known_bug_with_its_source() {
 }
 
 #[test]
-fn a_known_bug_with_avoid_fails_the_sweep_and_suggests_its_setting() {
-    let screen = dst_on(&with_known("avoid = 'kills=false'"), "sweep FILE --seeds 1..2").expect(Exit::BugFound).out;
-    assert_has(&screen, &["+ \"c1: ", "this may be a known bug", "(BUG-7)", "kills=false"]);
+fn a_match_on_a_newer_release_than_the_last_seen_one_has_a_note() {
+    let screen = |last_seen| dst_on(&with_known(last_seen), "sweep FILE --seeds 1..2").expect(Exit::Passed).out;
+    assert_has(&screen("last_seen = ['store 2.3.9']"), &["last seen in store 2.3.9"]);
+    assert!(!screen("last_seen = ['store 2.4', 'fork 1']").contains("last seen"));
+}
+
+#[test]
+fn the_rate_of_a_described_bug_counts_only_that_bug() {
+    let rare = "[[expect.known]]\nsignature = 'restart:differs'\ndescription = 'Rare'\nfields.keys = '.'\nrate = 0.0";
+    dst_on(&(with_known("rate = 1.0") + rare), "sweep FILE --seeds 6").expect(Exit::Passed);
+    let screen = dst_on(&with_known("rate = 0.0"), "sweep FILE --seeds 6").expect(Exit::BugFound).out;
+    assert_has(&screen, &["`The log is read backwards` has a `rate` of 0"]);
+}
+
+#[test]
+fn an_avoidable_bug_fails_the_sweep_and_is_named_only_on_its_evidence() {
+    let screen = |keys| dst_on(&with_avoidable(keys), "sweep FILE --seeds 1..2").expect(Exit::BugFound).out;
+    let named = screen("symptoms = ['restart']\nfields.changed = 'c1'");
+    assert_has(&named, &["+ \"c1: ", "this may be a known bug", "(BUG-7)", "system.roles.server.args"]);
+    for keys in ["", "symptoms = ['restart']\nfields.lost = 'c1'", "symptoms = ['watch']\nneeds.kill = 1"] {
+        assert!(!screen(keys).contains("known bug"), "{keys}");
+    }
+}
+
+#[test]
+fn avoid_known_leaves_out_the_causes_of_its_release_and_says_so() {
+    let sweep = |release: &str| {
+        let scenario = with_avoidable("")
+            .replace("[[expect.known]]", &format!("[expect]\navoid_known = '{release}'\n[[expect.known]]"));
+        dst_on(&scenario, "sweep FILE --seeds 1..2")
+    };
+    let avoided = sweep("store 2.4beta1").expect(Exit::Passed).out;
+    assert_has(&avoided, &["to avoid known bugs", "reverse recovery"]);
+    assert!(!avoided.contains("warning"), "{avoided}");
+    assert_has(&sweep("store 3.0").expect(Exit::BugFound).out, &["`avoid_known` names store 3.0"]);
+    sweep("store").expect(Exit::BadInput);
+}
+
+#[test]
+fn a_command_before_each_restart_precedes_the_server_and_is_repeated() {
+    let scenario = "
+        roles.client = { command = 'echo', history.model = 'none' }
+
+        [system.roles.server]
+        command = 'sh'
+        args = ['-c', 'echo repairs: $(cat /repairs 2>/dev/null).; sleep 999']
+        before_restart = ['echo x >>/repairs', 'test $(wc -l </repairs) = 2']
+
+        [[workload]]
+        name = 'program'
+        phase = 'final'
+
+        [[fault]]
+        at = '100ms'
+        for = '1ms'
+        do.kill = 'server'
+    ";
+    // The final workload must outlast the pause after the failed attempt.
+    let scenario = scenario.replace("command = 'echo',", "command = 'sh', args = ['-c', 'sleep 2; echo'],");
+    assert_has(&log_of(&scenario), &["repairs: .", "repairs: x x."]);
 }
 
 #[test]
@@ -132,12 +196,23 @@ fn a_wrong_key_of_an_entry_is_named() {
         ("fields.lines = '('", "expected a regular expression"),
         ("releases.store = ['before 2']", "before 2"),
         ("releases.store = []", "expected a range of releases"),
-        ("avoid = 'it'\nrate = 0.1", "no effect with `avoid`"),
+        ("fields.explanation = '.'", "`explanation`"),
+        ("avoid.disk.model = 'ext4'", "no effect with `avoid`"),
+        ("symptoms = ['watch']", "no effect without `avoid`"),
+        ("last_seen = ['2.4']", "expected a name and a version"),
         ("[swarm]\nwithout = ['outtage']", "outage"),
         ("[swarm]\nupgrade.settings.release = '3.0'", "`upgrade` has no effect"),
     ] {
         let ended = dst_on(&with_known(keys), "check FILE").expect(Exit::BadInput);
         assert_has(&(ended.out + &ended.err), &[error]);
+    }
+}
+
+#[test]
+fn symptoms_need_evidence() {
+    for keys in ["symptoms = ['restart']", "symptoms = ['*']\nneeds.kill = 1"] {
+        let ended = dst_on(&with_avoidable(keys), "check FILE").expect(Exit::BadInput);
+        assert_has(&(ended.out + &ended.err), &["that point to this bug"]);
     }
 }
 
@@ -179,7 +254,7 @@ intact.check(False, cause='new')
 
         [[expect.known]]
         continue_after = 'always:intact'
-        fields.explanation = '"old"'
+        fields.subjects.cause = '^old$'
     "#;
     let module = concat!(env!("CARGO_MANIFEST_DIR"), "/../programs/python/seedbed.py");
     let report = dst_on(&scenario.replace("MODULE", module), "replay FILE 1").expect(Exit::BugFound).out;

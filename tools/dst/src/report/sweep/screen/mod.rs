@@ -32,7 +32,11 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
         if row.tests_a_release() {
             sections.push(scope::guarantees(row, width));
         }
+        sections.push(scope::untested(row, width));
         sections.push(scope::known_bugs(row, width));
+        if is_verbose {
+            sections.push(scope::undrawn(row, width));
+        }
     }
     sections.extend(summary.scenarios.iter().filter_map(|row| progress_of_points(row, is_verbose)));
     if is_verbose {

@@ -1,5 +1,5 @@
-//! Two sections of a sweep's summary that qualify its verdict: the guarantees of a server's release that were checked,
-//! and the known bugs that were excused.
+//! The sections of a sweep's summary that qualify its verdict: the guarantees of a server's release that were checked,
+//! what was left out, and the known bugs that were excused.
 
 use owo_colors::OwoColorize;
 
@@ -26,6 +26,27 @@ pub(super) fn guarantees(row: &ScenarioRow, width: usize) -> String {
     }
     if !row.scope.faults_off.is_empty() {
         text += &list(width, FAULTS_OFF, FAULTS_COLUMN, row.scope.faults_off.iter().cloned(), ", ");
+    }
+    text
+}
+
+/// What `avoid_known` has left out.
+pub(super) fn untested(row: &ScenarioRow, width: usize) -> String {
+    if row.scope.untested.is_empty() {
+        return String::new();
+    }
+    let title = format!("untested in {}, to avoid known bugs", row.path);
+    format!("{}\n{}", title.bold(), list(width, "-", BUGS_COLUMN, row.scope.untested.iter().cloned(), "; "))
+}
+
+/// A line for each draw that has a value which no run has had.
+pub(super) fn undrawn(row: &ScenarioRow, width: usize) -> String {
+    let Some(undrawn) = row.scope.undrawn.as_ref().filter(|undrawn| !undrawn.is_empty()) else { return String::new() };
+    let title = format!("never drawn in {}", row.path);
+    let mut text = format!("{}\n", title.bold());
+    for (path, values) in undrawn {
+        let values = values.iter().map(|value| value.replace('\n', "\\n"));
+        text += &list(width, &format!("{path}:"), path.len() + 4, values, ", ");
     }
     text
 }
