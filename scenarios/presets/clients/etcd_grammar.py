@@ -8,21 +8,12 @@ import os
 
 from etcd_gateway import FOREVER, OPEN_END, span
 
-# ../etcd.toml describes these settings.
-LARGEST_VALUE = int(os.environ.get("LARGEST_VALUE", "20000"))
-LEASES_IN_WRITES = os.environ.get("LEASES_IN_WRITES") != "false"
-REVISIONS_IN_WRITES = os.environ.get("REVISIONS_IN_WRITES") != "false"
-EXTREME_IDS = os.environ.get("EXTREME_IDS") != "false"
-
 LARGEST_INTEGER = 2**63 - 1
 LONGEST_TTL = 9_000_000_000  # etcd's limit, in seconds.
 LEASE_IDS = [1, 2**40]
 
 # How deeply transactions are nested within a transaction.
 MAX_NESTING = 2
-
-# A key is the prefix of its grammar and one of these suffixes, which are in ascending order.
-SUFFIXES = [b"", b"\0", b"a", b"a\0", b"a\xff", b"b" * min(LARGEST_VALUE, 5000), b"c", b"\xff"]
 
 # The field of a pair that each target of a sort or of a comparison means.
 TARGETS = {
@@ -41,8 +32,17 @@ class Grammar:
     def __init__(self, random, prefix, revisions):
         self.random = random
         self.prefix = prefix
-        self.keys = [prefix + suffix for suffix in SUFFIXES]
         self.revisions = revisions or [0]
+
+        # ../etcd.toml describes these settings, which each run draws after the setup.
+        self.largest_value = int(os.environ.get("LARGEST_VALUE", "8"))
+        self.leases_in_writes = os.environ.get("LEASES_IN_WRITES") == "true"
+        self.revisions_in_writes = os.environ.get("REVISIONS_IN_WRITES") == "true"
+        self.extreme_ids = os.environ.get("EXTREME_IDS") == "true"
+
+        # The keys are in ascending order.
+        suffixes = [b"", b"\0", b"a", b"a\0", b"a\xff", b"b" * min(self.largest_value, 5000), b"c", b"\xff"]
+        self.keys = [prefix + suffix for suffix in suffixes]
 
     def pick(self, *choices):
         return self.random.choice(choices)
@@ -55,7 +55,7 @@ class Grammar:
 
     def value(self):
         """Random bytes, or one of a few short values that comparisons can match."""
-        length = self.pick(4, 4, self.random.randint(1, LARGEST_VALUE), LARGEST_VALUE)
+        length = self.pick(4, 4, self.random.randint(1, self.largest_value), self.largest_value)
         if self.random.random() < 0.6:
             return self.random.randbytes(length)
         return self.pick(b"", b"\0", b"a", b"\xff")
@@ -99,7 +99,7 @@ class Grammar:
         request |= self.some(0.07, ignore_value=True, ignore_lease=True)
         if "ignore_value" not in request:
             request["value"] = self.value()
-        if "ignore_lease" not in request and LEASES_IN_WRITES:
+        if "ignore_lease" not in request and self.leases_in_writes:
             request |= self.some(0.15, lease=self.pick(*LEASE_IDS))
         return request
 
@@ -136,7 +136,7 @@ class Grammar:
                 return {"request_put": self.put(to_put.pop())}
             if kind == "delete":
                 return {"request_delete_range": self.delete_range(to_delete)}
-            return {"request_range": self.range(REVISIONS_IN_WRITES)}
+            return {"request_range": self.range(self.revisions_in_writes)}
 
         return self.branches(step)
 
@@ -181,7 +181,7 @@ class Grammar:
         return writes | self.pick({"kv/deleterange": self.delete_range(self.keys)}, {"kv/range": self.range()})
 
     def lease_calls(self):
-        extreme_ids = [-1, LARGEST_INTEGER] if EXTREME_IDS else []
+        extreme_ids = [-1, LARGEST_INTEGER] if self.extreme_ids else []
         lease = self.pick(*LEASE_IDS, *extreme_ids)
         if self.random.random() < 0.5:
             return {"lease/grant": {"ID": lease, "TTL": self.pick(FOREVER, LONGEST_TTL)}}
@@ -217,7 +217,7 @@ class Grammar:
             "election/leader": {"name": name},
             "election/resign": {"leader": leader},
         }
-        if LEASES_IN_WRITES:
+        if self.leases_in_writes:
             calls["lock/lock"] = {"name": name, "lease": lease}
             calls["election/campaign"] = {"name": name, "lease": lease, "value": self.value()}
             calls["election/proclaim"] = {"leader": leader, "value": self.value()}

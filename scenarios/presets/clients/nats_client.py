@@ -36,6 +36,7 @@ js_errors = nats.js.errors
 SERVERS = sys.argv[1].split(",")
 RETENTION = sys.argv[2]
 LIMITS_CHANGE = os.environ.get("LIMITS_CHANGE") != "false"
+PARTIAL_PURGES = os.environ.get("PARTIAL_PURGES") != "false"
 LOGIN = {"user": os.environ.get("NATS_USER") or None, "password": os.environ.get("NATS_PASSWORD") or None}
 
 STREAMS = Guarantee("no stream is lost with its messages")
@@ -322,7 +323,8 @@ class JetStream(seedbed.Client):
         recent_notes = list(notes.items())[-8:]
         subject, sequence = self.random.choice(recent_notes)
         # The last way is rare, since it removes the evidence about all earlier notes.
-        [way] = self.random.choices(["keep", "delete", "purge", "purge up to"], [20, 10, 10, 1])
+        weights = [20, 10, 10, 1] if PARTIAL_PURGES else [20, 20, 0, 0]
+        [way] = self.random.choices(["keep", "delete", "purge", "purge up to"], weights)
         if way == "keep" or self.is_final or is_in_any(sequence, may_be_removed):
             return "kept all"
 
@@ -362,7 +364,7 @@ class JetStream(seedbed.Client):
         limit = choose([{}, {"max_msgs": number}, {"max_msgs_per_subject": 2}, {"max_bytes": 3000}])
         config |= limit if LIMITS_CHANGE else {"max_msgs_per_subject": 2}
         headers = choose([{"Nats-Rollup": "sub"}, {"Nats-Msg-Id": str(number)}, {"Nats-Expected-Last-Sequence": "3"}])
-        purge_options = choose([{}, {"subject": subject}, {"keep": 2}, {"seq": number}])
+        purge_options = choose([{}, {"subject": subject}, {"keep": 2}, {"seq": number}]) if PARTIAL_PURGES else {}
 
         # A call that is listed several times is that much more likely.
         calls = 6 * [Call(self.js.publish, [subject, data], {})]

@@ -26,6 +26,9 @@ COLUMNS = """
 SELECT attname, typname FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid
 WHERE attrelid = to_regclass('{table}') AND length(attname) = 1 ORDER BY attnum"""
 
+DEFAULT_PARTITION = """
+SELECT relname FROM pg_class WHERE relname LIKE 'p_\\_{table}' AND pg_get_expr(relpartbound, oid) = 'DEFAULT'"""
+
 # Generates a *search* for each constraint of a table and its partitions. `SELECT id FROM <search>` finds the rows that
 # violate the constraint. For example, the search for `a NOT NULL` is `ONLY t0 WHERE num_nulls(a) > 0`.
 #
@@ -190,7 +193,12 @@ class DrawnTables:
         steps = [line.strip()[:150] for (line,) in self.run_with_plan(plan, f"EXPLAIN (COSTS off) {query}")]
         indexes = self.run("SELECT indexname, indexdef FROM pg_indexes WHERE schemaname = 'public'")
         used = [definition for name, definition in indexes if name in " ".join(steps).split()]
-        return {"query": abbreviate(query), "plan": steps, "indexes": used, **sql.difference(expected, found)}
+        evidence = {"query": abbreviate(query), "plan": steps, "indexes": used, **sql.difference(expected, found)}
+
+        # A known bug prunes such a partition by mistake.
+        defaults = self.run(DEFAULT_PARTITION.format(table=grammar.table))
+        skipped = [name for (name,) in defaults if not any(name in step for step in steps)]
+        return evidence | {"skips_default_partition": bool(skipped)}
 
     def check_constraints(self, grammar, locked):
         """Searches for rows that violate a constraint. `locked` lists the tables that the transaction has locked."""

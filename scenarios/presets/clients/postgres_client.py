@@ -94,7 +94,7 @@ class Postgres(DrawnTables, sql.Client):
     def open(self, **address):
         """Opens a connection, and returns its cursor."""
         # Statements without BEGIN need the default level. With a standby, the model's transactions always have a BEGIN.
-        level = sql.ISOLATION.replace(" ", r"\ ")
+        level = self.isolation.replace(" ", r"\ ")
         options = f"-c default_transaction_isolation={level}" if not STANDBY else ""
         plain = {"sslmode": "disable", "gssencmode": "disable", "client_encoding": "UTF8"}
         connection = psycopg2.connect(dbname="postgres", connect_timeout=2, options=options, **plain, **address)
@@ -143,7 +143,7 @@ class Postgres(DrawnTables, sql.Client):
             if "prepared transactions are disabled" not in str(error):
                 raise
             # Turn two-phase commits off for all sessions, and have this transaction rolled back.
-            Postgres.two_phase = 0
+            Postgres.can_prepare = False
             raise sql.Conflict(error) from error
 
     def prepared(self):

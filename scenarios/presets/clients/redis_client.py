@@ -9,7 +9,7 @@ from collections import namedtuple
 
 import seedbed
 from redis_dump import brief
-from redis_grammar import ELEMENTS, draw_command, draw_long_value
+from redis_grammar import draw_command, draw_long_value, most_elements
 from redis_session import Session, redis
 from seedbed import Guarantee
 
@@ -157,7 +157,7 @@ class Single(Session):
     def scan(self):
         """Scans a collection slowly. Some elements stay, while the others are added and removed between the pages."""
         add, remove, scan = self.random.choice(COLLECTIONS)
-        size = self.random.randint(1, ELEMENTS)
+        size = self.random.randint(1, most_elements())
         # Most elements are transient, so that the server resizes the collection during a scan of several pages.
         permanent = range(size // 8 + 1)
         transient = range(permanent.stop, permanent.stop + size)

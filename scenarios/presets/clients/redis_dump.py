@@ -78,7 +78,10 @@ class Key:
         """Yields the name and the value of each fact about the key's contents."""
         match self.ask("TYPE"):
             case "string":
-                yield "value", self.ask("GET")
+                # A known bug changes only the number of zeros at the end.
+                value = self.ask("GET")
+                yield "value", value and value.rstrip("\0")
+                yield "length", value and len(value)
             case "list":
                 yield "elements", self.ask("LRANGE", 0, -1)
             case "set":
@@ -91,7 +94,8 @@ class Key:
             case "hash":
                 yield from self.fields()
             case "stream":
-                yield from stream_facts(self.ask("XINFO STREAM", "FULL", "COUNT", 0))
+                report = self.ask("XINFO STREAM", "FULL", "COUNT", 0)
+                yield from stream_facts(report, {entry_id for entry_id, _ in mapping(report)["entries"]})
             case other:
                 yield "type", other
 
@@ -108,19 +112,20 @@ class Key:
                     yield f"field {field!r} expiry", expiry
 
 
-def stream_facts(report, prefix=""):
-    """Yields the facts in the report about a stream, or about one of its groups or consumers."""
+def stream_facts(report, entry_ids, prefix=""):
+    """Yields the facts in the report about a stream with these entries, or about one of its groups or consumers."""
     for name, value in mapping(report).items():
         if name in ("groups", "consumers"):
             for member in map(mapping, value):
-                yield from stream_facts(member, f"{prefix}{name.removesuffix('s')} {member['name']} ")
+                yield from stream_facts(member, entry_ids, f"{prefix}{name.removesuffix('s')} {member['name']} ")
         elif name == "entries":
             for entry_id, fields in value:
                 yield f"entry {entry_id}", fields
         elif name == "pending":
             # A group's list names the consumer that owns each entry. A consumer's own list omits that field.
             for entry_id, *owner, delivered_at, deliveries in value:
-                yield f"{prefix}pending {entry_id}", owner
-                yield f"{prefix}pending {entry_id} delivery", {"at": delivered_at, "count": deliveries}
+                entry = entry_id if entry_id in entry_ids else f"removed {entry_id}"
+                yield f"{prefix}pending {entry}", owner
+                yield f"{prefix}pending {entry} delivery", {"at": delivered_at, "count": deliveries}
         elif name not in MAY_CHANGE:
             yield f"{prefix}{name}", value

@@ -1,7 +1,8 @@
 """A grammar of the commands that change the data of Redis or Valkey.
 
 The variable `TYPES` lists the kinds of key to use. `ELEMENTS` and `BYTES` limit the sizes of collections and values.
-If `HASHES_EXPIRE` is false, the times to live of hashes and their fields outlast the run.
+Each run draws these three after the setup. If `HASHES_EXPIRE` is false, the times to live of hashes and their fields
+outlast the run. If `BITFIELDS_FAIL` is false, no overflow is refused.
 """
 
 import os
@@ -24,6 +25,7 @@ FIELDS = "FIELDS (1 field|2 field field|3 field field field)"
 KEYS = "(1 key|2 key key)"
 SIDE = "(LEFT|RIGHT)"
 BITS = "(SET|INCRBY) (u1|u4|i8|u63|i64) (count|offset|#1) integer"
+OVERFLOWS = "WRAP|SAT" if os.environ.get("BITFIELDS_FAIL") == "false" else "WRAP|SAT|FAIL"
 LIMIT = "[LIMIT count index]"
 AGGREGATE = "[AGGREGATE (SUM|MIN|MAX|COUNT)]"
 AREA = "(FROMMEMBER value|FROMLONLAT degrees degrees) (BYRADIUS distance|BYBOX distance distance) KM"
@@ -44,7 +46,7 @@ COMMANDS = {
         (SETRANGE key (count|offset) value|SETBIT key (count|offset) (0|1)|BITFIELD key [OVERFLOW SAT] {BITS})
         BITOP (not|(and|or|xor|DIFF|DIFF1|ANDOR|ONE) key [key]) key key""",
     "bitfield": f"""
-        BITFIELD key [OVERFLOW (WRAP|SAT|FAIL)] {BITS} [GET u4 offset] [{BITS}]""",
+        BITFIELD key [OVERFLOW ({OVERFLOWS})] {BITS} [GET u4 offset] [{BITS}]""",
     "hyperloglog": """
         PFADD key [value] [<name>]
         (PFMERGE key [key] [key]|PFCOUNT key [key])""",
@@ -137,16 +139,22 @@ POOLS = {
 INNERMOST_CHOICE = re.compile(r"[(\[][^()\[\]]*[)\]]")
 REPETITION = re.compile("<(.*?)>")
 
-KINDS = os.environ.get("TYPES", " ".join(COMMANDS)).split()
-ELEMENTS = int(os.environ.get("ELEMENTS", 200))
-BYTES = int(os.environ.get("BYTES", 10_000))
 HASHES_EXPIRE = os.environ.get("HASHES_EXPIRE") != "false"
+
+
+def most_elements():
+    return int(os.environ.get("ELEMENTS", 10))
+
+
+def most_bytes():
+    return int(os.environ.get("BYTES", 300))
 
 
 def draw_command(random, is_supported):
     """Draws the words of a command. `is_supported(name, options)` tells whether the release has it."""
+    kinds = os.environ.get("TYPES", " ".join(COMMANDS)).split()
     while True:
-        kind = random.choice(KINDS)
+        kind = random.choice(kinds)
         rules = COMMANDS[kind] if random.random() < 0.85 else COMMANDS_FOR_ANY_KEY
         rule = random.choice(rules.strip().splitlines())
         name, *words = expand(random, rule)
@@ -169,7 +177,7 @@ def expand(random, syntax):
         return random.choice(alternatives)
 
     def repeat(match):
-        return f"{match.group(1)} " * random.randint(1, ELEMENTS)
+        return f"{match.group(1)} " * random.randint(1, most_elements())
 
     while INNERMOST_CHOICE.search(syntax):
         syntax = INNERMOST_CHOICE.sub(choose, syntax)
@@ -182,11 +190,11 @@ def draw_word(random, word, kind):
         case "key":
             return f"{kind}{random.choice([0, 0, 0, 1, 1, 2])}"
         case "number":
-            return random.randrange(2 * ELEMENTS)
+            return random.randrange(2 * most_elements())
         case "name":
-            return f"n{random.randrange(2 * ELEMENTS)}"
+            return f"n{random.randrange(2 * most_elements())}"
         case "offset":
-            return random.randrange(BYTES)
+            return random.randrange(most_bytes())
         case "value" if random.random() < 0.15:
             return draw_long_value(random)
         case "seconds" | "millis" if kind == "hash" and not HASHES_EXPIRE:
@@ -200,7 +208,7 @@ def draw_word(random, word, kind):
 
 def draw_long_value(random):
     """Draws a text that may or may not be compressible. The encodings change near powers of two."""
-    power_of_two = 2 ** random.randrange(5, BYTES.bit_length())
-    length = random.choice([BYTES, power_of_two + random.randint(-1, 1)])
+    power_of_two = 2 ** random.randrange(5, most_bytes().bit_length())
+    length = random.choice([most_bytes(), power_of_two + random.randint(-1, 1)])
 
     return "z" * length if random.random() < 0.5 else random.randbytes(length).decode("latin-1")

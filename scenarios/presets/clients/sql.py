@@ -7,7 +7,8 @@ The tables are:
     owners     the target of a foreign key of `entries`
     tickets    a row for each two-phase commit, and a sequence; `ticket` checks both
 
-The environment has the isolation level in `ISOLATION`, and the fraction of two-phase commits in `TWO_PHASE`.
+The environment has the isolation level in `ISOLATION`, and the fraction of two-phase commits in `TWO_PHASE`. Each run
+draws them after the setup.
 
 Seedbed calls the method that is named like each operation or action, on one instance for each concurrent session. A
 method raises `Fail` if it has certainly had no effect, and `Unknown` if it may have had one. `is_final` is true after
@@ -37,9 +38,6 @@ SEQUENCES = Guarantee("a sequence does not return to a committed number", needs=
 PREPARED = Guarantee("a prepared transaction is not lost", needs=[])
 UPSERTS = Guarantee("an upsert either inserts or updates", needs=["txn"])
 INTACT = Guarantee("the server finds no corruption", needs=["audit"])
-
-ISOLATION = os.environ.get("ISOLATION", "SERIALIZABLE")
-TWO_PHASE = float(os.environ.get("TWO_PHASE", "0.2"))
 
 # How often an action is tried if it conflicts with other sessions.
 ATTEMPTS = 4
@@ -134,14 +132,16 @@ class Client(seedbed.Client):
 
     #: Whether a transaction of one statement needs no `BEGIN`.
     may_autocommit = True
-    #: The isolation level of the model's transactions.
-    isolation = ISOLATION
-    #: The fraction of the commits that have two phases.
-    two_phase = TWO_PHASE
+    #: Whether the server allows two-phase commits, as far as any session knows.
+    can_prepare = True
 
     def __init__(self, host):
         super().__init__(host)
         self.sockets = []
+        #: The isolation level of the model's transactions.
+        self.isolation = os.environ.get("ISOLATION", "SERIALIZABLE")
+        #: The fraction of the commits that have two phases.
+        self.two_phase = float(os.environ.get("TWO_PHASE", "0"))
         #: Whether `recover` has run since the last sign of an abandoned transaction.
         self.has_recovered = False
 
@@ -158,7 +158,7 @@ class Client(seedbed.Client):
         except self.driver_error as error:
             # Only a violation is reported here. An error of another kind must not count as a passed check.
             if self.is_corruption(error):
-                INTACT.check(False, statement=statement[:LONGEST_LINE], error=error)
+                INTACT.check(False, statement=statement[:LONGEST_LINE], error=str(error))
             error_class = self.classify(error)
             raise error_class(str(error).strip()) from error
         return list(self.cursor.fetchall()) if self.cursor.description else self.cursor.rowcount
@@ -209,7 +209,7 @@ class Client(seedbed.Client):
         """Calls `work` in a transaction. Returns its result, or `False` if the transaction was rolled back."""
         # Before the heal, some writers commit in two phases, and some roll back of their own accord.
         may_vary = writes and not self.is_final
-        is_two_phase = may_vary and self.random.random() < self.two_phase
+        is_two_phase = may_vary and self.can_prepare and self.random.random() < self.two_phase
         name = f"x{self.random.getrandbits(48)}" if is_two_phase else None
 
         try:
@@ -445,7 +445,7 @@ class Client(seedbed.Client):
         found = self.select("id", self.indexes[index].condition.format(tag, tag + 5), index)
         # For the report, the note of each reservation names the index that its transaction has searched.
         notes = self.run(f"SELECT note FROM entries WHERE tag = {tag}") if len(found) > 1 else []
-        PREDICATES.check(len(found) <= 1, tag=tag, found=found, searched=[note for (note,) in notes])
+        PREDICATES.check(len(found) <= 1, tag=tag, found=found, searched=" ".join(note for (note,) in notes))
 
         self.pause()
         if found:

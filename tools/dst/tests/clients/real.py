@@ -25,6 +25,17 @@ PATIENCE = 60
 # How often each operation is performed. The seeds differ, so that the client takes its various paths.
 REPETITIONS = 40
 
+# The variables that a simulated run draws after its setup. These values turn on the most.
+CHOICES = {
+    "BYTES": "10000",
+    "ELEMENTS": "200",
+    "EXTREME_IDS": "true",
+    "LARGEST_VALUE": "20000",
+    "LEASES_IN_WRITES": "true",
+    "REVISIONS_IN_WRITES": "true",
+    "TWO_PHASE": "0.2",
+}
+
 
 class RealServerTest(unittest.TestCase):
     def setUp(self):
@@ -43,6 +54,7 @@ class RealServerTest(unittest.TestCase):
         roles = tomllib.loads((PRESETS / f"{preset}.toml").read_text())["system"]["roles"]
         program = PRESETS / roles["client"]["files"]["/client.py"]["include"]
         environment = os.environ | {"PYTHONPATH": str(ROOT / "tools/programs/python"), "PYTHONDONTWRITEBYTECODE": "1"}
+        environment |= CHOICES
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": None, "text": True, "bufsize": 1}
         self.client = self.start(sys.executable, program, *arguments, env=environment, **pipes)
 
