@@ -57,14 +57,22 @@ pub(crate) fn note_hidden(path: &Path) {
         let _passthrough = Passthrough::begin();
         path.exists()
     };
-    // The C library looks for the name service cache daemon, and does without.
-    if !path.starts_with("/tmp") && !path.starts_with("/var/run/nscd") && exists() {
+    if !is_expected_to_differ(path) && exists() {
         note(path.display().to_string());
     }
 }
 
+/// A node has temporary files of its own. The C library looks for the name service cache daemon, and does without.
+fn is_expected_to_differ(path: &Path) -> bool {
+    path.starts_with("/tmp") || path.starts_with("/var/run/nscd")
+}
+
 /// Notes an absolute path that a node lacks. Unlike [`note_hidden`], this leaves it to a failed start to ask the host.
 pub(crate) fn note_missing(path: String) {
+    // Most programs look for the time zone, and no node should have that of the host.
+    if is_expected_to_differ(Path::new(&path)) || path == "/etc/localtime" {
+        return;
+    }
     world::with(|world| {
         let missing = &mut world.host.missing;
         if missing.len() == MAX_MISSING {
