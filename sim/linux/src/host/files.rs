@@ -325,7 +325,7 @@ fn look_up_on_host(path: &Path, real: &Path, links: Links) -> io::Result<Found> 
     let metadata = metadata.inspect_err(|error| void_if_host_error(real, error))?;
     let modified = metadata.mtime().saturating_mul(1_000_000_000).saturating_add(metadata.mtime_nsec());
 
-    if links != Links::Follow && is_private(real) {
+    if links != Links::Follow && is_private(real, &metadata) {
         Err(io::Error::from_raw_os_error(libc::EACCES))
     } else if metadata.is_dir() {
         Ok(Found { entry: Entry::Directory, modified, is_executable: true })
@@ -343,9 +343,14 @@ fn look_up_on_host(path: &Path, real: &Path, links: Links) -> io::Result<Found> 
 
 /// Whether a path is in `/etc`, and not every user may read it. The simulator may be running as root, and what a run
 /// reads can end up in a bundle.
-fn is_private(real: &Path) -> bool {
-    let is_public = |path| fs::symlink_metadata(path).is_ok_and(|metadata| metadata.mode() & libc::S_IROTH != 0);
-    !real.ancestors().take_while(|path| path.starts_with("/etc")).all(is_public)
+fn is_private(real: &Path, metadata: &fs::Metadata) -> bool {
+    let is_public = |metadata: &fs::Metadata| metadata.mode() & libc::S_IROTH != 0;
+    if !is_public(metadata) {
+        // A link or `..` may lead there. Such files are rare, so resolving their paths costs little.
+        return fs::canonicalize(real).is_ok_and(|path| path.starts_with("/etc"));
+    }
+    let mut parents = real.ancestors().skip(1).take_while(|path| path.starts_with("/etc"));
+    parents.any(|parent| !fs::symlink_metadata(parent).is_ok_and(|metadata| is_public(&metadata)))
 }
 
 /// Returns the contents of a file from [`OPENED`], and adds them there if the file is new or has changed.
@@ -370,6 +375,16 @@ fn shared_contents(real: &Path, metadata: &fs::Metadata) -> Arc<Contents> {
 
 /// The names in a directory, sorted. A link that the host may not follow has none.
 pub(crate) fn list(host: &Executables, path: &Path, links: Links) -> io::Result<Vec<String>> {
+    list_only(host, path, links, |_| true)
+}
+
+/// As [`list`], for the names that are `wanted`. The report of the run learns nothing about the others.
+pub(crate) fn list_only(
+    host: &Executables,
+    path: &Path,
+    links: Links,
+    wanted: impl Fn(&str) -> bool,
+) -> io::Result<Vec<String>> {
     match status(host, path, links) {
         Ok(Found { entry: Entry::Link(_), .. }) | Err(Errno(libc::EXDEV)) => return Ok(Vec::new()),
         Ok(Found { entry: Entry::File(_), .. }) => return Err(io::Error::from_raw_os_error(libc::ENOTDIR)),
@@ -388,6 +403,7 @@ pub(crate) fn list(host: &Executables, path: &Path, links: Links) -> io::Result<
             list_on_host(&real).inspect_err(|error| void_if_host_error(&real, error))?
         }
     };
+    names.retain(|name| wanted(name));
     names.sort_unstable();
 
     // The run depends on these names. Looking each one up notes it, so that the copies will have it.

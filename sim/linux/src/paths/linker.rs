@@ -104,7 +104,13 @@ fn open_on_host(thread: &Thread, path: &str) -> Result<Option<files::File>> {
     if !path.starts_with('/') {
         return Err(ENOENT);
     }
-    Ok(files::open(&thread.process.program().host, &to_path(path))?)
+    let host = &thread.process.program().host;
+    let real = to_path(path);
+    // Unlike `open`, `status` refuses the private files of `/etc`.
+    if real.starts_with("/etc") {
+        files::status(host, &real, files::Links::Keep)?;
+    }
+    Ok(files::open(host, &real)?)
 }
 
 fn is_mounted(thread: &Thread, path: &str) -> bool {

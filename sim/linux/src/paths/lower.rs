@@ -149,7 +149,9 @@ fn on_host(tree: &ProcessTree, path: &str) -> Option<(PathBuf, Links)> {
 fn in_entry(tree: &ProcessTree, path: &str) -> Option<(PathBuf, Links)> {
     tree.lower.borrow().iter().find_map(|LowerEntry { at, real }| {
         let rest = below(path, at)?;
-        let links = if path.is_empty() { Links::Follow } else { Links::beneath(rest) };
+        // Like a mount, a volume shows the very file to which it is bound, even a private one.
+        let is_bound = rest.is_empty() && tree.program.volumes.iter().any(|(_, bound)| bound.as_ref() == Some(real));
+        let links = if path.is_empty() || is_bound { Links::Follow } else { Links::beneath(rest) };
         // Unlike `join`, this adds no trailing slash if the rest is empty.
         Some((real.iter().chain(&to_path(rest)).collect(), links))
     })
@@ -259,5 +261,8 @@ fn list_on_host(tree: &ProcessTree, directory: &str) -> Option<Vec<String>> {
     // A link that a program has removed stays in the path, and the host must not follow it.
     let resolved = resolve(tree, directory, LastLink::Follow)?;
     let (real, links) = on_host(tree, &resolved)?;
-    files::list(&tree.program.host, &real, links).ok()
+    // The other names in the host's `/etc` must not reach the saved inputs.
+    let has_all_names = in_entry(tree, &resolved).is_some();
+    let is_visible = |name: &str| has_all_names || package_data::includes(&format!("{resolved}/{name}"));
+    files::list_only(&tree.program.host, &real, links, is_visible).ok()
 }

@@ -92,4 +92,5 @@ fn a_private_file_of_etc_is_visible_only_if_it_is_mounted_itself() {
     assert_eq!(lines(&list("/etc").overlay("/etc")), ["ld.so.conf"]);
     assert_eq!(lines(&list("/host").mount("/etc", "/host")), ["ld.so.conf"]);
     assert_eq!(lines(&list("/etc").mount("/etc/shadow", "/etc/shadow")), ["shadow"]);
+    assert_eq!(lines(&list("/host").mount("/usr/../etc", "/host")), ["ld.so.conf"]);
 }
