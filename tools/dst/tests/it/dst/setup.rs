@@ -457,7 +457,7 @@ fn an_error_in_the_setup_is_found_without_a_run() {
         ("setup.run = { one_of = [['true'], ['false']] }", "", "`setup` is not the same in every run"),
         ("packages = ['tools']\nsetup.run = ['no-such-tool']", "", "install the packages of the scenario: tools"),
         ("", "init = ['true', { run = 'true', cached = true }]", "follows one that is not cached"),
-        ("", "init.send = 'hello'", "a step of `init` must use `run`"),
+        ("", "init.send = 'hello'", "a step of `init` or `before_restart` must use `run`"),
         ("", "files.data = {}", "expected an absolute path"),
         ("", "files.'/x'.hst = '/etc'", "expected a string, `{}` for a directory"),
         ("", "files.'/x' = { host = '/no/such/directory', writable = true }", "/no/such/directory"),
