@@ -17,8 +17,8 @@ const EXIT_BUG_FOUND: i32 = 1;
 const EXIT_BAD_INPUT: i32 = 2;
 const EXIT_INCONCLUSIVE: i32 = 4;
 
-const INSTALL: &str =
-    concat!("RUSTFLAGS='--cfg madsim' cargo install --locked seedbed-cli@", env!("CARGO_PKG_VERSION"));
+/// The command that installs `dst` from a clone of Seedbed.
+const INSTALL: &str = r#"RUSTFLAGS="--cfg madsim" cargo install --locked --path tools/cli"#;
 
 /// A simulated process writes its counters to its simulated disk, where a coverage tool does not find them.
 const NO_COVERAGE: &str = "note: LLVM_PROFILE_FILE gets no counts from the simulator; use `dst test --coverage=FILE`\n";
@@ -81,7 +81,10 @@ fn simulate(test: &Test) -> Result<String, String> {
         command.arg(format!("--env={name}"));
     }
 
-    let help = format!("install it, or name it in the variable DST:\n  {INSTALL}");
+    let help = format!(
+        "to install it, run this in the clone of Seedbed that provides `seedbed-test`:\n  {INSTALL}\n\
+         if it is installed outside PATH, set the variable DST to its path"
+    );
     let output = command.output().map_err(|error| {
         format!("a cluster test needs `dst`, but `{}` does not start: {error}\n{help}", dst.display())
     })?;

@@ -152,7 +152,7 @@ Exit codes:
   4  inconclusive: no bug was found, but a limit was reached or too little was tested
 
 Each command describes its options and has more examples under --help. For tutorials, guides and the scenario \
-format, see the Seedbed book, which a release archive contains in share/seedbed/book.";
+format, see the Seedbed book, in tools/book of Seedbed's source.";
 
 /// Runs the command of this process, on its terminal.
 pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {

@@ -62,7 +62,8 @@ pub(crate) struct NewSystemArgs {
     /// Create the crate in DIR [default: ./NAME]
     #[arg(long = "into", value_name = "DIR")]
     pub directory: Option<PathBuf>,
-    /// Depend on the source of Seedbed in DIR [default: the source that came with this program, or else the registry]
+    /// Depend on the Seedbed clone in DIR. After `cargo install`, either this option or --git is required [default: the
+    /// source tree that contains this program]
     #[arg(long, value_name = "DIR")]
     pub source: Option<PathBuf>,
     /// Depend on Seedbed in this git repository instead of a local directory, so that other machines can build the
@@ -116,7 +117,7 @@ Examples:
   # run these scenarios on GitHub Actions; use the URL from which you obtained Seedbed
   cargo dst new workflows --git https://example.com/seedbed.git
 
-  # create the crate my_lock, as a starting point for your own protocol in Rust; see its README
+  # create the crate my_lock, as a starting point for your own Rust protocol; an installed dst also needs --source
   cargo dst new system my_lock --into ../my_lock
 
   # create a crate that GitHub Actions can build; use the URL from which you cloned Seedbed
@@ -326,7 +327,7 @@ fn find_harness(args: &NewSystemArgs) -> Result<Harness> {
         return Harness::of_this_program().ok_or_else(|| BadInput::error("cannot find the source of Seedbed", help));
     };
     Harness::in_directory(directory).ok_or_else(|| {
-        let help = "set --source to a clone of Seedbed, or to the directory share/seedbed/source of a release archive";
+        let help = "set --source to the root of a clone of Seedbed";
         let found = directory.display();
         BadInput::error(
             format!("expected the source of Seedbed in `{found}`, but it has no sim/seedbed/Cargo.toml"),
