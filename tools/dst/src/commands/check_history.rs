@@ -70,10 +70,10 @@ and pn-counter. The level `bounds` corresponds to Jepsen's counter checker.
 A history from `dst export` specifies its own model. If its operations fit no general model, the verdict is unknown.
 
 Examples:
-  # check that a history from Jepsen is linearizable, and draw the violation if it is not
+  # check that a Jepsen history is linearizable, and draw the violation if it is not
   cargo dst check-history etcd.edn --model register -o etcd.html
 
-  # export the transactions of a run of the example system txn, which needs a clone of Seedbed
+  # export the transactions from a run of the example system txn, which needs a clone of Seedbed
   cargo dst export scenarios/txn/snapshot.toml 1 --history history.edn
 
   # check those transactions for snapshot isolation

@@ -58,8 +58,9 @@ Examples:
 
 Histories follow Jepsen's conventions: a process performs one operation at a time, and performs no more after an \
 operation with an unknown outcome. Each operation records its model and isolation level, or else its system, so \
-`dst check-history` needs no options to check the file. For programs, a last line has all else that the clients saw, \
-such as versions, watches and dumps. Jepsen's checkers skip it, and `dst check-history` repeats the checks of the run.";
+`dst check-history` needs no options to check the file. For programs, a last line records everything else that the \
+clients saw, such as versions, watches and dumps. Jepsen's checkers skip it, and `dst check-history` repeats the \
+checks of the run.";
 
 /// Runs the command.
 ///

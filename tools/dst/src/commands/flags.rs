@@ -24,7 +24,7 @@ pub(crate) struct RunArgs {
     /// A scenario file, a saved run, or a bundle directory written by `dst sweep --bundles`
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// A seed, which runs on today's files, or a run as a sweep names it; not needed for a saved run
+    /// A seed, which runs on the current files, or a run name that a sweep printed; not needed for a saved run
     #[arg(value_name = "SEED[@DIGEST]")]
     pub seed: Option<RunName>,
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub(crate) struct RunArgs {
 /// `--current-build`
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct CurrentBuild {
-    /// Use today's scenario, programs and files instead of the saved inputs of the run
+    /// Use the current scenario, programs and files instead of the run's saved inputs
     #[arg(id = "current_build", long = "current-build")]
     pub is_current: bool,
 }

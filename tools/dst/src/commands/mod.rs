@@ -62,7 +62,7 @@ enum Command {
     List(list::ListArgs),
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
-    /// Run existing Rust or Go tests in the simulator with many seeds
+    /// Run Rust or Go tests, including cluster tests, in the simulator with many seeds
     Test(Box<test::TestArgs>),
     /// Test a node written for Jepsen's Maelstrom, using Maelstrom's options
     Maelstrom(Box<maelstrom::MaelstromArgs>),
@@ -82,7 +82,7 @@ enum Command {
     Check(check::CheckArgs),
     /// Check a Jepsen history for linearizability or isolation
     CheckHistory(check_history::CheckHistoryArgs),
-    /// Create a scenario or a system from a template
+    /// Create a scenario (from a preset or a Compose file), a system or CI workflows
     New(new::NewArgs),
     /// Merge the shards of a sweep, or report trends across commits
     Merge(sweep::merge::MergeArgs),
@@ -130,19 +130,19 @@ fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
 
 const EXAMPLES: &str = "\
 A scenario is a TOML file that describes a system, its workloads and the faults to inject. A run executes a scenario \
-with one seed, which determines every random choice. A sweep executes many runs and reports the failures.
+with one seed, which determines every random choice. A sweep executes many runs and reports the failures. A cluster \
+test is a Rust test that uses the seedbed-test crate to start nodes and inject faults.
 
-Three more commands help with setup: `schema` prints the JSON schema of scenario files for editors, `completions` \
-prints a shell completion script, and `man` writes the manual pages.
+For setup, `schema`, `completions` and `man` generate a JSON schema, shell completions and manual pages.
 
 Examples:
-  cargo dst new scenario etcd cluster    create a scenario that tests an installed etcd
-  cargo dst sweep                        run all scenarios in ./scenarios for one minute
-  cargo dst replay SCENARIO SEED         reproduce a run that the sweep reported
-  cargo dst explain SCENARIO SEED        write an HTML page that shows what happened in that run
-  cargo dst test ./...                   run the tests of a Go module with many seeds
-  cargo dst test                         run the tests of a Rust package with many seeds
-  cargo dst new scenario --help          show how to test other servers, including your own
+  cargo dst new scenario etcd cluster      create a scenario that tests an installed etcd
+  cargo dst new scenario compose.yaml app  import a Compose application and its test suite
+  cargo dst sweep                          run all scenarios in ./scenarios for one minute
+  cargo dst replay SCENARIO SEED           reproduce a run that the sweep reported
+  cargo dst explain SCENARIO SEED          write an HTML page that shows what happened in that run
+  cargo dst test                           run a Rust package's tests and cluster tests with many seeds
+  cargo dst test ./...                     run a Go module's tests with many seeds
 
 Exit codes:
   0  no bug was found

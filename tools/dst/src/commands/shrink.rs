@@ -54,7 +54,7 @@ A candidate is accepted only if its first violation has the same identity as the
 panic at the same line, or the same kind of operation that cannot be linearized.
 
 Examples:
-  # print the smallest scenario that fails in the same way as seed 28
+  # print the smallest scenario that fails in the same way as seed 50
   cargo dst shrink scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed
 
   # write it to a file, which records the seed and the planted bugs, and replay that file

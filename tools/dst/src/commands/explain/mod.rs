@@ -79,7 +79,7 @@ Examples:
 The last two examples enable a planted bug in the example system kv, which needs a clone of Seedbed.
 
 `--diff nearest` selects a passing run that omits one listed preemption or one fault, or is reseeded shortly before \
-the failure. It prefers preemptions, and otherwise the run that diverges last. In the chart of --likelihood, a rise in \
+the failure. It prefers preemptions, and otherwise the run that diverges last. In the --likelihood chart, a rise in \
 the failure rate marks an event that the failure depends on. Use `dst replay --reseed-at` to reproduce any of the \
 reseeded runs.
 

@@ -38,17 +38,17 @@ pub(crate) enum NewWhat {
     /// Create a ready-to-run scenario in scenarios/SYSTEM/NAME.toml
     #[command(after_help = EXAMPLES)]
     Scenario(NewScenarioArgs),
-    /// Write out a whole preset and its client programs in presets/PRESET, to read or to edit them
+    /// Copy a preset and its client programs to presets/PRESET, where you can read or edit them
     #[command(after_help = EXAMPLES)]
     Preset {
-        /// The name of the preset, as for `new scenario`
+        /// The preset name, as for `new scenario`
         #[arg(value_name = "PRESET")]
         name: String,
     },
-    /// Create a Rust crate with a small native system, its scenarios, a planted bug and workflows for GitHub
+    /// Create a Rust crate with a small native system, its scenarios, a planted bug and GitHub workflows
     #[command(after_help = EXAMPLES)]
     System(NewSystemArgs),
-    /// Create workflows for GitHub Actions that run scenarios of programs, or tests, on pull requests and every night
+    /// Create GitHub Actions workflows that run program scenarios or tests on pull requests and every night
     #[command(after_help = EXAMPLES)]
     Workflows(workflows::NewWorkflowsArgs),
 }
@@ -77,7 +77,7 @@ pub(crate) struct NewSystemArgs {
 pub(crate) struct NewScenarioArgs {
     #[arg(value_name = "SYSTEM", help = system_help())]
     pub system: String,
-    /// The name of the scenario file, without `.toml`
+    /// The scenario file name, without `.toml`
     #[arg(value_name = "NAME")]
     pub name: String,
     /// For a native system, write a scenario with one fault and commented examples of others. The default is a swarm,
@@ -102,7 +102,7 @@ fn system_help() -> String {
 
 const EXAMPLES: &str = "\
 Examples:
-  # write scenarios/etcd/cluster.toml, which tests a cluster of the installed etcd with clients and faults
+  # write scenarios/etcd/cluster.toml, which tests a cluster of installed etcd servers with clients and faults
   cargo dst new scenario etcd cluster
 
   # write the preset itself to presets/etcd, for a scenario to extend instead
@@ -111,7 +111,7 @@ Examples:
   # write scenarios/programs/cache.toml, which tests any unmodified server under crashes and partitions
   cargo dst new scenario programs cache --port 6379 --client redis -- redis-server --protected-mode no
 
-  # write scenarios/programs/shop.toml, which runs `npm test` on this host against the services of a Compose file
+  # write scenarios/programs/shop.toml, which runs `npm test` on this host against the Compose services
   cargo dst new scenario compose.yaml shop -- npm test
 
   # run these scenarios on GitHub Actions; use the URL from which you obtained Seedbed

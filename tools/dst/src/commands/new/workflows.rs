@@ -42,7 +42,8 @@ pub(crate) struct NewWorkflowsArgs {
     /// Let the workflows install Seedbed from this git repository; required, because Seedbed is not published
     #[arg(long, value_name = "URL")]
     pub git: Option<String>,
-    /// Run the Rust or Go tests with `dst test`, including cluster tests [default: without a directory `scenarios`]
+    /// Run the Rust or Go tests with `dst test`, including cluster tests [default: on if there is no `scenarios`
+    /// directory]
     #[arg(long)]
     pub tests: bool,
 }
@@ -107,7 +108,7 @@ fn check_scenarios(registry: &Registry<'_>) -> Result<()> {
         }
     }
     let title = format!("expected a scenario of programs in `{}`, found only native systems", scenarios::DIRECTORY);
-    Err(BadInput::error(title, "a crate that `cargo dst new system` has created has its own workflows"))
+    Err(BadInput::error(title, "a crate created by `cargo dst new system` has its own workflows"))
 }
 
 /// The options of `cargo install` that select the source of `dst`.

@@ -92,7 +92,7 @@ pub(crate) struct ReplayArgs {
     /// Allow --keep to overwrite an existing file
     #[arg(long, requires = "keep")]
     pub force: bool,
-    /// Print all faults, the values that the seed has drawn, and the digest of only what the system could observe
+    /// Print all faults, the values that the seed drew, and the digest of only what the system could observe
     #[arg(short, long, conflicts_with = "json")]
     pub verbose: bool,
     /// Print JSON, one object per line; the last object is the result of the run
@@ -138,14 +138,15 @@ const EXAMPLES: &str = "\
 This command executes one run again, exactly as it ran in the sweep, and prints its faults, its verdict and the \
 explanation of any failure. A sweep prints the replay command for each bug that it finds.
 
-That command names the run as SEED@DIGEST, and uses its saved inputs. If the replay is another run nevertheless, it \
-says so, and the exit code is not 0. A bare SEED runs on today's files. To test a fix, use `cargo dst retest`.
+That command names the run as SEED@DIGEST, and uses its saved inputs. If the replay still differs from that run, the \
+command says so, and the exit code is not 0. A bare SEED runs on the current files. To test a fix, use `cargo dst \
+retest`.
 
 Examples:
   # reproduce a run
   cargo dst replay SCENARIO SEED
 
-  # also print the settings that the seed has drawn
+  # also print the settings that the seed drew
   cargo dst replay SCENARIO SEED --verbose
 
   # print its trace

@@ -1,7 +1,7 @@
 //! `dst retest`: tells whether the bug of a saved run is fixed.
 //!
-//! One passing replay proves little, because an edit of the code turns a seed into another run. So the command has
-//! three steps:
+//! One passing replay proves little, because an edit of the code makes a seed produce a different run. So the command
+//! has three steps:
 //!
 //! 1. It runs the saved seed on today's code. If the bug occurs, a short search only measures what is left of it.
 //! 2. It determines the *rate* of the bug: the share of seeds that failed with the `old_code`.
@@ -62,18 +62,18 @@ pub(crate) struct RetestArgs {
     /// A scenario file, a saved run, or a bundle directory written by `dst sweep --bundles`
     #[arg(value_name = "SCENARIO")]
     scenario: PathBuf,
-    /// The run as the sweep has named it; not needed for a saved run
+    /// The run name that the sweep printed; not needed for a saved run
     #[arg(value_name = "SEED@DIGEST")]
     seed: Option<RunName>,
     #[command(flatten)]
     planted: Planted,
-    /// Disable the planted bugs that a saved run lists, which stands for their fix
+    /// Disable the planted bugs that a saved run lists, as if they were fixed
     #[arg(long, conflicts_with = "planted")]
     no_planted: bool,
     /// Stop starting new runs after this much real time; the answer is inconclusive if too few have passed by then
     #[arg(long = "for", value_name = "DURATION", value_parser = flags::timeout, default_value = "10m")]
     lasts: Duration,
-    /// Search other seeds than those from 0 on; the first seed is derived from the label
+    /// Derive the first seed from this label, instead of starting at 0
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
     label: Option<String>,
     #[command(flatten)]
@@ -84,10 +84,10 @@ pub(crate) struct RetestArgs {
 }
 
 const EXAMPLES: &str = "\
-Almost any edit turns a seed into another run, which may pass although the bug is still there. So this command first \
-tries the seed on today's code, and then further seeds of the scenario in which the bug was found. Their number \
-follows from how often the bug occurred, and the search lasts at least ten seconds. If few failures are known, it \
-measures that rate with the saved inputs.
+Almost any edit makes a seed produce a different run, which may pass although the bug is still there. So this command \
+first tries the seed on the current code, and then further seeds of the scenario in which the bug was found. Their \
+number follows from how often the bug occurred, and the search lasts at least ten seconds. If few failures are known, \
+it measures that rate with the saved inputs.
 
 Examples:
   # take the replay command that the sweep printed, and replace `replay` with `retest`

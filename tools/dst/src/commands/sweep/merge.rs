@@ -49,7 +49,7 @@ pub(crate) struct MergeArgs {
 }
 
 const EXAMPLES: &str = "\
-This command combines the results of the shards of a sweep, prints the summary, and exits with the verdict of the \
+This command combines the results from the shards of a sweep, prints the summary, and exits with the verdict of the \
 whole sweep. The shards must share one results directory, or their directories must be copied into one. The sweep \
 that this build ran is selected. If a shard has not finished, the summary is partial and shows the command that \
 resumes the shard.
@@ -65,7 +65,8 @@ Examples:
   # report which bugs are new, ongoing, fixed or back
   cargo dst merge results --trends report.html
 
-The summary has the code coverage if the shards were run with --coverage. Here the flag is needed only for its file.
+The summary includes code coverage if the shards were run with --coverage. With this command, the flag is needed only \
+to write an LCOV file.
 
 --bundles repeats the failing runs, so it needs the same build and scenarios as the sweep.
 
@@ -88,7 +89,7 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
             programs::prefer("this sweep")?;
         }
         if args.coverage.is_given() && !directory.definition.request.measures_code {
-            let title = format!("the sweep {} has not measured its code coverage", directory.quoted());
+            let title = format!("the sweep {} did not measure code coverage", directory.quoted());
             return Err(BadInput::error(title, "run its shards again with --coverage"));
         }
         let output = Output { console, json: args.reports.json, files, bundles: args.bundles.create()? };

@@ -44,8 +44,8 @@ pub(crate) struct SweepArgs {
     /// The seeds to run for each scenario: A to B-1, or 0 to N-1
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     pub seeds: Option<Range<u64>>,
-    /// Stop starting new runs after this much real time [default: 60s, unless --seeds is given; the test suite of an
-    /// application ends after the first tier of its points]
+    /// Stop starting new runs after this much real time [default: 60s, unless --seeds is given; a sweep of an
+    /// application's test suite ends after the first tier of fault points]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub lasts: Option<Duration>,
     /// Label the sweep, for example with the date; the first seed is derived from the label
@@ -102,7 +102,7 @@ Examples:
   # in CI, run each seed twice, and write a JUnit report and a bundle for each bug
   cargo dst sweep --seeds 200 --verify --junit report.xml --bundles bugs
 
-  # run new seeds every night, and verify that the sweep finds a planted bug (here, one of the example system kv)
+  # run new seeds every night, and verify that the sweep finds a planted bug (here, a bug in the example kv)
   cargo dst sweep --label 2026-12-26 --for 1h --canary rsm.executes-again --results results
 
   # run 200 shards of one hour each on Slurm

@@ -32,7 +32,7 @@ const REFUSED: [(&[&str], &str); 4] = [
 /// The flags that were given for `go test`.
 #[derive(Debug, Args)]
 #[command(
-    next_help_heading = "Options of `go test` (one dash also works; -count is --seeds, -timeout is --virtual-timeout)"
+    next_help_heading = "Options from `go test` (one dash also works; -count is --seeds, -timeout is --virtual-timeout)"
 )]
 #[group(id = "go")]
 pub(super) struct GoFlags {

@@ -120,17 +120,18 @@ pub(crate) struct TestArgs {
 const EXAMPLES: &str = "\
 This command builds the tests of the Cargo workspace or Go module in the current directory, and runs each test in the \
 simulator with many seeds. Each seed schedules threads differently, and each failure is reported with a command that \
-replays it. The tests need no changes.
+replays it. The tests need no changes. Cluster tests, which use the seedbed-test crate to start nodes and inject \
+faults, run in the same way.
 
 Examples:
   cargo dst test                                 run the tests of this package with many seeds
   cargo dst test --seeds 5000 --workspace --lib  run all Rust unit tests with more seeds
   cargo dst test sleeps -- --nocapture           run matching Rust tests, and show their output
-  cargo dst test ./... -run Sleeps -v            run matching tests of a Go module
+  cargo dst test ./... -run Sleeps -v            run matching Go tests
   cargo dst test -- ./run-tests.sh               run any command; it passes if its exit code is 0
 
 A test that fails with every seed is run once on the host, to distinguish a bug from a limitation of the simulator. \
-If it passes there, and the simulator has declined one of its requests, its verdict is unknown (exit code 4). Doctests \
+If it passes there, and it used a feature that is not simulated, its verdict is unknown (exit code 4). Doctests \
 and targets with `harness = false` are not run. The file `dst-test.toml` can list known failures. See \
 \"Running your existing tests\" in the Seedbed book.";
 

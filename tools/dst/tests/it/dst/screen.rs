@@ -105,4 +105,5 @@ fn help_groups_the_commands() {
         &help,
         &["\nFind bugs:\n  sweep ", "\nUnderstand and fix a failure:\n  replay ", "\nExamples:\n", "\nExit codes:\n"],
     );
+    assert_has(&help, &["cluster tests", "Compose file"]);
 }

@@ -198,7 +198,7 @@ fn it_is_an_error_if_there_is_nothing_to_measure() {
     let error = dst(&native, "sweep . --seeds 1 --coverage").end().expect(BAD_INPUT).err.join("\n");
     assert_has(&error, &["expected a scenario that runs an executable"]);
     dst(&native, "sweep . --seeds 1 --results results").end().expect(PASSED);
-    assert_has(&dst(&native, "merge results --coverage").end().expect(BAD_INPUT).err.join("\n"), &["has not measured"]);
+    assert_has(&dst(&native, "merge results --coverage").end().expect(BAD_INPUT).err.join("\n"), &["did not measure"]);
 }
 
 #[test]
