@@ -42,7 +42,7 @@ impl CrashStates {
 impl fmt::Display for CrashStates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CrashStates { opened, points, runs, complete_runs, cut_runs, complete } = *self;
-        write!(f, "crash states: {opened} opened at {}; ", count(points, "point"))?;
+        write!(f, "crash states: {opened} checked at {}; ", count(points, "crash point"))?;
         match (runs, complete) {
             (1, true) => write!(f, "exhaustive"),
             (1, false) if cut_runs > 0 => {

@@ -80,7 +80,7 @@ impl Retested {
                 text += &self.grounds();
                 let seeds = Rate { failed: 0, runs: self.passed };
                 let bound = rate::upper_bound(self.trials);
-                let unit = if self.bug.request.is_some() { " at each point" } else { "" };
+                let unit = if self.bug.request.is_some() { " at each fault point" } else { "" };
                 format!("FIXED: {seeds}, so below {bound}{unit}; was {}", self.before.share()).green().to_string()
             }
             Answer::UnmetExpectation(why) => format!("FAILS IN ANOTHER WAY: {why}").red().to_string(),
@@ -117,7 +117,7 @@ impl Retested {
     fn grounds(&self) -> String {
         let Replay { faults, request, witnesses, .. } = &self.bug;
         let mut text = match request {
-            Some(request) => format!("  all points of `{request}` were tried\n"),
+            Some(request) => format!("  all fault points of `{request}` were tried\n"),
             None if faults.is_empty() => String::new(),
             None => format!("  its faults still take effect: {}\n", faults.join(", ")),
         };

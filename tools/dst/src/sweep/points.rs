@@ -126,7 +126,7 @@ impl FirstTier {
         if per_period == 0 {
             return Ok(None);
         }
-        batch.observer.say(&format!("listing the points of {}\n", subject.loaded.scenario.path()));
+        batch.observer.say(&format!("listing the fault points of {}\n", subject.loaded.scenario.path()));
         Ok(Some(match first_report(subject, batch)?.and_then(|report| report.programs.points) {
             Some(points) => FirstTier::new(points.first_tier() as u64, per_period),
             // The suite has no points or does not pass, and one run says so.

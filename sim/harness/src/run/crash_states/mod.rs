@@ -49,10 +49,10 @@ impl PowerLoss {
         matches!(self.state, CrashState::Enumerated(_))
     }
 
-    /// Identifies the power loss in a report, as in `0.002000000s (point 7, state 2)`.
+    /// Identifies the power loss in a report, as in `0.002000000s (crash point 7, state 2)`.
     fn describe(&self) -> String {
         let kind = if self.is_enumerated() { "state" } else { "random state" };
-        format!("{} (point {}, {kind} {})", Stamp(self.at_ns), self.point, self.number)
+        format!("{} (crash point {}, {kind} {})", Stamp(self.at_ns), self.point, self.number)
     }
 }
 

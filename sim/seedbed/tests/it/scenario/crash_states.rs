@@ -284,7 +284,7 @@ fn each_subset_of_the_blocks_is_among_the_states() {
 fn an_acknowledgement_is_a_point_although_the_disk_never_changes_again() {
     // The server changes its disk five times, so the acknowledgement of the unsynced block is point 6.
     let failure = run_blocks("blocks = 1", 100, 1).failure.unwrap();
-    assert!(failure.explanation.ends_with("(point 6, state 1): server-0: the new blocks are 0"), "{failure:?}");
+    assert!(failure.explanation.ends_with("(crash point 6, state 1): server-0: the new blocks are 0"), "{failure:?}");
 }
 
 #[test]

@@ -267,7 +267,7 @@ impl<'a> Evidence<'a> {
         }
         let untried = self.points.min(self.runs).saturating_sub(self.judged_points.len() as u64);
         if untried > 0 {
-            return Some(format!("{untried} of the request's {} had no verdict", count(self.points, "point")));
+            return Some(format!("{untried} of the request's {} had no verdict", count(self.points, "fault point")));
         }
         let idle = self.bug.faults.iter().find(|fault| !self.effective.contains_key(*fault))?;
         Some(format!(

@@ -68,7 +68,7 @@ fn assert_coverage(case: &Case, exit: Exit, replay_says: &str, sweep_says: &str)
         let counts = &json["crash_states"];
         assert_eq!(counts["complete"], coverage.starts_with("exhaustive"));
 
-        let expected = format!("{} opened at {} points; {coverage}", counts["opened"], counts["points"]);
+        let expected = format!("{} checked at {} crash points; {coverage}", counts["opened"], counts["points"]);
         assert_eq!(case.dst(command).expect(exit).line_after("crash states: "), expected);
     }
 }
@@ -105,7 +105,7 @@ fn a_failure_after_a_restart_is_shrunk_explained_and_frozen() {
     assert!(small.contains("[crash_states]") && !small.contains("[[fault]]"), "{small}");
 
     let narrative = case.dst("explain @/small.toml --text").expect(Exit::Passed).out;
-    assert!(narrative.contains("server-0's disk: crash lost") && narrative.contains(" (point "), "{narrative}");
+    assert!(narrative.contains("server-0's disk: crash lost") && narrative.contains(" (crash point "), "{narrative}");
 
     let first = case.dst("replay @/store.toml 1 --freeze --keep @/frozen.toml --json").expect(Exit::BugFound).last();
     let again = case.dst("replay @/frozen.toml --json").expect(Exit::BugFound).last();

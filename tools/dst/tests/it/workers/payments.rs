@@ -179,7 +179,7 @@ fn a_default_sweep_waits_for_the_ports_and_ends_after_the_first_tier_and_a_mix_o
     let project = payments("idempotent slow-start", "");
     project.shell("sed -i 's/points = 99/points = 2/' a.toml");
     let out = project.dst("sweep a.toml").expect(PASSED).out;
-    assert_has(&out, &["tried 5 of 5 points in a.toml, and 0 of 5 in the second tier", "PASS: 8 runs"]);
+    assert_has(&out, &["tried 5 of 5 fault points in a.toml, and 0 of 5 in the second tier", "PASS: 8 runs"]);
 }
 
 #[test]

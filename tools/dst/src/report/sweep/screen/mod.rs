@@ -93,14 +93,18 @@ fn systems_table(summary: &Summary, width: usize) -> String {
 /// How far the sweep has come with the points of a test suite. A *point* is one fault at one call between services.
 fn progress_of_points(row: &ScenarioRow, is_verbose: bool) -> Option<String> {
     let points = row.points.as_ref()?;
-    let first_tier = count((points.total - points.second_tier) as u64, "point");
+    let first_tier = count((points.total - points.second_tier) as u64, "fault point");
     let mut text = format!("tried {} of {first_tier} in {}", points.tried - points.tried_in_second_tier, row.path);
     if points.second_tier > 0 {
         text += &format!(", and {} of {} in the second tier", points.tried_in_second_tier, points.second_tier);
     }
     text += "\n";
-    text += &list_requests("met no fault yet", &points.undisturbed, is_verbose);
-    text += &list_requests("met no fault, for lack of calls between services", &points.without_points, is_verbose);
+    text += &list_requests("no fault injected yet", &points.undisturbed, is_verbose);
+    text += &list_requests(
+        "no fault injected, since they cause no calls between services",
+        &points.without_points,
+        is_verbose,
+    );
     let unsendable = "not tried for races, which need sequential HTTP/1 on a socket";
     text += &list_requests(unsendable, &points.unsendable_pairs, is_verbose);
     Some(text)
