@@ -88,7 +88,7 @@ impl Test {
         panics::start_watching(name);
         let has_succeeded = body(cluster.clone()).finish();
         panics::stop_watching();
-        assert!(has_succeeded, "the test has returned an error");
+        assert!(has_succeeded, "the test returned an error");
         cluster.finish();
     }
 }

@@ -208,7 +208,7 @@ impl Cluster {
                 if tokio::time::timeout_at(deadline, has_grown).await.is_err() {
                     let name = name::<E>();
                     let count = lock_log().events.iter().filter(|event| event.name == name).count();
-                    panic!("{place} has waited in vain for {TIMEOUT:?}; the nodes have emitted {count} of `{name}`");
+                    panic!("{place} timed out after {TIMEOUT:?}; the nodes emitted {count} of `{name}`");
                 }
             }
         }

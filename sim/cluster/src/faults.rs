@@ -70,7 +70,7 @@ impl Fault {
 pub(crate) fn finish() {
     for (fault, place) in DEFERRED.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         if let Some(why) = fault.why_not_fired() {
-            panic!("the fault at {place} has not happened: {why}");
+            panic!("the fault at {place} did not happen: {why}");
         }
     }
 }

@@ -99,7 +99,7 @@ fn simulate(test: &Test) -> Result<String, String> {
         Some(EXIT_BAD_INPUT) if errors.contains(FLAG) => {
             Err(format!("the test needs another version of `dst`; {help}"))
         }
-        _ => Err(format!("`dst` has ended with {}\n{report}{errors}", output.status)),
+        _ => Err(format!("`dst` ended with {}\n{report}{errors}", output.status)),
     }
 }
 

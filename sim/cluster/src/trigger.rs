@@ -180,7 +180,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// Awaiting the result panics after a virtual minute without a match, and describes the nearest miss.
+    /// Awaiting the result panics after a virtual minute without a match, and describes the closest match.
     ///
     /// ```
     /// # use seedbed_test::{Cluster, Node, Trigger};

@@ -196,8 +196,8 @@ fn a_violation_or_an_unexercised_declaration_fails_the_test() {
         ("breaks_an_invariant_with_values", "fails for u64 3 of a: odd"),
         ("breaks_an_invariant_with_values", "found 3"),
         ("has_an_idle_swarm", "injected no fault"),
-        ("misses_its_trigger", "has not happened"),
-        ("waits_in_vain", "have emitted 0 of `u64`"),
+        ("misses_its_trigger", "did not happen"),
+        ("waits_in_vain", "nodes emitted 0 of `u64`"),
         ("has_no_success", "tested nothing"),
     ] {
         assert_contains(&failure_of(name, &[]), &[error]);

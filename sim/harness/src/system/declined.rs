@@ -16,7 +16,7 @@ const GROUP: usize = 3;
 /// program has said about its failure.
 pub(super) fn describe(world: &World, output: &str) -> Vec<String> {
     let lists = [
-        list("programs made requests that the simulator declined", &world.host.declined, output),
+        list("programs requested features that are not simulated", &world.host.declined, output),
         list("programs looked for paths that the host has and their node lacks", &hidden_paths(world), output),
     ];
     lists.into_iter().flatten().collect()

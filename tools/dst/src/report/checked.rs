@@ -78,11 +78,11 @@ pub(crate) fn hidden_anomalies(excuses: &Excuses) -> Option<String> {
     Some(format!("the unknown outcomes could hide up to {}", counts.join(" and ")))
 }
 
-/// Counts the excuses, as in `excused: 2 known-failure, 1 vacuous-run`. Returns `None` if none was used.
+/// Counts the excuses, as in `tolerated: 2 known-failure, 1 vacuous-run`. Returns `None` if none was used.
 pub(crate) fn excuses(excuses: &Excuses) -> Option<String> {
     let counts = Vec::from_iter(excuses.iter().map(|(excuse, uses)| format!("{uses} {}", excuse.name())));
     if counts.is_empty() {
         return None;
     }
-    Some(format!("excused: {}", counts.join(", ")))
+    Some(format!("tolerated: {}", counts.join(", ")))
 }

@@ -10,7 +10,7 @@ const SIGNIFICANT_FAILURES: u64 = 3;
 
 /// The paragraph for a failure that does not depend on the files that the narrative lists as lost.
 pub(crate) const LOSS_IS_IRRELEVANT: &str = "
-The failure also occurs if a power loss keeps all unsynced data, so no missing sync has caused it.
+The failure also occurs if a power loss keeps all unsynced data, so a missing sync did not cause it.
 Data that a process has not yet written to a file is lost in either case.
 ";
 

@@ -94,7 +94,7 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
         text += &indented(&also.explanation);
     }
     if report.outcome != Outcome::Pass && !report.programs.declined.is_empty() {
-        text += &format!("\n{}\n", "programs made requests that the simulator declined".bold());
+        text += &format!("\n{}\n", "programs requested features that are not simulated".bold());
         for what in &report.programs.declined {
             text += &format!("  {what}\n");
         }
@@ -128,7 +128,7 @@ pub(crate) fn death(report: &Report) -> String {
     let failure = report.violations().chain(&report.known).next();
     let (signature, explanation) = failure.map_or(("", ""), |failure| (&failure.signature, &failure.explanation));
     let verdict = match report.outcome {
-        Outcome::Pass => format!("PASS: as declared, it failed with {signature}").green().bold().to_string(),
+        Outcome::Pass => format!("PASS: as expected, it failed with {signature}").green().bold().to_string(),
         Outcome::Fail => format!("FAIL {signature}").red().bold().to_string(),
         Outcome::Unknown | Outcome::Skipped => format!("UNKNOWN {signature}").yellow().bold().to_string(),
     };
@@ -139,7 +139,7 @@ fn verdict(report: &Report) -> String {
     let what = |word: &str| match (&report.failure, &report.declared) {
         (Some(failure), _) => format!("{word} {} at {}", failure.signature, Stamp(failure.at_ns)),
         (None, Some(declared)) => {
-            format!("{word}: as declared, it failed with {} at {}", declared.signature, Stamp(declared.at_ns))
+            format!("{word}: as expected, it failed with {} at {}", declared.signature, Stamp(declared.at_ns))
         }
         (None, None) => word.to_owned(),
     };

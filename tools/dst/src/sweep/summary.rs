@@ -403,7 +403,7 @@ impl ScenarioRow {
         let mut clauses = Vec::new();
         if !self.fails.is_empty() {
             let runs = text::count(self.counters.get(DECLARED).copied().unwrap_or(0), "run");
-            clauses.push(format!("{runs} failed as declared: {}", self.fails.join(", ")));
+            clauses.push(format!("{runs} failed as expected: {}", self.fails.join(", ")));
         }
         for (name, &runs) in &self.counters {
             if let Some(signature) = name.strip_prefix(KNOWN) {

@@ -1,8 +1,8 @@
 //! Explains why a trigger never fired.
 //!
 //! A *candidate* is anything of the kind that a trigger waits for, such as an event with the right name. It must then
-//! meet each [`Condition`] in turn. The *nearest miss* is the first candidate that got furthest, and the report
-//! describes it: "the nearest miss was raft.elected on server-1 at 2.5s, but that was too early".
+//! meet each [`Condition`] in turn. The *closest match* is the first candidate that got furthest, and the report
+//! describes it: "the closest match was raft.elected on server-1 at 2.5s, but that was too early".
 
 use seedbed_core::base::Stamp;
 use seedbed_core::world;
@@ -27,7 +27,7 @@ pub(super) enum Condition {
     Nth(u64),
 }
 
-/// The nearest miss of a trigger so far.
+/// The closest match of a trigger so far.
 pub(super) struct Miss {
     /// The first condition that the candidate has failed.
     unmet: Condition,
@@ -38,8 +38,8 @@ pub(super) struct Miss {
 }
 
 impl Rule {
-    /// Whether a candidate that fails at this condition would be the nearest miss so far. Once a trigger has fired, its
-    /// misses are of no interest.
+    /// Whether a candidate that fails at this condition would be the closest match so far. Once a trigger has fired,
+    /// its misses are of no interest.
     pub(super) fn is_nearest_miss(&self, edge: Edge, unmet: Condition) -> bool {
         let has_fired = match edge {
             Edge::When => self.tried + self.scheduled > 0,
@@ -48,7 +48,7 @@ impl Rule {
         !has_fired && self.misses[edge as usize].as_ref().is_none_or(|miss| miss.unmet < unmet)
     }
 
-    /// Records a candidate that has failed a condition, if it is the nearest miss so far.
+    /// Records a candidate that has failed a condition, if it is the closest match so far.
     pub(super) fn note_miss(&mut self, edge: Edge, unmet: Condition, candidate: &Candidate) {
         if !self.is_nearest_miss(edge, unmet) {
             return;
@@ -90,10 +90,10 @@ impl Rule {
         let last_held = held.map_or(awaited.key(), |(_, key)| key);
         let place = &miss.place;
         let reason = self.explain_unmet(edge, miss);
-        format!("the last condition to hold was `{last_held}`; the nearest miss was {awaited} {place}, but {reason}")
+        format!("the last condition to hold was `{last_held}`; the closest match was {awaited} {place}, but {reason}")
     }
 
-    /// Says how the nearest miss has failed its condition.
+    /// Says how the closest match has failed its condition.
     fn explain_unmet(&self, edge: Edge, miss: &Miss) -> String {
         const GIVEN: &str = "only a condition that the rule has can fail";
         let when = self.trigger(edge);

@@ -235,7 +235,7 @@ impl NameChecker<'_> {
     fn check_probes(&mut self, pattern: &str) {
         let sites = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
         if !self.description.may_have_probe(pattern) && !sites.clone().any(|probe| glob_matches(pattern, probe.name)) {
-            let others = "`dst sweep --verbose` lists the probes that never held";
+            let others = "`dst sweep --verbose` lists the probes that were never hit";
             let help = suggest_closest(pattern, "probes", sites.map(|probe| probe.name), others);
             let problem =
                 Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.span_in_file(Item::Text(pattern)));

@@ -252,7 +252,7 @@ fn a_trigger_that_never_fires_names_its_last_condition_and_its_nearest_miss() {
         ("when = { event = 'toy.beat', where.round = 3, nth = 4 }".to_owned(), "where", "that was only match 3 of 4"),
     ] {
         let skipped = passed(&format!("{cut}\n[[fault]]\n{keys}\ndo.pause = 'self'")).skipped_faults.join("\n");
-        let begins = format!("fault-2 never fired: the last condition to hold was `{last}`; the nearest miss was ");
+        let begins = format!("fault-2 never fired: the last condition to hold was `{last}`; the closest match was ");
         assert!(skipped.starts_with(&begins), "{keys}: {skipped}");
         assert!(skipped.ends_with(&format!(", but {reason}")), "{keys}: {skipped}");
         if keys.contains(beat) {
@@ -260,7 +260,7 @@ fn a_trigger_that_never_fires_names_its_last_condition_and_its_nearest_miss() {
         }
     }
 
-    // There is no nearest miss if the event does not occur in the main phase.
+    // There is no closest match if the event does not occur in the main phase.
     let absent = passed("[[fault]]\nwhen.event = 'toy.poked'\ndo.pause = 'self'");
     assert_eq!(absent.skipped_faults, ["fault-1 never fired: toy.poked did not occur in the main phase"]);
     let early = passed("[[fault]]\nwhen.event = 'sim.booted'\ndo.pause = 'self'");

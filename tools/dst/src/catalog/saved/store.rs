@@ -183,7 +183,8 @@ pub(crate) fn provide(run: &SavedRun, observer: &dyn Observer) -> bool {
 
     if let Err(damage) = inputs.verify(&store.directory) {
         let is_restored = inputs.copy_to(&store.directory, &[]).is_ok();
-        let remedy = if is_restored { "it was restored from the original" } else { "today's files are used instead" };
+        let remedy =
+            if is_restored { "it was restored from the original" } else { "the current files are used instead" };
         observer.say(&format!("warning: a saved input is damaged or was evicted: {damage:#}; {remedy}\n"));
         if !is_restored {
             return false;

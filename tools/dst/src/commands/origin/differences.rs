@@ -80,7 +80,7 @@ impl Origin<'_> {
         text += if changes.is_empty() { "\n" } else { "; since then:\n" };
         text += &changes::list(&changes);
         if is_built || !changes.is_empty() {
-            text += &format!("--current-build uses today's files; to test a fix: {}\n", self.command("retest"));
+            text += &format!("--current-build uses the current files; to test a fix: {}\n", self.command("retest"));
         }
         text
     }
@@ -99,7 +99,7 @@ impl Origin<'_> {
         } else if inputs::are_copies() {
             "the inputs are the saved ones, so the scenario or a variable of `pass_env` has changed".to_owned()
         } else {
-            "the store does not have this run; the scenario, the code or a file of the host has changed".to_owned()
+            "this run has no saved inputs; the scenario, the code or a host file has changed".to_owned()
         }
     }
 

@@ -182,7 +182,7 @@ impl<'a> Origin<'a> {
         // Without the saved run, it is unknown whether the digest is that of the variant.
         let is_missing = self.args.seed.is_some() && self.stored.is_none() && self.bundle.is_none();
         if is_missing && name::differing_digest(self.record.as_ref()?, report).is_some() {
-            console.say("the store does not have the run that was named, so this is a run of today's files\n");
+            console.say("the named run has no saved inputs, so the current files are used\n");
         }
         None
     }

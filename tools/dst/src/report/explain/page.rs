@@ -47,7 +47,7 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
     };
     let signature = match (run.failure(), &report.declared) {
         (Some(failure), None) => format!("{} at {}", failure.signature, Stamp(failure.at_ns)),
-        (Some(failure), Some(_)) => format!("as declared, with {} at {}", failure.signature, Stamp(failure.at_ns)),
+        (Some(failure), Some(_)) => format!("as expected, with {} at {}", failure.signature, Stamp(failure.at_ns)),
         (None, _) => format!("{} of virtual time", Stamp(report.virtual_ns)),
     };
 

@@ -52,7 +52,7 @@ pub(super) fn page(summary: &Summary) -> String {
 
     let never =
         summary.missed_probes.iter().map(|never| [format!("{}!", never.kind), code(&never.name), code(&never.at)]);
-    page.table("Probes that never held", ["probe", "name", "where"], never);
+    page.table("Probes that were never hit", ["probe", "name", "where"], never);
     let counters = summary.counters.iter().map(|(name, times)| [code(name), times.to_string()]);
     page.table("Counters", ["counter", "count"], counters);
     page.0

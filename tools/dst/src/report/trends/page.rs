@@ -269,7 +269,7 @@ fn idle(trends: &Trends) -> String {
     let probes = trends.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
     let probes = table("probes", ["probe", "where"], probes);
     section("idle", "Idle scenarios", "no bug in any sweep, and no operation or no fault", &scenarios)
-        + &section("probes", "Probes that never held", "in any sweep", &probes)
+        + &section("probes", "Probes that were never hit", "in any sweep", &probes)
 }
 
 fn sweeps(trends: &Trends) -> String {

@@ -185,7 +185,7 @@ pub(super) fn attention(trends: &Trends) -> Vec<String> {
 pub(super) fn idle(trends: &Trends) -> Vec<String> {
     let counts = [
         (trends.idle_scenarios.len(), "scenario", "never found a bug, and reached nothing that others did not"),
-        (trends.idle_probes.len(), "probe", "never held in any sweep"),
+        (trends.idle_probes.len(), "probe", "not hit in any sweep"),
     ];
     counts.iter().filter(|(n, ..)| *n > 0).map(|(n, noun, what)| format!("{} {what}", count(*n as u64, noun))).collect()
 }

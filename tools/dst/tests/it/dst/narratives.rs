@@ -238,7 +238,7 @@ fn many_faults_leave_room_for_the_history_of_the_subject() {
 #[test]
 fn the_traffic_of_an_unrelated_component_is_only_counted() {
     let narrative = narrative("");
-    assert_in_order(&narrative, &["fails\n", "folded as routine: 46 meter.counted\n"]);
+    assert_in_order(&narrative, &["fails\n", "routine events omitted: 46 meter.counted\n"]);
     assert_eq!(narrative.matches("meter.").count(), 1, "{narrative}");
 }
 

@@ -39,8 +39,8 @@ fn unmet(entries: &str, seeds: u64) -> String {
 fn a_trigger_that_never_fires_is_a_warning_in_a_short_sweep_and_inconclusive_in_a_long_one() {
     let screen = sweep(NEVER, "--seeds 19").expect(Exit::Passed).out;
     assert_has(&screen, &["`fault-1` (line 6) never happened in 19 runs"]);
-    assert!(!screen.contains("excused"), "{screen}");
-    assert_has(&sweep(NEVER, "--seeds 19 --verbose").out, &["excused: 1 short-sweep"]);
+    assert!(!screen.contains("tolerated:"), "{screen}");
+    assert_has(&sweep(NEVER, "--seeds 19 --verbose").out, &["tolerated: 1 short-sweep"]);
 
     // Twenty runs are enough, unless the rule is optional or is enabled in only some of them.
     assert_has(&unmet(&format!("{PAUSE}{NEVER}"), 20), &["the trigger `fault-2` (line 10)", "`optional = true`"]);

@@ -412,7 +412,7 @@ fn the_suggested_copy_has_the_data_that_the_power_loss_takes() {
 fn the_suggested_copy_follows_the_write_that_has_triggered_the_power_loss() {
     let scenario = power_loss().replace("at = '100ms'", "when = { syscall_exit = 'write', where.path = '/index' }");
     let narrative = narrative(&scenario);
-    assert_has(&narrative, &["as the power loss has left them"]);
+    assert_has(&narrative, &["as the power loss left them"]);
 
     // Without that flag the command asks for stacks. Its error proves that the suggested moment is after the crash.
     let stacks = suggestion(&narrative).replace(" --copy-files files", "");

@@ -332,7 +332,7 @@ fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
     let client = server.replace("roles.server", "roles.client");
     let scenario = format!("{client}history.model = 'none'\n");
     let ended = dst_on(&scenario, "replay FILE 1").expect(Exit::BugFound);
-    let list = "programs made requests that the simulator declined";
+    let list = "programs requested features that are not simulated";
     let hint = "issued after 2026-01-01, set `date`";
     assert_has(&ended.out, &[list, "\n  io_setup\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999", hint]);
     assert!(!ended.out.contains("io_uring"), "libuv tries that for each loop: {}", ended.out);

@@ -213,12 +213,12 @@ fn a_planted_bug_is_found_by_a_failure_that_the_scenario_declares() {
     let flags = "tests/others/declared.toml --seeds 20 --planted forgetful.stale";
     let ended = dst(&format!("sweep {flags}")).expect(Exit::Passed);
     assert!(ended.out.contains("FOUND after"), "{}", ended.out);
-    assert!(ended.out.contains("failed as declared: linearizable"), "{}", ended.out);
+    assert!(ended.out.contains("failed as expected: linearizable"), "{}", ended.out);
     let summary = dst(&format!("sweep {flags} --json")).expect(Exit::Passed).last();
     assert_eq!((&summary["passed"], &summary["planted"][0]["found"]), (&20.into(), &true.into()));
     let replay = summary["planted"][0]["first"]["replay"].as_str().unwrap();
     let ended = dst(replay.strip_prefix("cargo dst ").unwrap()).expect(Exit::Passed);
-    assert!(ended.out.contains("PASS: as declared, it failed with linearizable at "), "{}", ended.out);
+    assert!(ended.out.contains("PASS: as expected, it failed with linearizable at "), "{}", ended.out);
     assert!(ended.out.contains("not linearizable from"), "{}", ended.out);
 }
 

@@ -115,7 +115,7 @@ fn inspect_power_loss<'a>(facts: &Facts<'a>, loss: &'a Record) -> Option<Inspect
     let first_of_nanosecond = records.partition_point(|record| record.at_ns < loss.at_ns);
     let (purpose, at_ns) = match records[first_of_nanosecond].kind {
         Kind::Fault => ("copy the files just before the power loss", loss.at_ns),
-        _ => ("copy the files as the power loss has left them", loss.at_ns + 1),
+        _ => ("copy the files as the power loss left them", loss.at_ns + 1),
     };
     Some(Inspection { purpose, at_ns, node, look: Look::Files })
 }

@@ -189,7 +189,7 @@ fn notes(
     let is_suite_under_faults = application.is_some() && facts.faults().next().is_some();
     if !programs.declined.is_empty() && !is_suite_under_faults {
         let declined: Vec<&str> = programs.declined.iter().map(String::as_str).collect();
-        notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
+        notes.push(format!("programs requested features that are not simulated: {}", declined.join(", ")));
     }
 
     notes.extend(facts.routine.note());

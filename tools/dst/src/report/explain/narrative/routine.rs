@@ -70,7 +70,7 @@ impl<'a> Routine<'a> {
         if types.len() > NAMED_TYPES {
             parts.push(text::count((types.len() - NAMED_TYPES) as u64, "more type"));
         }
-        (!parts.is_empty()).then(|| format!("folded as routine: {}", parts.join(", ")))
+        (!parts.is_empty()).then(|| format!("routine events omitted: {}", parts.join(", ")))
     }
 }
 

@@ -33,7 +33,7 @@ fn table_of_files(failure: &Failure, directory: &Path) -> String {
     let files = [
         ("trace.txt", "every event, one line each: time, node, kind"),
         ("history.jsonl", "the invocations and responses of clients, one operation per line"),
-        (PAGE, "an HTML page with the narrative of the failure, and every event with its causes"),
+        (PAGE, "an HTML page that explains the failure, and shows every event with its causes"),
         (FROZEN, "the run with all draws fixed"),
         ("report.json", "verdict, digests, faults and counters"),
     ];
@@ -41,7 +41,7 @@ fn table_of_files(failure: &Failure, directory: &Path) -> String {
         text += &format!("| `{file}` | {what} |\n");
     }
     if directory.join(inputs::MANIFEST).exists() {
-        let what = "every file of the host that the run has read; **they may hold secrets**";
+        let what = "every host file that the run read; **they may hold secrets**";
         text += &format!("| `{}`, `{}/` | {what} |\n", inputs::MANIFEST, inputs::FILES);
     }
     if directory.join(DETAILS).exists() {

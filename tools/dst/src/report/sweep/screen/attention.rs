@@ -99,10 +99,10 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
-        routine("scenario", "with declared or known failures, which do not fail a run", declared.collect()),
+        routine("scenario", "with expected or known failures, which do not fail a run", declared.collect()),
         routine("expectation", "not enforced: the sweep is too short", explained(Consequence::TooFewRuns)),
         topic("expectation", "of [expect.sweep] not met so far, and not enforced", explained(Consequence::NotEnforced)),
         topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),
-        Topic { most: 0, ..routine("probe", "never held in any run", never.collect()) },
+        Topic { most: 0, ..routine("probe", "not hit in any run", never.collect()) },
     ]
 }
