@@ -11,7 +11,7 @@ mod crash_state;
 mod ops;
 pub mod transactions;
 
-use std::any::{TypeId, type_name};
+use std::any::TypeId;
 use std::marker::PhantomData;
 
 pub use ::check::{
@@ -105,16 +105,16 @@ impl Finished {
     /// run vacuous. It is [`Verdict::Inapplicable`] if they did not, as in a scenario with a different workload, and
     /// also if no operation succeeded at all, because such a run is reported as vacuous anyway.
     pub fn without_a_success<O: Op>(&self) -> Option<Verdict> {
-        (!self.history.has_ok_of(TypeId::of::<O>())).then(|| self.unchecked(O::KINDS, type_name::<O>()))
+        (!self.history.has_ok_of(TypeId::of::<O>())).then(|| self.unchecked(O::KINDS))
     }
 
-    fn unchecked(&self, kinds: &[&str], op: &str) -> Verdict {
+    fn unchecked(&self, kinds: &[&str]) -> Verdict {
         let invoked = self.history.entries().iter().enumerate().filter(|(_, entry)| kinds.contains(&entry.kind));
         if invoked.clone().next().is_none() || self.history.ok_count() == 0 {
             return Verdict::Inapplicable;
         }
         let why = if invoked.clone().any(|(_, entry)| entry.is_ok()) {
-            format!("no `{op}` succeeded, only operations of another type")
+            "the operations that succeeded do not have the type that this check reads".to_owned()
         } else {
             format!("the clients tried {}", self.history.summarize(invoked.map(|(index, _)| index)))
         };
