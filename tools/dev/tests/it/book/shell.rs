@@ -136,7 +136,7 @@ impl Shell {
             .replace("target/debug/dst", "\"$0\"")
             .replace(" SEED", &format!(" {}", self.seed))
             .replace("--path systems", &format!("--path {}/systems", root().display()))
-            .replace("~/.local/share/seedbed/source", &root().display().to_string())
+            .replace("~/seedbed", &root().display().to_string())
             .replace(" SCENARIO ", &format!(" {} ", self.scenario))
             .replace(" TIME ", &format!(" {} ", self.time));
         let script = format!("PATH='{}':$PATH; {}{line} 2>&1", self.bin.path().display(), self.prelude);
