@@ -1,4 +1,4 @@
-//! The example systems, which only the `dst` of a clone has.
+//! The example systems, which only the `dst` of a clone or of the release archive has.
 
 /// Their names, so that an error can tell the reader of an example where to find the system.
 pub(crate) const SYSTEMS: &[&str] = &[

@@ -1,11 +1,11 @@
-//! The `dst` command as users install it. It tests programs, and has none of the repository's example systems.
+//! The `dst` command as Cargo installs it. It tests programs, and has none of the repository's example systems.
 
 mod examples;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let help = "it is one of the example systems, which are available only in a clone of Seedbed";
+    let help = "it is one of the example systems, which are available in a clone of Seedbed";
     seedbed_tools::set_omitted_systems(examples::SYSTEMS, help);
     #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
     seedbed_tools::plug_in(&seedbed_programs::Plugin);

@@ -1,11 +1,18 @@
 //! `dst-programs`: the `dst` of this repository with programs plugged in. The plain `dst` starts it when it needs them.
+//!
+//! With the feature `archive`, this is the `dst` of the release archive, so that its first sweep needs no compiler.
 
 mod systems;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    seedbed_tools::set_commit(env!("DST_COMMIT"));
+    if cfg!(feature = "archive") {
+        // No commit is set, because trends must follow the commits of the user's project.
+        seedbed_tools::disable_alias();
+    } else {
+        seedbed_tools::set_commit(env!("DST_COMMIT"));
+    }
     #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
     seedbed_tools::plug_in(&seedbed_programs::Plugin);
     seedbed_tools::main(systems::all())

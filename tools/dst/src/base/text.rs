@@ -18,8 +18,11 @@ pub(crate) fn short(ns: u64) -> String {
 /// The path by which the user has started this program, if Cargo has no alias for it.
 static OWN_PATH: OnceLock<String> = OnceLock::new();
 
-/// Declares that this program was installed, so that printed commands must not begin with [`ALIAS`].
-pub(crate) fn disable_alias() {
+/// Declares that this program is installed, so that the commands in its help and hints do not begin with `cargo dst`.
+///
+/// Call this function before [`main`](crate::main()) if you distribute a `dst` with systems of your own. A program
+/// without native systems need not call it.
+pub fn disable_alias() {
     OWN_PATH.get_or_init(|| quoted(&env::args_os().next().unwrap_or_default().to_string_lossy()));
 }
 
