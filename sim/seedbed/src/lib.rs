@@ -128,9 +128,9 @@ pub use ::check::models;
 /// The path is followed by one or more systems. Each is a value of a type that implements [`System`], or `*boxed` for a
 /// boxed [`DynSystem`]. The options `seeds` and `crate` have the same meaning as for [`#[seedbed::test]`](test).
 ///
-/// The test for `scenarios/kv/slow-leader.toml` is named `scenario::kv_slow_leader`, and passes if a sweep with the same
-/// seeds would pass, so it also checks `[expect.sweep]`. A failing test prints the commands that replay, shrink and
-/// explain the run. See [`testing`] for the environment variables that select the seeds.
+/// The test for `scenarios/kv/slow-leader.toml` is named `scenario::kv_slow_leader`, and passes if a sweep with the
+/// same seeds would pass, so it also checks `[expect.sweep]`. A failing test prints the commands that replay, shrink
+/// and explain the run. See [`testing`] for the environment variables that select the seeds.
 ///
 /// Cargo does not rebuild when a file is added to the directory. Until the next build, the test
 /// `scenario::added_since_the_build` runs any new files. To test several directories, call the macro in a separate
