@@ -17,6 +17,7 @@ jobs:
       matrix:
         step:
           - test
+          - slow
           - readme
           - presets
           - shop

@@ -81,6 +81,7 @@ fn the_manual_has_a_page_for_each_listed_command() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_of_several_systems_is_an_overview_that_ends_with_a_next_step() {
     let run = |line: &str, code| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_dst"));

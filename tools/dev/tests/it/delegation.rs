@@ -66,6 +66,7 @@ fn a_failed_build_affects_only_the_commands_that_need_programs() {
 
 /// With uncommitted changes, only the executable that has begun a sweep may continue it.
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_of_programs_is_resumed_and_merged_by_the_same_executable() {
     let project = project();
 

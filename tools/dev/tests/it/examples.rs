@@ -69,6 +69,7 @@ fn the_examples_of_help_texts_work_in_each_row() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_examples_of_the_references_work() {
     let readmes = [".github/CONTRIBUTING.md", "scenarios/README.md", "seeds/README.md"].map(|file| root().join(file));
     let mut commands = 0;
@@ -82,6 +83,7 @@ fn the_examples_of_the_references_work() {
 
 /// The commands in prose and in `sh` blocks. [`book`] runs the `console` blocks, exactly as they are.
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_examples_of_the_book_work() {
     let mut commands = 0;
     for page in book::pages() {
@@ -93,6 +95,7 @@ fn the_examples_of_the_book_work() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_examples_of_doc_comments_work() {
     let directories = ["sim", "systems", "tools/dst/src"];
     let mut commands = 0;

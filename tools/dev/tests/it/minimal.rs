@@ -137,6 +137,7 @@ fn without_name(table: &Table, name: &str) -> Option<Table> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn results_are_1_minimal_and_independent_of_jobs() {
     // The second bug takes five times as long to shrink.
     for name in ["pb.stale-read"].into_iter().chain(seeds::is_search().then_some("raft.candidate-before-sync")) {
@@ -159,6 +160,7 @@ fault = [
 "#;
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_failure_that_depends_on_exact_timing_shrinks() {
     let directory = tempfile::tempdir().unwrap();
     let name = "wal.ignore-sync-error";

@@ -59,6 +59,7 @@ fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_scenario_for_a_preset_is_short_and_names_the_packages_if_the_server_is_missing() {
     let directory = tempfile::tempdir().unwrap();
     let help = dst(directory.path(), "new scenario --help", PASSED);
@@ -138,6 +139,7 @@ fn a_new_scenario_passes_and_its_fault_happens_in_each_row() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
@@ -185,6 +187,7 @@ fn the_keys_that_a_new_scenario_suggests_in_comments_are_valid() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_shipped_scenarios_have_no_warnings() {
     let root = crate::root();
     assert!(dst(root, "check --deny-warnings", PASSED).ends_with("scenarios: all right\n"));

@@ -94,6 +94,7 @@ fn a_fault_under_a_breakpoint_has_the_address_of_the_instruction() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_loop_on_plain_loads_is_preempted_at_the_same_point_in_each_run() {
     for subject in c_subjects("spins") {
         for args in [&["spin"][..], &["spin", "in a child"], &["generated"]] {

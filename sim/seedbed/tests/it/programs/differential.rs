@@ -232,6 +232,7 @@ fn sockets_pipes_and_epoll_agree_with_linux() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn files_and_directories_agree_with_linux() {
     check("files", FILES);
 }

@@ -65,6 +65,7 @@ fn answer_in(output: &str) -> &str {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn each_probe_gets_the_answer_of_linux_also_with_fixed_addresses() {
     let directory = tempfile::tempdir().unwrap();
     for linking in ["-pie", "-no-pie"] {

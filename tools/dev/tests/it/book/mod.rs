@@ -61,6 +61,7 @@ pub(crate) fn references() -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn every_code_block_matches_the_real_output_or_source() {
     let pages = pages().into_iter().filter(|page| !page.ends_with(COURSE) && !page.ends_with(SHOP));
     let commands = check_each(pages, |page| check_page(&fs::read_to_string(page).unwrap()));

@@ -83,6 +83,7 @@ kill = 1
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_failure_ends_the_run_unless_it_is_known() {
     let absurd = lines(&["is absurd"]);
     assert_has(&failure(&writing(&absurd, "")), &["always:is absurd: "]);

@@ -33,6 +33,7 @@ fn counters(scenario: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_concurrent_program_is_started_once_for_all_sessions() {
     let starts_and_ops = |keys: &str, sessions: u32| {
         let workload = format!("[[workload]]\nname = 'mixed'\nargs = {{ concurrency = {sessions}, think = '20ms' }}\n");
@@ -77,6 +78,7 @@ fn a_late_answer_to_a_closed_session_is_ignored_and_a_restarted_client_goes_on()
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_concurrent_program_that_does_not_start_is_an_error_in_the_scenario() {
     let client = "
         command = 'sh'
@@ -101,6 +103,7 @@ fn a_drawn_model_selects_among_the_operations() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_custom_operation_must_work_before_the_faults_and_after_them() {
     let with_custom = |quirk: &str, name: &str| scenario(quirk, &format!("{REGISTER}custom = ['{name}']"));
     assert!(counters(&with_custom("", "command"))["op.custom.ok"].as_u64() >= Some(2));
@@ -150,6 +153,7 @@ pub(super) const RESTARTS: &str = "
 ";
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_restart_that_changes_the_data_is_shown_and_shrunk_to_its_commands() {
     assert!(counters(&(with_dump("") + RESTARTS))["kill"].as_u64() > Some(1));
 

@@ -164,6 +164,7 @@ fn a_disk_fault_is_limited_to_the_files_that_now_have_matching_names() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn only_the_swarm_of_an_application_draws_these_faults_and_its_dependencies_get_no_errno() {
     // The faults that the swarm plans for six seeds, as one text.
     let plans = |keys: &str| {

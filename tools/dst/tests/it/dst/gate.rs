@@ -134,6 +134,7 @@ fn a_match_on_a_newer_release_than_the_last_seen_one_has_a_note() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_rate_of_a_described_bug_counts_only_that_bug() {
     let rare = "[[expect.known]]\nsignature = 'restart:differs'\ndescription = 'Rare'\nfields.keys = '.'\nrate = 0.0";
     dst_on(&(with_known("rate = 1.0") + rare), "sweep FILE --seeds 6").expect(Exit::Passed);
@@ -142,6 +143,7 @@ fn the_rate_of_a_described_bug_counts_only_that_bug() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_avoidable_bug_fails_the_sweep_and_is_named_only_on_its_evidence() {
     let screen = |keys| dst_on(&with_avoidable(keys), "sweep FILE --seeds 1..2").expect(Exit::BugFound).out;
     let named = screen("symptoms = ['restart']\nfields.changed = 'c1'");
@@ -281,6 +283,7 @@ fn calm_swarm(scenario: &str, keys: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_upgrade_reaches_each_server_unless_it_is_left_out() {
     let upgrade = "upgrade.settings.release = '3.0'\n";
     let summary = calm_swarm(&store(""), upgrade);
@@ -295,6 +298,7 @@ fn an_upgrade_reaches_each_server_unless_it_is_left_out() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn busy_maintenance_has_actions_and_stops_no_server() {
     let scenario = format!("actions.tidy.call = 'command'\n{}[swarm]\ntimeout = '50ms'\nactions = ['tidy']", store(""));
 

@@ -49,6 +49,7 @@ fn a_client_program_gets_its_choices_after_the_setup_and_again_after_a_restart()
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_history_is_checked_at_the_level_of_the_run() {
     let scenario = |quirk_from: &str| {
         format!(

@@ -374,6 +374,7 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn roles_build_one_binary_with_their_own_features_and_profiles() {
     let package = tempfile::tempdir().unwrap();
     let manifest = "package = { name = 'gated', edition = '2024' }

@@ -219,6 +219,7 @@ fn setup_runs_in_order_on_the_named_nodes_when_the_servers_are_ready() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_step_that_fails_is_an_error_in_the_scenario_with_its_output() {
     let step = "echo no such; echo table >&2; exit 3";
     let output = r"exited with code 3 and the output `no such\ntable\n`";
@@ -254,6 +255,7 @@ fn a_server_that_exits_is_reported_in_place_of_a_step_that_fails_later() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_step_that_times_out_with_only_some_seeds_is_a_failure_of_those_runs() {
     // The drawn setting is the command itself: `true` or `false`.
     let setup = "settings.works = { chance = 0.5 }\nsetup = { run = '{works}', retry = true }";

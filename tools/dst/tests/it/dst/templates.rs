@@ -157,6 +157,7 @@ pub(super) fn run_error(scenario: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn each_model_accepts_a_correct_server_and_rejects_one_that_forgets() {
     let eventual = "history.level = 'eventual'";
     let kill = "
@@ -378,6 +379,7 @@ fn a_run_without_its_smoke_test_sends_nothing_during_the_setup() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_level_of_the_history_can_be_drawn_with_a_setting() {
     // Transactions need the store's client program. The server does not isolate them.
     let scenario = format!(
@@ -511,6 +513,7 @@ fn later_requests_use_the_groups_of_the_handshake_and_of_earlier_replies() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_command_takes_the_place_of_a_connection() {
     let get = "{ run = 'cat /{key}', empty = 'No such file' }";
     let put = "{ run = ['sh', '-c', 'echo $0 >/{key}', '{value}'] }";
@@ -543,6 +546,7 @@ fn assert_smoke_test_fails(scenario: &Scenario, operation: &str, help: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_smoke_test_notices_a_wrong_request() {
     let unknown_command = PUT.replace("put", "set");
     assert_smoke_test_fails(&register(GET, &unknown_command), "write", r"found `ERROR unknown command set\n`");
@@ -565,6 +569,7 @@ fn the_smoke_test_notices_a_wrong_request() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_smoke_test_notices_a_wrong_pattern() {
     let never_matches = PUT.replace("OK", "STORED");
     assert_smoke_test_fails(&register(GET, &never_matches), "write", r"matches `^STORED\n`, found `OK\n`");

@@ -36,6 +36,7 @@ fn an_interrupted_shrink_writes_the_best_scenario_so_far() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_run_that_aborts_or_hangs_is_explained_and_exported_up_to_there() {
     let directory = scenarios(&[("s", "seeds = { abort = [1], hang = [2] }")]);
     for (run, signature) in [("s.toml 1", "process:abort"), ("s.toml 2 --timeout 200ms", "process:hang")] {
@@ -47,6 +48,7 @@ fn a_run_that_aborts_or_hangs_is_explained_and_exported_up_to_there() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_interrupted_run_is_traced_and_explained_up_to_there() {
     let directory = scenarios(&[("s", "seeds = { hang = [1] }")]);
     for (command, code, text) in

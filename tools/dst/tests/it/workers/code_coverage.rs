@@ -137,6 +137,7 @@ fn the_screen_has_the_files_and_the_largest_functions_that_were_never_entered() 
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn measuring_changes_no_digest_beside_other_breakpoints() {
     for flags in ["-O2 -fPIE -pie", "-O2 -no-pie"] {
         let coverage = Project::in_c(flags).assert_same_digests("watched");

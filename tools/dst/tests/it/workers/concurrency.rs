@@ -34,6 +34,7 @@ impl TestProgram {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_race_between_two_plain_stores_needs_memory_breakpoints_and_shrinks_to_one_of_them() {
     let program = TestProgram::new();
     let printed = find_failure(program.0.path(), "-- ./subject publishes", "consume: Assertion", 200);
@@ -57,6 +58,7 @@ fn memory_breakpoints_leave_a_loop_that_computes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_deadlock_beside_a_ticker_names_the_holders_and_does_not_end_the_other_seeds() {
     let printed = TestProgram::new().dst("test --seeds 20 -- ./subject deadlocks", BUG_FOUND);
     let holders = ["which the main thread holds", "which thread 102 holds", " in lock_backwards"];
@@ -65,11 +67,13 @@ fn a_deadlock_beside_a_ticker_names_the_holders_and_does_not_end_the_other_seeds
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_long_wait_for_a_thread_that_works_is_no_deadlock() {
     assert_has(&TestProgram::new().dst("test --seeds 1 --json -- ./subject waits", PASSED), &[r#""long-wait":1"#]);
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_failure_that_needs_a_stall_is_a_warning_with_the_shortest_one() {
     let program = TestProgram::new();
     let printed = program.dst("test --seeds 60 -- ./subject hopes", PASSED);

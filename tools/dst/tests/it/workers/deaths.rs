@@ -72,6 +72,7 @@ fn a_panic_during_unwinding_reports_both_panics() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
     let directory = scenarios(&[(
         "s",
@@ -105,6 +106,7 @@ fn a_stack_overflow_fails_one_seed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn exceeding_the_memory_limit_makes_one_seed_unknown() {
     costs_one_seed("seeds = { allocate = [3] }", "--memory 256MiB", "unknown:out-of-memory");
 }
@@ -151,6 +153,7 @@ fn a_huge_timeout_is_accepted_unless_it_overflows() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_flood_of_output_is_truncated_in_the_explanation() {
     let failure = costs_one_seed("seeds = { flood = [3] }", "--timeout 200ms", "process:hang");
     assert!(failure["explanation"].as_str().unwrap().len() < 10_000, "{failure}");
@@ -168,6 +171,7 @@ fn binary_output_does_not_corrupt_the_reports() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_destructor_that_blocks_is_reported_as_a_hang() {
     let failure = costs_one_seed("seeds = { block-in-drop = [3] }", "--timeout 200ms", "process:hang");
     names_the_place(&failure);
@@ -285,6 +289,7 @@ fn a_sweep_whose_workers_do_not_start_is_a_harness_error() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_history_that_overwhelms_its_check_is_kept_in_the_bundle() {
     for (how, flags, signature) in [
         ("hang-check", "--timeout 200ms", "unknown:timeout"),

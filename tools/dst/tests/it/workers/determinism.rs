@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{BUG_FOUND, HARNESS_FAILED, PASSED, dst, scenarios, sweep};
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_result_is_the_same_with_any_number_of_workers() {
     let directory = scenarios(&[("a", "seeds = { abort = [3], panic = [4, 5] }"), ("b", "seeds = { exit = [0, 6] }")]);
     // `--fail-fast` leaves one failure and the summary.

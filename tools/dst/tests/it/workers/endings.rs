@@ -74,6 +74,7 @@ fn agree(directory: &TempDir, what: &str, verdict: Ending, run: impl Fn(&str) ->
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn all_reports_agree_on_the_verdict_of_a_finished_sweep() {
     let directory = directory();
     for (line, verdict) in [
@@ -212,6 +213,7 @@ fn a_sweep_that_is_killed_keeps_its_bugs_and_no_earlier_pass() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn text_from_code_under_test_breaks_no_report() {
     let directory = scenarios(&[("s", &format!("seeds = {{ markup = {:?} }}", Vec::from_iter(0..40)))]);
     let ended = dst(&directory, &format!("sweep s.toml --seeds 40 --verbose {FILES}")).end().expect(BUG_FOUND);

@@ -81,6 +81,7 @@ fn without_snapshots(directory: &TempDir, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn seeds_that_share_a_setup_boot_once_and_equal_their_runs_from_the_start() {
     let directory = store("sync", &format!("{SHARED}[swarm]\ndisk_errors = false\nfull_disks = false\n"));
     let (ended, [_, snapshots, continuations]) = count_processes(&directory, "sweep . --seeds 16 --jobs 1 --verify");
@@ -116,6 +117,7 @@ fn seeds_that_share_a_setup_differ_from_the_main_phase_on() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn processes_and_memory_do_not_grow_over_many_runs_from_one_snapshot() {
     // The seeds must share their setup, so only their number is that of the sample.
     let runs = seeds::sample(60, 1000).count();
@@ -144,6 +146,7 @@ fn processes_and_memory_do_not_grow_over_many_runs_from_one_snapshot() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_run_whose_snapshot_is_killed_is_made_from_its_start() {
     let directory = store("lazy", &format!("{SHARED}{CRASH}"));
     let line = "sweep . --seeds 8 --jobs 1 --json";
@@ -160,6 +163,7 @@ fn a_run_whose_snapshot_is_killed_is_made_from_its_start() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_limits_hold_for_the_children_of_a_snapshot() {
     // The first seed has no fault and leaves a snapshot. The second one restarts the server.
     for (mode, limit, signature) in [("hang", "--timeout TIME", "process:hang"), ("grow", "--memory 256MiB", "memory")]
@@ -194,6 +198,7 @@ fn no_child_outlives_a_sweep_that_is_killed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn crash_states_from_forks_equal_those_from_the_start() {
     for (mode, code) in [("sync", 0), ("lazy", 1)] {
         let directory = store(mode, "main = '300ms'\n[crash_states]\nof = 'server'\ncount = 0\nenumerate = 12\n");
@@ -204,6 +209,7 @@ fn crash_states_from_forks_equal_those_from_the_start() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
     let directory = store("lazy", CRASH);
     let seed =

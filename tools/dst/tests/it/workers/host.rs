@@ -122,6 +122,7 @@ fn a_missing_library_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_goes_on_with_the_earlier_version_of_an_executable_or_a_library() {
     for (change, note) in [
         ("mv bad.so lib/libcode.so", "libcode.so` has other contents"),
@@ -142,6 +143,7 @@ fn a_sweep_goes_on_with_the_earlier_version_of_an_executable_or_a_library() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bundle_that_cannot_be_written_has_no_replay_line() {
     let directory = project();
     shell(&directory, "mv bad.so lib/libcode.so");

@@ -369,6 +369,7 @@ fn a_server_whose_image_lacks_its_command_is_an_error_and_not_a_bug() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_failure_names_its_image_and_replays_without_it_or_with_another_cache() {
     // This output would reveal any detail of the cache, such as a path or an inode number, that leaked into the run.
     let config = shell_config("stat / /a; cat /proc/self/maps; exit 3");

@@ -149,6 +149,7 @@ fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_limit_of_the_host_is_named() {
     for (misbehaviour, limit, cause) in [("allocate", "-d 400000", "`ulimit -d`"), ("hang", "-S -t 1", "`ulimit -t`")] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {misbehaviour} = [0] }}"))]);

@@ -115,6 +115,7 @@ fn refuses(project: &TempDir, command: &str, out: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn each_command_refuses_an_invalid_output_path() {
     let project = project();
     // Not even root can create a file in /proc.
@@ -131,6 +132,7 @@ fn each_command_refuses_an_invalid_output_path() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_command_replaces_only_its_own_unedited_output() {
     let project = project();
     let file = project.path().join("out");

@@ -82,6 +82,7 @@ pub(super) fn only_bug(project: &Project, seeds: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn attempts_from_snapshots_equal_those_from_the_start_and_shards_add_up() {
     let project = Project::new();
 

@@ -151,6 +151,7 @@ fn a_replay_has_the_same_result_in_a_worker_as_with_a_trace_and_loses_no_output(
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
     let project = Project::new();
     project.write("program/src/main.rs", "fn main() { missing() }");
@@ -172,6 +173,7 @@ fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
     let project = Project::new();
     let bundle = project.bundle("");
@@ -213,6 +215,7 @@ fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
     let project = Project::new();
     let bundle = project.bundle("--no-shrink");
@@ -229,6 +232,7 @@ fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_kept_run_of_a_program_must_keep_its_verdict_but_not_its_digest() {
     let project = Project::new();
     project.dst("replay stopped.toml 1 --keep kept.toml").expect(BUG_FOUND);
@@ -244,6 +248,7 @@ fn a_kept_run_of_a_program_must_keep_its_verdict_but_not_its_digest() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn shards_need_no_build_and_are_not_mixed_with_those_of_another_program() {
     let project = Project::new();
     let shard = |index| project.dst(&format!("sweep calm.toml --seeds 3 --shard slice:{index}/3 --results results"));
@@ -262,6 +267,7 @@ fn shards_need_no_build_and_are_not_mixed_with_those_of_another_program() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_trace_and_the_narrative_show_output_and_the_fault_terminate() {
     let project = Project::new();
     let trace =
@@ -300,6 +306,7 @@ fn the_error_for_an_omitted_system_says_how_to_build_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_loop_that_never_yields_is_named_by_its_place() {
     let project = Project::new();
     let summary = project.dst_until_hang("sweep spin.toml --seeds 1 --json").expect(BUG_FOUND).summary();
@@ -374,6 +381,7 @@ impl Project {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bundle_keeps_what_a_script_starts_and_names_another_dst() {
     let project = Project::with_forks(0);
     let summary = project.dst("sweep forks.toml --seeds 1 --json --verify --bundles out").expect(BUG_FOUND).summary();
@@ -472,6 +480,7 @@ fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped()
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_limits_of_a_run_hold_for_child_processes() {
     let sweep = "sweep forks.toml --seeds 1 --json";
 

@@ -21,6 +21,7 @@ fn build(directory: &TempDir, source: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
     let directory = tempfile::tempdir().unwrap();
     let dst = |line: &str, code| run(command(line).current_dir(&directory), code);

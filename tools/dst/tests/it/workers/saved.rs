@@ -144,6 +144,7 @@ fn the_printed_line_replays_after_any_change_and_names_the_change() {
 const ENDLESS_SWEEP: &str = "sweep app.toml --seeds 100000000 --jobs 1 --json";
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_goes_on_beside_edits_and_saves_the_version_that_it_has_read() {
     let project = Project::new();
     let running = project.start(&format!("{ENDLESS_SWEEP} --verify"));
@@ -165,6 +166,7 @@ fn a_sweep_goes_on_beside_edits_and_saves_the_version_that_it_has_read() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_copies_of_a_killed_sweep_are_removed_but_not_those_of_a_running_one() {
     let project = Project::new();
     let sweep_from_copies = || {
@@ -263,6 +265,7 @@ fn a_sweep_goes_on_if_it_cannot_save_a_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn only_a_fix_counts_as_fixed() {
     let project = Project::new();
     let run = project.find_bug();
@@ -301,6 +304,7 @@ fn only_a_fix_counts_as_fixed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
     let ci = Project::new();
 
@@ -319,6 +323,7 @@ fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_corpus_entry_whose_run_has_changed_gets_further_seeds() {
     let project = Project::new();
     project.dst(&format!("replay {} --keep kept.toml", project.find_bug())).expect(BUG_FOUND);
@@ -344,6 +349,7 @@ fn a_search_finds_a_bug_that_has_moved_to_other_seeds() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_corpus_entry_of_a_test_tests_the_checkout_that_it_is_in() {
     let first = Project::new();
     first
@@ -362,6 +368,7 @@ fn a_corpus_entry_of_a_test_tests_the_checkout_that_it_is_in() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_native_run_is_named_compared_and_retested() {
     let project = Project::in_directory(scenarios(&[("s", "seeds = {}")]));
     let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
@@ -379,6 +386,7 @@ fn a_native_run_is_named_compared_and_retested() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_shards_of_a_test_have_the_failures_of_the_whole() {
     let project = Project::new();
     let failures = |shard: &str| {
@@ -418,6 +426,7 @@ fn the_line_that_announces_a_bug_replays_after_the_command_is_killed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_rest_of_a_bug_has_its_own_rate_and_a_label_selects_other_seeds() {
     let project = Project::new();
     project.edit("flaky", "128", "16");
@@ -435,6 +444,7 @@ fn the_rest_of_a_bug_has_its_own_rate_and_a_label_selects_other_seeds() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_suite_that_runs_fewer_tests_is_not_fixed() {
     let project = Project::new();
     let summary = |counts: &str| format!("echo '=== {counts} in 0.01s ==='");
@@ -455,6 +465,7 @@ fn a_suite_that_runs_fewer_tests_is_not_fixed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_forbidden_line_is_not_fixed_by_other_words() {
     let project = Project::new();
     let invariant =
@@ -471,6 +482,7 @@ fn a_forbidden_line_is_not_fixed_by_other_words() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_test_can_have_known_failures() {
     let project = Project::new();
     let test_with = |expectations: &str| {

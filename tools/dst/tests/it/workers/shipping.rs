@@ -55,6 +55,7 @@ fn submissions(directory: &TempDir) -> usize {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_shard_uses_neither_the_executable_nor_the_mount_of_its_node() {
     for node in ["rm -r server app", "cp /bin/false server; echo bad >app/word"] {
         let directory = project(GREPS, "app");
@@ -64,6 +65,7 @@ fn a_shard_uses_neither_the_executable_nor_the_mount_of_its_node() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_code_coverage_of_copies_is_that_of_their_originals() {
     let directory = project(GREPS, "app");
     let here = dst(&directory, "sweep . --seeds 12 --coverage --json").end().expect(PASSED).summary();
@@ -88,6 +90,7 @@ fn a_printed_job_has_the_libraries_and_a_shard_refuses_a_changed_one() {
 
 /// With the seeds 0 to 3, which are the trial runs, `N` is never 3.
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_command_that_no_trial_run_has_used_is_copied_when_a_shard_needs_it() {
     let directory = project("[ $N != 3 ] || tac /app/word && exec sleep 99", "app");
     // The second submission must not take the copy of this file for a scenario.
@@ -99,6 +102,7 @@ fn a_command_that_no_trial_run_has_used_is_copied_when_a_shard_needs_it() {
 
 /// The paths take as much room as those of a real `/usr/lib`.
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
     let directory = project("ls /app | grep -q large && grep -q good /app/word && exec sleep 99", "app");
     fs::File::create(directory.path().join("app/large")).unwrap().set_len(1 << 30).unwrap();
@@ -111,6 +115,7 @@ fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bug_of_a_shard_must_repeat_on_this_host() {
     let directory = project("grep -q good /app/word && sleep 0.5 && exit 3; exec sleep 99", "app");
     let summary = on_slurm(&directory, &format!("{SLURM} --bundles bugs"), "", "").expect(BUG_FOUND).summary();

@@ -14,6 +14,7 @@ roles.client.connect.port = 80
 "#;
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_server_that_hangs_in_every_start_is_an_error_and_not_a_bug() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("server.c"), "int main(void) { for (volatile long n = 0;; n++); }").unwrap();

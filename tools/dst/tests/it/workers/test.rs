@@ -85,6 +85,7 @@ pub(super) fn run_block_of_guide(directory: &str, run: impl Fn(&str) -> String) 
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
     let printed = run_block_of_guide("suite", |line| dst(line, BUG_FOUND));
     let (scenario, seed) = failed_run(&printed);
@@ -130,11 +131,13 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_loop_that_never_yields_costs_one_run() {
     assert_has(&run_until_hang(SUITE, "test spins --jobs 1", BUG_FOUND), &["slow::spins ... FAILED, 1 of 1 seed"]);
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
     assert_has(&run_until_hang(SUITE, "test tallies_while_it_waits --seeds 2 --jobs 1", PASSED), &["1 passed"]);
 }
@@ -175,6 +178,7 @@ fn any_file_contains(text: &str, path: &Path) -> bool {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bundle_has_no_file_that_was_only_listed() {
     let out = tempfile::tempdir().unwrap();
     let printed = dst("test lists_its_package --seeds 1 -- --ignored", BUG_FOUND);
@@ -232,6 +236,7 @@ fn take_pid(file: &Path) -> i32 {
 /// The test `leaves_a_daemon` fails in the simulator, so `dst` repeats it on the host. There it starts a daemon, whose
 /// process id goes to the file `DAEMON`, and then waits for `LINGER` seconds.
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn no_process_of_a_run_on_the_host_survives() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("daemon");
@@ -274,6 +279,7 @@ fn no_process_of_a_run_on_the_host_survives() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
     let printed = dst("test flaky --seeds 30 -- --skip counts", BUG_FOUND);
     assert_has(&printed, &["is deadlocked", "a short read", "WouldBlock", "--plain-loopback", "0 passed; 5 failed"]);
@@ -291,6 +297,7 @@ fn neither_an_unsimulated_call_nor_an_empty_selection_passes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn flags_select_as_those_of_cargo_do() {
     let listed = dst("test -p suite --lib -F extra good::s extra -- --list --skip sees", PASSED);
     assert!(listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests in suite/lib/suite\n"), "{listed}");
@@ -301,6 +308,7 @@ fn flags_select_as_those_of_cargo_do() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn tests_that_disturb_each_other_are_found_together_and_named() {
     assert_has(&dst("test sharing --seeds 5", PASSED), &["3 passed"]);
 
@@ -367,6 +375,7 @@ fn an_unsimulated_request_does_not_excuse_a_failure_of_only_some_seeds() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_default_number_of_seeds_depends_only_on_the_work() {
     let result = |jobs| {
         let printed = dst(&format!("test sleeps_often --jobs {jobs}"), PASSED);

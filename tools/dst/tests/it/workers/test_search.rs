@@ -35,6 +35,7 @@ fn dst(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn each_bug_of_a_test_has_its_replay_line_and_its_bundle() {
     // The keys of the hasher depend on the seed, so each assertion fails with a third of the seeds.
     let package = package(
@@ -59,6 +60,7 @@ fn each_bug_of_a_test_has_its_replay_line_and_its_bundle() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn seeds_go_to_the_tests_that_have_choices() {
     let package = package(
         "#[test] fn fixed() {}
@@ -72,6 +74,7 @@ fn seeds_go_to_the_tests_that_have_choices() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_fixed_order_of_a_single_threaded_runtime_is_noted_once() {
     let manifest = "package = { name = 'tasks', edition = '2024' }\nlib.path = 'lib.rs'
         dependencies.tokio = { version = '1', features = ['rt-multi-thread'] }\n[workspace]\n";
@@ -90,6 +93,7 @@ fn the_fixed_order_of_a_single_threaded_runtime_is_noted_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_rust_thread_is_preempted_between_an_atomic_and_a_plain_store() {
     let package = package(
         r#"use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
