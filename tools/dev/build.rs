@@ -1,13 +1,14 @@
 //! Stamps the program with its commit, so that `dst merge` can check that all shards come from one build.
 //!
-//! Without git, or outside of a repository, the commit is `unknown`. `-dirty` is appended if a source differs from the
-//! commit. Of the scenario files, only the embedded presets count: the others have their hashes in every summary.
+//! That is the last commit that changed a source, so a commit of documentation or scenarios needs no new link. Without
+//! git, or outside of a repository, it is `unknown`. `-dirty` is appended if a source differs from the commit. Of the
+//! scenario files, only the embedded presets count: the others have their hashes in every summary.
 
 use std::path::Path;
 use std::process::Command;
 
 /// The sources of the program, as pathspecs of git.
-const SOURCES: [&str; 11] = [
+const SOURCES: [&str; 12] = [
     ":/Cargo.*",
     ":/.cargo",
     ":/scenarios/presets",
@@ -19,25 +20,34 @@ const SOURCES: [&str; 11] = [
     ":/!tools/bench",
     ":/!tools/book",
     ":/!*/tests/*",
+    ":/!*.md",
 ];
 
 fn main() {
-    println!("cargo::rustc-env=DST_COMMIT={}", commit());
+    let commit = commit();
+    println!("cargo::rustc-env=DST_COMMIT={commit}");
     println!("cargo::rustc-env=DST_TRIPLE={}", std::env::var("TARGET").expect("Cargo sets it"));
 
-    // Everything that moves HEAD writes to the reflog. A repository without a reflog still has HEAD.
-    for file in ["logs/HEAD", "HEAD"] {
-        if let Some(path) = git(&["rev-parse", "--git-path", file]) {
-            rerun_if_changed(&path);
-        }
-    }
     for path in git_on_sources(&["ls-files"]).unwrap_or_default().lines() {
         rerun_if_changed(path);
+    }
+    // No tracked file refers to a new preset.
+    rerun_if_changed("../../scenarios/presets");
+
+    // Cargo links again whenever this script has run, so HEAD is watched only while a commit could change the stamp
+    // without an edit. Everything that moves HEAD writes to the reflog. A repository without a reflog still has HEAD.
+    if commit.ends_with("-dirty") {
+        for file in ["logs/HEAD", "HEAD"] {
+            if let Some(path) = git(&["rev-parse", "--git-path", file]) {
+                rerun_if_changed(&path);
+            }
+        }
     }
 }
 
 fn commit() -> String {
-    let Some(commit) = git(&["rev-parse", "HEAD"]) else { return "unknown".to_owned() };
+    let last = git_on_sources(&["log", "-1", "--format=%H"]).filter(|commit| !commit.is_empty());
+    let Some(commit) = last else { return "unknown".to_owned() };
     let is_clean = git_on_sources(&["status", "--porcelain"]).is_some_and(|changes| changes.is_empty());
     if is_clean { commit } else { format!("{commit}-dirty") }
 }

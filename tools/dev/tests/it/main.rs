@@ -13,6 +13,7 @@
 //! | [`reference`] | the pages of the book that are generated from the code |
 //! | [`repository`] | every step of CI and every unit test is run; the layout of the packages |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
+//! | [`stamp`] | the commit that the build script puts into `dst` |
 //! | [`template`] | the tests of the crate that `dst new system` writes |
 //! | [`examples`] | the commands in help texts, READMEs and docs |
 //! | [`book`] | the output, scenarios and code that the README and the book show; links |
@@ -37,6 +38,7 @@ mod reference;
 mod repository;
 mod schema;
 mod seeds;
+mod stamp;
 #[path = "../../src/systems.rs"]
 mod systems;
 #[allow(dead_code, reason = "it has a `main`")]
