@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
-use std::ops::Deref;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -13,9 +12,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::channel::call;
-use crate::{Fault, FileSystem, Injector, Node, Nodes, Outcome, Swarm, events, faults, node};
+use crate::{Fault, FileSystem, Node, Nodes, Outcome, Swarm, events, faults, node};
 
-/// The nodes of a test. It also has all methods of [`Injector`], which then act at once.
+/// The nodes of a test. Its methods add nodes, [inject faults](#named-faults), and reach into nodes.
 ///
 /// A call that boots nodes returns when each has opened a port, or else after one virtual second. Only the calling
 /// thread waits. The test fails if a node exits or panics, unless it is [supervised](Cluster::supervise).
@@ -25,20 +24,11 @@ use crate::{Fault, FileSystem, Injector, Node, Nodes, Outcome, Swarm, events, fa
 pub struct Cluster {
     /// The name by which libtest knows the running test.
     pub(crate) test: &'static str,
-    injector: Injector,
-}
-
-impl Deref for Cluster {
-    type Target = Injector;
-
-    fn deref(&self) -> &Injector {
-        &self.injector
-    }
 }
 
 impl Cluster {
     pub(crate) fn new(test: &'static str) -> Cluster {
-        Cluster { test, injector: Injector::new() }
+        Cluster { test }
     }
 
     /// Adds a node that calls `main` at each boot.

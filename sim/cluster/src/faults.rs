@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::channel::call;
 use crate::units::{size, time};
-use crate::{Bytes, Clock, Disk, DnsAnswer, Link, MessageFault, Nodes, Sectors, Trigger};
+use crate::{Bytes, Clock, Cluster, Disk, DnsAnswer, Link, MessageFault, Nodes, Sectors, Trigger};
 
 /// The faults that wait for a trigger or a delay, each with the source line that has asked for it.
 static DEFERRED: Mutex<Vec<(Fault, &Location<'_>)>> = Mutex::new(Vec::new());
@@ -75,18 +75,14 @@ pub(crate) fn finish() {
     }
 }
 
-/// Injects faults, which have the names and the effects of those in scenario files; see "Faults" in the Seedbed book.
+/// The timing of a fault, which [`Cluster::when`], [`Cluster::delayed`] and [`Cluster::lasting`] return.
 ///
-/// A [`Cluster`](crate::Cluster) has all of these methods too. Each panics if its fault cannot happen, such as the
-/// crash of a node that the test has already crashed. A node that a swarm or a fault point has stopped is booted for
-/// it.
+/// It has the same [named faults](Cluster#named-faults) as a [`Cluster`].
 ///
 /// ```
 /// # use std::time::Duration;
 /// # use seedbed_test::{Cluster, Node, Trigger};
-/// # fn test(cluster: Cluster, a: Node, b: Node, c: Node) {
-/// let split = cluster.partition(a, [b, c]);
-/// split.heal();
+/// # fn test(cluster: Cluster, a: Node) {
 /// cluster.when(Trigger::syscall_entry("fsync").on(a)).lasting(Duration::from_secs(1)).crash(a);
 /// # }
 /// ```
@@ -99,11 +95,37 @@ pub struct Injector {
     duration: Option<Duration>,
 }
 
-impl Injector {
-    pub(crate) fn new() -> Injector {
-        Injector { trigger: None, delay: None, duration: None }
-    }
+/// Defines each method for [`Injector`], and for [`Cluster`], where it uses an injector without any timing. The
+/// documentation goes to `Cluster`, where most tests call the method.
+macro_rules! on_cluster_and_injector {
+    ($(
+        $(#[$doc:meta])*
+        pub fn $name:ident $(<$generic:ident>)? (&$this:ident $(, $argument:ident: $type:ty)*) -> $result:ty $body:block
+    )+) => {
+        /// # Named faults
+        ///
+        /// These faults have the names and the effects of those in scenario files; see "Faults" in the Seedbed book.
+        /// They begin at once, unless they follow [`when`](Cluster::when) or [`delayed`](Cluster::delayed).
+        ///
+        /// Each method panics if its fault cannot happen, such as the crash of a node that the test has already
+        /// crashed. A node that a swarm or a fault point has stopped is booted for it.
+        impl Cluster {$(
+            $(#[$doc])*
+            #[track_caller]
+            pub fn $name $(<$generic>)? (&self $(, $argument: $type)*) -> $result {
+                Injector::new().$name($($argument),*)
+            }
+        )+}
 
+        impl Injector {$(
+            #[doc = concat!("As [`Cluster::", stringify!($name), "`], with the timing of this injector.")]
+            #[track_caller]
+            pub fn $name $(<$generic>)? (&$this $(, $argument: $type)*) -> $result $body
+        )+}
+    };
+}
+
+on_cluster_and_injector! {
     /// Returns an injector whose faults wait for a trigger. The test fails at its end if that has never fired.
     ///
     /// ```
@@ -142,10 +164,6 @@ impl Injector {
         Injector { delay: Some(delay), ..self.clone() }
     }
 
-    fn acts_at_once(&self) -> bool {
-        self.trigger.is_none() && self.delay.is_none()
-    }
-
     /// Loses all packets between two sets of nodes. Any other node still reaches both.
     ///
     /// ```
@@ -154,7 +172,6 @@ impl Injector {
     /// let split = cluster.partition(nodes[0], &nodes[1..]);
     /// # }
     /// ```
-    #[track_caller]
     pub fn partition(&self, one: impl Nodes, other: impl Nodes) -> Fault {
         self.inject(json!({ "partition": { "groups": [one.names(), other.names()] } }))
     }
@@ -170,7 +187,6 @@ impl Injector {
     /// held.heal();
     /// # }
     /// ```
-    #[track_caller]
     pub fn hold(&self, one: impl Nodes, other: impl Nodes) -> Fault {
         let clog = |from, to| json!({ "clog": { "from": from, "to": to } });
         self.send_rules(&[clog(one.names(), other.names()), clog(other.names(), one.names())])
@@ -184,7 +200,6 @@ impl Injector {
     /// cluster.reset(Node::CLIENT, a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn reset(&self, one: impl Nodes, other: impl Nodes) -> Fault {
         self.send_rules(&[json!({ "reset": { "from": one.names(), "to": other.names() } })])
     }
@@ -198,7 +213,6 @@ impl Injector {
     /// cluster.boot(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn crash(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "crash": nodes.names() }))
     }
@@ -211,7 +225,6 @@ impl Injector {
     /// cluster.crash_restart(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn crash_restart(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "crash_restart": nodes.names() }))
     }
@@ -224,12 +237,11 @@ impl Injector {
     /// cluster.wipe(a).heal();
     /// # }
     /// ```
-    #[track_caller]
     pub fn wipe(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "wipe": nodes.names() }))
     }
 
-    /// Copies the disks for [`Injector::restore_disk`]. The copies may lack unsynced data, as after a power loss.
+    /// Copies the disks for [`Cluster::restore_disk`]. The copies may lack unsynced data, as after a power loss.
     ///
     /// ```
     /// # use seedbed_test::*;
@@ -240,7 +252,6 @@ impl Injector {
     /// cluster.restore_disk(a).heal();
     /// # }
     /// ```
-    #[track_caller]
     pub fn snapshot_disk(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "snapshot_disk": nodes.names() }))
     }
@@ -255,7 +266,6 @@ impl Injector {
     /// cluster.delayed(Duration::from_secs(5)).lasting(Duration::from_secs(1)).restore_disk(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn restore_disk(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "restore_disk": nodes.names() }))
     }
@@ -268,7 +278,6 @@ impl Injector {
     /// cluster.kill(a).heal();
     /// # }
     /// ```
-    #[track_caller]
     pub fn kill(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "kill": nodes.names() }))
     }
@@ -283,12 +292,11 @@ impl Injector {
     /// cluster.lasting(grace_period).terminate(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn terminate(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "terminate": nodes.names() }))
     }
 
-    /// As [`Injector::kill`], and gives the nodes new IP addresses, which their names follow.
+    /// As [`Cluster::kill`], and gives the nodes new IP addresses, which their names follow.
     ///
     /// ```
     /// # use seedbed_test::*;
@@ -296,7 +304,6 @@ impl Injector {
     /// cluster.readdress(a).heal();
     /// # }
     /// ```
-    #[track_caller]
     pub fn readdress(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "readdress": nodes.names() }))
     }
@@ -310,7 +317,6 @@ impl Injector {
     /// cluster.lasting(Duration::from_secs(10)).pause(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn pause(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "pause": nodes.names() }))
     }
@@ -324,7 +330,6 @@ impl Injector {
     /// cluster.when(Trigger::syscall_exit("fsync").on(a)).lasting(Duration::from_secs(1)).preempt(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn preempt(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "preempt": nodes.names() }))
     }
@@ -337,7 +342,6 @@ impl Injector {
     /// let cut = cluster.isolate(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn isolate(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "isolate": nodes.names() }))
     }
@@ -350,7 +354,6 @@ impl Injector {
     /// let split = cluster.ring(&nodes);
     /// # }
     /// ```
-    #[track_caller]
     pub fn ring(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "ring": nodes.names() }))
     }
@@ -363,7 +366,6 @@ impl Injector {
     /// let split = cluster.halves(&nodes);
     /// # }
     /// ```
-    #[track_caller]
     pub fn halves(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "halves": nodes.names() }))
     }
@@ -376,7 +378,6 @@ impl Injector {
     /// let split = cluster.bridge(&nodes);
     /// # }
     /// ```
-    #[track_caller]
     pub fn bridge(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "bridge": nodes.names() }))
     }
@@ -390,7 +391,6 @@ impl Injector {
     /// cluster.lasting(Duration::from_secs(3)).disk_stall(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn disk_stall(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "disk_stall": nodes.names() }))
     }
@@ -403,7 +403,6 @@ impl Injector {
     /// let aborted = cluster.abort_journal(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn abort_journal(&self, nodes: impl Nodes) -> Fault {
         self.inject(json!({ "abort_journal": nodes.names() }))
     }
@@ -416,7 +415,6 @@ impl Injector {
     /// cluster.kill_process(postgres, "checkpointer");
     /// # }
     /// ```
-    #[track_caller]
     pub fn kill_process(&self, nodes: impl Nodes, matching: &str) -> Fault {
         self.inject(json!({ "kill_process": { "nodes": nodes.names(), "matching": matching } }))
     }
@@ -429,7 +427,6 @@ impl Injector {
     /// let cut = cluster.one_way(a, b);
     /// # }
     /// ```
-    #[track_caller]
     pub fn one_way(&self, from: impl Nodes, to: impl Nodes) -> Fault {
         self.inject(json!({ "one_way": { "from": from.names(), "to": to.names() } }))
     }
@@ -442,7 +439,6 @@ impl Injector {
     /// let late_replies = cluster.clog(a, Node::CLIENT);
     /// # }
     /// ```
-    #[track_caller]
     pub fn clog(&self, from: impl Nodes, to: impl Nodes) -> Fault {
         self.inject(json!({ "clog": { "from": from.names(), "to": to.names() } }))
     }
@@ -456,12 +452,11 @@ impl Injector {
     /// cluster.link(&nodes, &nodes, Link::new().latency(Duration::from_millis(20)));
     /// # }
     /// ```
-    #[track_caller]
     pub fn link(&self, from: impl Nodes, to: impl Nodes, set: Link) -> Fault {
         self.inject(json!({ "link": { "from": from.names(), "to": to.names(), "set": set.0 } }))
     }
 
-    /// Disturbs the one message at which a [trigger](Injector::when) has fired.
+    /// Disturbs the one message at which a [trigger](Cluster::when) has fired.
     ///
     /// ```
     /// # use seedbed_test::*;
@@ -469,7 +464,6 @@ impl Injector {
     /// cluster.when(Trigger::sent("^HTTP/1.1 200").on(a)).message(MessageFault::Status(502));
     /// # }
     /// ```
-    #[track_caller]
     pub fn message(&self, fault: MessageFault) -> Fault {
         self.inject(json!({ "message": fault.value() }))
     }
@@ -482,7 +476,6 @@ impl Injector {
     /// cluster.when(Trigger::syscall_entry("rename").on(a)).errno("ENOSPC");
     /// # }
     /// ```
-    #[track_caller]
     pub fn errno(&self, name: &str) -> Fault {
         self.inject(json!({ "errno": name }))
     }
@@ -496,7 +489,6 @@ impl Injector {
     /// cluster.readdress(a).heal();
     /// # }
     /// ```
-    #[track_caller]
     pub fn dns(&self, nodes: impl Nodes, answer: DnsAnswer) -> Fault {
         self.inject(json!({ "dns": { "nodes": nodes.names(), "answer": answer.name() } }))
     }
@@ -510,7 +502,6 @@ impl Injector {
     /// cluster.slow_cpu(a, Duration::from_millis(1));
     /// # }
     /// ```
-    #[track_caller]
     pub fn slow_cpu(&self, nodes: impl Nodes, poll: Duration) -> Fault {
         self.inject(json!({ "slow_cpu": { "nodes": nodes.names(), "poll": time(poll) } }))
     }
@@ -523,7 +514,6 @@ impl Injector {
     /// cluster.disk_full(a, Bytes(4096));
     /// # }
     /// ```
-    #[track_caller]
     pub fn disk_full(&self, nodes: impl Nodes, free: Bytes) -> Fault {
         self.inject(json!({ "disk_full": { "nodes": nodes.names(), "free": size(free) } }))
     }
@@ -538,7 +528,6 @@ impl Injector {
     /// cluster.crash_restart(a);
     /// # }
     /// ```
-    #[track_caller]
     pub fn bit_rot(&self, nodes: impl Nodes, files: &str, sectors: Sectors) -> Fault {
         self.inject(json!({ "bit_rot": { "nodes": nodes.names(), "files": files, "sectors": sectors.0 } }))
     }
@@ -551,7 +540,6 @@ impl Injector {
     /// cluster.bad_sectors(a, "/data/*", Sectors(2));
     /// # }
     /// ```
-    #[track_caller]
     pub fn bad_sectors(&self, nodes: impl Nodes, files: &str, sectors: Sectors) -> Fault {
         self.inject(json!({ "bad_sectors": { "nodes": nodes.names(), "files": files, "sectors": sectors.0 } }))
     }
@@ -567,7 +555,6 @@ impl Injector {
     /// cluster.crash_loop(a, up, down);
     /// # }
     /// ```
-    #[track_caller]
     pub fn crash_loop(&self, nodes: impl Nodes, up: Duration, down: Duration) -> Fault {
         self.inject(json!({ "crash_loop": { "nodes": nodes.names(), "up": time(up), "down": time(down) } }))
     }
@@ -581,8 +568,8 @@ impl Injector {
     /// cluster.clock(a, Clock::new().ahead(Duration::from_secs(30)));
     /// # }
     /// ```
-    #[track_caller]
-    pub fn clock(&self, nodes: impl Nodes, Clock(mut error): Clock) -> Fault {
+    pub fn clock(&self, nodes: impl Nodes, error: Clock) -> Fault {
+        let Clock(mut error) = error;
         error.insert("nodes".to_owned(), nodes.names().into());
         self.inject(json!({ "clock": error }))
     }
@@ -596,8 +583,8 @@ impl Injector {
     /// cluster.disk(a, Disk::new().sync(Duration::from_millis(50)));
     /// # }
     /// ```
-    #[track_caller]
-    pub fn disk(&self, nodes: impl Nodes, Disk(mut set): Disk) -> Fault {
+    pub fn disk(&self, nodes: impl Nodes, set: Disk) -> Fault {
+        let Disk(mut set) = set;
         let mut fault = json!({ "nodes": nodes.names() });
         // In a scenario, `files` is a key of the fault itself, and not one of the settings of the disk.
         if let Some(files) = set.remove("files") {
@@ -616,9 +603,18 @@ impl Injector {
     /// cluster.swizzle(&nodes, Duration::from_secs(5));
     /// # }
     /// ```
-    #[track_caller]
     pub fn swizzle(&self, nodes: impl Nodes, within: Duration) -> Fault {
         self.lasting(within).inject(json!({ "swizzle": nodes.names() }))
+    }
+}
+
+impl Injector {
+    fn new() -> Injector {
+        Injector { trigger: None, delay: None, duration: None }
+    }
+
+    fn acts_at_once(&self) -> bool {
+        self.trigger.is_none() && self.delay.is_none()
     }
 
     /// Sends one action to the simulator. If it should act at once, this panics unless it has done so.

@@ -80,8 +80,8 @@
 //! seed, so the test must keep its clients working for several seconds, and needs many seeds:
 //! `#[cluster(seeds = 100)]`.
 //!
-//! **A named fault** tests a situation that you have in mind. These are the methods of [`Injector`], which a
-//! [`Cluster`] has too. They act at once, after a delay, or at a [`Trigger`]:
+//! **A named fault** tests a situation that you have in mind. Each is a
+//! [method of `Cluster`](Cluster#named-faults), and begins at once, after a delay, or at a [`Trigger`]:
 //!
 //! ```
 //! # use seedbed_test::{Cluster, Node, Trigger};

@@ -48,7 +48,7 @@ macro_rules! settings {
 }
 
 settings! {
-    /// The changes of [`Injector::link`](crate::Injector::link). Probabilities range from 0 to 1.
+    /// The changes of [`Cluster::link`](crate::Cluster::link). Probabilities range from 0 to 1.
     ///
     /// ```
     /// # use seedbed_test::{BytesPerSecond, Cluster, Link, Node};
@@ -75,7 +75,7 @@ settings! {
 }
 
 settings! {
-    /// The changes of [`Injector::disk`](crate::Injector::disk). Probabilities range from 0 to 1.
+    /// The changes of [`Cluster::disk`](crate::Cluster::disk). Probabilities range from 0 to 1.
     ///
     /// ```
     /// # use seedbed_test::{Cluster, Disk, Node};
@@ -110,7 +110,7 @@ settings! {
 }
 
 settings! {
-    /// The error of the clocks in [`Injector::clock`](crate::Injector::clock).
+    /// The error of the clocks in [`Cluster::clock`](crate::Cluster::clock).
     ///
     /// ```
     /// # use std::time::Duration;
@@ -281,7 +281,7 @@ impl FaultPoints {
     }
 }
 
-/// What [becomes](crate::Injector::message) of one message. A TCP connection neither drops nor duplicates one.
+/// What [becomes](crate::Cluster::message) of one message. A TCP connection neither drops nor duplicates one.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum MessageFault {
@@ -315,7 +315,7 @@ impl MessageFault {
     }
 }
 
-/// How the name server [treats](crate::Injector::dns) a query.
+/// How the name server [treats](crate::Cluster::dns) a query.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum DnsAnswer {

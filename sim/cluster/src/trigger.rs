@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::channel::{Boxed, Deferred};
 use crate::{Cluster, Node, Nodes, events};
 
-/// A moment that a fault [waits for](crate::Injector::when), or that the test [watches](Cluster::watch) for. It fires
+/// A moment that a fault [waits for](Cluster::when), or that the test [watches](Cluster::watch) for. It fires
 /// once. `M` is what it matches: a [`Message`], a [`Syscall`], or a node with its event.
 ///
 /// ```
@@ -176,7 +176,7 @@ impl Cluster {
     /// Watches for the next match of a trigger, from now on. Await the result for what has matched.
     ///
     /// The system keeps running while the test wakes up. To inject a fault at the very moment of a match, use
-    /// [`when`](crate::Injector::when).
+    /// [`when`](Cluster::when).
     ///
     /// # Panics
     ///

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, sleep};
 use std::time::Instant;
 
-use seedbed_test::{CallError, Cluster, Injector, Node, cluster, expose};
+use seedbed_test::{CallError, Cluster, Node, cluster, expose};
 
 use crate::reports::assert_fails;
 use crate::server::{SECOND, call, serve};
@@ -77,8 +77,8 @@ fn a_node_may_wait_only_for_calls_and_expose_several_handles(cluster: Cluster) -
 fn a_call_fails_if_its_node_is_down_or_dies_and_waits_for_a_pause(cluster: Cluster) {
     let a = cluster.node("a", keep_store);
     let nap = || cluster.call(a, (), |_: Store, ()| sleep(10 * SECOND));
-    let kill_process = |injector: &Injector, node: Node| injector.kill_process(node, "--exact");
-    for stop in [Injector::crash, Injector::kill, Injector::crash_restart, kill_process] {
+    let kill_process = |cluster: &Cluster, node: Node| cluster.kill_process(node, "--exact");
+    for stop in [Cluster::crash, Cluster::kill, Cluster::crash_restart, kill_process] {
         let napping = nap();
         sleep(5 * SECOND);
         stop(&cluster, a).heal();

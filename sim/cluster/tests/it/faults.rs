@@ -10,8 +10,8 @@ use std::thread::{sleep, spawn};
 use std::time::Instant;
 
 use seedbed_test::{
-    Bytes, BytesPerSecond, Clock, Cluster, Disk, DnsAnswer, Fault, Injector, Link, MessageFault, Node, Sectors, Swarm,
-    Trigger, cluster,
+    Bytes, BytesPerSecond, Clock, Cluster, Disk, DnsAnswer, Fault, Link, MessageFault, Node, Sectors, Swarm, Trigger,
+    cluster,
 };
 
 use crate::server::{SECOND, ask, reaches, serve, three_servers};
@@ -32,14 +32,14 @@ fn each_node_fault_stops_the_server_until_it_is_healed(cluster: Cluster) {
     let first_address = address();
 
     for fault in [
-        Injector::crash,
-        Injector::kill,
-        Injector::terminate,
-        Injector::readdress,
-        Injector::pause,
-        Injector::preempt,
-        Injector::isolate,
-        Injector::wipe,
+        Cluster::crash,
+        Cluster::kill,
+        Cluster::terminate,
+        Cluster::readdress,
+        Cluster::pause,
+        Cluster::preempt,
+        Cluster::isolate,
+        Cluster::wipe,
     ] {
         assert_breaks(fault(&cluster, a), works);
     }
@@ -89,10 +89,10 @@ fn each_network_fault_cuts_a_link_until_it_is_healed(cluster: Cluster) {
     let all = three_servers(&cluster);
     let [a, b, c] = all;
     let works = || reaches(a, b) && reaches(b, c) && reaches(c, a);
-    for fault in [Injector::partition, Injector::one_way, Injector::clog, Injector::hold] {
+    for fault in [Cluster::partition, Cluster::one_way, Cluster::clog, Cluster::hold] {
         assert_breaks(fault(&cluster, a, b), works);
     }
-    for fault in [Injector::ring, Injector::halves, Injector::bridge] {
+    for fault in [Cluster::ring, Cluster::halves, Cluster::bridge] {
         assert_breaks(fault(&cluster, all), works);
     }
 
@@ -127,7 +127,7 @@ fn each_disk_fault_fails_writes_or_damages_data(cluster: Cluster) {
     assert_breaks(cluster.disk(a, Disk::new().files("*/value").write_error(1.0).sync_error(1.0)), works);
 
     // Damage shows after a power loss, which empties the page cache.
-    for damage in [Injector::bit_rot, Injector::bad_sectors] {
+    for damage in [Cluster::bit_rot, Cluster::bad_sectors] {
         assert!(works());
         damage(&cluster, a, "*/value", Sectors(1));
         cluster.crash_restart(a);
