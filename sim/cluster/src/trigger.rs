@@ -110,6 +110,13 @@ impl Trigger<Message> {
     }
 
     /// Such bytes arrive at a node, whose code has not seen them yet.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.when(Trigger::delivered("^COMMIT").on(a)).crash_restart(a);
+    /// # }
+    /// ```
     pub fn delivered(pattern: &str) -> Trigger<Message> {
         Trigger { when: json!({ "delivered": pattern }), decode: Message::decode }
     }
@@ -135,6 +142,13 @@ impl Trigger<Syscall> {
     }
 
     /// Such a call has succeeded, and the code has not seen its result yet.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.when(Trigger::syscall_exit("rename").on(a)).crash_restart(a);
+    /// # }
+    /// ```
     pub fn syscall_exit(name: &str) -> Trigger<Syscall> {
         Trigger { when: json!({ "syscall_exit": name }), decode: Syscall::decode }
     }
@@ -154,6 +168,13 @@ impl<M> Trigger<M> {
     }
 
     /// Ignores the matches before the n-th, which counts from 1.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.when(Trigger::syscall_entry("fsync").on(a).nth(3)).errno("EIO");
+    /// # }
+    /// ```
     pub fn nth(mut self, n: u64) -> Trigger<M> {
         self.when["nth"] = json!(n);
         self
