@@ -41,9 +41,9 @@ pub use run::{RunError, run, validate};
 pub use run::{attempt, control, fault_points};
 pub use scenario::parse::Scenario;
 pub use system::client::Client;
-pub use system::cluster::Cluster;
 pub use system::instance::DynSystem;
 pub use system::manifest::Manifest;
+pub use system::topology::Topology;
 pub use system::traits::{NoArgs, System};
 
 /// Support for the macros of `seedbed`. It is not part of the public interface.

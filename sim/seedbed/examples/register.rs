@@ -3,7 +3,7 @@ use std::{rc::Rc, time::Duration};
 
 use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use seedbed::{Client, Cluster, Manifest, RunOptions, Scenario, System, node, rand, rpc, time};
+use seedbed::{Client, Manifest, RunOptions, Scenario, System, Topology, node, rand, rpc, time};
 use serde::{Deserialize, Serialize};
 
 struct Forgetful;
@@ -21,7 +21,7 @@ impl System for Forgetful {
         m.name("forgetful", "A register in memory.").role("server", server).client_role("client");
         m.ops::<Op>().workload("mixed", client).check::<Linearizable<Register>>();
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", params.clients);
     }
 }

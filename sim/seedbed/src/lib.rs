@@ -47,7 +47,7 @@
 //!
 //! | items | purpose |
 //! |---|---|
-//! | [`System`], [`Manifest`], [`Cluster`], [`system`] | roles, nodes, selectors and planted bugs |
+//! | [`System`], [`Manifest`], [`Topology`], [`system`] | roles, nodes, selectors and planted bugs |
 //! | [`Client`], [`history`], [`OpError`], [`Phase`] | workloads, and the history of their operations |
 //! | [`check`], [`models`], [`ensure!`], [`violation!`] | invariants, checks of histories and of crash states |
 //! | [`metric`] | consistency latency, recovery time, load balance |
@@ -199,9 +199,9 @@ pub use seedbed_core::{
 #[doc(hidden)]
 pub use seedbed_harness::{Branch, BreakAt, Snapshots, Unreached, Usage, attempt, control, fault_points, tally};
 pub use seedbed_harness::{
-    Client, Cluster, DynSystem, Manifest, Measured, NoArgs, Obligation, Outcome, Planned, ProgramsPlugin,
-    ProgramsReport, Report, Reseed, RunError, RunOptions, Scenario, Stream, System, is_mostly_vacuous, main_begins,
-    metric, run, scenario, system, testing, timeline, validate,
+    Client, DynSystem, Manifest, Measured, NoArgs, Obligation, Outcome, Planned, ProgramsPlugin, ProgramsReport,
+    Report, Reseed, RunError, RunOptions, Scenario, Stream, System, Topology, is_mostly_vacuous, main_begins, metric,
+    run, scenario, system, testing, timeline, validate,
 };
 
 #[doc(hidden)]

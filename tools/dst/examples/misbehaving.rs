@@ -19,7 +19,7 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, raise};
 use seedbed::check::{Check, Finished, Linearizable, Verdict, Violation};
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use seedbed::{Client, Cluster, Manifest, System, planted, time};
+use seedbed::{Client, Manifest, System, Topology, planted, time};
 use serde::{Deserialize, Serialize};
 
 const WORKER: &str = "MISBEHAVING_WORKER";
@@ -115,7 +115,7 @@ impl System for Misbehaving {
         m.planted("misbehaving.panics").breaks(["linearizable"]).found_by("calm", 2);
         m.planted("misbehaving.harmless").breaks(["linearizable"]);
     }
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("client", 1);
     }
 }

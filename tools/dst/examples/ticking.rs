@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use seedbed::models::{RegisterOp, RegisterRet};
-use seedbed::{Client, Cluster, Manifest, NoArgs, System};
+use seedbed::{Client, Manifest, NoArgs, System, Topology};
 use seedbed_programs::program::Executable;
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +35,7 @@ impl System for Ticking {
         });
     }
 
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 2);
         cluster.nodes("client", 1);
     }

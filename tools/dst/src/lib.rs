@@ -11,7 +11,7 @@
 //! ```no_run
 //! use std::process::ExitCode;
 //!
-//! use seedbed::{Cluster, Manifest, NoArgs, System};
+//! use seedbed::{Manifest, NoArgs, System, Topology};
 //!
 //! struct Nothing;
 //!
@@ -20,7 +20,7 @@
 //!     fn describe(m: &mut Manifest<Self>) {
 //!         m.name("nothing", "A server that does nothing.").role("server", async |_| {});
 //!     }
-//!     fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+//!     fn build(&self, _: &NoArgs, cluster: &mut Topology) {
 //!         cluster.nodes("server", 3);
 //!     }
 //! }

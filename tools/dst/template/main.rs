@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use seedbed::check::Invariant;
 use seedbed::event::On;
 use seedbed::history::Op;
-use seedbed::{Client, Cluster, Manifest, NoArgs, System, ensure, event, fs, node, observe, planted, rand, rpc, time};
+use seedbed::{Client, Manifest, NoArgs, System, Topology, ensure, event, fs, node, observe, planted, rand, rpc, time};
 use serde::{Deserialize, Serialize};
 
 const PORT: u16 = 1;
@@ -194,7 +194,7 @@ impl System for FirstLock {
         m.planted("first_lock.token-in-memory").breaks(["tokens-ascend"]).found_by("crashes", 5).found_by("swarm", 10);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", params.clients);
     }
 }

@@ -1,8 +1,8 @@
 //! Groups: named lists of nodes that belong together, such as the members of one Raft cluster.
 //!
 //! A *role* determines which code a node runs, whereas a *group* is a set of peers. For example, a sharded store may
-//! have ten replica groups whose nodes all have the same role. Groups are created with `Cluster::group`. A node that is
-//! added without a group belongs to a group named after its role. The group to which a node is added is its *home
+//! have ten replica groups whose nodes all have the same role. Groups are created with `Topology::group`. A node that
+//! is added without a group belongs to a group named after its role. The group to which a node is added is its *home
 //! group*, which never changes.
 //!
 //! By default, an event belongs to the home group of the node that reports it. A node can also take part in other

@@ -26,7 +26,7 @@
 //! # Declaring metrics
 //!
 //! ```
-//! # use seedbed::{Cluster, Manifest, NoArgs, System, event};
+//! # use seedbed::{Topology, Manifest, NoArgs, System, event};
 //! use seedbed::metric::{Keyed, OnEach};
 //!
 //! event! {
@@ -48,7 +48,7 @@
 //!     // A write is visible when each server has stored it, and storing is the unit of work.
 //!     m.consistency::<OnEach<Asked, Stored>>().work::<Stored>();
 //! }
-//! #     fn build(&self, _: &NoArgs, _: &mut Cluster) {}
+//! #     fn build(&self, _: &NoArgs, _: &mut Topology) {}
 //! # }
 //! # fn main() {}
 //! ```

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     fn roster() -> Roster {
-        let mut cluster = crate::system::cluster::Cluster::default();
+        let mut cluster = crate::system::topology::Topology::default();
         cluster.group("shard-1", "shard", 3).group("shard-2", "shard", 2).nodes("client", 1).nodes(OPERATOR, 1);
         Roster::new(cluster.list().to_vec(), 2)
     }

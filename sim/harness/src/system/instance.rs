@@ -13,7 +13,7 @@ use super::crash_states::Opener;
 use super::manifest::{Manifest, NamedCheck, Task};
 use super::read::{deserialize, read};
 use super::shared::{NamedSelector, Protections};
-use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, Swarm, System, names};
+use super::{Client, Description, NodeSpec, OPERATOR, ReadError, Swarm, System, Topology, names};
 use crate::metric::Measures;
 
 /// Captures a check of crash states as it is now. The argument has the parameters that faults have replaced on a node.
@@ -142,7 +142,7 @@ impl<S: System> DynSystem for S {
     }
 
     fn refuses(&self, params: toml::Table) -> bool {
-        let mut cluster = Cluster::default();
+        let mut cluster = Topology::default();
         match deserialize(params) {
             Ok(typed) => self.build(&typed, &mut cluster),
             Err(error) => return error.is_objection(),
@@ -152,7 +152,7 @@ impl<S: System> DynSystem for S {
 
     fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError> {
         let typed: S::Params = read(params.clone())?;
-        let mut cluster = Cluster::default();
+        let mut cluster = Topology::default();
         self.build(&typed, &mut cluster);
         let manifest = Manifest::of(self);
         if !manifest.actions.is_empty() {
@@ -171,7 +171,7 @@ struct Typed<S: System> {
     manifest: Manifest<S>,
     params: toml::Table,
     typed: Rc<S::Params>,
-    cluster: Cluster,
+    cluster: Topology,
     swarm: Swarm,
 }
 

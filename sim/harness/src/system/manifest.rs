@@ -67,7 +67,7 @@ pub struct NamedCheck {
 ///
 /// use seedbed::check::Linearizable;
 /// use seedbed::models::{Kv, KvOp};
-/// use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System, time};
+/// use seedbed::{Client, Topology, Manifest, NoArgs, Phase, System, time};
 ///
 /// /// A service whose servers and clients do nothing.
 /// struct Idle;
@@ -92,7 +92,7 @@ pub struct NamedCheck {
 ///         m.planted("idle.busy").breaks(["linearizable"]).found_by("swarm", 10);
 ///     }
 ///
-///     fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+///     fn build(&self, _: &NoArgs, cluster: &mut Topology) {
 ///         cluster.nodes("server", 3).nodes("client", 1);
 ///     }
 /// }
@@ -313,7 +313,7 @@ impl<S: System> Manifest<S> {
     /// from the scenario.
     ///
     /// A system with actions has an extra node, `operator-0`, that runs them. Use
-    /// [`Cluster::operators`](super::Cluster::operators) to add more operators.
+    /// [`Topology::operators`](super::Topology::operators) to add more operators.
     ///
     /// The future returns whether the action has succeeded. If so, the event `action.NAME` occurs on the operator, and
     /// can trigger faults.
@@ -360,7 +360,7 @@ impl<S: System> Manifest<S> {
     /// arguments, and the number of clients.
     ///
     /// If `holds` returns a diagnostic, the scenario is invalid, and `dst check` reports it too. `holds` runs outside
-    /// the simulation. For a condition on the parameters alone, use [`Cluster::refuse`](super::Cluster::refuse).
+    /// the simulation. For a condition on the parameters alone, use [`Topology::refuse`](super::Topology::refuse).
     ///
     /// ```
     /// # use seedbed::{Manifest, NoArgs, System, scenario::Diagnostic};

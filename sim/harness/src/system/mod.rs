@@ -9,7 +9,6 @@
 //! to search for it; see [`Planted`].
 
 pub(crate) mod client;
-pub(crate) mod cluster;
 mod crash_states;
 mod declined;
 mod description;
@@ -28,10 +27,10 @@ mod release;
 pub(crate) mod setup;
 mod shared;
 mod swarm;
+pub(crate) mod topology;
 pub(crate) mod traits;
 
 use client::Client;
-use cluster::{Cluster, MAX_NODES};
 pub(crate) use crash_states::Opener;
 pub use description::{Description, EventInfo, Suggested};
 pub use evidence::{Evidence, TestCounts, Witness};
@@ -64,6 +63,7 @@ pub use setup::{
 pub use shared::PerGroup;
 pub(crate) use shared::{NamedSelector, Protections};
 pub use swarm::{Affected, Swarm};
+use topology::{MAX_NODES, Topology};
 pub(crate) use traits::Protected;
 use traits::System;
 pub use traits::{Protect, Selector};

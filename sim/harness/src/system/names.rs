@@ -3,13 +3,13 @@
 use check::sort;
 use seedbed_core::base::ZONES;
 
-use super::{Cluster, Description, MAX_NODES};
+use super::{Description, MAX_NODES, Topology};
 
 /// The keywords of targets in scenario files. No role, group or selector can have such a name.
 pub const TARGET_KEYWORDS: [&str; 7] = ["all", "rest", "self", "random", "minority", "majority", ZONES];
 
 /// The first error in the size or the names of a cluster. A wrong name is a bug of the system.
-pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<String> {
+pub(super) fn problem(cluster: &Topology, description: &Description) -> Option<String> {
     if cluster.asked > MAX_NODES {
         return Some(format!("the cluster would have {} nodes, but the maximum is {MAX_NODES}", cluster.asked));
     }
@@ -60,8 +60,8 @@ mod tests {
         Description { roles: names(&["shard", "client"]), selectors: names(&["leader"]), ..Description::default() }
     }
 
-    fn problem_of(build: impl FnOnce(&mut Cluster) -> &mut Cluster) -> Option<String> {
-        let mut cluster = Cluster::default();
+    fn problem_of(build: impl FnOnce(&mut Topology) -> &mut Topology) -> Option<String> {
+        let mut cluster = Topology::default();
         build(&mut cluster);
         problem(&cluster, &description())
     }
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn two_things_of_one_name_are_an_error() {
-        type Build = fn(&mut Cluster) -> &mut Cluster;
+        type Build = fn(&mut Topology) -> &mut Topology;
         let clashes: [(Build, &str); 5] = [
             (
                 |cluster| cluster.nodes("shard", 2).group("shard-1", "shard", 2),

@@ -8,7 +8,7 @@ use seedbed_core::base::{Date, Diagnostic, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{Cluster, Manifest, Swarm};
+use super::{Manifest, Swarm, Topology};
 
 /// A system under test.
 ///
@@ -19,7 +19,7 @@ pub trait System: Send + Sync + Sized + 'static {
     /// defaults and bounds.
     ///
     /// Use `#[schemars(range(min = 1, max = 100))]` to restrict a number, here or in the arguments of workloads and
-    /// actions. A value outside the bounds is an error in the scenario. Use [`Cluster::refuse`] for constraints that
+    /// actions. A value outside the bounds is an error in the scenario. Use [`Topology::refuse`] for constraints that
     /// involve several parameters.
     ///
     /// The following attributes specify how a [`Swarm`] draws a key. They correspond to the draws in a scenario file:
@@ -33,7 +33,7 @@ pub trait System: Send + Sync + Sized + 'static {
     /// A value that `limits` draws is most often one of the ends of its range.
     ///
     /// On a struct, `one_of` lists tables of keys that belong together, and is drawn before the individual keys. A key
-    /// keeps its default if [`Cluster::refuse`] or a [precondition](Manifest::precondition) rejects its drawn value.
+    /// keeps its default if [`Topology::refuse`] or a [precondition](Manifest::precondition) rejects its drawn value.
     type Params: Serialize + DeserializeOwned + JsonSchema + Clone + 'static;
 
     /// Declares the system's roles, workloads, events, selectors, oracles and planted bugs.
@@ -55,13 +55,13 @@ pub trait System: Send + Sync + Sized + 'static {
     ///
     /// # Errors
     ///
-    /// A returned diagnostic is reported as an error in the scenario, as with [`Cluster::refuse`].
+    /// A returned diagnostic is reported as an error in the scenario, as with [`Topology::refuse`].
     fn before_run(&self, _params: &dyn Fn() -> Option<Self::Params>, _date: Date) -> Result<Box<dyn Any>, Diagnostic> {
         Ok(Box::new(()))
     }
 
     /// Adds the nodes for these parameters to the cluster.
-    fn build(&self, params: &Self::Params, cluster: &mut Cluster);
+    fn build(&self, params: &Self::Params, cluster: &mut Topology);
 
     /// Returns the faults that the system survives with these parameters. A scenario with `[swarm]` injects them.
     fn swarm(&self, _params: &Self::Params) -> Swarm {

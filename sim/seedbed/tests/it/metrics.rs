@@ -9,7 +9,7 @@ use std::time::Duration;
 use seedbed::history::Op;
 use seedbed::metric::{Histogram, Keyed, Metrics, OnEach};
 use seedbed::{
-    Client, Cluster, DynSystem, Manifest, Outcome, Report, RunOptions, Scenario, System, node, observe, rpc, time,
+    Client, DynSystem, Manifest, Outcome, Report, RunOptions, Scenario, System, Topology, node, observe, rpc, time,
 };
 use serde::{Deserialize, Serialize};
 
@@ -78,7 +78,7 @@ fn describe<S: System<Params = Params>>(m: &mut Manifest<S>) {
     m.event::<Asked>().event::<Stored>().workload("write", write);
 }
 
-fn build(params: &Params, cluster: &mut Cluster) {
+fn build(params: &Params, cluster: &mut Topology) {
     cluster.nodes("idle", 1).nodes("server", params.servers).nodes("client", 1);
 }
 
@@ -89,7 +89,7 @@ impl System for Store {
         describe(m);
         m.consistency::<OnEach<Asked, Stored>>().work::<Stored>();
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         build(params, cluster);
     }
 }
@@ -100,7 +100,7 @@ impl System for Bare {
         m.name("bare", "The same, without metrics of its own.");
         describe(m);
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         build(params, cluster);
     }
 }

@@ -10,7 +10,7 @@ use seedbed::metric::WindowFigures;
 use seedbed::models::{KvOp, KvRet};
 use seedbed::scenario::{Draft, Examined, Source, examine};
 use seedbed::system::Witness;
-use seedbed::{Client, Cluster, Manifest, NoArgs, Outcome, Report, RunOptions, Scenario, System, node, rpc, time};
+use seedbed::{Client, Manifest, NoArgs, Outcome, Report, RunOptions, Scenario, System, Topology, node, rpc, time};
 
 const MS: u64 = 1_000_000;
 
@@ -31,7 +31,7 @@ impl System for Echo {
         m.workload("closed", async |cx, _: NoArgs| cx.invoke(KvOp::Get { key: "k".into() }).ok(KvRet::Done));
     }
 
-    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 2);
     }
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use seedbed::models::{RegisterOp, RegisterRet};
-use seedbed::{Client, Cluster, Manifest, NoArgs, Sim, System, time};
+use seedbed::{Client, Manifest, NoArgs, Sim, System, Topology, time};
 
 fn misbehaves(how: &str) -> bool {
     std::env::var("MISBEHAVE").is_ok_and(|value| value == how)
@@ -54,7 +54,7 @@ impl System for Sleeper {
         m.client_role("client").ops::<RegisterOp>().workload("reads", reads);
     }
 
-    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }

@@ -46,7 +46,7 @@ use schemars::JsonSchema;
 use seedbed::check::{CrashStateCheck, Violation};
 use seedbed::event::On;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, Manifest, Phase, System, Time, rand};
+use seedbed::{Manifest, Phase, System, Time, Topology, rand};
 use seedbed_programs::program::Executable;
 use serde::{Deserialize, Serialize};
 use shell::protocol::Call;
@@ -120,7 +120,7 @@ impl System for Storage {
         self.events.iter().for_each(|name| _ = m.named_event(&format!("engine.{name}"), &[], false));
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if self.bin.as_ref() != Some(&params.bin) {
             let error = seedbed::scenario::Diagnostic::error("`bin` and `events` must be the same in every run");
             cluster.refuse(error.help("write them without draws"));

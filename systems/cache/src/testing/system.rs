@@ -4,7 +4,7 @@ use rsm::testing::operator;
 use seedbed::check::Linearizable;
 use seedbed::models::{self, StoreOp};
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{
     BoundedStaleness, CopiesListed, LatestValue, LocksCover, NumbersAscend, OneServer, ReplayedOnce, SingleWriter,
@@ -80,7 +80,7 @@ impl System for Caches {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if let Some(conflict) = params.conflict() {
             cluster.refuse(conflict);
         }

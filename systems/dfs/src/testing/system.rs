@@ -3,7 +3,7 @@
 use rsm::testing::operator;
 use seedbed::check::Linearizable;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System, Time};
+use seedbed::{DynSystem, Manifest, Phase, System, Time, Topology};
 
 use super::checks::{
     ChunksStay, DamageHasACause, FileOp, LastReplica, NameOp, Names, NothingStaleServed, OnAllMembers, OnePrimary,
@@ -64,7 +64,7 @@ impl System for Dfs {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if let Some(problem) = params.problem() {
             cluster.refuse(problem);
         }

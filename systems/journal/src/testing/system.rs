@@ -1,7 +1,7 @@
 //! The system as `seedbed` sees it.
 
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System, Time};
+use seedbed::{DynSystem, Manifest, Phase, System, Time, Topology};
 
 use super::checks::{
     Availability, Compaction, DamageClassified, Durable, MarksDurable, Model, Ordered, ReadBack, Reopens,
@@ -45,7 +45,7 @@ impl System for Journal {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("journal", 1).nodes("client", params.clients);
     }
 

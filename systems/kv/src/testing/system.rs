@@ -4,7 +4,7 @@ use rsm::testing::operator;
 use seedbed::check::Linearizable;
 use seedbed::models::{self, StoreOp};
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::workload::boundaries;
 use super::{bugs, workload};
@@ -36,7 +36,7 @@ impl System for Kv {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
     }
 

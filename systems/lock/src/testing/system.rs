@@ -2,7 +2,7 @@
 
 use rsm::testing::operator;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{MutualExclusion, TokensAscend};
 use super::workload::Acquire;
@@ -33,7 +33,7 @@ impl System for Lock {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
     }
 

@@ -10,7 +10,7 @@ use dfs::testing::checks::{
 };
 use rsm::testing::operator;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System, Time};
+use seedbed::{DynSystem, Manifest, Phase, System, Time, Topology};
 
 use super::checks::{CommittedOnce, Locality, OutputsStay, Run, SameAsSequential};
 use super::metrics::Completion;
@@ -83,7 +83,7 @@ impl System for MapReduce {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if let Some(problem) = params.problem() {
             cluster.refuse(problem);
         }

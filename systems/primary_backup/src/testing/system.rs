@@ -3,7 +3,7 @@
 use seedbed::check::Linearizable;
 use seedbed::models::{Kv, KvOp};
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System, Time};
+use seedbed::{DynSystem, Manifest, Phase, System, Time, Topology};
 
 use super::checks::{
     Backup, Failover, LastCopy, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, StateRestored, ViewOrder,
@@ -52,7 +52,7 @@ impl System for PrimaryBackup {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("view", 1).nodes("server", params.servers).nodes("client", params.clients);
     }
 

@@ -5,7 +5,7 @@ use raft::testing::metrics::AppliedByAll;
 use raft::testing::operator::{MembershipArgs, TransferArgs};
 use seedbed::scenario::Diagnostic;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{AckedIsApplied, Ordered};
 use super::workload;
@@ -45,7 +45,7 @@ impl System for RaftLog {
         super::bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes(GROUP, params.servers + params.spares).nodes("client", params.clients);
         let tuning = |params: &Params| (params.snapshot_bytes, params.raft.snapshot_chunk);
         if params.snapshot_every == 0 && tuning(params) != tuning(&Params::default()) {

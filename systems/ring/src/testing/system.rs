@@ -1,7 +1,7 @@
 //! The system as `seedbed` sees it.
 
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{
     AntiEntropy, FreshReads, NoResurrection, NothingLost, OnQuorum, Placement, RestoredState, RingOp, SafeDeletion,
@@ -63,7 +63,7 @@ impl System for RingStore {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if let Some(problem) = params.problem() {
             cluster.refuse(problem);
         }

@@ -5,7 +5,7 @@ use seedbed::check::Linearizable;
 use seedbed::models::{Counter, CounterOp};
 use seedbed::scenario::Diagnostic;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::workload::conformance;
 use super::{bugs, workload};
@@ -37,7 +37,7 @@ impl System for Sequencer {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
         if !params.raft.noop {
             cluster.refuse(Diagnostic::error(

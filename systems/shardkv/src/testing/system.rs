@@ -3,7 +3,7 @@
 use seedbed::check::Linearizable;
 use seedbed::models::{self, StoreOp};
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{
     Balanced, ChangedOnce, ClientRules, ControllerModel, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce,
@@ -76,7 +76,7 @@ impl System for ShardKv {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if let Some(conflict) = params.conflict() {
             cluster.refuse(conflict);
         }

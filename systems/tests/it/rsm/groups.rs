@@ -9,7 +9,7 @@ use raft::{Config, Id, driver};
 use rsm::{At, Limits, Options, Reads, StateMachine, Timeouts, service};
 use seedbed::history::Op;
 use seedbed::{
-    Client, Cluster, GroupId, Manifest, NodeId, Outcome, Report, RunOptions, Scenario, System, group, node, planted,
+    Client, GroupId, Manifest, NodeId, Outcome, Report, RunOptions, Scenario, System, Topology, group, node, planted,
     rand, run, task, time,
 };
 use serde::{Deserialize, Serialize};
@@ -101,7 +101,7 @@ impl System for Counters {
         m.planted("counters.one-too-many").breaks(["same-state"]);
     }
 
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.group("one", "counter", 2).group("two", "counter", 2).nodes("both", 1).nodes("client", 3);
     }
 }

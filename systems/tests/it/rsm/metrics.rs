@@ -7,7 +7,7 @@ use raft::membership::Membership;
 use raft::{Config, Id, driver};
 use rsm::{Limits, Options, Reads, Timeouts, service};
 use seedbed::history::Op;
-use seedbed::{Client, Cluster, Manifest, System, group, node, time};
+use seedbed::{Client, Manifest, System, Topology, group, node, time};
 use serde::{Deserialize, Serialize};
 use testkit::latency::{measured, p50_ms, slow};
 
@@ -42,7 +42,7 @@ impl System for Counters {
         m.ops::<CounterOp>().workload("count", counting);
         m.per_group().consistency::<rsm::testing::ExecutedByAll>();
     }
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 3).nodes("client", 2);
     }
 }

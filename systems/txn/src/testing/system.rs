@@ -4,7 +4,7 @@ use rsm::testing::operator;
 use seedbed::check::Isolated;
 use seedbed::check::transactions::Txn;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, DynSystem, Manifest, Phase, System};
+use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst, Placement, TwoPhaseLocking};
 use super::metrics::{Blocked, Installed};
@@ -60,7 +60,7 @@ impl System for Txns {
         bugs::declare(m);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if let Some(conflict) = params.conflict() {
             cluster.refuse(conflict);
         }

@@ -28,7 +28,7 @@ use seedbed::check::transactions::Txn;
 use seedbed::check::{Isolated, Linearizable};
 use seedbed::models::{CounterOp, SetOp, Store, StoreOp};
 use seedbed::scenario::Diagnostic;
-use seedbed::{Cluster, Manifest, Phase, System};
+use seedbed::{Manifest, Phase, System, Topology};
 use serde::Deserialize;
 use toml::{Table, Value};
 
@@ -80,7 +80,7 @@ impl System for Maelstrom {
         }
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes(NODE, params.nodes).nodes(SERVICE, 1).nodes(CLIENT, params.clients);
         if let Some(error) = params.first_error() {
             cluster.refuse(error);

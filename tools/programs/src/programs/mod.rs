@@ -34,7 +34,7 @@ use std::collections::BTreeMap;
 
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{ObligationKind, Swarm, skip_smoke_test};
-use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
+use seedbed::{Client, Date, Manifest, NoArgs, Phase, System, Topology};
 use toolchains::test::suite::ORACLE;
 
 use crate::image::Image;
@@ -298,7 +298,7 @@ impl System for Programs {
         Ok(Box::new(()))
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if let Some(error) = self.first_error(params) {
             cluster.refuse(error);
             return;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use seedbed::host::{Executables, Places};
 use seedbed::scenario::Diagnostic;
-use seedbed::{Cluster, Manifest, NoArgs, Phase, System};
+use seedbed::{Manifest, NoArgs, Phase, System, Topology};
 use seedbed_linux::program::{Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
@@ -149,7 +149,7 @@ impl System for Test {
         }
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         // `self` has the keys as the file states them, and `params` has them after the draws of this seed. They differ
         // only if one of them is drawn.
         let Params { runner, project, flags, plain_build, target, helpers, env, .. } = params.clone();

@@ -13,7 +13,7 @@ mod suggested;
 mod warnings;
 
 use super::Scenario;
-use crate::system::cluster::Cluster;
+use crate::system::topology::Topology;
 use crate::system::{Description, EventInfo, NodeSpec};
 
 /// The smallest valid scenario.
@@ -125,7 +125,7 @@ fn description() -> Description {
 }
 
 fn nodes() -> Vec<NodeSpec> {
-    let mut cluster = Cluster::default();
+    let mut cluster = Topology::default();
     cluster.nodes("view", 1).nodes("server", 3).nodes("client", 2);
     cluster.list().to_vec()
 }

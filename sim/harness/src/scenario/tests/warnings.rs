@@ -11,8 +11,8 @@ use super::HEADER;
 use crate::scenario::{Draft, Level, ScenarioError, Source, examine};
 use crate::system::Selector;
 use crate::system::client::Client;
-use crate::system::cluster::Cluster;
 use crate::system::manifest::Manifest;
+use crate::system::topology::Topology;
 
 /// A system that is described but never run.
 pub(super) struct System;
@@ -101,7 +101,7 @@ impl crate::system::traits::System for System {
         m.workload("mixed", async |_: Client<Params>, args: Args| assert!(args.ops < args.keys));
         m.workload("fill", async |_: Client<Params>, _: Args| {}).suggest_on(Phase::Setup, "fill", "client-0");
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("view", 1).nodes("server", params.servers).nodes("client", params.clients);
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use seedbed::event::{Crashed, On};
 use seedbed::history::Op;
 use seedbed::system::Protect;
-use seedbed::{Client, Cluster, Manifest, NodeId, Report, RunOptions, Scenario, System, fs, node, observe, time};
+use seedbed::{Client, Manifest, NodeId, Report, RunOptions, Scenario, System, Topology, fs, node, observe, time};
 use serde::{Deserialize, Serialize};
 
 struct Copies;
@@ -99,7 +99,7 @@ impl System for Copies {
             }
         });
     }
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("copy", 3).nodes("client", 1);
     }
 }

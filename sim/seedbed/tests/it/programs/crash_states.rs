@@ -12,7 +12,7 @@ use std::rc::Rc;
 use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use seedbed::net::UdpSocket;
-use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, Report, RunOptions, Scenario, System, node, time};
+use seedbed::{Client, Manifest, NoArgs, Phase, Report, RunOptions, Scenario, System, Topology, node, time};
 
 use super::*;
 
@@ -57,7 +57,7 @@ impl System for FileRegister {
         m.suggest_on(Phase::Final, "read", "client");
     }
 
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }

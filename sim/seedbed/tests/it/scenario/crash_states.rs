@@ -13,7 +13,8 @@ use std::time::Duration;
 use seedbed::check::{CrashStateCheck, Violation};
 use seedbed::event::On;
 use seedbed::{
-    Client, Cluster, Manifest, NoArgs, Report, RunOptions, Scenario, System, always, ensure, fs, observe, planted, time,
+    Client, Manifest, NoArgs, Report, RunOptions, Scenario, System, Topology, always, ensure, fs, observe, planted,
+    time,
 };
 
 use super::toy::{Answer, Ask};
@@ -43,7 +44,7 @@ impl System for Log {
         });
     }
 
-    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }
@@ -171,7 +172,7 @@ impl System for Blocks {
         });
     }
 
-    fn build(&self, _: &Shape, cluster: &mut Cluster) {
+    fn build(&self, _: &Shape, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }

@@ -10,7 +10,8 @@ use seedbed::event::{Booted, Crashed, On};
 use seedbed::history::Op;
 use seedbed::system::Selector;
 use seedbed::{
-    Client, Cluster, DynSystem, Manifest, NodeId, Report, RunOptions, Scenario, System, group, node, observe, run, time,
+    Client, DynSystem, Manifest, NodeId, Report, RunOptions, Scenario, System, Topology, group, node, observe, run,
+    time,
 };
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +102,7 @@ impl System for Cells {
         m.per_group().selector::<Latest>().invariant::<CountsUp>();
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         let or = |text: &String, default: &str| if text.is_empty() { default.to_owned() } else { text.clone() };
         cluster.group("a", "cell", 3).group(&or(&params.second, "b"), &or(&params.role, "cell"), 3);
         cluster.nodes("client", 1).operators(2);

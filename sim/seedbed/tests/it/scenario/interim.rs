@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp, RegisterRet};
-use seedbed::{Client, Cluster, Manifest, NoArgs, Report, RunOptions, Scenario, System, time};
+use seedbed::{Client, Manifest, NoArgs, Report, RunOptions, Scenario, System, Topology, time};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -18,7 +18,7 @@ impl System for Stale {
         m.ops::<RegisterOp>().check::<Linearizable<Register>>().workload("forget", forget).workload("retry", retry);
     }
 
-    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
         cluster.nodes("client", 1);
     }
 }

@@ -3,7 +3,7 @@
 //! Each server of the toy sends `Gossip` to the next one every 100 ms, and reports an event when it receives one.
 
 use seedbed::trace::{Kind, Record};
-use seedbed::{Cluster, DynSystem, Manifest, Outcome, Report, RunOptions, System};
+use seedbed::{DynSystem, Manifest, Outcome, Report, RunOptions, System, Topology};
 
 use super::rules::{faults, moments, recorded};
 use super::toy::{Answer, Toy, load, probe, run, scenario, server};
@@ -140,7 +140,7 @@ fn a_message_that_the_declarations_lack_is_a_warning() {
             m.name("toy", "It declares the replies, but not the requests.").messages::<Answer>();
             m.role("server", server).client_role("client").workload("load", load).workload("probe", probe);
         }
-        fn build(&self, params: &Self::Params, cluster: &mut Cluster) {
+        fn build(&self, params: &Self::Params, cluster: &mut Topology) {
             Toy.build(params, cluster);
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use seedbed::check::Linearizable;
 use seedbed::models::{LockOp, LockRet, Register, RegisterOp as Op, RegisterRet as Ret};
-use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System, fs, node, rpc, time};
+use seedbed::{Client, Manifest, NoArgs, Phase, System, Topology, fs, node, rpc, time};
 use serde::{Deserialize, Serialize};
 
 pub(crate) struct Store;
@@ -52,7 +52,7 @@ impl System for Store {
         m.suggest_on(Phase::Main, "write", "client").suggest_on(Phase::Final, "read", "client");
     }
 
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }

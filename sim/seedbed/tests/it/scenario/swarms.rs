@@ -14,7 +14,7 @@ use seedbed::event::On;
 use seedbed::models::{RegisterOp, RegisterRet};
 use seedbed::scenario::{Diagnostic, Draft, FaultRule, Plan, Source, examine};
 use seedbed::system::{Protect, Swarm};
-use seedbed::{Client, Cluster, DynSystem, Manifest, NoArgs, NodeId, Outcome, Phase, RunOptions};
+use seedbed::{Client, DynSystem, Manifest, NoArgs, NodeId, Outcome, Phase, RunOptions, Topology};
 use seedbed::{Scenario, System, Time, node, observe, time};
 use serde::{Deserialize, Serialize};
 
@@ -135,7 +135,7 @@ impl System for Idle {
         });
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         if params.quorum > params.servers {
             cluster.refuse(Diagnostic::error("the quorum is too large"));
         }

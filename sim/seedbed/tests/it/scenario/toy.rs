@@ -11,8 +11,8 @@ use seedbed::history::Op;
 use seedbed::system::{Protect, Selector, has_failed_permanently};
 use seedbed::time::SystemTime;
 use seedbed::{
-    Client, Cluster, Manifest, NodeId, Report, RunOptions, Scenario, System, buggify, fs, node, observe, planted, rand,
-    rpc, task, time,
+    Client, Manifest, NodeId, Report, RunOptions, Scenario, System, Topology, buggify, fs, node, observe, planted,
+    rand, rpc, task, time,
 };
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +101,7 @@ impl System for Toy {
         m.check::<Echo>().invariant::<RoundsRise>();
         m.planted("toy.wrong-echo").breaks(["echo"]);
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("server", params.servers).nodes("client", params.clients);
     }
 }

@@ -19,7 +19,7 @@ use seedbed::history::Op;
 use seedbed::net::UdpSocket;
 use seedbed::time::SystemTime;
 use seedbed::{
-    Client, Cluster, Manifest, Report, RunOptions, Scenario, System, buggify, codec, fs, node, observe, task, time,
+    Client, Manifest, Report, RunOptions, Scenario, System, Topology, buggify, codec, fs, node, observe, task, time,
 };
 use serde::{Deserialize, Serialize};
 
@@ -143,7 +143,7 @@ impl System for Gauges {
             true
         });
     }
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("gauge", 3).nodes("client", 1);
     }
 }

@@ -10,8 +10,8 @@ use seedbed::event::{Booted, On};
 use seedbed::history::Op;
 use seedbed::system::Selector;
 use seedbed::{
-    Client, Cluster, Manifest, NodeId, Outcome, Report, RunOptions, Scenario, System, always, node, observe, rpc, task,
-    time,
+    Client, Manifest, NodeId, Outcome, Report, RunOptions, Scenario, System, Topology, always, node, observe, rpc,
+    task, time,
 };
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +59,7 @@ impl System for Fragile {
         m.ops::<Ask>().event::<Served>().workload("ask", ask);
         m.check::<Judge>().invariant::<Watch>().invariant::<BootWatch>().selector::<Pick>();
     }
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 3).nodes("client", 2);
     }
 }
@@ -408,7 +408,7 @@ fn a_run_needs_a_write_and_a_read_if_its_clients_try_them() {
         fn describe(m: &mut Manifest<Self>) {
             m.name("picky", "Refuses one kind.").client_role("client").ops::<RegisterOp>().workload("do", work);
         }
-        fn build(&self, _: &Params, cluster: &mut Cluster) {
+        fn build(&self, _: &Params, cluster: &mut Topology) {
             cluster.nodes("client", 1);
         }
     }
@@ -499,7 +499,7 @@ fn events_and_operations_that_no_scenario_can_wait_for_are_warned_of() {
                 .ops::<Other>()
                 .workload("do", work);
         }
-        fn build(&self, _: &seedbed::NoArgs, cluster: &mut Cluster) {
+        fn build(&self, _: &seedbed::NoArgs, cluster: &mut Topology) {
             cluster.nodes("client", 1);
         }
     }
@@ -534,7 +534,7 @@ fn a_world_that_waits_for_the_heal_is_no_deadlock() {
             m.name("patient", "Nobody has a timer.").role("server", serve).client_role("client");
             m.ops::<Ask>().workload("ask", wait);
         }
-        fn build(&self, _: &seedbed::NoArgs, cluster: &mut Cluster) {
+        fn build(&self, _: &seedbed::NoArgs, cluster: &mut Topology) {
             cluster.nodes("server", 1).nodes("client", 1);
         }
     }

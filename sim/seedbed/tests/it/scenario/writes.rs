@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use seedbed::history::{Op, OpClass};
 use seedbed::system::{fault_free_since, quiet_time_left};
-use seedbed::{Client, Cluster, Manifest, NoArgs, OpError, Report, RunOptions, Scenario, System, node, rpc, time};
+use seedbed::{Client, Manifest, NoArgs, OpError, Report, RunOptions, Scenario, System, Topology, node, rpc, time};
 use serde::{Deserialize, Serialize};
 
 struct Store;
@@ -47,7 +47,7 @@ impl System for Store {
         m.workload("load-then-read", async |cx: Client<Params>, _: NoArgs| repeat(&cx, |number| number < 3).await);
     }
 
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use foca::{Codec, Header, Message, PostcardCodec, Timer};
 use seedbed::net::UdpSocket;
 use seedbed::system::Swarm;
-use seedbed::{Client, Cluster, Manifest, NoArgs, NodeId, Phase, System, Time, node, observe, rpc, select, time};
+use seedbed::{Client, Manifest, NoArgs, NodeId, Phase, System, Time, Topology, node, observe, rpc, select, time};
 use serde::{Deserialize, Serialize};
 
 use checks::{Change, Changed, Failed, Membership, Renewed, Sent, SuspicionExpired};
@@ -227,7 +227,7 @@ impl System for Swim {
         m.events_in_module_of::<Changed>().invariant::<Membership>();
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("member", params.members as usize).nodes("client", 1);
     }
 

@@ -32,7 +32,7 @@ use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp};
 use seedbed::scenario::Diagnostic;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, Manifest, Phase, System, Time};
+use seedbed::{Manifest, Phase, System, Time, Topology};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -218,7 +218,7 @@ impl<R: Replica> System for Log<R> {
         R::describe(m);
     }
 
-    fn build(&self, params: &Self::Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Self::Params, cluster: &mut Topology) {
         if params.servers < R::MIN_SERVERS {
             let error = Diagnostic::error(format!("expected at least {} servers", R::MIN_SERVERS));
             cluster.refuse(error.help("the crate supports no smaller cluster"));

@@ -250,7 +250,7 @@ mod tests {
     use std::rc::Rc;
 
     use seedbed::scenario::{Draft, Source, examine};
-    use seedbed::{Client, Cluster, DynSystem, Manifest, System};
+    use seedbed::{Client, DynSystem, Manifest, System, Topology};
     use serde::{Deserialize, Serialize};
 
     use super::*;
@@ -272,7 +272,7 @@ mod tests {
             m.name("bare", "Nothing.").role("node", async |_: Rc<Params>| {}).client_role("client");
             m.workload("load", async |_: Client<Params>, _: seedbed::NoArgs| {});
         }
-        fn build(&self, params: &Params, cluster: &mut Cluster) {
+        fn build(&self, params: &Params, cluster: &mut Topology) {
             cluster.nodes("node", params.nodes).nodes("client", params.clients);
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use seedbed::check::Linearizable;
 use seedbed::models::{CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
-use seedbed::{Client, Cluster, Manifest, NoArgs, System, time};
+use seedbed::{Client, Manifest, NoArgs, System, Topology, time};
 use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -167,7 +167,7 @@ impl System for Local {
         });
     }
 
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("client", 1);
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use seedbed::check::{Invariant, Linearizable, Violation};
 use seedbed::event::On;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use seedbed::{Client, Cluster, Manifest, System, always, ensure, planted, rand, time};
+use seedbed::{Client, Manifest, System, Topology, always, ensure, planted, rand, time};
 use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ impl System for Twins {
             m.planted(bug).breaks(["linearizable"]);
         }
     }
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("client", 1);
     }
 }

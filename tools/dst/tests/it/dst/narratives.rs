@@ -7,7 +7,7 @@ use std::time::Duration;
 use seedbed::check::{Invariant, Violation};
 use seedbed::event::On;
 use seedbed::models::{RegisterOp as Op, RegisterRet as Ret};
-use seedbed::{Client, Cluster, Manifest, NoArgs, System, ensure, node, observe, rand, rpc, time};
+use seedbed::{Client, Manifest, NoArgs, System, Topology, ensure, node, observe, rand, rpc, time};
 use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -93,7 +93,7 @@ impl System for Shelf {
             .invariant::<NeverSealed>();
         m.workload("fill", fill).action("shelf.move", move_shard);
     }
-    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("bystander", 2).nodes("client", 1);
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use seedbed::{Client, Cluster, DynSystem, Manifest, System, node, planted, rand, rpc, sometimes, time};
+use seedbed::{Client, DynSystem, Manifest, System, Topology, node, planted, rand, rpc, sometimes, time};
 use serde::{Deserialize, Serialize};
 
 /// Forgets everything in a crash.
@@ -48,7 +48,7 @@ impl System for Forgetful {
         m.planted("forgetful.panics").breaks(["linearizable"]);
         m.planted("forgetful.harmless").breaks(["linearizable"]);
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", params.clients);
     }
 }
@@ -59,7 +59,7 @@ impl System for Plain {
         m.name("plain", "A register in memory, without planted bugs.");
         describe(m);
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         assert!(params.clients < 100, "too many clients");
         cluster.nodes("server", 1).nodes("client", params.clients);
     }
@@ -154,7 +154,7 @@ impl System for Misdeclared {
         m.planted("forgetful.nowhere").breaks(["linearizable"]);
         m.planted("forgetful.stale").breaks(["linearisable"]);
     }
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", params.clients);
     }
 }

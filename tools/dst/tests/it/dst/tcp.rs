@@ -7,7 +7,7 @@ use std::rc::Rc;
 use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use seedbed::net::{TcpListener, TcpStream};
-use seedbed::{Client, Cluster, Manifest, NoArgs, System, node};
+use seedbed::{Client, Manifest, NoArgs, System, Topology, node};
 use seedbed_tools::Exit;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -29,7 +29,7 @@ impl System for Web {
         m.role("server", server).client_role("client").ops::<Op>().workload("get", get);
         m.check::<Linearizable<Register>>();
     }
-    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }

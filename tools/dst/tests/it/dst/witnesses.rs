@@ -7,7 +7,7 @@ use std::time::Duration;
 use seedbed::check::{Invariant, Linearizable, Violation};
 use seedbed::event::On;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
-use seedbed::{Client, Cluster, Manifest, NoArgs, RunOptions, Scenario, System, always, observe, time};
+use seedbed::{Client, Manifest, NoArgs, RunOptions, Scenario, System, Topology, always, observe, time};
 use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 
@@ -64,7 +64,7 @@ impl System for Recorder {
         m.workload("record", record).check::<Linearizable<Register>>().invariant::<IsOne>();
     }
 
-    fn build(&self, _: &Params, cluster: &mut Cluster) {
+    fn build(&self, _: &Params, cluster: &mut Topology) {
         cluster.nodes("server", 1).nodes("client", 1);
     }
 }

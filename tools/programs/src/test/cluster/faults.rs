@@ -6,7 +6,7 @@
 use seedbed::control::{Choice, Control, Rules};
 use seedbed::scenario::Diagnostic;
 use seedbed::system::Swarm;
-use seedbed::{Cluster, Manifest, NoArgs, System};
+use seedbed::{Manifest, NoArgs, System, Topology};
 use seedbed_linux::program::Executable;
 use toml::{Table, Value, toml};
 use toolchains::test::{AWAIT, NAME};
@@ -114,7 +114,7 @@ impl System for FaultTargets {
         }
     }
 
-    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
         cluster.nodes(NAME, 1).nodes(SERVER, self.servers);
     }
 

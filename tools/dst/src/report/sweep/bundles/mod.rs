@@ -395,7 +395,7 @@ mod tests {
         fn describe(m: &mut seedbed::Manifest<Self>) {
             m.name("idle", "A server that does nothing.").role("server", async |_| {});
         }
-        fn build(&self, _: &seedbed::NoArgs, cluster: &mut seedbed::Cluster) {
+        fn build(&self, _: &seedbed::NoArgs, cluster: &mut seedbed::Topology) {
             cluster.nodes("server", 1);
         }
     }

@@ -10,9 +10,9 @@ pub(super) const MAX_NODES: usize = 2_000;
 /// 2,000 nodes.
 ///
 /// ```
-/// use seedbed::Cluster;
+/// use seedbed::Topology;
 ///
-/// let mut cluster = Cluster::default();
+/// let mut cluster = Topology::default();
 /// cluster.nodes("worker", 2).group("shard-1", "shard", 3).group("shard-2", "shard", 3);
 /// assert_eq!(cluster.list()[0].name, "worker-0");
 /// assert_eq!(cluster.list()[0].group, "worker");
@@ -20,7 +20,7 @@ pub(super) const MAX_NODES: usize = 2_000;
 /// assert_eq!(cluster.list()[2].role, "shard");
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct Cluster {
+pub struct Topology {
     pub(super) nodes: Vec<NodeSpec>,
     pub(super) operators: Option<usize>,
     /// The number of requested nodes, which may exceed the maximum.
@@ -29,7 +29,7 @@ pub struct Cluster {
     pub(super) refused: Option<Diagnostic>,
 }
 
-impl Cluster {
+impl Topology {
     /// Adds `count` nodes of a role. They are named `ROLE-0`, `ROLE-1` and so on, and belong to a group that is named
     /// after the role.
     pub fn nodes(&mut self, role: &str, count: usize) -> &mut Self {
@@ -62,17 +62,17 @@ impl Cluster {
     /// instead.
     ///
     /// ```
-    /// use seedbed::Cluster;
+    /// use seedbed::Topology;
     /// use seedbed::scenario::Diagnostic;
     ///
-    /// fn build(servers: usize, quorum: usize, cluster: &mut Cluster) {
+    /// fn build(servers: usize, quorum: usize, cluster: &mut Topology) {
     ///     cluster.nodes("server", servers);
     ///     if quorum > servers {
     ///         let problem = Diagnostic::error(format!("a quorum of {quorum} needs more than {servers} servers"));
     ///         cluster.refuse(problem.key("quorum").help("raise `servers`"));
     ///     }
     /// }
-    /// # build(3, 5, &mut Cluster::default());
+    /// # build(3, 5, &mut Topology::default());
     /// ```
     pub fn refuse(&mut self, problem: Diagnostic) -> &mut Self {
         self.refused.get_or_insert(problem);
