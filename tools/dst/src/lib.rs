@@ -104,8 +104,11 @@ pub fn main(systems: Vec<Box<dyn DynSystem>>) -> ExitCode {
 
 /// Runs one `dst` command in the calling process, without worker processes, and writes its output to `console`.
 ///
-/// The first element of `args` is the program's name, as in [`std::env::args`]. A command that replays a bundle
-/// replaces the inputs of all programs in the process, so no other command may run at the same time.
+/// The first element of `args` is the program's name, as in [`std::env::args`].
+///
+/// Several threads may call this at the same time. A command that uses saved copies of programs, such as the replay of
+/// a bundle, waits for the other commands to end, and then runs alone. It cannot wait for a direct call of
+/// [`seedbed::run()`], so do not run programs in that way beside it.
 pub fn run_from(
     args: impl IntoIterator<Item: Into<OsString>>,
     systems: &[Box<dyn DynSystem>],

@@ -194,6 +194,7 @@ pub(crate) fn run(
         return error::print(&error, console);
     }
 
+    let _turn = inputs::turn::Turn::take();
     let done = match parse(&args) {
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => Err(error.into()),

@@ -9,6 +9,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod pinned;
+pub(crate) mod turn;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -126,6 +127,7 @@ impl Inputs {
 
     /// Makes the later runs of this process use the copies in a directory.
     pub(crate) fn provide(&self, directory: &Path, fallback: Fallback) {
+        turn::make_exclusive();
         let places = Places::current();
         // The path must be absolute, because the second process of a comparison has another working directory.
         let directory = places.project.join(directory).join(FILES);
