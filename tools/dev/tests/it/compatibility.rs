@@ -1,13 +1,21 @@
 //! Files and scripts that were written for release 0.1 still work.
 //!
 //! `tests/releases/0.1` holds scenarios, saved runs and JSON outputs of that release, and lists of its stable keys and
-//! flags. These files are never updated: if a test here fails, the change is incompatible. Digests and other values
-//! may change, so only the names and the types of JSON fields are compared.
+//! flags. If a test here fails, the change is incompatible. Digests and other values may change, so only the names and
+//! the types of JSON fields are compared.
+//!
+//! `.ci/run record` leaves these files alone. Before a release, add what is new to the outputs and the lists:
+//!
+//! ```sh
+//! DST_RECORD_RELEASE=1 cargo test --test it compatibility::
+//! ```
+//!
+//! Each test still compares before it writes, so this cannot hide an incompatible change.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::{env, fs};
 
 use seedbed::scenario::RENAMED_KEYS;
 use serde_json::{Value, json};
@@ -24,6 +32,17 @@ fn release() -> PathBuf {
 
 fn read(file: PathBuf) -> String {
     fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
+}
+
+/// Replaces a file of the release, if the environment asks for that.
+fn record(file: &str, text: &str) {
+    if env::var_os("DST_RECORD_RELEASE").is_some() {
+        fs::write(release().join(file), text).unwrap();
+    }
+}
+
+fn record_list(file: &str, entries: &BTreeSet<String>) {
+    record(file, &String::from_iter(entries.iter().map(|entry| format!("{entry}\n"))));
 }
 
 /// Copies the files of the release, since some commands write beside them.
@@ -122,7 +141,8 @@ fn the_json_outputs_keep_their_fields() {
         assert!(!old.is_empty(), "{name}");
 
         let output = dst(project.path(), arguments);
-        let new = objects(&String::from_utf8_lossy(&output.stdout));
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let new = objects(&printed);
         for old_object in old {
             let kind = old_object["type"].as_str().unwrap();
             let of_kind: Vec<&Value> = new.iter().filter(|object| object["type"] == kind).collect();
@@ -130,6 +150,10 @@ fn the_json_outputs_keep_their_fields() {
             let broken = broken_fields(&json!([old_object]), &json!(of_kind), kind);
             assert!(broken.is_empty(), "`dst {arguments}` has lost or changed {broken:?}");
         }
+
+        // The repository must not contain the directories of this host.
+        let portable = printed.replace(project.path().to_str().unwrap(), ".").replace(STORE, "store");
+        record(&format!("outputs/{name}.jsonl"), &portable);
     }
 }
 
@@ -141,6 +165,7 @@ fn every_stable_key_still_exists_or_is_listed_as_renamed() {
         accepted.extend(RENAMED_KEYS.iter().map(|key| entry.replace(key.old, key.new)));
         assert!(accepted.iter().any(|name| current.contains(name)), "`{entry}` is gone: add it to `RENAMED_KEYS`");
     }
+    record_list("keys.txt", &current);
 }
 
 #[test]
@@ -177,6 +202,7 @@ fn every_stable_flag_still_exists() {
     for entry in read(release().join("flags.txt")).lines() {
         assert!(current.contains(entry), "`{entry}` is gone");
     }
+    record_list("flags.txt", &current);
 }
 
 #[test]
