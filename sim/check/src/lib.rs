@@ -12,6 +12,7 @@ pub mod models;
 #[cfg(test)]
 mod mutation;
 pub mod ordered;
+#[doc(hidden)]
 pub mod recording;
 pub mod replies;
 pub mod sessions;

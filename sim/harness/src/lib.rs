@@ -25,16 +25,22 @@ pub mod system;
 pub mod tally;
 pub mod testing;
 
+#[doc(hidden)]
 pub use plugin::ProgramsPlugin;
 #[doc(hidden)]
 pub use run::branch::{Branch, BreakAt, Unreached};
 pub use run::obligations::Obligation;
 pub use run::options::RunOptions;
-pub use run::report::{Measured, Outcome, ProgramsReport, Report};
+#[doc(hidden)]
+pub use run::report::Measured;
+pub use run::report::{Outcome, ProgramsReport, Report};
+#[doc(hidden)]
 pub use run::reseed::{Reseed, Stream};
 #[doc(hidden)]
 pub use run::snapshots::{Snapshots, Usage};
+#[doc(hidden)]
 pub use run::timeline::{Planned, main_begins, timeline};
+#[doc(hidden)]
 pub use run::vacuous::is_mostly_vacuous;
 pub use run::{RunError, run, validate};
 #[doc(hidden)]

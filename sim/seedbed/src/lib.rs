@@ -5,7 +5,8 @@
 //! the entire execution, so any failure can be replayed exactly.
 //!
 //! Use this crate to write a system in Rust against the simulator, or to run simulations from `cargo test`. To test an
-//! unmodified executable, you need only the `dst` command. The Seedbed book has tutorials for both.
+//! unmodified executable, you need only the `dst` command, and to test a service on tokio from `cargo test`, the crate
+//! `seedbed-test`. The Seedbed book has a tutorial for each.
 //!
 //! # Setup
 //!
@@ -59,16 +60,15 @@
 //!
 //! | items | purpose |
 //! |---|---|
-//! | [`Scenario`], [`scenario`], [`validate`], [`timeline()`] | parse, validate and plan scenario files |
+//! | [`Scenario`], [`scenario`], [`validate`] | parse and validate scenario files |
 //! | [`DynSystem`] | a type-erased system and its description |
 //! | [`run()`], [`RunOptions`], [`Report`], [`Failure`], [`FailureKind`], [`Counters`] | run a scenario with a seed |
-//! | [`host`], [`ProgramsPlugin`] | the executables and files that programs take from the host; code coverage |
 //! | [`trace`] | record the events of a run |
-//! | [`Reseed`], [`Mutation`], [`seed`] | vary a run, mutate its environment, derive random streams |
+//! | [`Mutation`], [`seed`] | mutate the environment of a run, derive random streams |
 //!
-//! A scenario file is parsed into a [`Scenario`], which a seed turns into a [`scenario::Plan`]. The simulator executes
-//! the plan in a *world* (the simulated cluster), and records a trace and a history of client operations. The checks
-//! then evaluate the history, and the result is a [`Report`].
+//! A scenario file is parsed into a [`Scenario`], which a seed turns into a plan. The simulator executes the plan in a
+//! *world* (the simulated cluster), and records a trace and a history of client operations. The checks then evaluate
+//! the history, and the result is a [`Report`].
 //!
 //! # A first system
 //!
@@ -187,9 +187,11 @@ pub use seedbed_core::base::{
 pub use seedbed_core::driver::job::{Job, WaitError};
 pub use seedbed_core::driver::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
 pub use seedbed_core::driver::{Injected, Sim};
-pub use seedbed_core::kernel::{CpuModel, ListedPreemption, Policy};
+#[doc(hidden)]
+pub use seedbed_core::kernel::ListedPreemption;
+pub use seedbed_core::kernel::{CpuModel, Policy};
 pub use seedbed_core::observation::history::OpError;
-#[doc(inline)]
+#[doc(hidden)]
 pub use seedbed_core::programs as host;
 pub use seedbed_core::world::Mutation;
 pub use seedbed_core::{
@@ -197,11 +199,13 @@ pub use seedbed_core::{
     trace, violation,
 };
 #[doc(hidden)]
-pub use seedbed_harness::{Branch, BreakAt, Snapshots, Unreached, Usage, attempt, control, fault_points, tally};
 pub use seedbed_harness::{
-    Client, DynSystem, Manifest, Measured, NoArgs, Obligation, Outcome, Planned, ProgramsPlugin, ProgramsReport,
-    Report, Reseed, RunError, RunOptions, Scenario, Stream, System, Topology, is_mostly_vacuous, main_begins, metric,
-    run, scenario, system, testing, timeline, validate,
+    Branch, BreakAt, Measured, Planned, ProgramsPlugin, Reseed, Snapshots, Stream, Unreached, Usage, attempt, control,
+    fault_points, is_mostly_vacuous, main_begins, tally, timeline,
+};
+pub use seedbed_harness::{
+    Client, DynSystem, Manifest, NoArgs, Obligation, Outcome, ProgramsReport, Report, RunError, RunOptions, Scenario,
+    System, Topology, metric, run, scenario, system, testing, validate,
 };
 
 #[doc(hidden)]

@@ -78,10 +78,12 @@ mod unused;
 mod value;
 mod write;
 
+#[doc(hidden)]
 pub use hidden::HiddenViolations;
 pub use history::{Counts, History};
 pub use judgement::{Anomaly, Judgement, Validity};
 pub use options::{Error, Model, Options};
+#[doc(hidden)]
 pub use recorder::{Recorder, Rejected};
 pub use value::Value;
 pub use write::{renumbered, to_edn, write};

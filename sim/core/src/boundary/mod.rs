@@ -56,13 +56,18 @@ mod refuse;
 use std::hash::{BuildHasher, Hasher};
 use std::path::PathBuf;
 
+#[doc(hidden)]
 pub use crate::world::Traffic;
+#[doc(hidden)]
 pub use crate::world::fatal::report_fatal_failures_to;
+#[doc(hidden)]
 pub use crate::world::hook::is_panic_hook_taken;
 use crate::world::host::HostError;
 use crate::world::panics::{self, Panic};
+#[doc(hidden)]
 pub use crate::world::profile::{Consumer, Profile};
 use crate::world::{self, Config, hook};
+#[doc(hidden)]
 pub use hang::{Activity, activity, report_hangs_on};
 
 /// An error in the harness itself. It gives no information about the system under test.

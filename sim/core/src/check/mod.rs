@@ -14,9 +14,11 @@ pub mod transactions;
 use std::any::TypeId;
 use std::marker::PhantomData;
 
+#[doc(hidden)]
+pub use ::check::recording;
 pub use ::check::{
     Conclusion, Details, Invocation, Json, Mentions, Missed, Subject, Violation, Violations, eventual, kafka,
-    linearizable, ordered, recording, replies, sessions,
+    linearizable, ordered, replies, sessions,
 };
 
 use crate::api::event::On;

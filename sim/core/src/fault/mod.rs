@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub use apply::{SystemHooks, apply, undo};
 pub use describe::describe;
+#[doc(hidden)]
 pub use nemesis::Nemesis;
 
 use crate::base::{Effects, NodeId, Offset, Size, Time};

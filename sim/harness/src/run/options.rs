@@ -88,6 +88,7 @@ impl RunOptions {
     }
 
     /// Switches to another seed at a given moment of the run.
+    #[doc(hidden)]
     pub fn reseed(mut self, reseed: Option<Reseed>) -> Self {
         self.variant.reseed = reseed;
         self

@@ -40,21 +40,30 @@ mod warnings;
 pub(crate) mod when;
 pub(crate) mod window;
 
+#[doc(hidden)]
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions, unknown_function};
+#[doc(hidden)]
 pub use compose::Presets;
+#[doc(hidden)]
 pub use counters::{
     CRASH_POINTS, STATES_COMPLETE, STATES_CUT, STATES_ENUMERATED, STATES_OPENED, is_minimum_a_guarantee,
 };
 pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest, suggest_closest};
+#[doc(hidden)]
 pub use examine::{Examined, examine};
+#[doc(hidden)]
 pub use file::{FaultEntry, Part, ScenarioFile, WorkloadEntry};
 pub(crate) use freeze::freeze;
+#[doc(hidden)]
 pub use known::{AvoidKnown, Avoidance, Circumstances, Fields, Known, KnownBug};
+#[doc(hidden)]
 pub use max_down::MaxDown;
+#[doc(hidden)]
 pub use parse::Draft;
 pub(crate) use parse::Scenario;
+#[doc(hidden)]
 pub use plan::{
     Action, CrashStatesTable, DECLARED, Every, Expect, FOREVER_NS, FaultRule, KNOWN, Panics, Plan, Replay, RunTable,
     Weighted, What, WorkloadTable,
@@ -67,10 +76,14 @@ pub use schema::schema;
 pub use seedbed_core::base::glob_matches;
 pub use seedbed_core::base::{Diagnostic, Level};
 pub use source::Source;
+#[doc(hidden)]
 pub use swarm::declared_draw;
+#[doc(hidden)]
 pub use target::Targets;
+#[doc(hidden)]
 pub use when::{MessagePattern, Until, When};
 pub(crate) use window::is_occurrence_of;
+#[doc(hidden)]
 pub use window::{Limits, Patterns, Threshold, WindowTable};
 
 #[cfg(test)]

@@ -38,12 +38,12 @@ pub use excuses::{Excuse, Excuses};
 pub use faults::{
     extend_quiet, fault_free_since, has_failed_permanently, has_had_disk_fault, only_actions_since, quiet_time_left,
 };
-pub use instance::Schemas;
 #[doc(hidden)]
-pub use instance::{ClientSlot, Instance};
+pub use instance::{ClientSlot, Instance, Schemas};
 pub(crate) use instance::{DynSystem, MakeOpener, check_replaced, overlay};
 use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
+#[doc(hidden)]
 pub use names::TARGET_KEYWORDS;
 #[doc(hidden)]
 pub use obligations::{INVARIANT, LEADER_EVENT};
@@ -51,6 +51,7 @@ pub use obligations::{
     ObligationKind, note_attempts, note_effects, note_excuse, note_required, note_skipped, with_evidence,
 };
 pub use planted::{Planted, PlantedInfo, Search};
+#[doc(hidden)]
 pub use recording::with_recording;
 pub(crate) use release::releases;
 pub use release::{Release, note_release};
