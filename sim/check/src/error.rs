@@ -4,6 +4,7 @@ use std::fmt::{self, Display};
 
 /// An error in the text of a history. It is displayed as `line:column: message`.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ParseError {
     /// The line number, counting from 1.
     pub line: usize,
@@ -11,6 +12,13 @@ pub struct ParseError {
     pub column: usize,
     /// A description of the error, usually what was expected at this position.
     pub message: String,
+}
+
+impl ParseError {
+    /// An error at a line and a column, which count from 1.
+    pub fn new(line: usize, column: usize, message: impl Into<String>) -> ParseError {
+        ParseError { line, column, message: message.into() }
+    }
 }
 
 impl Display for ParseError {

@@ -7,6 +7,7 @@ use std::ops::Range;
 /// All processes must take their times from the same clock. Explanations display times as nanoseconds, but only their
 /// order matters, so a shared counter also works.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Operation<O, R> {
     /// The process that invoked the operation. A process is a client or thread that performs one operation at a time.
     pub process: u32,
@@ -23,6 +24,7 @@ pub struct Operation<O, R> {
 /// Operation `A` precedes operation `B` only if `A` completed strictly before `B` was invoked. If the two times are
 /// equal, the operations are concurrent, regardless of their order in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "an operation has no fourth outcome")]
 pub enum Outcome<R> {
     /// The operation took effect once, between its invocation and `at`, and returned `ret`.
     Ok {
@@ -41,6 +43,11 @@ pub enum Outcome<R> {
 }
 
 impl<O, R> Operation<O, R> {
+    /// An operation with any outcome.
+    pub fn new(process: u32, invoked: u64, op: O, outcome: Outcome<R>) -> Self {
+        Operation { process, op, invoked, outcome }
+    }
+
     /// An operation that was invoked at `during.start`, and returned `ret` at `during.end`.
     pub fn ok(process: u32, during: Range<u64>, op: O, ret: R) -> Self {
         Operation { process, op, invoked: during.start, outcome: Outcome::Ok { at: during.end, ret } }

@@ -40,6 +40,7 @@ pub type Batches = BTreeMap<String, Vec<(i64, u64)>>;
 
 /// An operation on the logs.
 #[derive(Clone, Debug, Hash, Serialize)]
+#[allow(clippy::exhaustive_enums, reason = "a system must implement every operation")]
 pub enum LogOp {
     /// Appends a message, and returns its [offset](LogRet::Offset).
     Send {
@@ -67,6 +68,7 @@ pub enum LogOp {
 
 /// The result of a [`LogOp`].
 #[derive(Clone, Debug, Hash, Serialize)]
+#[allow(clippy::exhaustive_enums, reason = "a system must implement every operation")]
 pub enum LogRet {
     /// The offset of a message that was sent.
     Offset(i64),

@@ -1,4 +1,7 @@
 #![doc = include_str!("../README.md")]
+// A new field or variant must not break users, so each exception states its reason.
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
 mod error;
 pub mod eventual;
 mod hash;
@@ -8,11 +11,13 @@ pub mod kafka;
 pub mod linearizable;
 pub mod lines;
 mod mentions;
+#[allow(clippy::exhaustive_enums, clippy::exhaustive_structs, reason = "a system must implement every operation")]
 pub mod models;
 #[cfg(test)]
 mod mutation;
 pub mod ordered;
 #[doc(hidden)]
+#[allow(clippy::exhaustive_enums, clippy::exhaustive_structs, reason = "it is internal")]
 pub mod recording;
 pub mod replies;
 pub mod sessions;

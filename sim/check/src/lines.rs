@@ -14,6 +14,7 @@ pub const NO_MODEL: &str = "none";
 
 /// One operation, for tools that do not know its type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Line {
     /// The process that invoked the operation.
     pub process: u32,
@@ -53,6 +54,7 @@ pub struct Line {
 /// How an operation completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[allow(clippy::exhaustive_enums, reason = "an operation has no fourth outcome")]
 pub enum Ended {
     /// The operation succeeded and returned a result.
     Ok,

@@ -11,6 +11,7 @@ const KEY: &str = "key";
 /// What a violation or a failure is about.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct Mentions {
     /// The names of the nodes. If it has happened on one node, that is the first.
     pub nodes: Vec<String>,
@@ -49,7 +50,7 @@ impl Mentions {
             ("expected", value) => self.expected = Some(Json(value)),
             ("actual", value) => self.actual = Some(Json(value)),
             (_, Value::Null) => {}
-            (_, value) => self.add_subject(Subject { name: name.to_owned(), value: Json(value) }),
+            (_, value) => self.add_subject(Subject::new(name, value)),
         }
     }
 
@@ -126,6 +127,7 @@ fn rewrite_strings(value: &mut Value, change: &dyn Fn(&mut String)) {
 
 /// A thing that a violation is about, such as `shard 3`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Subject {
     /// The name of the fields in which events and messages hold the value.
     pub name: String,
@@ -133,8 +135,16 @@ pub struct Subject {
     pub value: Json,
 }
 
+impl Subject {
+    /// A subject such as the `shard` with the value 3.
+    pub fn new(name: &str, value: Value) -> Subject {
+        Subject { name: name.to_owned(), value: Json(value) }
+    }
+}
+
 /// A JSON value that can also be stored in formats that are not self-describing, such as bincode.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "it only wraps a value")]
 pub struct Json(pub Value);
 
 impl Json {

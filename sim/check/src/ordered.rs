@@ -27,6 +27,7 @@ use crate::{Operation, Outcome, Violation, Violations, sort};
 
 /// A completed operation on the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "a system must implement every operation")]
 pub enum Access {
     /// The operation appended the entry with this index, counting from 1.
     Append(u64),

@@ -12,6 +12,7 @@ use crate::{Mentions, Operation};
 
 /// A violation of a property, as found by an oracle.
 #[derive(Clone, Debug, Eq)]
+#[non_exhaustive]
 pub struct Violation {
     /// The kind of violation, which distinguishes the different bugs that one oracle finds. It is often empty.
     /// It becomes part of the signature, so it must not depend on the seed.
@@ -183,6 +184,7 @@ impl IntoIterator for Violations {
 
 /// The result of a check that may remain undecided. The history passes if both fields are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Conclusion {
     /// The violations.
     pub violations: Violations,
@@ -192,6 +194,7 @@ pub struct Conclusion {
 
 /// A violation of linearizability as data, for diagrams. Long texts are shortened in the middle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Explanation {
     /// The model's name.
     pub model: String,
@@ -223,6 +226,7 @@ pub struct Explanation {
 
 /// One operation of an [`Explanation`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Step {
     /// The invoking process. After an unknown outcome, a client continues as a new process.
     pub process: u32,
@@ -248,6 +252,7 @@ pub struct Step {
 
 /// A dependency cycle: each transaction must precede the next, and the last must precede the first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Cycle {
     /// A description of the anomaly, such as `read skew: a cycle with one anti-dependency`.
     pub title: String,
@@ -260,6 +265,7 @@ pub struct Cycle {
 
 /// One transaction of a [`Cycle`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Involved {
     /// The executing process.
     pub process: u32,
@@ -278,6 +284,7 @@ pub struct Involved {
 /// Writes that took effect, together with an operation whose result does not reflect them. Either the writes were lost
 /// or the operation returned stale data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Missed {
     /// The writes; never empty.
     pub writes: Vec<Invocation>,
@@ -287,6 +294,7 @@ pub struct Missed {
 
 /// Identifies an operation of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Invocation {
     /// The invoking process.
     pub process: u32,
@@ -295,6 +303,11 @@ pub struct Invocation {
 }
 
 impl Invocation {
+    /// Identifies the operation that a process invoked at this time.
+    pub fn new(process: u32, invoked_ns: u64) -> Invocation {
+        Invocation { process, invoked_ns }
+    }
+
     pub(crate) fn from_operation<O, R>(operation: &Operation<O, R>) -> Invocation {
         Invocation { process: operation.process, invoked_ns: operation.invoked }
     }
@@ -303,6 +316,7 @@ impl Invocation {
 /// A violation as data, for diagrams.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Details {
     /// A history that is not linearizable.
     Linearization(Explanation),

@@ -6,7 +6,7 @@ use seedbed_check::linearizable::{Linearizability, Model, Operation, Outcome, ch
 use seedbed_check::models::{Counter, CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
 
 fn operation<O, R>(op: O, invoked: u64, outcome: Outcome<R>) -> Operation<O, R> {
-    Operation { process: 0, op, invoked, outcome }
+    Operation::new(0, invoked, op, outcome)
 }
 
 fn ok<R>(at: u64, ret: R) -> Outcome<R> {

@@ -25,12 +25,8 @@ fn peak() -> u64 {
 
 /// Checks what one client does, one operation after the other.
 fn costs_memory_by_length<M: Model>(operation: impl FnMut(u64) -> (M::Op, M::Ret)) {
-    let at = |(n, (op, ret)): (u64, (M::Op, M::Ret))| Operation {
-        process: 0,
-        op,
-        invoked: 10 * n,
-        outcome: Outcome::Ok { at: 10 * n + 5, ret },
-    };
+    let at =
+        |(n, (op, ret)): (u64, (M::Op, M::Ret))| Operation::new(0, 10 * n, op, Outcome::Ok { at: 10 * n + 5, ret });
     let history: Vec<_> = (0..).zip((0..OPERATIONS).map(operation)).map(at).collect();
     let before = peak();
     let verdict = check::<M>(&history, 10_000_000);

@@ -148,12 +148,16 @@
 //! The Seedbed book, in `SEEDBED/tools/book`, has a tutorial ("Testing a service in Rust"), a longer guide ("Writing
 //! cluster tests"), and a comparison of the calls ("Coming from turmoil or madsim").
 
+// A new field or variant must not break users, so each exception states its reason.
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
 #[doc(hidden)]
 pub mod assertion;
 mod calls;
 mod cancel;
 mod channel;
 mod cluster;
+#[allow(clippy::exhaustive_enums, clippy::exhaustive_structs, reason = "only the macro names these types")]
 mod entry;
 mod events;
 mod faults;
@@ -166,6 +170,7 @@ mod panics;
 mod portable;
 mod settings;
 mod trigger;
+#[allow(clippy::exhaustive_structs, reason = "a quantity is one number")]
 mod units;
 
 pub use calls::{Call, CallError, Reply, expose};

@@ -95,7 +95,7 @@ impl Node {
         }
     }
 
-    async fn answer(self, Incoming { from, request, responder }: Incoming<Ring>) {
+    async fn answer(self, Incoming { from, request, responder, .. }: Incoming<Ring>) {
         let Some(permit) = self.admission.admit(&request).await else { return };
         let reply = match &request {
             Request::Get { key, confirm_absence } => return self.step().get(key, *confirm_absence, responder).await,

@@ -12,7 +12,9 @@ pub(crate) fn report_violation(about: &'static str, text: String) {
 
 /// As [`report_violation`], with the [place](Violation::place) that tells this bug from others with its signature.
 pub(crate) fn report_violation_at(about: &str, place: Option<&str>, text: String) {
-    event::note(Reported(Violation { place: place.map(Into::into), ..Violation::about(about, text) }));
+    let mut violation = Violation::about(about, text);
+    violation.place = place.map(Into::into);
+    event::note(Reported(violation));
 }
 
 /// As [`report_violation`], for a test that has failed with the message `assertion`.
@@ -24,7 +26,8 @@ pub(crate) fn report_failed_test(about: &str, assertion: &str, text: String) {
 
 /// As [`report_violation_at`], for an assertion of a test that names its subjects and values.
 pub(crate) fn report_failed_assertion(about: &str, place: &str, fields: Vec<(String, Value)>, text: String) {
-    let mut violation = Violation { place: Some(place.into()), ..Violation::about(about, text) };
+    let mut violation = Violation::about(about, text);
+    violation.place = Some(place.into());
     for (name, value) in fields {
         violation.mentions.add(&name, value);
     }

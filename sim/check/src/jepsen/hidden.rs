@@ -9,6 +9,7 @@ use super::judgement::counted;
 /// Such an operation hides something if the history cannot tell its effect from that of another one. For example, a
 /// dequeue does not name the element that it may have removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct HiddenViolations {
     /// The number of successful writes to a queue, a list or a counter that may be lost.
     pub losses: usize,

@@ -11,6 +11,7 @@ use crate::{Conclusion, Details, Violations};
 /// Whether a history has the requested property. This corresponds to `:valid?` in Jepsen's checkers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[allow(clippy::exhaustive_enums, reason = "a check has no fourth verdict")]
 pub enum Validity {
     /// The property holds, and at least one operation succeeded.
     Pass,
@@ -59,6 +60,7 @@ pub struct Judgement {
 
 /// An anomaly in transactions, with its location in the history file.
 #[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
 pub struct Anomaly {
     /// The conventional name, such as `G-single`.
     pub name: String,

@@ -10,6 +10,7 @@ use crate::ParseError;
 /// The kind of data that the operations of a history read and write. [`Model::reads`] describes the events that each
 /// model expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Model {
     /// Transactions on lists, as in Elle.
     ListAppend,
@@ -43,6 +44,7 @@ pub enum Model {
 
 impl Model {
     /// All models.
+    #[doc(hidden)]
     pub const ALL: [Model; 14] = {
         use Model::*;
         [ListAppend, RwRegister, Register, MultiRegister, Kv, Store, Counter, Set, List, Queue, Lock, Log, Bank, Kafka]
@@ -114,7 +116,15 @@ impl Display for Model {
 
 /// The options of [`History::check`](super::History::check). Setting an option that does not apply to the model is an
 /// error.
+///
+/// ```
+/// use seedbed_check::jepsen::{Model, Options};
+///
+/// let mut options = Options::from(Model::Set);
+/// options.level = Some("eventual".to_owned());
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Options {
     /// The model to check against. It can be omitted for an exported history, which specifies its own model.
     pub model: Option<Model>,
@@ -158,6 +168,7 @@ impl From<Model> for Options {
 
 /// The reason why a history cannot be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Error {
     /// An event is malformed, or does not fit the model.
     Event(ParseError),

@@ -32,6 +32,7 @@ pub struct Recorder {
 
 /// The reason why a recorded history does not pass.
 #[derive(Clone, Debug)]
+#[allow(clippy::exhaustive_enums, reason = "it is internal")]
 pub enum Rejected {
     /// The history violates the property.
     Violated(Violations),

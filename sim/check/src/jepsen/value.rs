@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 /// Equality follows Clojure's rules. `1` and `1N` are equal, and so are `[1 2]` and `(1 2)`. `1`, `1.0` and `"1"` are
 /// all different, and so are `:a`, `"a"` and `a`. Unlike in Clojure, `##NaN` equals itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Value {
     /// `nil` or `null`.
     #[default]

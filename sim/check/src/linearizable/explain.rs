@@ -23,6 +23,7 @@ const SHOWN_CHARS: usize = 160;
 
 /// The reason why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Violation {
     /// The name of the part that has no linearization, such as `key x`.
     pub part: String,
@@ -49,6 +50,7 @@ pub struct Violation {
 
 /// A completed operation that could not be placed after the longest prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Unplaced {
     /// The index in the history.
     pub index: usize,
@@ -58,6 +60,7 @@ pub struct Unplaced {
 
 /// Why an operation could not be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Reason {
     /// The result is impossible in the state after the prefix.
     Illegal,

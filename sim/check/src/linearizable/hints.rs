@@ -89,7 +89,7 @@ pub(crate) fn with_lookahead<M: Lookahead>(task: &Task<'_, M>) -> (u64, Conclusi
 /// reaches the same verdict unless it exhausts the budget, so a test can compare the two.
 ///
 /// ```
-/// use seedbed_check::linearizable::{Lookahead, Hints, Keys, Model, Operation, Outcome, Linearizability, check};
+/// use seedbed_check::linearizable::{Lookahead, Hints, Keys, Model, Operation, Linearizability, check};
 ///
 /// /// An auction: the highest bid counts.
 /// struct Auction;
@@ -133,8 +133,8 @@ pub(crate) fn with_lookahead<M: Lookahead>(task: &Task<'_, M>) -> (u64, Conclusi
 /// }
 ///
 /// // Forty bids have unknown outcomes, and a read returns a bid that was never made.
-/// let bid = |n| Operation { process: n as u32, op: Op::Bid(n), invoked: n, outcome: Outcome::Unknown };
-/// let read = Operation { process: 0, op: Op::Highest, invoked: 100, outcome: Outcome::Ok { at: 110, ret: 99 } };
+/// let bid = |n| Operation::unknown(n as u32, n, Op::Bid(n));
+/// let read = Operation::ok(0, 100..110, Op::Highest, 99);
 /// let history: Vec<_> = (1..=40).map(bid).chain([read]).collect();
 /// assert!(matches!(check::<Auction>(&history, 10_000), Linearizability::Violation(_)));
 /// ```

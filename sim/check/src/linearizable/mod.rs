@@ -152,6 +152,7 @@ pub trait Model: Sized + 'static {
 
 /// The keys of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Keys<K> {
     /// One key.
     One(K),
@@ -168,6 +169,7 @@ pub enum Keys<K> {
 
 /// The result of [`check`]. A violation in one part takes precedence over an exhausted budget in another.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Linearizability {
     /// Every part has a linearization.
     Linearizable {

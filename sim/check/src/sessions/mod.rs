@@ -17,11 +17,11 @@
 //!
 //! ```
 //! use seedbed_check::Operation;
-//! use seedbed_check::sessions::{self, Access, Write};
+//! use seedbed_check::sessions::{self, Access};
 //!
 //! let done = |invoked, op| Operation::ok(0, invoked..invoked + 5, op, ());
-//! let write = Access { key: "x", write: Some(Write { value: 1, replaces: &[] }), found: None };
-//! let read = |values| Access { key: "x", write: None, found: Some(values) };
+//! let write = Access::write("x", 1, &[]);
+//! let read = |values| Access::read("x", Some(values));
 //! let verify = |history: &[Operation<Access, ()>]| sessions::check(history, |op, _| Some(*op));
 //! assert!(verify(&[done(0, write), done(10, read(&[1]))]).is_empty());
 //! assert_eq!(verify(&[done(0, write), done(10, read(&[]))])[0].about, "read-your-writes");
@@ -37,6 +37,7 @@ use crate::{Operation, Violation, Violations, sort};
 
 /// An operation's access to a key.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Access<'h> {
     /// The key.
     pub key: &'h str,
@@ -46,8 +47,21 @@ pub struct Access<'h> {
     pub found: Option<&'h [u64]>,
 }
 
+impl<'h> Access<'h> {
+    /// A read, with the values that it returned, or `None` if it has no result.
+    pub fn read(key: &'h str, found: Option<&'h [u64]>) -> Access<'h> {
+        Access { key, write: None, found }
+    }
+
+    /// A write of a new value that replaces some others. If it also returns values, set [`Access::found`].
+    pub fn write(key: &'h str, value: u64, replaces: &'h [u64]) -> Access<'h> {
+        Access { key, write: Some(Write { value, replaces }), found: None }
+    }
+}
+
 /// A write.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Write<'h> {
     /// The written value, which no other operation may write.
     pub value: u64,
@@ -97,11 +111,11 @@ fn check_sessions(accesses: Vec<Timed<'_>>) -> Violations {
 ///
 /// ```
 /// use seedbed_check::Operation;
-/// use seedbed_check::sessions::{self, Access, Write};
+/// use seedbed_check::sessions::{self, Access};
 ///
 /// let done = |process, invoked, op| Operation::ok(process, invoked..invoked + 5, op, ());
-/// let write = Access { key: "x", write: Some(Write { value: 1, replaces: &[] }), found: None };
-/// let empty = Access { key: "x", write: None, found: Some(&[]) };
+/// let write = Access::write("x", 1, &[]);
+/// let empty = Access::read("x", Some(&[]));
 /// let history = [done(0, 0, write), done(1, 10, empty)];
 /// assert_eq!(sessions::check_staleness(&history, |op, _| Some(*op), 0)[0].about, "stale");
 /// assert!(sessions::check_staleness(&history, |op, _| Some(*op), 5).is_empty());

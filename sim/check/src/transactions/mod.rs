@@ -40,8 +40,7 @@
 //!
 //! let append = |key, value| Access::Append { key, value };
 //! let list = |key, found: &[u64]| Access::List { key, found: Some(found.to_vec()) };
-//! let committed =
-//!     |process, invoked, at, accesses| Transaction { process, invoked, accesses, status: Status::Committed { at } };
+//! let committed = |process, invoked, at, all| Transaction::new(process, invoked, all, Status::Committed { at });
 //! // Write skew: each of two transactions reads the key that the other one writes.
 //! let history = [
 //!     committed(1, 0, 10, vec![list(1, &[]), append(2, 7)]),
@@ -94,6 +93,7 @@ pub type Value = u64;
 /// A read or write within a transaction, which Elle calls a micro-operation. The result of a read is `None` if it is
 /// unknown.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_enums, reason = "a system must implement every operation")]
 pub enum Access {
     /// Appends a value to the list of a key.
     Append {
@@ -189,6 +189,7 @@ impl Display for Access {
 
 /// A transaction of a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Transaction {
     /// The executing process. A process executes one transaction at a time.
     pub process: u32,
@@ -201,6 +202,11 @@ pub struct Transaction {
 }
 
 impl Transaction {
+    /// A transaction that a process invoked at a time in nanoseconds.
+    pub fn new(process: u32, invoked: u64, accesses: Vec<Access>, status: Status) -> Transaction {
+        Transaction { process, invoked, accesses, status }
+    }
+
     /// The key and the value of each write, in order.
     fn writes(&self) -> impl DoubleEndedIterator<Item = (Key, Value)> {
         self.accesses.iter().filter_map(Access::written)
@@ -209,6 +215,7 @@ impl Transaction {
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "a transaction has no fourth outcome")]
 pub enum Status {
     /// The transaction committed.
     Committed {

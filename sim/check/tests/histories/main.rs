@@ -13,8 +13,8 @@ fn every_verdict_is_right() {
     let mut wrong = Vec::new();
     for row in table.lines().skip(1) {
         let [file, model, right, why] = row.split('\t').collect::<Vec<_>>()[..] else { panic!("{row}") };
-        let initial = (file == "initial-zero").then_some(Value::Int(0));
-        let options = Options { initial, ..Model::named(model).unwrap().into() };
+        let mut options = Options::from(Model::named(model).unwrap());
+        options.initial = (file == "initial-zero").then_some(Value::Int(0));
         let found =
             History::parse(&read(&format!("{file}.edn"))).map_err(Into::into).and_then(|all| all.check(&options));
         let verdict = match found.as_ref().map(|judgement| judgement.verdict) {

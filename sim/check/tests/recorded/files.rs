@@ -84,7 +84,7 @@ fn pair<O, R>(events: impl Iterator<Item = Event<O, R>>) -> Vec<Operation<O, R>>
                 let before = under_way.insert(process, history.len());
                 assert!(before.is_none(), "line {}: process {process} is busy", line + 1);
                 let outcome = Outcome::Unknown;
-                history.push(Operation { process, op, invoked: at, outcome });
+                history.push(Operation::new(process, at, op, outcome));
                 continue;
             }
             What::Ok(ret) => Outcome::Ok { at, ret },

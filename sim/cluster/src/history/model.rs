@@ -73,6 +73,7 @@ macro_rules! models {
     ($($(#[$doc:meta])* $model:ident = $name:literal,)+) => {$(
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
+        #[non_exhaustive]
         pub enum $model {}
 
         #[allow(non_upper_case_globals, reason = "it reads like the variant of an enum")]

@@ -90,6 +90,7 @@ pub fn accepted(at: Addr) -> u64 {
 
 /// A received datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Datagram {
     /// The sender's address.
     pub from: Addr,

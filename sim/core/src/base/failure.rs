@@ -15,6 +15,7 @@ pub use kind::{FailureKind, Limit, ProcessEnd, ProgramFailure, Requirement, VACU
 
 /// A failure of a run, such as a violated invariant or a panic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Failure {
     /// What went wrong. Code that treats some failures differently looks at this field, and not at the texts.
     pub kind: FailureKind,
@@ -48,7 +49,8 @@ impl Failure {
     /// Creates a failure that has no details, and whose identity equals its signature.
     pub fn new(kind: FailureKind, at_ns: u64, explanation: impl Into<String>) -> Failure {
         let signature = kind.to_string();
-        let mut mentions = Mentions { nodes: kind.waiting_nodes().to_vec(), ..Mentions::default() };
+        let mut mentions = Mentions::default();
+        mentions.nodes = kind.waiting_nodes().to_vec();
         match &kind {
             FailureKind::ProgramDeadlock { node, .. } => mentions.add_node(node),
             FailureKind::Assertion { name } => mentions.assertion = Some(name.clone()),
@@ -86,7 +88,8 @@ impl Failure {
     /// Takes over what a violation is about. Its expected and actual values also get a line of the explanation.
     pub(crate) fn with_mentions_of(mut self, violation: &Violation) -> Failure {
         let assertion = violation.mentions.assertion.clone().or(self.mentions.assertion);
-        self.mentions = Mentions { assertion, ..Mentions::clone(&violation.mentions) };
+        self.mentions = Mentions::clone(&violation.mentions);
+        self.mentions.assertion = assertion;
         self.mentions.times_ns.extend(violation.at_ns);
 
         if let Some(comparison) = self.mentions.comparison() {

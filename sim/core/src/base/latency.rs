@@ -10,6 +10,7 @@ use super::seed::{Draw, Probability};
 /// The latency distribution of datagrams on a link, or of operations on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
 pub enum Latency {
     /// A constant latency, with which datagrams keep their order.
     Constant(Time),

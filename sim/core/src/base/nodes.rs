@@ -4,6 +4,7 @@ use super::NodeId;
 
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct NodeSpec {
     /// The name, as in `shard-1-0`.
     pub name: String,
@@ -11,6 +12,13 @@ pub struct NodeSpec {
     pub role: String,
     /// The home group: see [`group`](mod@crate::api::group).
     pub group: String,
+}
+
+impl NodeSpec {
+    /// A node with a name, a role and a home group.
+    pub fn new(name: impl Into<String>, role: &str, group: &str) -> NodeSpec {
+        NodeSpec { name: name.into(), role: role.to_owned(), group: group.to_owned() }
+    }
 }
 
 /// The nodes of a role, in order.

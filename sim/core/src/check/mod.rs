@@ -29,6 +29,7 @@ pub use transactions::Isolated;
 
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Verdict {
     /// The property holds.
     Pass,
@@ -58,7 +59,7 @@ impl From<Violations> for Verdict {
 }
 
 impl From<Conclusion> for Verdict {
-    fn from(Conclusion { violations, undecided }: Conclusion) -> Verdict {
+    fn from(Conclusion { violations, undecided, .. }: Conclusion) -> Verdict {
         undecided.filter(|_| violations.is_empty()).map_or_else(|| violations.into(), Verdict::Unknown)
     }
 }
@@ -74,18 +75,20 @@ impl From<linearizable::Linearizability> for Verdict {
         match verdict {
             linearizable::Linearizability::Linearizable { .. } => Verdict::Pass,
             linearizable::Linearizability::Violation(found) => {
-                let details = Some(Box::new(Details::Linearization(found.data)));
-                Verdict::from(Violation { details, ..Violation::new(found.explanation).at(found.at) })
+                let mut violation = Violation::new(found.explanation).at(found.at);
+                violation.details = Some(Box::new(Details::Linearization(found.data)));
+                Verdict::from(violation)
             }
-            linearizable::Linearizability::Exhausted { .. } => Verdict::Unknown(verdict.to_string()),
             linearizable::Linearizability::Unchecked { why } => Verdict::Unknown(why),
             linearizable::Linearizability::Vacuous => Verdict::Vacuous(verdict.to_string()),
+            _ => Verdict::Unknown(verdict.to_string()),
         }
     }
 }
 
 /// A finished run.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Finished {
     /// The operations of the clients.
     pub history: History,
@@ -100,6 +103,11 @@ pub struct Finished {
 }
 
 impl Finished {
+    /// A run that ended at this time without being healed. It has no nodes, and the usual budget.
+    pub fn new(history: History, end_ns: u64) -> Finished {
+        Finished { history, end_ns, healed_ns: None, nodes: Vec::new(), budget: ::check::BUDGET }
+    }
+
     /// Returns the verdict for a check that has nothing to examine because no operation of type `O` succeeded, or
     /// `None` if one did succeed.
     ///
@@ -156,7 +164,7 @@ impl Finished {
 ///     }
 /// }
 ///
-/// let idle = Finished { history: History::default(), end_ns: 0, healed_ns: None, nodes: Vec::new(), budget: 1_000 };
+/// let idle = Finished::new(History::default(), 0);
 /// assert_eq!(AllEnd::check(&idle), Ok(Verdict::Pass));
 /// ```
 pub trait Check: 'static {

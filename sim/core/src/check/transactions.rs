@@ -89,18 +89,21 @@ impl Check for Isolated {
             let [one, other] = both.map(|nth| &transactions[nth].accesses);
             return Err(format!("the values written to a key must be unique, but {one:?} and {other:?} share one"));
         }
-        let undecided = format!("found neither a violation nor a version order that is {level}");
-        let violations = report.violations(level, &level.to_string());
-        Ok(Conclusion { violations, undecided: (!report.holds(level)).then_some(undecided) }.into())
+        let mut conclusion = Conclusion::default();
+        conclusion.violations = report.violations(level, &level.to_string());
+        if !report.holds(level) {
+            conclusion.undecided = Some(format!("found neither a violation nor a version order that is {level}"));
+        }
+        Ok(conclusion.into())
     }
 }
 
 /// An operation as the checker takes it. Only a committed one has the results of its reads.
-fn transaction(Operation { process, op, invoked, outcome }: Operation<Txn, Vec<Access>>) -> Transaction {
+fn transaction(Operation { process, op, invoked, outcome, .. }: Operation<Txn, Vec<Access>>) -> Transaction {
     let (status, accesses) = match outcome {
         Outcome::Ok { at, ret } => (Status::Committed { at }, ret),
         Outcome::Failed { .. } => (Status::Aborted, op.accesses),
         Outcome::Unknown => (Status::Unknown, op.accesses),
     };
-    Transaction { process, invoked, accesses, status }
+    Transaction::new(process, invoked, accesses, status)
 }

@@ -261,6 +261,7 @@ fn is_zero(n: &i64) -> bool {
 /// What happens to messages that are in flight when a partition begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum InFlight {
     /// The messages are lost.
     #[default]

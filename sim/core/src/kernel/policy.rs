@@ -11,6 +11,7 @@ use crate::base::seed::{Draw, Key};
 /// The scheduling policy, which determines the order of ready tasks and when the threads of programs are preempted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Policy {
     /// Runs tasks with random priorities, and delays one wake-up in eight. Threads are preempted at random for up to
     /// 2 ms, or 8 ms at breakpoints, at a rate that depends on the seed. This is the default, and is intended for

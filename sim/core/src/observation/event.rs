@@ -137,6 +137,7 @@ macro_rules! doc_line {
 
 /// When and where an event happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Moment {
     /// Virtual nanoseconds since the run began.
     pub at_ns: u64,
@@ -150,6 +151,13 @@ pub struct Moment {
     /// Whether it is inside a poll, at or after an event or an invocation of that poll.
     #[doc(hidden)]
     pub is_in_poll: bool,
+}
+
+impl Moment {
+    /// A moment in the first incarnation of a node of the first group, for the unit tests of an oracle.
+    pub fn new(at_ns: u64, node: NodeId) -> Moment {
+        Moment { at_ns, node, group: GroupId(0), incarnation: 1, is_in_poll: false }
+    }
 }
 
 /// A type-erased event.

@@ -154,23 +154,23 @@ impl Entry {
             .ret
             .as_deref()
             .map(|ret| self.op.exported_result(ret as &dyn Any).map_or_else(|| argument.clone(), export::untagged));
-        Line {
-            process: self.process,
-            node,
-            kind: self.kind.to_owned(),
-            model: Some(model.unwrap_or(NO_MODEL).to_owned()),
-            level: level.map(Level::name),
-            key,
-            argument,
-            input: format!("{:?}", self.op),
-            outcome: self.ended.map(|(_, how)| how),
-            result: result.unwrap_or_default(),
-            output: self.ret.as_ref().map(|ret| format!("{ret:?}")),
-            invoked_ns: self.invoked,
-            ended_ns: self.ended.map(|(at, _)| at),
-            arrived_ns: self.arrived,
-            is_refused: self.is_refused,
-        }
+        let mut line = Line::default();
+        line.process = self.process;
+        line.node = node;
+        line.kind = self.kind.to_owned();
+        line.model = Some(model.unwrap_or(NO_MODEL).to_owned());
+        line.level = level.map(Level::name);
+        line.key = key;
+        line.argument = argument;
+        line.input = format!("{:?}", self.op);
+        line.outcome = self.ended.map(|(_, how)| how);
+        line.result = result.unwrap_or_default();
+        line.output = self.ret.as_ref().map(|ret| format!("{ret:?}"));
+        line.invoked_ns = self.invoked;
+        line.ended_ns = self.ended.map(|(at, _)| at);
+        line.arrived_ns = self.arrived;
+        line.is_refused = self.is_refused;
+        line
     }
 }
 
@@ -427,7 +427,7 @@ impl History {
                     (Some((at, Ended::Failed)), _) => Outcome::Failed { at },
                     _ => Outcome::Unknown,
                 };
-                Some(Operation { process: entry.process, op, invoked: entry.invoked, outcome })
+                Some(Operation::new(entry.process, entry.invoked, op, outcome))
             })
             .collect();
         let successes = operations.iter().filter(|operation| matches!(operation.outcome, Outcome::Ok { .. })).count();

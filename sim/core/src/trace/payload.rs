@@ -155,6 +155,7 @@ pub enum FaultClass {
 
 /// A message, as it appears in the records of its sending, arrival and loss.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Message {
     /// The number of the message within the run, counting from 1. Duplicates have the same number.
     pub number: u64,
@@ -181,6 +182,7 @@ pub struct Message {
 
 /// An event that the system reported.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Event {
     /// The name, such as `raft.became_leader`.
     pub name: String,
@@ -202,6 +204,7 @@ pub enum OutputStream {
 
 /// A task, in the records of its polls and timers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Task {
     /// The incarnation of its node.
     pub incarnation: u32,

@@ -50,6 +50,7 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds, in the order in which help texts list them.
+    #[doc(hidden)]
     pub const ALL: [Kind; 16] = [
         Kind::Phase,
         Kind::Node,
@@ -94,6 +95,7 @@ impl Kind {
 
 /// One line of a trace.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Record {
     /// Virtual nanoseconds since the run began.
     pub at_ns: u64,
@@ -111,6 +113,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// A record that belongs to no node.
+    pub fn new(at_ns: u64, kind: Kind, text: String, payload: Payload, causes: Vec<u64>) -> Record {
+        Record { at_ns, node: None, kind, text, payload, causes }
+    }
+
     /// Appends the record to a buffer, in a form that only the same build can [decode](Record::decode).
     // These two are not generic, so that they are optimised even if their callers are not.
     #[doc(hidden)]

@@ -96,6 +96,7 @@ pub const SCALE: f64 = 1e6;
 
 /// The metrics of one run, or the merged metrics of several runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Metrics {
     /// Consistency latency; `None` if the system does not declare it.
     pub consistency: Option<Durations>,
@@ -113,6 +114,7 @@ pub struct Metrics {
 
 /// The lengths of spans of time, some of which may not have ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Durations {
     /// The lengths in virtual nanoseconds. A span that was still open at the end of its run counts with its age.
     pub time_ns: Histogram,
@@ -124,6 +126,7 @@ pub struct Durations {
 
 /// The distribution of work among nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Balance {
     /// The unit of work: `messages`, or the names of events.
     pub work: String,

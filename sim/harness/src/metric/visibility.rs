@@ -120,12 +120,11 @@ impl InOrder {
 #[cfg(test)]
 mod tests {
     use seedbed_core::api::history::History;
-    use seedbed_core::base::GroupId;
 
     use super::*;
 
     fn moment(node: u16, at_ns: u64) -> Moment {
-        Moment { at_ns, node: NodeId(node), group: GroupId(0), incarnation: 1, is_in_poll: false }
+        Moment::new(at_ns, NodeId(node))
     }
 
     /// Which of these operations are not visible.

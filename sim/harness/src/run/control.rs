@@ -83,7 +83,7 @@ impl Control<'_> {
     pub fn add_node(&self, name: &str, role: &str) -> NodeId {
         let mut nodes = self.prepared.injector.nodes();
         let index = nodes.len();
-        nodes.push(NodeSpec { name: name.to_owned(), role: role.to_owned(), group: role.to_owned() });
+        nodes.push(NodeSpec::new(name, role, role));
         self.prepared.injector.set_nodes(nodes, self.prepared.run.plan.run.zones);
 
         let id = world::with(|world| world.add_node(name, role, role));

@@ -51,11 +51,13 @@ impl<'a> Prepared<'a> {
             let held_probes = world.probes.held();
             self.count_expected_probes(&held_probes, &mut counters);
 
-            let nodes = self.nodes.clone();
-            let budget = self.run.plan.run.check_budget;
+            let mut finished = Finished::new(history, world.kernel.now);
+            finished.healed_ns = healed_ns;
+            finished.nodes = self.nodes.clone();
+            finished.budget = self.run.plan.run.check_budget;
             Ended {
                 prepared: self,
-                finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },
+                finished,
                 world: world.kernel.digest.value(),
                 events: world.kernel.digest.events(),
                 counters,

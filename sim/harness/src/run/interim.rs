@@ -71,14 +71,11 @@ impl Prepared<'_> {
 
     /// Fails the run if its history has a violation that would end it. Any other result is left to the final check.
     fn check_so_far(&self) {
-        let so_far = Finished {
-            history: world::with(|world| std::mem::take(&mut world.history)),
-            end_ns: world::now(),
-            healed_ns: None,
-            nodes: self.injector.nodes(),
-            // A search must not cost much more than the run has so far.
-            budget: self.run.plan.run.check_budget.min(events()),
-        };
+        let history = world::with(|world| std::mem::take(&mut world.history));
+        let mut so_far = Finished::new(history, world::now());
+        so_far.nodes = self.injector.nodes();
+        // A search must not cost much more than the run has so far.
+        so_far.budget = self.run.plan.run.check_budget.min(events());
         let _busy = Busy::in_check();
         let checks = self.instance.checks().into_iter();
         let mut checks = checks.filter(|it| it.is_safety && world::with(|world| world.is_checked(it.name)));

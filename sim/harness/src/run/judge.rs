@@ -155,6 +155,7 @@ impl<'a> Ended<'a> {
                 vec![Failure::new(FailureKind::Vacuous(Requirement::OfCheck(check.to_owned())), end, why)]
             }
             Verdict::Unknown(why) => vec![Failure::new(FailureKind::Undecided { check: check.to_owned() }, end, why)],
+            other => unreachable!("the harness does not know the verdict {other:?}"),
         }
     }
 

@@ -155,7 +155,7 @@ mod tests {
         let run: Run = toml::from_str(&format!("max_down = {text}")).unwrap();
         let again: Run = toml::from_str(&toml::to_string(&run).unwrap()).unwrap();
         assert_eq!(run, again, "as it is written down");
-        run.max_down.of(&NodeSpec { name: format!("{group}-0"), role: role.to_owned(), group: group.to_owned() })
+        run.max_down.of(&NodeSpec::new(format!("{group}-0"), role, group))
     }
 
     #[test]

@@ -86,6 +86,7 @@ pub struct Description {
 
 /// The default workload of a phase.
 #[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
 pub struct Suggested {
     /// The phase.
     pub phase: Phase,
@@ -98,6 +99,7 @@ pub struct Suggested {
 
 /// The description of an event type.
 #[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
 pub struct EventInfo {
     /// The name of the event, such as `raft.became_leader`.
     pub name: String,

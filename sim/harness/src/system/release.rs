@@ -10,11 +10,19 @@ use serde::{Deserialize, Serialize};
 
 /// A release of a server, such as etcd 3.5.16.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Release {
     /// The name of the software.
     pub name: String,
     /// The version as the server prints it.
     pub version: String,
+}
+
+impl Release {
+    /// The release of the software with this name.
+    pub fn new(name: &str, version: &str) -> Release {
+        Release { name: name.to_owned(), version: version.to_owned() }
+    }
 }
 
 impl Release {
@@ -41,7 +49,7 @@ impl FromStr for Release {
 
     fn from_str(text: &str) -> Result<Release, String> {
         let (name, version) = text.rsplit_once(' ').unwrap_or_default();
-        let release = Release { name: name.to_owned(), version: version.to_owned() };
+        let release = Release::new(name, version);
         if name.is_empty() || release.numbers().is_none() {
             return Err(format!("expected a name and a version, such as \"etcd 3.5.16\", found {text:?}"));
         }

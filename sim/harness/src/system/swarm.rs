@@ -128,6 +128,7 @@ impl Default for Swarm {
 
 /// The nodes that a kind of fault may affect in a [`Swarm`]. In a scenario, the value is `false`, `true` or a target.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Affected {
     /// The swarm never injects this kind of fault.
     None,

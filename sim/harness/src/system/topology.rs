@@ -43,11 +43,7 @@ impl Topology {
         self.asked = self.asked.saturating_add(count);
         // A cluster that is too large is an error of the scenario, and need not be built.
         let count = count.min((MAX_NODES + 1).saturating_sub(self.nodes.len()));
-        self.nodes.extend((first..first + count).map(|i| NodeSpec {
-            name: format!("{group}-{i}"),
-            role: role.to_owned(),
-            group: group.to_owned(),
-        }));
+        self.nodes.extend((first..first + count).map(|i| NodeSpec::new(format!("{group}-{i}"), role, group)));
         self
     }
 

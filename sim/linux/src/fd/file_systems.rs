@@ -50,6 +50,7 @@ impl FileSystem {
             disk::FileSystem::Ext4 => ("ext4", libc::EXT4_SUPER_MAGIC),
             disk::FileSystem::Xfs => ("xfs", libc::XFS_SUPER_MAGIC),
             disk::FileSystem::Btrfs => ("btrfs", libc::BTRFS_SUPER_MAGIC),
+            other => unreachable!("{other:?} has no magic number"),
         };
         let (size, free) = world::with(|world| world.disk().usage());
         FileSystem { point: "", kind, magic, first_inode: 0, size, free }

@@ -150,8 +150,9 @@ impl Durability {
     fn blame(&mut self, node: NodeId, verdict: Result<(), Violation>) -> Result<(), Violation> {
         match verdict {
             Err(_) if fs::damaged_disk(node) || replace(&mut self.broken, true) => Ok(()),
-            Err(found) if fs::failed_syncs() > 0 => {
-                Err(Violation { about: format!("after-failed-sync:{}", found.about), ..found })
+            Err(mut found) if fs::failed_syncs() > 0 => {
+                found.about = format!("after-failed-sync:{}", found.about);
+                Err(found)
             }
             verdict => verdict,
         }

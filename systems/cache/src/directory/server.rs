@@ -58,7 +58,7 @@ pub async fn boot(params: Rc<Params>) {
     }
     let incarnations = Incarnations::default();
     loop {
-        let Incoming { from, request, responder } = server.recv().await;
+        let Incoming { from, request, responder, .. } = server.recv().await;
         if let Request::Get { id: RequestId { session, .. }, .. } = &request {
             let mut incarnations = incarnations.borrow_mut();
             let last = incarnations.entry(from.node).or_default();

@@ -20,9 +20,9 @@ impl Check for TokensAscend {
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         let found = ordered::check(&run.history.of::<Acquire>(), |_, held| Some(Access::Append(held.as_ref()?.token)));
-        let explained = |violation: Violation| {
-            let explanation = format!("with each token as the index of an append, {}", violation.explanation);
-            Violation { explanation, ..violation }
+        let explained = |mut violation: Violation| {
+            violation.explanation = format!("with each token as the index of an append, {}", violation.explanation);
+            violation
         };
         Ok(Violations::from_iter(found.into_iter().map(explained)).into())
     }

@@ -246,7 +246,7 @@ mod tests {
         let verdict = |output: &[u64], words| {
             let op = Run { job: "word-count".into(), expected: vec![1, 2], words: Some(9) };
             let ret = JobResult { job: 1, output: output.to_vec(), words: Some(words) };
-            let history = [Operation { process: 0, op, invoked: 0, outcome: Outcome::Ok { at: 5, ret } }];
+            let history = [Operation::new(0, 0, op, Outcome::Ok { at: 5, ret })];
             same_as_sequential(&history).map_or_else(|violation| violation.about, |()| String::new())
         };
         assert_eq!(verdict(&[1, 2], 9), "");

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     fn about(second: LogOp, index: Index) -> Option<String> {
-        let op = |op, (invoked, at), ret| Operation { process: 0, op, invoked, outcome: Outcome::Ok { at, ret } };
+        let op = |op, (invoked, at), ret| Operation::new(0, invoked, op, Outcome::Ok { at, ret });
         judge(&[op(LogOp::Append(1), (0, 10), 5), op(second, (11, 20), index)])
             .into_iter()
             .next()

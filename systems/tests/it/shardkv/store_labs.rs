@@ -252,7 +252,7 @@ fn ten_clients_on_random_keys_are_linearizable() {
             };
             let invoked = time::now().as_nanos();
             let ret = client.perform(op.clone(), false, PATIENCE).await.ok()?;
-            history.push(Operation { process, op, invoked, outcome: Outcome::Ok { at: time::now().as_nanos(), ret } });
+            history.push(Operation::new(process, invoked, op, Outcome::Ok { at: time::now().as_nanos(), ret }));
         }
         Some(history)
     };

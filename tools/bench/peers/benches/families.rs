@@ -94,7 +94,7 @@ impl Visit for Both {
         let ours = self.ours.judge(|| match check::<M>(history, BUDGET) {
             Linearizability::Linearizable { .. } => Some(true),
             Linearizability::Violation(_) => Some(false),
-            Linearizability::Exhausted { .. } | Linearizability::Vacuous | Linearizability::Unchecked { .. } => None,
+            _ => None,
         });
         let operations: Vec<_> = history.iter().map(for_them::<M>).collect();
         let theirs = self.theirs.judge(|| match porcupine_rs::check_operations_timeout(&operations, WITHIN) {

@@ -101,7 +101,7 @@ fn time<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> (Option<bool>, f64) {
         accepted = match verdict {
             Linearizability::Linearizable { .. } => Some(true),
             Linearizability::Violation(_) => Some(false),
-            Linearizability::Exhausted { .. } | Linearizability::Vacuous | Linearizability::Unchecked { .. } => None,
+            _ => None,
         };
         if began.elapsed() > 100 * WHILE {
             break;

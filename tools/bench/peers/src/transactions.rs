@@ -103,7 +103,7 @@ fn history(store: Store, transactions: usize, writes_per_key: u64, seed: u64) ->
                 }
             }
         }
-        done.push(Transaction { process: process as u32, invoked, accesses: seen, status });
+        done.push(Transaction::new(process as u32, invoked, seen, status));
     }
     done
 }
@@ -146,13 +146,14 @@ fn name(level: Level) -> Option<String> {
         Isolation::SnapshotIsolation => "snapshot-isolation",
         Isolation::Serializable => "serializable",
         Isolation::RepeatableRead if level.order == Order::Any => "repeatable-read",
-        Isolation::RepeatableRead | Isolation::MonotonicAtomicView | Isolation::ReadUncommitted => return None,
+        _ => return None,
     };
     Some(match (level.order, level.isolation) {
         (Order::Any, _) => isolation.to_owned(),
         (Order::Session, _) => format!("strong-session-{isolation}"),
         (Order::RealTime, Isolation::Serializable) => "strict-serializable".to_owned(),
         (Order::RealTime, _) => format!("strong-{isolation}"),
+        _ => return None,
     })
 }
 

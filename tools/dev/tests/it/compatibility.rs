@@ -7,7 +7,7 @@
 //! `.ci/run record` leaves these files alone. Before a release, add what is new to the outputs and the lists:
 //!
 //! ```sh
-//! DST_RECORD_RELEASE=1 cargo test --test it compatibility::
+//! DST_RECORD_RELEASE=1 cargo test --package seedbed-dst --test it compatibility::
 //! ```
 //!
 //! Each test still compares before it writes, so this cannot hide an incompatible change.

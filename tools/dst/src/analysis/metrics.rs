@@ -86,13 +86,13 @@ pub(crate) struct Balance {
 }
 
 impl From<&Durations> for Recovered {
-    fn from(&Durations { ref time_ns, open, oldest_open_ns }: &Durations) -> Recovered {
+    fn from(&Durations { ref time_ns, open, oldest_open_ns, .. }: &Durations) -> Recovered {
         Recovered { time_ns: Percentiles::of(time_ns, |ns| ns), unrecovered: open, oldest_open_ns }
     }
 }
 
 impl From<&Durations> for Consistency {
-    fn from(&Durations { ref time_ns, open, oldest_open_ns }: &Durations) -> Consistency {
+    fn from(&Durations { ref time_ns, open, oldest_open_ns, .. }: &Durations) -> Consistency {
         Consistency { latency_ns: Percentiles::of(time_ns, |ns| ns), never_visible: open, oldest_open_ns }
     }
 }

@@ -104,17 +104,17 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     })?;
     let text = utf8(bytes).map_err(malformed)?;
 
-    let options = Options {
-        model: args.model,
-        level: args.level.clone(),
-        independent: args.independent,
-        initial: args.initial.clone(),
-        allow_negative_balances: args.allow_negative_balances,
-        budget: args.budget,
-    };
+    let mut options = Options::default();
+    options.model = args.model;
+    options.level = args.level.clone();
+    options.independent = args.independent;
+    options.initial = args.initial.clone();
+    options.allow_negative_balances = args.allow_negative_balances;
+    options.budget = args.budget;
     let (judgement, history) = judge(&text, options).map_err(|error| match error {
         Error::Event(error) => malformed(error),
         Error::Options { title, help } => BadInput::error(title, format!("{help}; see `dst check-history --help`")),
+        other => other.into(),
     })?;
 
     if args.json {
@@ -177,15 +177,13 @@ fn judge(text: &str, options: Options) -> Result<(Judgement, History), Error> {
 }
 
 /// Checks a recording. The options of its run apply wherever `options` has none.
-fn judge_recording(mut recording: Recording, options: Options) -> Result<(Judgement, History), Error> {
+fn judge_recording(mut recording: Recording, mut options: Options) -> Result<(Judgement, History), Error> {
     let own = recording.options;
-    recording.options = Options {
-        model: own.model,
-        level: options.level.or(own.level),
-        initial: options.initial.or(own.initial),
-        allow_negative_balances: options.allow_negative_balances || own.allow_negative_balances,
-        ..options
-    };
+    options.model = own.model;
+    options.level = options.level.or(own.level);
+    options.initial = options.initial.or(own.initial);
+    options.allow_negative_balances |= own.allow_negative_balances;
+    recording.options = options;
     recording.judge()
 }
 
@@ -195,6 +193,6 @@ fn utf8(bytes: Vec<u8>) -> Result<String, ParseError> {
         let valid = String::from_utf8_lossy(&error.as_bytes()[..error.utf8_error().valid_up_to()]);
         let line = valid.matches('\n').count() + 1;
         let column = valid.chars().rev().take_while(|c| *c != '\n').count() + 1;
-        ParseError { line, column, message: "expected UTF-8 text".to_owned() }
+        ParseError::new(line, column, "expected UTF-8 text")
     })
 }

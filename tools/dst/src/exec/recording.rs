@@ -186,7 +186,7 @@ fn conclude_unfinished(report: &mut Report, records: &mut Vec<Record>) {
     let causes = if records.is_empty() { Vec::new() } else { vec![records.len() as u64 - 1] };
     let text = format!("{}: {}", failure.signature, failure.explanation);
     let payload = Payload::Failure { signature: failure.signature.clone() };
-    records.push(Record { at_ns, node: None, kind: Kind::Failure, text, payload, causes });
+    records.push(Record::new(at_ns, Kind::Failure, text, payload, causes));
 }
 
 /// Whether traces show this kind of event by default.

@@ -91,7 +91,7 @@ mod tests {
         let kinds = [Kind::Send, Kind::Fault, Kind::Log, Kind::Log, Kind::Send].into_iter().chain([Kind::Recv; 8]);
         for (at_ns, kind) in (0..).zip(kinds) {
             let causes = if at_ns == 12 { vec![1, 4, 11] } else { Vec::new() };
-            window.push(Record { at_ns, node: None, kind, text: String::new(), payload: Payload::None, causes });
+            window.push(Record::new(at_ns, kind, String::new(), Payload::None, causes));
         }
         let (records, dropped) = window.take();
         let times: Vec<u64> = records.iter().map(|record| record.at_ns).collect();

@@ -188,27 +188,32 @@ mod tests {
         histogram
     }
 
+    fn durations(time_ns: Histogram, open: u64, oldest_open_ns: u64) -> Durations {
+        let mut durations = Durations::default();
+        durations.time_ns = time_ns;
+        durations.open = open;
+        durations.oldest_open_ns = oldest_open_ns;
+        durations
+    }
+
     fn metrics() -> Metrics {
-        let closed = |ns| Durations { time_ns: histogram([ns]), ..Durations::default() };
-        let crash = Durations { open: 1, oldest_open_ns: 70_000_000, ..closed(70_000_000) };
-        let mut outage = closed(2_500);
-        outage.add(&crash);
-        Metrics {
-            consistency: Some(Durations {
-                time_ns: histogram((1..=100).map(|ms| ms * 1_000_000)),
-                open: 2,
-                oldest_open_ns: 2_000_000,
-            }),
-            outage,
-            recovery: BTreeMap::from([("crash".to_owned(), crash), ("pause".to_owned(), closed(2_500))]),
-            periods: BTreeMap::from([("move".to_owned(), closed(9_000)), ("unused".to_owned(), Durations::default())]),
-            balance: Some(seedbed::metric::Balance {
-                work: "messages".to_owned(),
-                max_over_mean: histogram([1_500_000]),
-                variation: histogram([0]),
-            }),
-            shares: BTreeMap::from([("locality".to_owned(), histogram([750_000]))]),
-        }
+        let closed = |ns| durations(histogram([ns]), 0, 0);
+        let crash = durations(histogram([70_000_000]), 1, 70_000_000);
+        let mut balance = seedbed::metric::Balance::default();
+        balance.work = "messages".to_owned();
+        balance.max_over_mean = histogram([1_500_000]);
+        balance.variation = histogram([0]);
+
+        let mut metrics = Metrics::default();
+        metrics.consistency = Some(durations(histogram((1..=100).map(|ms| ms * 1_000_000)), 2, 2_000_000));
+        metrics.outage = closed(2_500);
+        metrics.outage.add(&crash);
+        metrics.recovery = BTreeMap::from([("crash".to_owned(), crash), ("pause".to_owned(), closed(2_500))]);
+        metrics.periods =
+            BTreeMap::from([("move".to_owned(), closed(9_000)), ("unused".to_owned(), Durations::default())]);
+        metrics.balance = Some(balance);
+        metrics.shares = BTreeMap::from([("locality".to_owned(), histogram([750_000]))]);
+        metrics
     }
 
     #[test]
@@ -232,7 +237,7 @@ mod tests {
 
     #[test]
     fn only_the_percentiles_that_open_spans_reach_are_lower_bounds() {
-        let durations = Durations { time_ns: histogram(1..=100), open: 5, oldest_open_ns: 100 };
+        let durations = durations(histogram(1..=100), 5, 100);
         assert_eq!(recovered("", "run", &(&durations).into()).cells, ["50ns", "90ns", "≥99ns", "≥100ns"]);
     }
 

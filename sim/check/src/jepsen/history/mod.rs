@@ -48,6 +48,7 @@ pub struct History {
 
 /// The number of operations in a history with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct Counts {
     /// The total number of operations, which is the sum of `ok`, `failed` and `unknown`.
     pub operations: usize,

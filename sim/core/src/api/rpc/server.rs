@@ -17,6 +17,7 @@ pub struct Server<S: Service> {
 }
 
 /// A received request.
+#[non_exhaustive]
 pub struct Incoming<S: Service> {
     /// The caller's address. Replies go through the responder.
     pub from: Addr,

@@ -32,6 +32,7 @@ use crate::world;
 
 /// The reason why a task did not produce a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum JoinError {
     /// The task was aborted, or it panicked. A panic also fails the run.
     #[error("the task was aborted or panicked")]

@@ -25,8 +25,9 @@
 macro_rules! violation {
     // The brackets collect the method calls for the fields that have been read.
     (@ [$($calls:tt)*] about = $about:expr $(, $($rest:tt)*)?) => {{
-        let violation = $crate::violation!(@ [$($calls)*] $($($rest)*)?);
-        $crate::check::Violation { about: ::core::convert::Into::into($about), ..violation }
+        let mut violation = $crate::violation!(@ [$($calls)*] $($($rest)*)?);
+        violation.about = ::core::convert::Into::into($about);
+        violation
     }};
     (@ [$($calls:tt)*] at = $at:expr $(, $($rest:tt)*)?) => {
         $crate::violation!(@ [$($calls)* .at($at)] $($($rest)*)?)

@@ -16,6 +16,7 @@ use crate::base::seed::Draw;
 /// somewhat more. For a table of the differences, see "Disk" in the Seedbed book.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum FileSystem {
     /// Allows every behaviour of the other models, and further behaviour that POSIX permits.
     #[default]
@@ -87,6 +88,7 @@ pub(super) enum Behaviour {
 
 impl FileSystem {
     /// All models.
+    #[doc(hidden)]
     pub const ALL: [FileSystem; 4] = [FileSystem::Posix, FileSystem::Ext4, FileSystem::Xfs, FileSystem::Btrfs];
 
     /// The name in scenario files.

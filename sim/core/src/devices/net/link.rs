@@ -58,6 +58,7 @@ pub struct LinkConfig {
 /// The order in which the datagrams of one link arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Order {
     /// Datagrams can arrive in any order. Each has its own latency, and the seed orders datagrams that arrive at the
     /// same instant.

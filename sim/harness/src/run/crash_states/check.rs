@@ -107,16 +107,17 @@ impl Ended<'_> {
 }
 
 /// Reports the failure of a recovery at the time of its power loss.
-fn report_failure(failure: Failure, origin: Origin<'_>) {
+fn report_failure(mut failure: Failure, origin: Origin<'_>) {
     let at_ns = origin.loss.at_ns;
-    let explanation = format!("in {}: {}", origin.describe(), failure.explanation);
+    failure.at_ns = at_ns;
+    failure.explanation = format!("in {}: {}", origin.describe(), failure.explanation);
     world::with(|world| {
         // The report says from when on lost data may be the cause of a failure.
         if origin.loss.can_lose || origin.in_recovery.is_some() {
             let first_loss_ns = world.disks.first_loss_ns.unwrap_or(at_ns);
             world.disks.first_loss_ns = Some(first_loss_ns.min(at_ns));
         }
-        world.report_violation(Failure { at_ns, explanation, ..failure });
+        world.report_violation(failure);
     });
 }
 

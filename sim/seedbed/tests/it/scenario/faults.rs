@@ -437,7 +437,7 @@ fn a_partition_drops_or_delivers_messages_in_flight_as_configured() {
         |from, to, in_flight| Fault::Partition { groups: vec![vec![from], vec![to]], in_flight },
         |from, to, in_flight| match in_flight {
             InFlight::Drop => Fault::OneWay { from: vec![from], to: vec![to] },
-            InFlight::Deliver => Fault::Link {
+            _ => Fault::Link {
                 from: vec![from],
                 to: vec![to],
                 set: LinkPatch { loss: Some(1.0), ..LinkPatch::default() },

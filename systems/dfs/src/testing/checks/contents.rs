@@ -308,7 +308,7 @@ mod tests {
     use super::*;
 
     fn done(op: FileOp, invoked: u64, at: u64, ret: FileRet) -> Operation<FileOp, FileRet> {
-        Operation { process: 0, op, invoked, outcome: Outcome::Ok { at, ret } }
+        Operation::new(0, invoked, op, Outcome::Ok { at, ret })
     }
 
     fn write(value: u64, invoked: u64, at: u64) -> Operation<FileOp, FileRet> {
@@ -345,7 +345,9 @@ mod tests {
         ] {
             assert_eq!(verdict(&mut history, invoked, values), expected, "{values:?} at {invoked}");
         }
-        history.push(Operation { outcome: Outcome::Unknown, ..write(4, 100, 0) });
+        let mut unknown = write(4, 100, 0);
+        unknown.outcome = Outcome::Unknown;
+        history.push(unknown);
         assert_eq!(verdict(&mut history, 900, &[4]), "", "it may still be under way");
     }
 
@@ -394,7 +396,7 @@ mod tests {
             let found = found.iter().map(|(offset, value, id)| (*offset, *value, *id)).collect();
             let history = [
                 done(append(1), 10, 20, FileRet::Appended { offset: 0, handles: vec![7] }),
-                Operation { process: 0, op: append(2), invoked: 20, outcome: Outcome::Unknown },
+                Operation::new(0, 20, append(2), Outcome::Unknown),
                 done(FileOp::Records { file: "f".into() }, 30, 40, FileRet::Records(found)),
             ];
             about(records_stay(&history))

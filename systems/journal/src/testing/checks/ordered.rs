@@ -143,17 +143,17 @@ mod tests {
 
     fn append(record: u64, times: (u64, u64), index: u64) -> JournalOperation {
         let outcome = Outcome::Ok { at: times.1, ret: JournalRet::Appended(index) };
-        Operation { process: 1, op: JournalOp::Append { record }, invoked: times.0, outcome }
+        Operation::new(1, times.0, JournalOp::Append { record }, outcome)
     }
 
     fn ended(record: u64, outcome: Outcome<JournalRet>) -> JournalOperation {
-        Operation { process: 1, op: JournalOp::Append { record }, invoked: 0, outcome }
+        Operation::new(1, 0, JournalOp::Append { record }, outcome)
     }
 
     fn list(times: (u64, u64), records: &[(u64, u64)]) -> JournalOperation {
         let contents = Contents { records: records.to_vec(), lost: Vec::new() };
         let outcome = Outcome::Ok { at: times.1, ret: JournalRet::Contents(contents) };
-        Operation { process: 2, op: JournalOp::Read, invoked: times.0, outcome }
+        Operation::new(2, times.0, JournalOp::Read, outcome)
     }
 
     fn about(history: &[JournalOperation]) -> String {
@@ -212,7 +212,7 @@ mod tests {
         let mut history = [
             list((1, 2), &[(1, 11)]),
             append(11, (0, 5), 3),
-            Operation { outcome: Outcome::Ok { at: 7, ret: JournalRet::Contents(lost) }, ..list((6, 7), &[]) },
+            Operation::ok(2, 6..7, JournalOp::Read, JournalRet::Contents(lost)),
         ];
         assert_eq!(judge(&history), Ok(()));
         history[2] = list((6, 7), &[(3, 11)]);

@@ -1,7 +1,7 @@
 //! The checks of what clients did and saw.
 
 use seedbed::check::linearizable::{Operation, Outcome};
-use seedbed::check::sessions::{self, Access, Write};
+use seedbed::check::sessions::{self, Access};
 use seedbed::check::{Check, Finished, Verdict, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::history::{Op, OpClass};
@@ -275,9 +275,12 @@ impl Check for FreshReads {
         let deleted = deleted(&history);
         let access = |op, ret| {
             let is_strict = !matches!(op, &RingOp::Get { is_strict: false, .. });
-            let access = access(op, ret).filter(|access| is_strict && !deleted.contains(access.key))?;
+            let mut access = access(op, ret).filter(|access| is_strict && !deleted.contains(access.key))?;
             // The values that a write returns come from no read quorum.
-            Some(Access { found: access.found.filter(|_| access.write.is_none()), ..access })
+            if access.write.is_some() {
+                access.found = None;
+            }
+            Some(access)
         };
         Ok(sessions::check_staleness(&history, access, 0).into())
     }
@@ -300,9 +303,11 @@ fn access<'h>(op: &'h RingOp, ret: Option<&'h Vec<u64>>) -> Option<Access<'h>> {
     let key = key_of(op)?;
     let found = ret.map(Vec::as_slice);
     match op {
-        RingOp::Get { .. } => Some(Access { key, write: None, found }),
+        RingOp::Get { .. } => Some(Access::read(key, found)),
         RingOp::Put { value, replaces, by_time: false, .. } => {
-            Some(Access { key, write: Some(Write { value: *value, replaces }), found })
+            let mut access = Access::write(key, *value, replaces);
+            access.found = found;
+            Some(access)
         }
         _ => None,
     }

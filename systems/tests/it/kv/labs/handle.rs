@@ -41,7 +41,7 @@ impl ClientHandle {
         let call = models::Store::describe(&op, None);
         self.say(&call);
         let invoked = time::now().as_nanos();
-        let entry = Operation { process: self.process, op: op.clone(), invoked, outcome: Outcome::Unknown };
+        let entry = Operation::new(self.process, invoked, op.clone(), Outcome::Unknown);
         let at = self.history.borrow().len();
         self.history.borrow_mut().push(entry);
         let done = self.client.perform(op, false, within).await;

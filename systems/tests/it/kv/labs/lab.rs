@@ -246,7 +246,7 @@ fn judge(history: &[Operation<StoreOp, StoreRet>]) -> Result {
         Linearizability::Linearizable { .. } => Ok(()),
         Linearizability::Violation(violation) => Err(format!("not linearizable: {}", violation.explanation)),
         Linearizability::Exhausted { part, steps } => Err(format!("no verdict on {part} after {steps} steps")),
-        unchecked @ (Linearizability::Vacuous | Linearizability::Unchecked { .. }) => Err(unchecked.to_string()),
+        unchecked => Err(unchecked.to_string()),
     }
 }
 

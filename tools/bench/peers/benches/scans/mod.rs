@@ -50,7 +50,7 @@ pub(crate) fn history(seed: u64) -> Vec<Operation<StoreOp, StoreRet>> {
                     8 => StoreOp::Cas { expected: store.get(&key).cloned(), key, new: value },
                     _ => StoreOp::Delete { key },
                 };
-                history.push(Operation { process: processes[client], op, invoked: now, outcome: Outcome::Unknown });
+                history.push(Operation::new(processes[client], now, op, Outcome::Unknown));
                 Doing::Invoked(history.len() - 1)
             }
             Doing::Invoked(_) if below(100) < UNKNOWN_PERCENT && below(2) == 0 => retired(&mut processes, client),

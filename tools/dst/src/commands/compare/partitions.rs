@@ -78,7 +78,12 @@ mod tests {
         partitions.note(5, Payload::Fault(fault(FaultClass::PowerLoss, &[&["node-0"]])));
         partitions.note(10, Payload::Fault(partition.clone()));
         partitions.note(20, Payload::Undo(partition));
-        let line = |node: &str, invoked_ns| Line { node: node.to_owned(), invoked_ns, ..Line::default() };
+        let line = |node: &str, invoked_ns| {
+            let mut line = Line::default();
+            line.node = node.to_owned();
+            line.invoked_ns = invoked_ns;
+            line
+        };
         let history = [
             line("client-0", 9),
             line("client-1", 10),

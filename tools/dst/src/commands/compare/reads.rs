@@ -126,15 +126,14 @@ mod tests {
     use super::*;
 
     fn line(invoked_ns: u64, argument: Value, result: Value) -> Line {
-        Line {
-            key: Some(json!("x")),
-            argument,
-            result,
-            outcome: Some(Ended::Ok),
-            invoked_ns,
-            ended_ns: Some(invoked_ns + 5),
-            ..Line::default()
-        }
+        let mut line = Line::default();
+        line.key = Some(json!("x"));
+        line.argument = argument;
+        line.result = result;
+        line.outcome = Some(Ended::Ok);
+        line.invoked_ns = invoked_ns;
+        line.ended_ns = Some(invoked_ns + 5);
+        line
     }
 
     #[test]
@@ -147,7 +146,9 @@ mod tests {
         assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, &[1, 2]), get(30, &[2])]), [0; 0]);
         assert_eq!(stale(&[put(0, 1), put(3, 2), get(20, &[1])]), [0; 0]);
         assert_eq!(stale(&[put(0, 1), get(3, &[]), get(20, &[])]), [2]);
-        let unknown = Line { outcome: Some(Ended::Unknown), result: Value::Null, ..put(10, 2) };
+        let mut unknown = put(10, 2);
+        unknown.outcome = Some(Ended::Unknown);
+        unknown.result = Value::Null;
         assert_eq!(stale(&[put(0, 1), unknown, get(20, &[1])]), [0; 0]);
         // The format of a single-value store.
         let put = |at, value: &str| line(at, json!(value), json!(value));

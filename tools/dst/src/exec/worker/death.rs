@@ -120,8 +120,10 @@ pub(crate) fn unconfirmed_hang() -> Failure {
 
 /// The failure of a run that the user has stopped. As after a time limit, the run has no verdict.
 pub(crate) fn interruption() -> Failure {
-    let failure = Failure::new(TIMEOUT, 0, "a signal has stopped the run, so it has no verdict");
-    Failure { signature: "interrupted".to_owned(), identity: "interrupted".to_owned(), ..failure }
+    let mut failure = Failure::new(TIMEOUT, 0, "a signal has stopped the run, so it has no verdict");
+    failure.signature = "interrupted".to_owned();
+    failure.identity = "interrupted".to_owned();
+    failure
 }
 
 /// The failure for an abnormal end.

@@ -126,25 +126,24 @@ mod tests {
     fn transactions_are_drawn_with_an_arrow_for_each_reason() {
         // Write skew: two concurrent transactions each find one list empty, and append to the other.
         // Each reads the list `key`, and appends the number of its process to the list `other`.
-        let transaction = |process, invoked, key, other| Transaction {
-            process,
-            invoked,
-            accesses: vec![
-                Access::List { key, found: Some(Vec::new()) },
-                Access::Append { key: other, value: u64::from(process) },
-            ],
-            status: Status::Committed { at: invoked + 20 },
+        let transaction = |process, invoked, key, other| {
+            Transaction::new(
+                process,
+                invoked,
+                vec![
+                    Access::List { key, found: Some(Vec::new()) },
+                    Access::Append { key: other, value: u64::from(process) },
+                ],
+                Status::Committed { at: invoked + 20 },
+            )
         };
         // A later transaction reads both lists, which shows the checker that both appends took effect.
-        let last = Transaction {
-            process: 9,
-            invoked: 90,
-            accesses: vec![
-                Access::List { key: 1, found: Some(vec![2]) },
-                Access::List { key: 2, found: Some(vec![1]) },
-            ],
-            status: Status::Committed { at: 95 },
-        };
+        let last = Transaction::new(
+            9,
+            90,
+            vec![Access::List { key: 1, found: Some(vec![2]) }, Access::List { key: 2, found: Some(vec![1]) }],
+            Status::Committed { at: 95 },
+        );
 
         let report = check(&[transaction(1, 0, 1, 2), transaction(2, 10, 2, 1), last], 1_000);
         let page = html(&report.anomalies[0].cycle, &virtual_time);

@@ -61,7 +61,7 @@ fn nearest_to_fault(run: &Recording, history: &[Line], writes: &[usize], until_n
 }
 
 /// Finds the index of an operation, by binary search, since a history is sorted by the time of invocation.
-pub(super) fn find_operation(history: &[Line], Invocation { process, invoked_ns }: Invocation) -> Option<usize> {
+pub(super) fn find_operation(history: &[Line], Invocation { process, invoked_ns, .. }: Invocation) -> Option<usize> {
     let first = history.partition_point(|line| line.invoked_ns < invoked_ns);
     (first..history.len())
         .take_while(|&op| history[op].invoked_ns == invoked_ns)

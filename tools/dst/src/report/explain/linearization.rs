@@ -274,14 +274,13 @@ mod tests {
 
     /// Explains a stale read of "a", which follows a read of `value`.
     fn explanation(value: &str) -> Explanation {
-        let completed =
-            |process, op, invoked, at, ret| Operation { process, op, invoked, outcome: Outcome::Ok { at, ret } };
+        let completed = |process, op, invoked, at, ret| Operation::new(process, invoked, op, Outcome::Ok { at, ret });
         let put = |value: &str| KvOp::Put { key: "k".into(), value: value.into() };
         let get = || KvOp::Get { key: "k".into() };
         let history = [
             completed(1, put("a"), 1_000, 4_000, KvRet::Done),
             // This write never completes, but the next read shows that it has replaced "a".
-            Operation { process: 2, op: put(value), invoked: 2_000, outcome: Outcome::Unknown },
+            Operation::new(2, 2_000, put(value), Outcome::Unknown),
             completed(3, get(), 5_000, 6_000, KvRet::Value(value.into())),
             // So this read is stale.
             completed(4, get(), 7_000, 8_000, KvRet::Value("a".into())),

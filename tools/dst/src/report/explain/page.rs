@@ -84,7 +84,7 @@ pub(crate) fn of_history(file: &str, check_text: &str, details: Option<&Details>
     let picture = details.and_then(|details| match details {
         Details::Linearization(explanation) => Some(linearization::html(explanation, clock)),
         Details::Cycle(found) => Some(cycle::html(found, clock)),
-        Details::Lost(_) => None,
+        _ => None,
     });
     let picture = picture.map_or(String::new(), |picture| format!("<div class=\"pane history\">{picture}</div>\n"));
     format!(

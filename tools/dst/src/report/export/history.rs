@@ -71,10 +71,12 @@ fn checksum(operations: &str) -> String {
 /// If that line begins like a recording, but is malformed.
 pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
     let (operations, last) = text.trim_end().rsplit_once('\n').unwrap_or(("", text.trim_end()));
-    let malformed = |why: String| ParseError {
-        line: operations.lines().count() + 1,
-        column: 1,
-        message: format!("expected the recording that `dst export` wrote: {why}"),
+    let malformed = |why: String| {
+        ParseError::new(
+            operations.lines().count() + 1,
+            1,
+            format!("expected the recording that `dst export` wrote: {why}"),
+        )
     };
 
     let last = last.strip_suffix(END).unwrap_or(last);

@@ -8,7 +8,7 @@
 //! run. An *excuse* is a reason for which a failure was tolerated.
 
 use check::Violations;
-use check::jepsen::{Options, Rejected};
+use check::jepsen::Rejected;
 use check::recording::replicas::{self, Agreement};
 use check::recording::{
     Cause, Completion, Function, Purpose, Recording, Request, durability, replies, restarts, service, versions, watches,
@@ -79,7 +79,8 @@ fn record_level_of_run() {
 fn check_model(run: &Finished, checker: Checker) -> Result<Verdict, String> {
     record_level_of_run();
     let operations = run.history.of::<Printed>();
-    let options = record::with(|recording| Options { budget: run.budget, ..recording.options.clone() });
+    let mut options = record::with(|recording| recording.options.clone());
+    options.budget = run.budget;
     let model = match options.model {
         Some(model) if Checker::for_options(&options) == Some(checker) => model,
         _ => return Ok(Verdict::Inapplicable),
@@ -222,6 +223,7 @@ fn check_service(recording: &Recording) -> Conclusion {
 }
 
 /// Adds a line to the explanation of an unknown verdict. The checkers do not know the keys of a scenario.
-fn with_help(conclusion: Conclusion, line: &str) -> Conclusion {
-    Conclusion { undecided: conclusion.undecided.map(|why| format!("{why}\n  {line}")), ..conclusion }
+fn with_help(mut conclusion: Conclusion, line: &str) -> Conclusion {
+    conclusion.undecided = conclusion.undecided.map(|why| format!("{why}\n  {line}"));
+    conclusion
 }

@@ -64,15 +64,13 @@ impl CheckSettings {
 
     /// Converts these settings to the options of the checkers.
     pub(crate) fn options(&self) -> Options {
+        let mut options = Options::default();
+        options.model = self.model();
+        options.level = self.level.clone();
         // The checkers have their own type of value, whose parser accepts JSON.
-        let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
-        Options {
-            model: self.model(),
-            level: self.level.clone(),
-            initial,
-            allow_negative_balances: self.allow_negative_balances,
-            ..Options::default()
-        }
+        options.initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
+        options.allow_negative_balances = self.allow_negative_balances;
+        options
     }
 
     /// Checks that the model exists, and that the other keys apply to it.

@@ -201,7 +201,7 @@ impl Params {
     pub(crate) fn observe(&self, line: &str) {
         for (name, pattern) in &self.releases {
             if let Some(version) = search::captures(&pattern.0, line).and_then(|groups| groups.get(1)) {
-                note_release(Release { name: name.clone(), version: version.as_str().to_owned() });
+                note_release(Release::new(name, version.as_str()));
             }
         }
         events::observe(&self.events, line);

@@ -37,7 +37,7 @@ pub(super) fn operations(facts: &Facts<'_>) -> Vec<usize> {
         cited.extend(from_linearization(facts, explanation));
     } else if let Some(cycle) = facts.failure.cycle() {
         let in_cycle = cycle.transactions.iter().filter_map(|transaction| {
-            let invocation = Invocation { process: transaction.process, invoked_ns: transaction.invoked_ns };
+            let invocation = Invocation::new(transaction.process, transaction.invoked_ns);
             find_operation(facts.history, invocation)
         });
         cited.extend(in_cycle.take(MAX_LISTED));
@@ -51,8 +51,7 @@ pub(super) fn operations(facts: &Facts<'_>) -> Vec<usize> {
 
 /// The operations that explain a violation of linearizability.
 fn from_linearization(facts: &Facts<'_>, explanation: &Explanation) -> Vec<usize> {
-    let find =
-        |step: &Step| find_operation(facts.history, Invocation { process: step.process, invoked_ns: step.invoked_ns });
+    let find = |step: &Step| find_operation(facts.history, Invocation::new(step.process, step.invoked_ns));
     let (legal, illegal): (Vec<&Step>, Vec<&Step>) =
         explanation.operations.iter().partition(|step| step.place.is_some());
 

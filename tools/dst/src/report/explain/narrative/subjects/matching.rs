@@ -88,7 +88,6 @@ pub(super) fn has_name(field: &str, subject: &Subject) -> bool {
 mod tests {
     use std::collections::BTreeMap;
 
-    use seedbed::check::Json;
     use serde::Serialize;
     use serde_json::json;
 
@@ -110,7 +109,7 @@ mod tests {
     }
 
     fn mentions(message: &Message, name: &str, value: Value) -> bool {
-        find(&Subject { name: name.to_owned(), value: Json(value) }, &Data::of(message)) == Mention::Direct
+        find(&Subject::new(name, value), &Data::of(message)) == Mention::Direct
     }
 
     #[test]

@@ -50,7 +50,6 @@ fn structs_with(fields: &[String], text: &str) -> Vec<Range<usize>> {
 
 #[cfg(test)]
 mod tests {
-    use seedbed::check::Json;
     use serde_json::json;
 
     use super::*;
@@ -61,7 +60,7 @@ mod tests {
         let cases =
             [("shard", json!(3), "3]"), ("key", json!("k1"), "k1\""), ("txn", json!({ "age": 2, "node": 1 }), "{ n")];
         for (name, value, start) in cases {
-            let ranges = find(&Subject { name: name.to_owned(), value: Json(value) }, text);
+            let ranges = find(&Subject::new(name, value), text);
             assert_eq!(Vec::from_iter(ranges.iter().map(|range| range.start)), [text.find(start).unwrap()], "{name}");
         }
     }
