@@ -43,11 +43,12 @@ fn the_error_has_the_message_of_a_long_stack_trace_and_the_likeliest_declined_re
 
 #[test]
 fn the_error_names_the_paths_that_only_the_host_has() {
-    let script = "exec 2>/dev/null; cat /etc/ld.so.conf /etc/made-up /usr/made-up; echo >/var/log/server.log; exit 1";
+    let script = "exec 2>/dev/null; cat /etc/ld.so.conf /etc/made-up /usr/made-up /etc/localtime; \
+        echo >/var/log/server.log; exit 1";
     let error = error(&server("", script, "ready.port = 80"));
     let (_, list) = error.split_once("paths that the host has and their node lacks").expect(&error);
     assert_has(list, &["/etc/ld.so.conf", "/var/log"]);
-    assert!(!list.contains("made-up"), "{error}");
+    assert!(!list.contains("made-up") && !list.contains("localtime"), "{error}");
 }
 
 #[test]
