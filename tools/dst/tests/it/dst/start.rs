@@ -1,5 +1,7 @@
 //! Servers that do not start, and setups that fail. The lists of `verdicts` have the plain cases.
 
+use std::fs;
+
 use seedbed_tools::Exit;
 
 use super::assert_has;
@@ -90,4 +92,16 @@ fn a_crash_loop_after_the_heal_slows_down() {
     // With a constant delay, each second of the quiet phase would have ten restarts.
     let restarts = run["counters"]["exit.restarted"].as_u64().unwrap();
     assert!((10..25).contains(&restarts), "{run}");
+}
+
+#[test]
+fn a_listing_of_etc_saves_only_the_names_that_the_node_sees() {
+    let bundles = tempfile::tempdir().unwrap();
+    let scenario = server("", "ls /etc; echo up; sleep 1; exit 1", "ready.line = 'up'");
+    let sweep = format!("sweep FILE --seeds 1 --no-shrink --bundles {}", bundles.path().display());
+    dst_on(&scenario, &sweep).expect(Exit::BugFound);
+
+    let bundle = fs::read_dir(bundles.path()).unwrap().next().unwrap().unwrap().path();
+    let inputs = fs::read_to_string(bundle.join("inputs.json")).unwrap();
+    assert!(inputs.contains("\"/etc/ssl\"") && !inputs.contains("/etc/ld.so.conf"), "{inputs}");
 }
