@@ -396,3 +396,31 @@ fn roles_build_one_binary_with_their_own_features_and_profiles() {
     let printed = dst_on(&scenario, "replay FILE 1 --kind log").out;
     assert_has(&printed, &["usual: true, debug: true", "usual: false, debug: true", "usual: true, debug: false"]);
 }
+
+#[test]
+fn a_client_waits_only_once_for_a_server_that_does_not_answer() {
+    // The client may begin at the standby, which is cut off. A second timeout would exceed the bound.
+    let connect = "server = ['server', 'standby'], leader_only = true, timeout = '100ms'";
+    let client = REDIS.replace(r#"server = "server-0""#, connect);
+    let scenario = format!(
+        "
+        {CACHE}
+        {client}
+        count = 1
+
+        [system.roles.standby]
+        command = 'sleep'
+        args = ['99']
+
+        [[fault]]
+        name = 'cut'
+        at = '0s'
+        do.isolate = 'standby'
+
+        [[expect.window]]
+        during = 'cut'
+        outage.max = '190ms'
+        "
+    );
+    dst_on(&scenario, "sweep FILE --seeds 12").expect(Exit::Passed);
+}

@@ -41,7 +41,7 @@ async fn attempt(cx: &Client<Params>, node: NodeId) -> bool {
 /// The workload `connect`: it connects to random servers until its phase ends.
 pub(crate) async fn any(cx: Client<Params>, _: NoArgs) {
     while cx.running() && cx.params.is_set_up() {
-        attempt(&cx, cx.params.draw_server().id).await;
+        attempt(&cx, cx.params.draw_server(None).id).await;
     }
 }
 

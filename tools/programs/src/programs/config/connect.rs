@@ -17,7 +17,8 @@ use crate::programs::wire::pattern::ReplyPattern;
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Connect {
     /// The node, role or list of them from which each connection picks a random node, available as `{host}`. The
-    /// default is the role `server` or, if there is no such role, all servers.
+    /// default is the role `server` or, if there is no such role, all servers. After a request from a template has
+    /// timed out, the next connection goes to another node.
     server: Option<Names>,
     /// Whether only some of these nodes serve at a time, such as a leader. By default, each of them must complete an
     /// operation after the heal, itself or by a redirect.

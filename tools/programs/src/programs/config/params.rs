@@ -179,9 +179,12 @@ impl Params {
         self.connect().servers(self.nodes()).expect("the name has been validated")
     }
 
-    /// Picks one of the [servers](Params::servers) at random.
-    pub(crate) fn draw_server(&self) -> &Node {
-        let servers = self.servers();
+    /// Picks one of the [servers](Params::servers) at random. It is not the `avoided` one, unless there is no other.
+    pub(crate) fn draw_server(&self, avoided: Option<&Node>) -> &Node {
+        let mut servers = self.servers();
+        if servers.len() > 1 {
+            servers.retain(|server| avoided.is_none_or(|avoided| server.id != avoided.id));
+        }
         servers[rand::below(servers.len() as u64) as usize]
     }
 

@@ -19,9 +19,9 @@ mod send;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::Time;
 use seedbed::history::{note_reply, note_request, note_unmatched_reply};
 use seedbed::system::{Excuse, fault_free_since, note_excuse, note_hint};
+use seedbed::{Time, time};
 
 use crate::programs::base::template::{Node, Scope, Values};
 use crate::programs::config::connect::Address;
@@ -78,6 +78,8 @@ pub(crate) struct Session<'a> {
     entry: Option<&'a Node>,
     /// The server for the next link, in place of a random one.
     chosen: Option<&'a Node>,
+    /// The server at which the last operation timed out. The next random choice avoids it.
+    unresponsive: Option<&'a Node>,
     /// Whether the current step ignores the table `connect`, including its handshake and its patterns.
     /// [`Session::step`] sets this for commands and health checks, and if `connect` has no port.
     is_local: bool,
@@ -102,6 +104,7 @@ impl<'a> Session<'a> {
             channel: None,
             entry: None,
             chosen: None,
+            unresponsive: None,
             is_local: false,
             is_smoke_test: false,
             is_health_check: false,
@@ -147,9 +150,10 @@ impl<'a> Session<'a> {
     /// Chooses the server for a new link.
     fn choose_entry(&mut self) -> &'a Node {
         let chosen = self.chosen.take();
+        let unresponsive = self.unresponsive.take();
         let entry = match self.server.or(chosen) {
             Some(server) => server,
-            None => self.params.draw_server(),
+            None => self.params.draw_server(unresponsive),
         };
         self.entry = Some(entry);
         entry
@@ -157,6 +161,23 @@ impl<'a> Session<'a> {
 
     /// Sends a request, follows the replies that match `redirect`, and adds the groups of the last reply to `values`.
     pub(crate) async fn request(
+        &mut self,
+        request: &Request,
+        values: &mut Values,
+        position: Position,
+    ) -> Result<Reply, Problem> {
+        let start = time::now();
+        let result = self.follow_redirects(request, values, position).await;
+
+        // A client that could pick a dead server again and again would add an unbounded outage of its own.
+        let is_unanswered = matches!(result, Err(Problem::NotSent(_) | Problem::NoReply(_)));
+        if is_unanswered && start.elapsed() >= self.params.connect().timeout.duration() {
+            self.unresponsive = self.link.as_ref().map(|link| link.address.node);
+        }
+        result
+    }
+
+    async fn follow_redirects(
         &mut self,
         request: &Request,
         values: &mut Values,
