@@ -301,7 +301,9 @@ fn check_command(executable: &dyn DynExecutable, draft: &Draft, system: &Descrip
     let help = if executable.runtime().check_host().is_err() {
         SUPPORTED_HOSTS.to_owned()
     } else if image.is_some() {
-        "build, pull or save the image anew; a path begins with `/`, or with `.` for the working directory".to_owned()
+        "build, pull or save the image anew; a path begins with `/`, or with `.` for the working directory\n\
+         to run a program of the host instead, replace `image` with `command`"
+            .to_owned()
     } else {
         let general = "specify a command in PATH, or a path relative to the working directory";
         help_to_install(system).unwrap_or(general.to_owned())

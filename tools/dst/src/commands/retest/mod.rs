@@ -315,7 +315,7 @@ impl<'a> Retest<'a> {
         };
         let advice = |has: u64, needs: u64| self.advice_on_time(took, needs as f64 / has.max(1) as f64);
         let why = if let Some(why) = &changes.why_milder {
-            format!("no seed failed, but {why} when the bug was found; restore it")
+            format!("no seed failed, but {why} when the bug was found; undo that, or find the bug again with it")
         } else if self.batch.stop.is_interrupted() {
             format!("{passed} passed before the interruption")
         } else if let Some(why) = searched.why_inconclusive().filter(|_| evidence.runs >= MIN_SEEDS || !self.is_late())
