@@ -17,8 +17,10 @@ INITIAL_KEYS = int(os.environ.get("INITIAL_KEYS", "0"))
 # By default, etcd refuses a transaction with more than 128 steps.
 PUTS_PER_TRANSACTION = 100
 
-# The peer URL of the member that leaves and joins again.
+# The peer URLs of the member that leaves and of its replacement. etcd knows a joining member only by its URL, so these
+# differ, as they would on a new host.
 REPLACED = "http://server-0:2380"
+REPLACEMENT = "http://server-0:2381"
 
 
 class Operator(seedbed.Client):
@@ -122,22 +124,22 @@ class Operator(seedbed.Client):
         if not response.get("succeeded"):
             raise Fail("the member has been replaced already")
 
-    def replaced_member(self):
-        """The entry of `REPLACED` in the list of members, or `None` while it is not a member."""
+    def member_at(self, url):
+        """The member with this peer URL, or `None` if there is none."""
         # A member answers the list from its own state, so a read first brings it up to date.
         self.ask("kv/range", key=b"replaced")
         members = self.ask("cluster/member/list")["members"]
-        return next((member for member in members if member["peerURLs"] == [REPLACED]), None)
+        return next((member for member in members if member["peerURLs"] == [url]), None)
 
     def remove_member(self):
-        if member := self.replaced_member():
+        if member := self.member_at(REPLACED):
             self.ask("cluster/member/remove", ID=member["ID"])
 
     def add_member(self):
-        if not self.replaced_member():
-            self.ask("cluster/member/add", peerURLs=[REPLACED], isLearner=self.random.random() < 0.5)
+        if not self.member_at(REPLACEMENT):
+            self.ask("cluster/member/add", peerURLs=[REPLACEMENT], isLearner=self.random.random() < 0.5)
 
     def promote_member(self):
-        member = self.replaced_member()
+        member = self.member_at(REPLACEMENT)
         if member.get("isLearner"):
             self.ask("cluster/member/promote", ID=member["ID"])
