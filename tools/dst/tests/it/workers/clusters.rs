@@ -201,12 +201,14 @@ fn signals_to_the_workers_of_a_cut_shard_are_no_bug() {
 
 /// Slurm may suspend a task for as long as another job needs the node.
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_suspended_run_does_not_hang() {
+    // The run computes for about a second, so even a crowded host leaves most of the timeout.
     let directory = scenarios(&[("a", "seeds = { stop-midway = [0] }")]);
-    let mut sweep = dst(&directory, "sweep a.toml --seeds 1 --timeout 3s");
+    let mut sweep = dst(&directory, "sweep a.toml --seeds 1 --timeout 20s");
     let worker = sweep.wait_for_stop();
     sweep.signal(Signal::SIGSTOP);
-    std::thread::sleep(std::time::Duration::from_secs(4));
+    std::thread::sleep(std::time::Duration::from_secs(21));
     kill(worker, Signal::SIGCONT).unwrap();
     sweep.signal(Signal::SIGCONT);
     sweep.end().expect(PASSED);
