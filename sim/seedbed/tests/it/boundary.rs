@@ -468,6 +468,7 @@ fn a_hang_names_its_place() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_stall_in_the_simulator_is_a_timeout_and_not_a_hang() {
     for (test, what) in [
         ("boundary::takes_for_ever_over_a_system_call", "the system call `"),

@@ -7,6 +7,7 @@ fn dst(args: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn list_shows_the_systems_of_this_workspace() {
     let output = dst(&["list", "--json"]);
     assert_eq!(output.status.code(), Some(0));

@@ -166,6 +166,7 @@ fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_keys_that_a_new_scenario_suggests_in_comments_are_valid() {
     for system in systems() {
         let directory = tempfile::tempdir().unwrap();
@@ -255,6 +256,7 @@ fn first_lock(line: &str) -> (Option<i32>, String) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_system_of_a_new_crate_passes_and_its_planted_bug_is_found() {
     assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: all right\n".to_owned()));
     let (code, out) = first_lock("sweep --seeds 50 --strict");

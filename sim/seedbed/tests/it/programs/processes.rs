@@ -47,6 +47,7 @@ fn a_given_script_is_executable_and_the_disk_hides_a_command() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_node_has_a_limit_of_processes() {
     let line =
         "(n=2; while :; do sleep 99 >/dev/null & n=$((n + 1)); echo $n >count; done) 2>error; read n <count; echo $n";

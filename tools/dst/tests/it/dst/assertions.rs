@@ -22,6 +22,7 @@ fn writing(lines: &str, rest: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_and_its_shards_list_what_no_run_has_hit() {
     let lucky = lines(&[r#""Sometimes""#]);
     let unlucky = lines(&[r#"false,"display_type":"Sometimes""#]);
@@ -115,6 +116,7 @@ fn a_fault_that_the_report_of_a_panic_triggers_does_not_hide_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_assertion_that_no_run_evaluates_is_named_and_makes_a_long_sweep_inconclusive() {
     let sweep = |rest, seeds: u64| dst_on(&writing(&lines(&[]), rest), &format!("sweep FILE --seeds {seeds}"));
     assert_has(&sweep("", 1).expect(Exit::Passed).out, &["`is small` was never evaluated in 1 run"]);

@@ -14,6 +14,7 @@ fn files(directory: &Path) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bundle_has_all_files_of_its_run() {
     let out = tempfile::tempdir().unwrap();
     let dir = out.path().join("made/on/demand");

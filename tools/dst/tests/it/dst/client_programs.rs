@@ -173,6 +173,7 @@ fn a_restart_that_changes_the_data_is_shown_and_shrunk_to_its_commands() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_swarm_restarts_the_servers_between_dumps() {
     let swarm = with_dump("recovers-in-reverse") + "[swarm]\ntimeout = '50ms'\ncrashes = false\n";
     let summary = dst_on(&swarm, "sweep FILE --seeds 40 --fail-fast --jobs 1 --json").expect(Exit::BugFound).last();

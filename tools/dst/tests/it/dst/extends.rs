@@ -53,6 +53,7 @@ fn saved_results_are_not_used_after_the_base_has_changed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bundle_has_the_base_and_the_included_files() {
     let directory = tempfile::tempdir().unwrap();
     let base = "

@@ -67,6 +67,7 @@ fn log_of(scenario: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_known_failure_is_limited_to_its_releases() {
     dst_on(&with_known("releases.store = ['<1', '>=2.4, <2.4.1']"), "replay FILE 1").expect(Exit::Passed);
     let fixed = failure(&with_known("releases.store = ['<2.4']"));
@@ -75,6 +76,7 @@ fn a_known_failure_is_limited_to_its_releases() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn all_values_of_a_field_must_match() {
     let fields = "fields = { lines = '.', nodes = '^server-0$' }";
     dst_on(&with_known(fields), "replay FILE 1").expect(Exit::Passed);
@@ -89,6 +91,7 @@ fn all_values_of_a_field_must_match() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_known_difference_is_limited_to_its_directions() {
     dst_on(&with_known("fields = { lost = '.', added = '.', changed = '.' }"), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&with_known("fields = { lost = '.', added = '.' }")), &["needs no changed line"]);
@@ -127,6 +130,7 @@ fn a_sweep_names_a_known_bug_with_its_source() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_match_on_a_newer_release_than_the_last_seen_one_has_a_note() {
     let screen = |last_seen| dst_on(&with_known(last_seen), "sweep FILE --seeds 1..2").expect(Exit::Passed).out;
     assert_has(&screen("last_seen = ['store 2.3.9']"), &["last seen in store 2.3.9"]);
@@ -154,6 +158,7 @@ fn an_avoidable_bug_fails_the_sweep_and_is_named_only_on_its_evidence() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn avoid_known_leaves_out_the_causes_of_its_release_and_says_so() {
     let sweep = |release: &str| {
         let scenario = with_avoidable("")
@@ -219,6 +224,7 @@ fn symptoms_need_evidence() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_summary_counts_only_the_runs_that_checked_a_guarantee() {
     let swarm = "
         [swarm]

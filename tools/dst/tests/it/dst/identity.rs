@@ -149,6 +149,7 @@ impl Directory {
 const TWO_WAYS: [&str; 4] = ["unwrap", "always", "invariant", "history"];
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn two_bugs_with_one_signature_are_counted_and_merged_as_two() {
     for fails in TWO_WAYS {
         let params = format!("fails = \"{fails}\"\nabout = \"\"\nsecond = {{ chance = 0.5 }}");

@@ -67,6 +67,7 @@ fn failure(flags: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn each_workload_accepts_one_node_and_rejects_another() {
     for (workload, good, bad, signature) in [
         ("echo", "central", "alone", "echo: "),
@@ -88,6 +89,7 @@ fn each_workload_accepts_one_node_and_rejects_another() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn each_violation_of_the_protocol_is_one_failure() {
     let to = |dest: &str, body: &str| format!(r#"{{"src":"n0","dest":"{dest}","body":{body}}}"#);
     let reply = |fields: &str| format!("on:echo {}", to("c1", &format!("{{{fields}}}")));

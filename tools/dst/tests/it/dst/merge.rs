@@ -88,6 +88,7 @@ fn merged_shards_have_the_summary_of_one_sweep() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn merged_shards_print_the_same_text_as_one_sweep() {
     let without_speed = |ended: &Ended| {
         let lines = ended.out.lines().filter(|line| !line.contains(" runs/s, "));
@@ -192,6 +193,7 @@ fn a_failure_that_needs_no_planted_bug_finds_no_canary() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_partial_merge_has_its_bugs_and_names_the_commands_that_complete_it() {
     for (flags, partial) in [
         ("tests/scenarios/crash.toml --seeds 40", Exit::BugFound),
@@ -211,6 +213,7 @@ fn a_partial_merge_has_its_bugs_and_names_the_commands_that_complete_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_results_of_a_shard_do_not_grow_with_its_passing_runs() {
     // Of so many shards, this one has one seed of those that count for the metrics.
     let bytes = |runs: u64| {
@@ -226,6 +229,7 @@ fn the_results_of_a_shard_do_not_grow_with_its_passing_runs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_flipped_bit_never_changes_the_merged_result() {
     let results = Results::of("tests/scenarios/calm.toml --seeds 2", 1);
     let whole = fs::read(results.file("1.done")).unwrap();
@@ -282,6 +286,7 @@ fn other_limits_make_another_sweep_but_another_order_of_flags_does_not() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn results_of_another_sweep_are_refused() {
     let flags = "tests/scenarios/calm.toml --seeds 4";
     type Change = fn(&mut Value);

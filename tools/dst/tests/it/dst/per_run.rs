@@ -88,6 +88,7 @@ fn a_key_that_the_setup_needs_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_verbose_sweep_lists_the_values_that_it_has_not_drawn() {
     let scenario = scenario("'settings.color'");
     let summary = dst_on(&scenario, "sweep FILE --seeds 1 --json").expect(Exit::Passed).last();

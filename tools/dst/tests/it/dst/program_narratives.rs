@@ -345,6 +345,7 @@ fn a_lack_of_progress_has_the_lines_that_the_servers_repeat() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_file_that_several_nodes_have_lost_has_one_sentence() {
     // At its first boot, each server creates five files durably, and then fills them without a sync.
     let script = "[ -e /safe ] && exec sleep 999

@@ -347,6 +347,7 @@ fn steps_run_after_each_start_and_the_setup_waits_for_them() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_step_that_fails_after_the_first_start_is_an_error_in_the_scenario() {
     let wait_for_servers = "
         [[workload]]

@@ -427,6 +427,7 @@ fn a_client_that_restarts_writes_no_value_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_swarm_draws_the_operations_and_restarts_the_clients() {
     let swarm = "
         [swarm]
@@ -460,6 +461,7 @@ fn http_register(write_command: &str) -> Scenario {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn http_follows_redirects_and_judges_statuses() {
     let three_servers = http_register("put").server("count = 3");
     assert_passes(&three_servers.clone().server("files.'/leader' = 'server-1'"));
@@ -485,6 +487,7 @@ fn a_redirect_or_a_handshake_leads_to_the_leader() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn later_requests_use_the_groups_of_the_handshake_and_of_earlier_replies() {
     // The server answers its password with `WELCOME session-7`. The requests put that name in front of their keys.
     let handshake = r#"connect.handshake = { send = "open\n", ok = 'WELCOME (?<session>\S+)\n' }"#;

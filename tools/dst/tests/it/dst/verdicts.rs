@@ -298,6 +298,7 @@ fn check_export(scenario: &Path, seed: u64, name: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_exported_history_has_the_verdict_of_its_run() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("row.toml");

@@ -17,6 +17,7 @@ fn a_run_that_aborts_cannot_be_searched() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_interrupted_shrink_writes_the_best_scenario_so_far() {
     // Seed 2 fails. The search reduces that run, then tries seed 3 and blocks there.
     let fault = "[[fault]]\nat = \"1s\"\nfor = \"10ms\"\ndo = { pause = \"client\" }";

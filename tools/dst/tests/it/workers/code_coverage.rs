@@ -110,6 +110,7 @@ fn line_of(source: &str, text: &str) -> usize {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn functions_and_lines_are_reported_as_they_ran() {
     for flags in ["-g -fPIE -pie", "-g -no-pie", "-g -static"] {
         let project = Project::in_c(flags);
@@ -155,6 +156,7 @@ fn a_program_that_sees_the_breakpoints_is_noticed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn shards_merge_to_the_coverage_of_one_sweep_without_the_executable() {
     let project = Project::in_c("-g");
     project.scenario("'./subject'\nargs = ['draw']", "");

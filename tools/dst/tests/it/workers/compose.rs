@@ -217,6 +217,7 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn tests_on_the_host_see_its_files_and_reach_the_published_ports() {
     let project = Project::new();
     project.write("expected", "ready");

@@ -89,6 +89,7 @@ fn a_failure_that_needs_a_stall_is_a_warning_with_the_shortest_one() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_long_stall_of_one_seed_does_not_excuse_a_short_one_of_another() {
     let program = TestProgram::new();
     let prints = |first: u64, seeds: u64, parts: [&str; 2]| {

@@ -101,6 +101,7 @@ fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_stack_overflow_fails_one_seed() {
     costs_one_seed("seeds = { overflow = [3] }", "", "process:stack-overflow");
 }
@@ -160,6 +161,7 @@ fn a_flood_of_output_is_truncated_in_the_explanation() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn binary_output_does_not_corrupt_the_reports() {
     let failure = costs_one_seed("seeds = { garbage = [3] }", "", "process:abort");
     assert!(failure["explanation"].as_str().unwrap().contains('\u{fffd}'), "{failure}");
@@ -178,6 +180,7 @@ fn a_destructor_that_blocks_is_reported_as_a_hang() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_destructor_that_waits_for_a_lock_is_reported_as_a_hang() {
     let failure = costs_one_seed("seeds = { lock-in-drop = [3] }", "--timeout 200ms", "process:hang");
     names_the_place(&failure);
@@ -225,6 +228,7 @@ fn memory_that_other_runs_took_is_no_bug_of_a_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_death_may_be_declared() {
     let directory = scenarios(&[("s", "seeds = { abort = [1, 2], exit = [3] }")]);
     let file = directory.path().join("s.toml");
@@ -239,6 +243,7 @@ fn a_death_may_be_declared() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_completes_although_every_run_dies() {
     let directory = scenarios(&[("s", "seeds = { abort = [0, 1, 2, 3, 4], exit = [5, 6], panic = [7] }")]);
     let summary = sweep(&directory, "--seeds 8 --json --jobs 2").end().expect(BUG_FOUND).summary();

@@ -59,6 +59,7 @@ fn a_sweep_without_verify_repeats_at_least_one_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_same_sample_is_repeated_with_any_jobs_and_shards() {
     // Two periods of the sample differ. The last seed, which is repeated in any case, does not.
     let directory = scenarios(&[("s", &format!("seeds = {{ differ = {:?} }}", Vec::from_iter(0..106)))]);
@@ -82,6 +83,7 @@ fn a_repeated_run_shows_its_output_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn state_that_leaks_between_runs_is_found() {
     for (how, jobs) in [("count", 1), ("count", 2), ("environment", 1)] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2, 3, 4] }}"))]);

@@ -129,6 +129,7 @@ fn all_reports_agree_on_the_verdict_of_an_interrupted_sweep() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn all_reports_agree_on_the_verdict_of_a_merge() {
     let directory = directory();
     let merge = |line: &str, flags: &str| dst(&directory, &format!("merge results {line} {flags}")).end();

@@ -90,6 +90,7 @@ fn seeds_that_share_a_setup_boot_once_and_equal_their_runs_from_the_start() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn seeds_that_draw_their_own_choices_share_a_setup_and_equal_their_runs_from_the_start() {
     let directory = tempfile::tempdir().unwrap();
     let system = crate::dst::per_run::scenario("'settings.color', 'roles.client.value_bytes'");
@@ -247,6 +248,7 @@ fn faults_beyond_the_restart_budget_are_skipped() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn clients_keep_to_their_maximum_rate() {
     let workload =
         |rate| format!("main = '6s'\n[[workload]]\nname = 'mixed'\nargs = {{ think = '5ms', max_rate = {rate} }}\n");

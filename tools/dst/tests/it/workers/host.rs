@@ -69,6 +69,7 @@ fn a_difference_between_two_runs_of_a_program_names_the_instructions_that_cannot
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_denied_call_is_named() {
     let directory = project();
     dst(&directory, "sweep s.toml --seeds 2").end().expect(PASSED);

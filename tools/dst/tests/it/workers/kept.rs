@@ -5,6 +5,7 @@ use std::fs;
 use super::{BAD_INPUT, BUG_FOUND, HARNESS_FAILED, PASSED, dst, scenarios, sweep};
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_kept_run_that_dies_fails_and_the_others_are_checked() {
     let directory = scenarios(&[("s", "seeds = { abort = [2], exit = [4] }")]);
     let scenario = fs::read_to_string(directory.path().join("s.toml")).unwrap();
@@ -31,6 +32,7 @@ fn a_run_that_dies_can_be_kept_but_not_frozen() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_run_that_dies_when_it_is_made_again_keeps_its_trace_up_to_there() {
     let directory = scenarios(&[("s", "seeds = { panic = [1], panic-then-abort = [2], exit = [3] }")]);
     let ended = sweep(&directory, "--seeds 4 --json --jobs 1 --bundles bugs").end().expect(HARNESS_FAILED);

@@ -20,6 +20,7 @@ use super::{
 const SLOW: &str = "seeds = { crawl = [0, 1, 2, 3, 4] }";
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_run_that_is_still_making_progress_is_unknown() {
     let directory = scenarios(&[("s", SLOW)]);
     for flags in ["", "--verify", "--bundles bugs"] {
@@ -48,6 +49,7 @@ fn the_run_up_to_a_moment_has_the_same_limits_and_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_unknown_run_reports_its_progress_and_its_use_of_cpu_time() {
     let directory = scenarios(&[("s", SLOW), ("check", "seeds = { hang-check = [0] }")]);
     let slow = dst(&directory, "replay s.toml 0 --timeout 200ms").end().expect(INCONCLUSIVE).out;
@@ -117,6 +119,7 @@ fn no_command_takes_a_slow_run_for_a_bug() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_hang_that_does_not_repeat_is_unknown() {
     let directory = scenarios(&[("s", "seeds = { hang-later = [1] }")]);
     let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 200ms").end().expect(INCONCLUSIVE).summary();

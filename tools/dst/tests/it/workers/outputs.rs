@@ -188,6 +188,7 @@ fn two_outputs_cannot_be_one_file() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_directory_without_write_permission_is_refused() {
     const NOBODY: u32 = 65534;
     let project = project();

@@ -18,6 +18,7 @@ fn unwrap(count: u64) -> (String, u64) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn panics_are_grouped_by_location_and_not_by_the_values_in_their_messages() {
     let found = bugs("unwrap = [0, 1], unwrap-elsewhere = [2], panic-with-key = [3, 4, 5]");
     assert_eq!(found, [unwrap(2), unwrap(1), (format!("{FILE}:_"), 3)]);

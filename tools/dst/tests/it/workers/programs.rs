@@ -133,6 +133,7 @@ fn source_line(code: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_program_is_built_once_for_all_processes_and_may_reserve_more_than_the_memory_limit() {
     let swept =
         Project::new().dst("sweep calm.toml reserve.toml --seeds 4 --jobs 2 --verify --memory 512MiB").expect(PASSED);
@@ -140,6 +141,7 @@ fn a_program_is_built_once_for_all_processes_and_may_reserve_more_than_the_memor
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_replay_has_the_same_result_in_a_worker_as_with_a_trace_and_loses_no_output() {
     let project = Project::new();
     let result = |flags| project.dst(&format!("replay stopped.toml 0 --json {flags}")).json().pop().unwrap();
@@ -318,6 +320,7 @@ fn a_loop_that_never_yields_is_named_by_its_place() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_breakpoint_shows_the_frames_of_the_program() {
     let stopped = Project::new().dst("replay calm.toml 1 --break-at 250ms").expect(PASSED);
     stopped.says("stdout: tick 3").says(&source_line("tick {number}"));
@@ -448,6 +451,7 @@ fn a_run_may_end_with_nothing_but_a_cancelled_timer() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped() {
     let project = Project::new();
     let scenario = r#"

@@ -44,6 +44,7 @@ fn file(directory: &TempDir, name: &str) -> PathBuf {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_that_was_cut_resumes() {
     let whole = lasting(&directory(), SWEEP);
     for signal in [Signal::SIGKILL, Signal::SIGTERM] {

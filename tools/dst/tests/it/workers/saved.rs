@@ -119,6 +119,7 @@ impl Project {
 const SWEEP: &str = "sweep app.toml --seeds 20 --fail-fast --jobs 1";
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_printed_line_replays_after_any_change_and_names_the_change() {
     let project = Project::new();
     let run = project.find_bug();
@@ -188,6 +189,7 @@ fn the_copies_of_a_killed_sweep_are_removed_but_not_those_of_a_running_one() {
 
 /// A limit of 0 disables the store.
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn without_its_inputs_a_run_is_compared_by_its_digest() {
     let project = Project { limit: "0", ..Project::new() };
     let run = project.find_bug();
@@ -401,6 +403,7 @@ fn the_shards_of_a_test_have_the_failures_of_the_whole() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_test_announces_a_bug_at_once_and_reports_it_after_an_interruption() {
     let project = Project::new();
     let mut running = project.start("test --seeds 100000 -- sh flaky");
@@ -496,6 +499,7 @@ fn a_test_can_have_known_failures() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_results_of_tests_have_trends() {
     let project = Project::new();
     let results = project.cache.path().join("results");

@@ -75,6 +75,7 @@ fn the_code_coverage_of_copies_is_that_of_their_originals() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_printed_job_has_the_libraries_and_a_shard_refuses_a_changed_one() {
     let directory = project(GREPS, "app");
     let print = "sweep a.toml --seeds 2 --on kubernetes --image dst:1 --tasks 2 --results results --print";
@@ -132,6 +133,7 @@ fn a_bug_of_a_shard_must_repeat_on_this_host() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_sweep_does_not_go_on_with_other_files() {
     let directory = project(GREPS, "app");
     on_slurm(&directory, SLURM, "TASKS=0; echo \"echo '7|1|TIMEOUT|n1|None'\" >>\"${0%/*}/squeue\"", "")
@@ -149,6 +151,7 @@ fn nothing_is_submitted_if_the_programs_cannot_reach_the_shards() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_relative_mount_is_kept_apart_from_the_directory_of_the_host_with_its_name() {
     let directory = project("ls /app; exec sleep 99", "lib");
     fs::create_dir(directory.path().join("lib")).unwrap();

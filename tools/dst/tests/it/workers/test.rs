@@ -61,6 +61,7 @@ pub(super) fn run_until_hang(directory: impl AsRef<Path>, line: &str, code: i32)
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn good_tests_pass_in_virtual_time_and_change_only_copies() {
     let printed = dst("test good --seeds 2 -- --nocapture", PASSED);
     let result = "test result: ok. 6 passed; 0 failed; 1 ignored; 0 skipped; ";
@@ -143,6 +144,7 @@ fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_test_that_is_only_slow_has_not_failed() {
     let printed = with_enough_time(|limit| {
         let printed = dst(&format!("test works_for_long --timeout {limit} --jobs 1"), INCONCLUSIVE);
@@ -198,6 +200,7 @@ fn a_bundle_has_no_file_that_was_only_listed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_value_of_a_passed_variable_is_written_to_no_file() {
     const TOKEN: &str = "t0ps3cr3t";
     let directory = tempfile::tempdir().unwrap();
@@ -287,6 +290,7 @@ fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn neither_an_unsimulated_call_nor_an_empty_selection_passes() {
     let printed = dst("test watches_files --seeds 2", INCONCLUSIVE);
     assert_has(&printed, &["UNKNOWN, 20 seeds failed after requests that are not simulated: io_setup"]);
@@ -350,6 +354,7 @@ fn a_command_is_judged_by_its_exit_code() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_unsimulated_request_does_not_excuse_a_failure_of_only_some_seeds() {
     let directory = tempfile::tempdir().unwrap();
 
@@ -387,6 +392,7 @@ fn the_default_number_of_seeds_depends_only_on_the_work() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn an_edited_scenario_of_a_failure_is_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
     let failing_scenario = || {

@@ -119,6 +119,7 @@ fn a_script_sees_the_installation_of_its_interpreter() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_seed_that_shares_a_long_start_replays_on_its_own() {
     // The script first does much work that is the same for all seeds, so that they share it through `seeds_per_setup`.
     // It then fails with half of the seeds.

@@ -17,6 +17,7 @@ fn scenarios_get_equal_shares_of_time_rather_than_of_runs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn the_summary_includes_the_cpu_time_of_workers() {
     // The run never ends, so its worker computes for the whole timeout of 0.3 seconds.
     let directory = scenarios(&[("s", "seeds = { crawl = [0] }")]);

@@ -80,6 +80,7 @@ fn says(text: &str, part: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn a_bug_appears_is_fixed_and_returns() {
     follow_a_bug(None);
 }
@@ -148,6 +149,7 @@ fn follow_a_bug(browser: Option<Browser>) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run slow"]
 fn text_from_the_code_under_test_is_escaped() {
     report_hostile_text(None);
 }
