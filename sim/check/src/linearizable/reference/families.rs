@@ -108,7 +108,7 @@ fn lossy<O: Clone, R>(
             Some(ret) if !lost => Outcome::Ok { at, ret },
             _ => Outcome::Unknown,
         };
-        Operation { process, op, invoked, outcome }
+        Operation::new(process, invoked, op, outcome)
     });
     done.collect()
 }
