@@ -37,6 +37,7 @@ SERVERS = sys.argv[1].split(",")
 RETENTION = sys.argv[2]
 LIMITS_CHANGE = os.environ.get("LIMITS_CHANGE") != "false"
 PARTIAL_PURGES = os.environ.get("PARTIAL_PURGES") != "false"
+CONDITIONS = os.environ.get("CONDITIONS") != "false"
 LOGIN = {"user": os.environ.get("NATS_USER") or None, "password": os.environ.get("NATS_PASSWORD") or None}
 
 STREAMS = Guarantee("no stream is lost with its messages")
@@ -363,7 +364,8 @@ class JetStream(seedbed.Client):
         config = {"name": stream, "subjects": [f"{stream}.*"], "num_replicas": REPLICAS, "allow_rollup_hdrs": True}
         limit = choose([{}, {"max_msgs": number}, {"max_msgs_per_subject": 2}, {"max_bytes": 3000}])
         config |= limit if LIMITS_CHANGE else {"max_msgs_per_subject": 2}
-        headers = choose([{"Nats-Rollup": "sub"}, {"Nats-Msg-Id": str(number)}, {"Nats-Expected-Last-Sequence": "3"}])
+        condition = {"Nats-Expected-Last-Sequence": "3"} if CONDITIONS else None
+        headers = choose([{"Nats-Rollup": "sub"}, {"Nats-Msg-Id": str(number)}, condition])
         purge_options = choose([{}, {"subject": subject}, {"keep": 2}, {"seq": number}]) if PARTIAL_PURGES else {}
 
         # A call that is listed several times is that much more likely.
