@@ -31,7 +31,16 @@ struct Exceptions {
 #[serde(deny_unknown_fields)]
 struct Group {
     reason: String,
+    #[serde(default)]
     tests: BTreeSet<String>,
+    /// The group also has each test whose name contains this text.
+    containing: Option<String>,
+}
+
+impl Group {
+    fn has(&self, test: &str) -> bool {
+        self.tests.contains(test) || self.containing.as_ref().is_some_and(|text| test.contains(text))
+    }
 }
 
 enum Outcome {
@@ -99,7 +108,7 @@ fn judge(exceptions: &str, run: impl FnOnce(&Path, Vec<String>) -> BTreeMap<Stri
     }
     let Exceptions { target, not_counted, failing, endless } = toml::from_str(exceptions).unwrap();
     assert!(not_counted.iter().chain(&failing).chain(&endless).all(|group| !group.reason.is_empty()));
-    let has = |groups: &[Group], test: &str| groups.iter().any(|group| group.tests.contains(test));
+    let has = |groups: &[Group], test: &str| groups.iter().any(|group| group.has(test));
     let on_host = fs::read_to_string(suite.join("passed")).unwrap();
     let counting = on_host.lines().filter(|test| !has(&not_counted, test)).map(str::to_owned);
     let (not_run, tests): (Vec<String>, _) = counting.partition(|test| has(&endless, test));
