@@ -61,6 +61,7 @@ pub struct MappedFile {
     accesses: OnceLock<Accesses>,
     dispatches: OnceLock<Accesses>,
     python_runtime: OnceLock<Option<Range<u64>>>,
+    jvm_loop_events: OnceLock<Vec<u64>>,
     emulated: OnceLock<Vec<Emulated>>,
     sanitizer: OnceLock<Option<Sanitizer>>,
 }
@@ -162,6 +163,7 @@ impl MappedFile {
             accesses: OnceLock::new(),
             dispatches: OnceLock::new(),
             python_runtime: OnceLock::new(),
+            jvm_loop_events: OnceLock::new(),
             emulated: OnceLock::new(),
             sanitizer: OnceLock::new(),
         };
@@ -198,6 +200,11 @@ impl MappedFile {
     /// The link-time addresses of the global state of CPython, if it has that interpreter.
     pub(crate) fn python_runtime(&self) -> Option<Range<u64>> {
         self.python_runtime.get_or_init(|| self.range_of_symbol(b"_PyRuntime")).clone()
+    }
+
+    /// The link-time addresses at which the JVM, if this is its library, learns that a loop has made many rounds.
+    pub(crate) fn jvm_loop_events(&self) -> &[u64] {
+        self.jvm_loop_events.get_or_init(|| sites::jvm_loop_events(self))
     }
 
     /// The link-time addresses of the object that a dynamic symbol names.

@@ -31,6 +31,10 @@ const COUNTED_ATOMICS: &str = "__tsan_atomic";
 /// the standard library, of libtest, and of `guest/atomics.rs`.
 const RUST_WRAPPERS: [&str; 6] = ["core::", "std::", "alloc::", "test::", "atomics::", COUNTED_ATOMICS];
 
+/// The part of the mangled name that `CompilationPolicy::method_back_branch_event` of HotSpot has in all releases. The
+/// class had other names before OpenJDK 17.
+const HOTSPOT_LOOP_EVENT: &[u8] = b"Policy24method_back_branch_eventE";
+
 /// An instruction at which a breakpoint can be set.
 #[derive(Debug)]
 pub(crate) struct Site {
@@ -93,6 +97,18 @@ fn is_wrapper(function: &str) -> bool {
 /// Whether an executable was built with counted atomics.
 pub(crate) fn counts_atomics(file: &MappedFile) -> bool {
     file.sanitizer().is_none() && file.symbols().values().any(|name| name.starts_with(COUNTED_ATOMICS.as_bytes()))
+}
+
+/// The entries of the functions that HotSpot calls every few thousand rounds of a loop, if this file is its library.
+///
+/// HotSpot counts the rounds of each loop that it has not fully compiled, so a thread that spins in such a loop never
+/// repeats a state. Nor would the loop ever be compiled, since the compiler is another thread.
+pub(crate) fn jvm_loop_events(file: &MappedFile) -> Vec<u64> {
+    if file.path().file_name().is_none_or(|name| name != "libjvm.so") {
+        return Vec::new();
+    }
+    let is_event = |name: &[u8]| name.windows(HOTSPOT_LOOP_EVENT.len()).any(|part| part == HOTSPOT_LOOP_EVENT);
+    file.symbols().into_iter().filter(|(_, name)| is_event(name)).map(|(address, _)| address).collect()
 }
 
 /// The addresses of the instructions with these names. A name that points into the middle of an instruction has none.

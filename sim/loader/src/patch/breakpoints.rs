@@ -235,7 +235,8 @@ fn choose_breakpoints(
     if let Some(filter) = &selection.accesses {
         wanted.extend(choose_accesses(file.dispatches(), filter, Breakpoint::Dispatch));
     }
-    for address in sites::named(file, &selection.spin_loops) {
+    let named_loops = sites::named(file, &selection.spin_loops);
+    for &address in named_loops.iter().chain(file.jvm_loop_events()) {
         wanted.insert(address, Breakpoint::SpinLoop);
     }
 

@@ -6,12 +6,18 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 
 /** {@code Subject NAME} does one thing that a test looks at. */
 public class Subject {
+    static volatile boolean done;
+
     public static void main(String[] args) throws Exception {
         switch (args[0]) {
             case "works" -> works();
             case "features" -> {
                 var machine = ManagementFactory.getPlatformMXBean(HotSpotDiagnosticMXBean.class);
                 System.out.println(machine.getVMOption("UseAVX").getValue());
+                return;
+            }
+            case "spins" -> {
+                spin();
                 return;
             }
             case "thread" -> new Thread(Subject::fail, "worker").start();
@@ -47,6 +53,18 @@ public class Subject {
             thread.join();
         }
         System.exit(0);
+    }
+
+    /** Waits for another thread without a system call, as the locks of java.util.concurrent briefly do. */
+    static void spin() {
+        new Thread(() -> {
+            java.util.concurrent.locks.LockSupport.parkNanos(5_000_000);
+            done = true;
+        }).start();
+        while (!done) {
+            Thread.onSpinWait();
+        }
+        System.out.println("done");
     }
 
     static void fail() {

@@ -104,6 +104,18 @@ fn java_compiles_collects_and_repeats_exactly() {
 
 #[test]
 #[ignore = "needs a JDK: .ci/run programs_runtimes"]
+fn java_is_preempted_in_a_spin_loop_at_each_level_of_compilation() {
+    let program = java_subject("spins").arg("spins");
+    // At level 3 the compiled code counts its rounds for ever, and at level 0 the interpreter does.
+    for level in [0, 1, 3, 4] {
+        let program = program.clone().env("JAVA_TOOL_OPTIONS", format!("-XX:TieredStopAtLevel={level}"));
+        let [first, second] = [(); 2].map(|()| run(&program, 0, Policy::Random));
+        assert_eq!((first.value, first.digest), ((vec!["done".to_owned()], 0), second.digest), "level {level}");
+    }
+}
+
+#[test]
+#[ignore = "needs a JDK: .ci/run programs_runtimes"]
 fn java_gets_a_heap_of_its_own_unless_its_collector_needs_the_addresses() {
     let lines_with = |options| {
         let program = java_subject("heap").env("JAVA_TOOL_OPTIONS", options).arg("works");
