@@ -94,3 +94,15 @@ fn a_private_file_of_etc_is_visible_only_if_it_is_mounted_itself() {
     assert_eq!(lines(&list("/etc").mount("/etc/shadow", "/etc/shadow")), ["shadow"]);
     assert_eq!(lines(&list("/host").mount("/usr/../etc", "/host")), ["ld.so.conf"]);
 }
+
+#[test]
+fn the_dynamic_linker_cannot_open_a_private_file_of_etc() {
+    // Neither file is a library, but the linker notices that only in a file that it has read.
+    let is_opened = |path: &str| {
+        let errors = lines(&shell(&format!("LD_PRELOAD={path} /bin/true 2>&1"))).concat();
+        assert!(errors.contains("cannot be preloaded"), "{errors}");
+        !errors.contains("cannot open")
+    };
+    assert!(is_opened("/etc/ld.so.conf"));
+    assert!(!is_opened("/etc/shadow"));
+}
