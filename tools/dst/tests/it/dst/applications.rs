@@ -69,6 +69,14 @@ fn a_retry_on_the_same_connection_is_not_taken_for_a_poll() {
 }
 
 #[test]
+fn a_request_that_reaches_a_closed_socket_is_not_called_lost() {
+    let bank = BANK.replace("tests.report", "tests.tolerant = 'audit', tests.report");
+    let fault = "[[fault]]\nwhen = { sent = 'RECEIPT', node = 'teller' }\nfor = '10us'\ndo.kill = 'ledger'\n";
+    let narrative = dst_on(&(bank + fault), "explain FILE 1 --text").expect(Exit::Passed).out;
+    assert_has(&narrative, &["teller-0 asks ledger-0 `RECEIPT`, but the connection is closed"]);
+}
+
+#[test]
 fn a_failed_connect_is_shown_with_the_former_owner_of_the_address() {
     // The ledger moves to a new address, while the teller's lookups still return the old one.
     let faults = "

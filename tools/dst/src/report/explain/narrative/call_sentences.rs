@@ -5,7 +5,7 @@
 //! ```
 
 use super::application::Application;
-use super::calls::Call;
+use super::calls::{Call, Delivery};
 use super::interactions::Interaction;
 
 /// The length limit, in bytes, of a request and of its reply if they share a line.
@@ -69,11 +69,14 @@ fn describe_whole_call(application: &Application<'_>, call: &Call) -> String {
 
     let [request, reply] = call.texts().map(|text| application.clues.excerpt(text, MAX_SHARED_BYTES));
     let outcome = match &call.reply {
-        Some(transfer) if !transfer.has_arrived => format!("; the reply `{reply}` is lost"),
+        Some(transfer) if transfer.delivery != Delivery::Accepted => format!("; the reply `{reply}` is lost"),
         Some(_) if reply.is_empty() => String::new(),
         Some(_) => format!(" and gets `{reply}`"),
-        None if call.request.has_arrived => " and gets no reply".to_owned(),
-        None => ", but the request is lost".to_owned(),
+        None => match call.request.delivery {
+            Delivery::Accepted => " and gets no reply".to_owned(),
+            Delivery::Refused => ", but the connection is closed".to_owned(),
+            Delivery::Lost => ", but the request is lost".to_owned(),
+        },
     };
     format!("{caller} asks {callee} `{request}`{outcome}")
 }

@@ -34,8 +34,19 @@ pub(super) struct Transfer {
     end: u32,
     /// The readable content of the parts.
     pub text: String,
-    /// Whether the last byte has reached an open socket.
-    pub has_arrived: bool,
+    pub delivery: Delivery,
+}
+
+/// What has become of the last byte of a transfer.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Delivery {
+    /// It has not reached its node, at least so far.
+    #[default]
+    Lost,
+    /// It has reached a closed socket, which has answered with a reset.
+    Refused,
+    /// It has reached an open socket.
+    Accepted,
 }
 
 impl Call {
@@ -56,7 +67,7 @@ impl Call {
 
     /// Whether the caller has got no reply.
     pub(super) fn has_failed(&self) -> bool {
-        self.reply.as_ref().is_none_or(|reply| !reply.has_arrived)
+        self.reply.as_ref().is_none_or(|reply| reply.delivery != Delivery::Accepted)
     }
 
     /// The texts of the request and of the reply.
@@ -78,7 +89,11 @@ pub(super) fn recover(records: &[Record], segments: &Segments) -> Vec<Call> {
         match (record.kind, segments.get(message)) {
             (Kind::Send, Some(carried)) => tracker.add_data(event, message, segment, carried),
             (Kind::Send, None) => tracker.add_handshake(event, message, segment),
-            (Kind::Recv, _) if !is_answered_by_reset(records, event, message) => tracker.add_arrival(message, segment),
+            (Kind::Recv, _) => {
+                let is_refused = is_answered_by_reset(records, event, message);
+                let delivery = if is_refused { Delivery::Refused } else { Delivery::Accepted };
+                tracker.add_arrival(message, segment, delivery);
+            }
             _ => {}
         }
     }
@@ -160,12 +175,12 @@ impl CallTracker {
             call.reply.get_or_insert(Transfer { event, ..Transfer::default() })
         };
         transfer.end = segment.seq.saturating_add(segment.len);
-        transfer.has_arrived = false;
+        transfer.delivery = Delivery::Lost;
         transfer
     }
 
-    /// Marks the transfers whose last byte is in a segment that has reached an open socket.
-    fn add_arrival(&mut self, message: &Message, segment: Segment) {
+    /// Marks the transfers whose last byte is in a segment that has reached its node.
+    fn add_arrival(&mut self, message: &Message, segment: Segment, delivery: Delivery) {
         let Some(in_transit) = self.in_transit.get_mut(&(message.from, message.to)) else { return };
         let end = segment.seq.saturating_add(segment.len);
         for index in std::mem::take(in_transit) {
@@ -173,8 +188,11 @@ impl CallTracker {
             let transfer = if message.from == call.caller { Some(&mut call.request) } else { call.reply.as_mut() };
             let Some(transfer) = transfer else { continue };
             // A SYN has no bytes, and a retransmission may join several segments.
-            transfer.has_arrived = transfer.end == end || (segment.seq < transfer.end && transfer.end < end);
-            if !transfer.has_arrived {
+            let has_last_byte = transfer.end == end || (segment.seq < transfer.end && transfer.end < end);
+            if has_last_byte {
+                transfer.delivery = delivery;
+            }
+            if transfer.delivery != Delivery::Accepted {
                 in_transit.push(index);
             }
         }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::calls::Call;
+use super::calls::{Call, Delivery};
 use super::facts::Facts;
 use super::groups::shape;
 
@@ -55,7 +55,7 @@ fn is_informative(call: &Call) -> bool {
     match call.reply {
         Some(_) => !call.is_handshake() && (has_text || call.has_failed()),
         // A request without text that arrives and gets no reply is taken for a closing message.
-        None => has_text || !call.request.has_arrived,
+        None => has_text || call.request.delivery != Delivery::Accepted,
     }
 }
 

@@ -141,6 +141,7 @@ fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision, number
             format!("{prints}: {}", clip_value(logs::without_time(line.trim())))
         }
         _ if record.kind == Kind::Disk => format!("{node}'s disk: {summary}"),
+        _ if record.node.is_none() => format!("fault: {summary}"),
         _ => format!("fault: {summary} on {node}"),
     }
 }
