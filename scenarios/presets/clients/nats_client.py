@@ -28,7 +28,7 @@ import time
 from collections import defaultdict, namedtuple
 
 import seedbed
-from seedbed import Fail, Guarantee, Reply
+from seedbed import Fail, Guarantee, Reply, Unknown
 
 nats = seedbed.driver("nats", pypi="nats-py")
 js_errors = nats.js.errors
@@ -38,6 +38,7 @@ RETENTION = sys.argv[2]
 LIMITS_CHANGE = os.environ.get("LIMITS_CHANGE") != "false"
 PARTIAL_PURGES = os.environ.get("PARTIAL_PURGES") != "false"
 CONDITIONS = os.environ.get("CONDITIONS") != "false"
+DUPLICATES = os.environ.get("DUPLICATES") != "false"
 LOGIN = {"user": os.environ.get("NATS_USER") or None, "password": os.environ.get("NATS_PASSWORD") or None}
 
 STREAMS = Guarantee("no stream is lost with its messages")
@@ -181,6 +182,8 @@ class JetStream(seedbed.Client):
                 if ack.seq:
                     sequences[message_id] = ack.seq
                     return Reply(revision=ack.seq)
+            if not DUPLICATES:
+                raise Unknown("the message was not acknowledged")
             await asyncio.sleep(0.2)
 
     @blocking
@@ -365,7 +368,8 @@ class JetStream(seedbed.Client):
         limit = choose([{}, {"max_msgs": number}, {"max_msgs_per_subject": 2}, {"max_bytes": 3000}])
         config |= limit if LIMITS_CHANGE else {"max_msgs_per_subject": 2}
         condition = {"Nats-Expected-Last-Sequence": "3"} if CONDITIONS else None
-        headers = choose([{"Nats-Rollup": "sub"}, {"Nats-Msg-Id": str(number)}, condition])
+        message_id = {"Nats-Msg-Id": str(number)} if DUPLICATES else None
+        headers = choose([{"Nats-Rollup": "sub"}, message_id, condition])
         purge_options = choose([{}, {"subject": subject}, {"keep": 2}, {"seq": number}]) if PARTIAL_PURGES else {}
 
         # A call that is listed several times is that much more likely.
