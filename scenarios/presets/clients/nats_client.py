@@ -172,7 +172,7 @@ class JetStream(seedbed.Client):
 
     @blocking
     async def add(self, key, value):
-        """Publishes a message until it is acknowledged. The server recognizes the repetitions by their id."""
+        """Publishes a message, and with `DUPLICATES` repeats it under its id until it is acknowledged."""
         message_id = value[:ID_LENGTH]
         headers = {"Nats-Msg-Id": message_id}
         while True:
@@ -228,7 +228,7 @@ class JetStream(seedbed.Client):
     @blocking
     async def duplicate(self):
         """Publishes a message with an id that has been acknowledged before."""
-        if not sequences:
+        if not sequences or not DUPLICATES:
             return None
         message_id, sequence = self.random.choice(list(sequences.items()))
         ack = await self.js.publish("log.again", headers={"Nats-Msg-Id": message_id})
