@@ -6,6 +6,7 @@ use include_dir::{Dir, include_dir};
 use seedbed::scenario::Presets;
 
 /// Returns the presets of `dst`, for [`Draft::load`](seedbed::scenario::Draft::load).
+#[doc(hidden)]
 pub fn presets() -> &'static Presets {
     static DIRECTORY: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/presets");
     static PRESETS: LazyLock<Presets> = LazyLock::new(|| {
