@@ -1,4 +1,4 @@
-"""A plugin for pytest that tells Seedbed where each test, and each in-process request, begins and ends.
+"""A pytest plugin that tells Seedbed where each test, and each in-process request, begins and ends.
 
 Seedbed sees the requests that cross the simulated network. But the test client of a web framework calls the application
 directly, so this plugin wraps such clients. It sends each *mark* as a line of JSON, such as

@@ -234,9 +234,9 @@
 //! requires Go 1.18 or later. Programs built with an older release run more slowly, and their garbage collector may
 //! cause a `process:hang` failure.
 //!
-//! A Java thread that spins is preempted too. HotSpot counts the rounds of a loop that it has not fully compiled, so its
-//! library gets a breakpoint in the function that receives those counts. That requires the library's symbols, which the
-//! builds of Debian and conda-forge have.
+//! A Java thread that spins is preempted too. HotSpot counts the rounds of a loop that it has not fully compiled, so
+//! its library gets a breakpoint in the function that receives those counts. That requires the library's symbols, which
+//! the builds of Debian and conda-forge have.
 //!
 //! A Go panic has the signature `program:NAME:panic:FILE`, where the file is taken from the first frame outside the
 //! runtime. A fatal error has the signature `program:NAME:fatal:MESSAGE`. An exception that reaches the default handler

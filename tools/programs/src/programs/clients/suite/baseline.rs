@@ -44,7 +44,7 @@ pub(super) struct Baseline {
     /// The servers that call others.
     pub relays: BTreeSet<NodeId>,
     known: Known,
-    /// The names of the tests that have passed, if the plugin for pytest has reported them.
+    /// The names of the tests that have passed, if the pytest plugin has reported them.
     pub tests: Vec<String>,
 }
 

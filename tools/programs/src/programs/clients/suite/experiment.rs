@@ -152,7 +152,7 @@ impl Experiment<'_> {
     /// Holds the suite after this many tries of the request.
     pub(super) fn hold_suite(&self, run: &Attempt<'_, '_>, tries: usize) {
         traffic::with(|traffic| {
-            // The plugin for pytest blocks the suite at its next mark, and lets the threads of an application in its
+            // The pytest plugin blocks the suite at its next mark, and lets the threads of an application in its
             // process go on. Anything that was sent without a mark requires the whole client to stop.
             traffic.hold();
             if (self.request..traffic.requests.len()).any(|request| traffic.call_of(request).is_some()) {

@@ -1,4 +1,4 @@
-//! The plugin for pytest, which marks the tests, and the requests that never leave the process of the suite.
+//! The pytest plugin, which marks the tests, and the requests that never leave the process of the suite.
 //!
 //! It sends each mark as a line of JSON over loopback, and waits for one byte. Withholding that byte holds the suite,
 //! while the threads of an application in its process go on.

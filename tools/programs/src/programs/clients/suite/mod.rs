@@ -9,7 +9,7 @@
 //! | `execution`, `junit` | one execution of the suite, and the parser of its report |
 //! | `traffic` | the requests of the suite, and the calls between services that they cause |
 //! | `status` | the part of a reply that an attempt compares with the baseline |
-//! | `marks` | the plugin for pytest, which reports tests and requests within the suite's process |
+//! | `marks` | the pytest plugin, which reports tests and requests within the suite's process |
 //! | `verdict` | the failures of tests and of the application |
 //! | `workloads` | the runs with ordinary faults |
 //! | `baseline`, `points` | the execution without faults, and the faults to try at its calls |

@@ -15,7 +15,7 @@ use crate::violations::report_failed_test;
 impl Judge<'_> {
     /// Lets the suite go on until its results are known, and checks the rule. Returns the failures that are excused.
     pub(super) fn check_tests(&self, run: &mut Attempt<'_, '_>, reply: &Reply) -> Result<Vec<Failed>, RunOver> {
-        // The plugin for pytest reports each test as it ends, so the suite can stop early between two tests. Without
+        // The pytest plugin reports each test as it ends, so the suite can stop early between two tests. Without
         // the plugin, this condition never holds, and the suite runs to its end.
         let suite = suite(self.params);
         let is_between_tests = |traffic: &Traffic| traffic.test.is_none() && !traffic.ended_tests.is_empty();

@@ -3,7 +3,7 @@
 //! - A *call* is one exchange on a connection: the bytes of the side that has opened it, and the reply to them.
 //!   [`protocols`] frames the calls. With HTTP/2, one write may belong to several calls, or to none.
 //! - A *request* is a call that the suite itself makes. If the application runs in the process of the suite, a request
-//!   goes over [loopback](self::loopback), or the plugin for pytest [marks](super::marks) it. The calls of that process
+//!   goes over [loopback](self::loopback), or the pytest plugin [marks](super::marks) it. The calls of that process
 //!   within the request then belong to the application.
 //! - A *message* is the first write in either direction of any other call. Faults are injected at messages.
 //!
