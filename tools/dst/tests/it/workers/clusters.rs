@@ -9,7 +9,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use super::{BAD_INPUT, BUG_FOUND, Ended, HARNESS_FAILED, PASSED, Running, children, dst, launch, program, scenarios};
+use super::{
+    BAD_INPUT, BUG_FOUND, Ended, HARNESS_FAILED, PASSED, Running, children, dst, launch, program, scenarios,
+    start_stoppable,
+};
 
 const SLURM: &str = "sweep a.toml --seeds 12 --on slurm --tasks 3 --results results";
 const KUBERNETES: &str = "sweep a.toml --seeds 12 --on kubernetes --image dst:1 --tasks 3 --results results";
@@ -205,7 +208,7 @@ fn signals_to_the_workers_of_a_cut_shard_are_no_bug() {
 fn a_suspended_run_does_not_hang() {
     // The run computes for about a second, so even a crowded host leaves most of the timeout.
     let directory = scenarios(&[("a", "seeds = { stop-midway = [0] }")]);
-    let mut sweep = dst(&directory, "sweep a.toml --seeds 1 --timeout 20s");
+    let mut sweep = start_stoppable(&directory, "sweep a.toml --seeds 1 --timeout 20s", "");
     let worker = sweep.wait_for_stop();
     sweep.signal(Signal::SIGSTOP);
     std::thread::sleep(std::time::Duration::from_secs(21));

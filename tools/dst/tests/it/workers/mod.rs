@@ -64,6 +64,7 @@ mod trends;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver};
@@ -141,6 +142,16 @@ fn sweep_with(directory: &TempDir, flags: &str, worker_mode: &str) -> Running {
 
 fn start(directory: &TempDir, line: &str, worker_mode: &str) -> Running {
     launch(Command::new(program()), directory, line, worker_mode)
+}
+
+/// Like [`start`], for a command that a test will stop with `SIGSTOP`. It gets a process group of its own.
+///
+/// Linux sends `SIGHUP` to a whole group that becomes orphaned while one of its members is stopped; see _exit(2).
+/// Without a shell with job control, that happens to the group of the tests whenever a supervised command exits.
+fn start_stoppable(directory: &TempDir, line: &str, worker_mode: &str) -> Running {
+    let mut command = Command::new(program());
+    command.process_group(0);
+    launch(command, directory, line, worker_mode)
 }
 
 /// The path of the `dst` that has the misbehaving system.

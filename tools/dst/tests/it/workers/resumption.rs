@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{BUG_FOUND, HARNESS_FAILED, Running, dst, scenarios, start};
+use super::{BUG_FOUND, HARNESS_FAILED, Running, dst, scenarios, start, start_stoppable};
 
 const SWEEP: &str = "sweep . --seeds 40";
 
@@ -18,7 +18,7 @@ fn directory() -> TempDir {
 
 /// An attempt that has found the first bug, and cannot reach the second one.
 fn stopped_attempt(directory: &TempDir, line: &str) -> Running {
-    let mut attempt = dst(directory, line);
+    let mut attempt = start_stoppable(directory, line, "");
     attempt.wait_for("found panic");
     attempt
 }
