@@ -31,8 +31,8 @@ const COUNTED_ATOMICS: &str = "__tsan_atomic";
 /// the standard library, of libtest, and of `guest/atomics.rs`.
 const RUST_WRAPPERS: [&str; 6] = ["core::", "std::", "alloc::", "test::", "atomics::", COUNTED_ATOMICS];
 
-/// The part of the mangled name that `CompilationPolicy::method_back_branch_event` of HotSpot has in all releases. The
-/// class had other names before OpenJDK 17.
+/// A part of the mangled name of HotSpot's `CompilationPolicy::method_back_branch_event`, as in OpenJDK 17 and 25. It
+/// leaves out the parameters and the beginning of the class's name, which vary between releases.
 const HOTSPOT_LOOP_EVENT: &[u8] = b"Policy24method_back_branch_eventE";
 
 /// An instruction at which a breakpoint can be set.
