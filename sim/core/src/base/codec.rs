@@ -33,18 +33,26 @@ fn options() -> impl Options {
 /// Appends the encoding of `value` to `out`. On error `out` is unchanged.
 pub fn encode_into<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) -> Result<(), CodecError> {
     let start = out.len();
-    // With a limit, bincode would traverse the value twice.
-    let result = options().serialize_into(&mut *out, value).map_err(|error| CodecError(error.to_string()));
-    let result = result.and_then(|()| match out.len() - start {
-        len if len as u64 > LIMIT => Err(CodecError(format!("{len} bytes exceed the limit of {LIMIT}"))),
-        _ => Ok(()),
-    });
-    if result.is_err() {
-        out.truncate(start);
-    } else if content::is_wanted() {
+    // `Options::serialize_into` would compile a second serializer for each type, which only counts bytes.
+    let result = value.serialize(&mut bincode::Serializer::new(&mut *out, options()));
+    end_encoding(out, start, result)?;
+    if content::is_wanted() {
         content::note(&out[start..], value);
     }
-    result
+    Ok(())
+}
+
+/// Removes the bytes from `start` on if their encoding has failed or is too long.
+#[inline]
+fn end_encoding(out: &mut Vec<u8>, start: usize, result: bincode::Result<()>) -> Result<(), CodecError> {
+    let len = out.len() - start;
+    let problem = match result {
+        Err(error) => error.to_string(),
+        Ok(()) if len as u64 > LIMIT => format!("{len} bytes exceed the limit of {LIMIT}"),
+        Ok(()) => return Ok(()),
+    };
+    out.truncate(start);
+    Err(CodecError(problem))
 }
 
 /// Returns the encoding of `value`.

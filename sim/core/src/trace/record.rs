@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU32;
 
+use bincode::Options;
 use serde::{Deserialize, Serialize};
 
 use super::causes::{Causes, TaskId};
@@ -123,7 +124,9 @@ impl Record {
     #[doc(hidden)]
     #[inline(never)]
     pub fn encode(&self, buffer: &mut Vec<u8>) {
-        bincode::serialize_into(buffer, self).expect("a record has no value that bincode refuses");
+        // `bincode::serialize_into` would compile a second serializer, which only counts bytes.
+        let mut serializer = bincode::Serializer::new(buffer, bincode::options().with_fixint_encoding());
+        self.serialize(&mut serializer).expect("a record has no value that bincode refuses");
     }
 
     /// Restores an [encoded](Record::encode) record. Returns `None` if the bytes are none.

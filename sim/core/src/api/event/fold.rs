@@ -1,7 +1,7 @@
 //! Folds over events: one for the whole system, or one for each group of nodes.
 
 use std::any::TypeId;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::rc::Rc;
 
 use crate::base::Violation;
@@ -32,13 +32,18 @@ impl<T: Default> Folds<T> {
     /// Calls `step` on the state that the event belongs to.
     #[inline]
     pub(crate) fn at<R>(&self, moment: &Moment, step: impl FnOnce(&mut T) -> R) -> R {
+        step(&mut self.state(moment))
+    }
+
+    /// The state that the event belongs to. It is compiled once for each type of state, and not for each step.
+    #[inline]
+    fn state(&self, moment: &Moment) -> RefMut<'_, T> {
         let index = match self.scope {
             Scope::System => 0,
             Scope::Group => moment.group.index(),
         };
-        let states = &mut *self.states.borrow_mut();
-        step(match states.get_mut(index) {
-            Some(Some(state)) => state,
+        RefMut::map(self.states.borrow_mut(), |states| match states.get(index) {
+            Some(Some(_)) => states[index].as_mut().expect("the state has begun"),
             _ => Self::begin(states, index),
         })
     }

@@ -172,7 +172,13 @@ impl<'a, 'b> Elements<'a, 'b> {
             self.count += 1;
             return Ok(());
         }
-        let mut result = element.serialize(&mut *self.pass);
+        let result = element.serialize(&mut *self.pass);
+        self.end_element(result)
+    }
+
+    /// The part of [`add`](Self::add) that is not compiled again for each type of element.
+    #[inline]
+    fn end_element(&mut self, mut result: bincode::Result<()>) -> bincode::Result<()> {
         if result.is_ok() {
             self.count += 1;
             if self.pass.out.len() >= self.pass.max_len {

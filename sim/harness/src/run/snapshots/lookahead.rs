@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::process::{ROLE, Role};
-use super::{Reply, encode};
+use super::{Reply, encode, try_encode};
 use crate::run::options::Worker;
 use crate::run::prepare::Prepared;
 
@@ -75,7 +75,7 @@ pub(in crate::run) fn end_lookahead(result: Option<impl Serialize>) -> ! {
     let Role::Lookahead(parent) = ROLE.take() else { unreachable!("a lookahead keeps its role") };
     if let Some(result) = result
         && world::with(|world| world.host.error.is_none())
-        && let Ok(message) = world::with(|world| bincode::serialize(&(result, &world.host.files)))
+        && let Ok(message) = world::with(|world| try_encode(&(result, &world.host.files)))
     {
         assert!(message != PROGRESS, "a result would be mistaken for progress");
         parent.send(&message);

@@ -32,6 +32,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bincode::Options;
 pub use lookahead::note_progress;
 pub(super) use lookahead::{Lookahead, ON_PROGRESS, end_lookahead};
 use origin::Moment;
@@ -234,5 +235,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 fn encode(message: &impl Serialize) -> Vec<u8> {
-    bincode::serialize(message).expect("a message has no value that bincode refuses")
+    try_encode(message).expect("a message has no value that bincode refuses")
+}
+
+/// The same as `bincode::serialize`, which would compile three serializers for each type.
+fn try_encode(message: &impl Serialize) -> bincode::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    message.serialize(&mut bincode::Serializer::new(&mut bytes, bincode::options().with_fixint_encoding()))?;
+    Ok(bytes)
 }
