@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// The sources of the program, as pathspecs of git.
-const SOURCES: [&str; 12] = [
+const SOURCES: [&str; 13] = [
     ":/Cargo.*",
     ":/.cargo",
     ":/scenarios/presets",
@@ -17,6 +17,7 @@ const SOURCES: [&str; 12] = [
     ":/tools",
     ":/!systems/adapters",
     ":/!systems/apps",
+    ":/!systems/mine",
     ":/!tools/bench",
     ":/!tools/book",
     ":/!*/tests/*",

@@ -18,7 +18,7 @@ const EXIT_BAD_INPUT: i32 = 2;
 const EXIT_INCONCLUSIVE: i32 = 4;
 
 /// The command that installs `dst` from a clone of Seedbed.
-const INSTALL: &str = "cargo install --locked --path tools/cli";
+const INSTALL: &str = "cargo install --locked --debug --path tools/cli";
 
 /// A simulated process writes its counters to its simulated disk, where a coverage tool does not find them.
 const NO_COVERAGE: &str = "note: LLVM_PROFILE_FILE gets no counts from the simulator; use `dst test --coverage=FILE`\n";

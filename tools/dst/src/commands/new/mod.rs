@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use seedbed::scenario::{Part, suggest};
 
-use self::system::Harness;
+use self::system::{Harness, Workspace};
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{self, Destination, Kind};
 use crate::base::{files, text};
@@ -59,11 +59,12 @@ pub(crate) struct NewSystemArgs {
     /// The name of the crate and of the system
     #[arg(value_name = "NAME")]
     pub name: String,
-    /// Create the crate in DIR [default: ./NAME]
+    /// Create the crate in DIR [default: ./NAME; in a clone of Seedbed, systems/mine/NAME, where it reuses the clone's
+    /// build]
     #[arg(long = "into", value_name = "DIR")]
     pub directory: Option<PathBuf>,
-    /// Depend on the Seedbed clone in DIR. After `cargo install`, either this option or --git is required [default: the
-    /// source tree that contains this program]
+    /// Depend on the Seedbed clone in DIR. An installed dst needs this option or --git outside of a clone [default: the
+    /// source tree that contains the working directory or this program]
     #[arg(long, value_name = "DIR")]
     pub source: Option<PathBuf>,
     /// Depend on Seedbed in this git repository instead of a local directory, so that other machines can build the
@@ -117,8 +118,8 @@ Examples:
   # run these scenarios on GitHub Actions; use the URL from which you obtained Seedbed
   cargo dst new workflows --git https://example.com/seedbed.git
 
-  # create the crate my_lock, as a starting point for your own Rust protocol; an installed dst also needs --source
-  cargo dst new system my_lock --into ../my_lock
+  # create the crate my_lock, as a starting point for your own Rust protocol; in a clone, it builds in seconds
+  cargo dst new system my_lock
 
   # create a crate that GitHub Actions can build; use the URL from which you cloned Seedbed
   cargo dst new system my_store --into ../my_store --git https://example.com/seedbed.git
@@ -270,10 +271,11 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
         return Err(BadInput::error(format!("{name:?} is not a valid system name"), help));
     }
     let harness = find_harness(args)?;
-    let place = directory.clone().unwrap_or_else(|| name.into());
+    let place = directory.clone().unwrap_or_else(|| harness.default_place(name));
+    let workspace = Workspace::of(&place);
     let shown = place.display().to_string();
     let mut contents = Vec::new();
-    for (file, text) in system::files(name, &harness) {
+    for (file, text) in system::crate_files(name, &harness, workspace) {
         contents.push((PathBuf::from(file), text.into_bytes()));
     }
     if let Some(lock) = harness.lock_file() {
@@ -282,9 +284,19 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     write_directory(&place, contents)?;
 
     let directory = text::quoted(&shown);
-    let workflows = match harness {
-        Harness::Directory(_) => "cannot use a local copy of Seedbed; README.md explains the alternatives",
-        Harness::Git(_) | Harness::Registry => "run for each pull request and every night, once the crate is on GitHub",
+    let remarks = match (workspace, harness) {
+        (Workspace::Clone, _) => {
+            "the crate shares the build of this clone; to make it a project of its own, move its directory".to_owned()
+        }
+        (Workspace::Own, Harness::Directory(source)) => format!(
+            "the first build takes minutes; a crate that you create from within {} reuses the build there\n\
+             the files in .github/workflows cannot use a local copy of Seedbed; README.md explains the alternatives",
+            text::quoted(&source)
+        ),
+        (Workspace::Own, Harness::Git(_) | Harness::Registry) => {
+            "the files in .github/workflows run for each pull request and every night, once the crate is on GitHub"
+                .to_owned()
+        }
     };
     // Inside the new crate the command is always Cargo's alias, because only that build has the new system.
     console.print_verbatim(&format!(
@@ -294,7 +306,7 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
          cargo dst sweep --seeds 200\n  \
          cargo dst sweep --seeds 20 --planted {name}.token-in-memory\n\n\
          then edit src/main.rs\n\
-         the files in .github/workflows {workflows}\n"
+         {remarks}\n"
     ))?;
     Ok(Exit::Passed)
 }

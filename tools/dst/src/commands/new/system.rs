@@ -1,4 +1,8 @@
-//! The crate that `dst new system` writes: a small system, outside of this workspace, that builds and sweeps as it is.
+//! The crate that `dst new system` writes: a small system that builds and sweeps as it is.
+//!
+//! Cargo reuses a compiled library only within one workspace. In a clone of Seedbed, the crate therefore joins the
+//! clone's workspace, and elsewhere it is a workspace of its own. The files are otherwise the same, so a member can be
+//! moved out as it is. Its profiles are in `.cargo/config.toml`, since Cargo ignores those of a member's manifest.
 //!
 //! The template is `tools/dst/template`. The tests of `tools/dev` build and run it as the example `first_lock`.
 
@@ -8,11 +12,38 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use crate::base::exit::BadInput;
+use crate::base::files;
 
 /// The name of the system in the example.
 const NAME: &str = "first_lock";
 /// The start of the path to a crate of the harness, in `Cargo.toml`.
 const SOURCE: &str = "path = \"SOURCE";
+/// The directory of a clone whose subdirectories are members of its workspace.
+const MEMBERS: &str = "systems/mine";
+/// The end of the manifest of a crate that is not such a member.
+const OWN_WORKSPACE: &str = "
+# This crate is its own workspace, even if it is created inside another one.
+[workspace]
+";
+
+/// The Cargo workspace that a new crate belongs to.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Workspace {
+    /// That of a clone of Seedbed, whose build the crate reuses.
+    Clone,
+    /// The crate is its own workspace, and compiles the simulator again.
+    Own,
+}
+
+impl Workspace {
+    /// The workspace of a crate that is created in this directory.
+    pub(super) fn of(place: &Path) -> Workspace {
+        let Ok(parent) = files::directory(place).canonicalize() else { return Workspace::Own };
+        let root = parent.ancestors().nth(Path::new(MEMBERS).components().count());
+        let is_member = parent.ends_with(MEMBERS) && root.and_then(Harness::in_directory).is_some();
+        if is_member { Workspace::Clone } else { Workspace::Own }
+    }
+}
 
 /// Where a new crate gets the harness from.
 pub(crate) enum Harness {
@@ -25,12 +56,13 @@ pub(crate) enum Harness {
 }
 
 impl Harness {
-    /// The source that belongs to this program: the clone in which it was built or from which Cargo has started it, or
-    /// the copy in its release archive. The search happens at run time, so that no path is compiled into the program.
+    /// The source that belongs to this program: the clone in which it runs, was built or was started by Cargo, or the
+    /// copy in its release archive. The search happens at run time, so that no path is compiled into the program.
     ///
     /// Without such a source, this is the registry, or `None` if Seedbed is not published.
     pub(crate) fn of_this_program() -> Option<Harness> {
-        let starts = [env::current_exe().ok(), env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from)];
+        let manifest_directory = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
+        let starts = [env::current_dir().ok(), env::current_exe().ok(), manifest_directory];
         let ancestors = starts.iter().flatten().flat_map(|start| start.ancestors());
         let mut candidates = ancestors.flat_map(|directory| [directory.join("share/seedbed/source"), directory.into()]);
         let registry = Harness::is_published().then_some(Harness::Registry);
@@ -51,8 +83,17 @@ impl Harness {
         is_seedbed.then_some(Harness::Directory(directory.to_str()?.to_owned()))
     }
 
+    /// Where a crate is created by default: among the members of this source if the working directory is within it, and
+    /// otherwise in the working directory.
+    pub(super) fn default_place(&self, name: &str) -> PathBuf {
+        let Harness::Directory(source) = self else { return name.into() };
+        let Some(here) = env::current_dir().ok().filter(|here| here.starts_with(source)) else { return name.into() };
+        let place = Path::new(source).join(MEMBERS).join(name);
+        place.strip_prefix(here).unwrap_or(&place).to_owned()
+    }
+
     /// The versions of dependencies with which this source was tested, if they are at hand. The first build removes the
-    /// entries that the new crate does not need.
+    /// entries that the new crate does not need. A member of a clone uses this file only after it has been moved out.
     pub(crate) fn lock_file(&self) -> Option<Vec<u8>> {
         let Harness::Directory(directory) = self else { return None };
         std::fs::read(Path::new(directory).join("Cargo.lock")).ok()
@@ -118,8 +159,8 @@ fn clashes(name: &str) -> bool {
     name != type_name(NAME) && words.any(|word| word == name)
 }
 
-/// The names that are reserved by Rust, by Cargo, or by the dependencies of the new crate.
-const TAKEN: [&str; 53] = [
+/// The names that are reserved by Rust, by Cargo, by our command, or by the dependencies of the new crate.
+const TAKEN: [&str; 58] = [
     "abstract",
     "as",
     "async",
@@ -166,6 +207,11 @@ const TAKEN: [&str; 53] = [
     "where",
     "while",
     "yield",
+    "build",
+    "deps",
+    "examples",
+    "incremental",
+    "dst",
     "alloc",
     "core",
     "std",
@@ -176,11 +222,21 @@ const TAKEN: [&str; 53] = [
 ];
 
 /// The path and the text of each file of a new system with this name.
-pub(crate) fn files(name: &str, harness: &Harness) -> impl Iterator<Item = (String, String)> {
+pub(super) fn crate_files(
+    name: &str,
+    harness: &Harness,
+    workspace: Workspace,
+) -> impl Iterator<Item = (String, String)> {
     let named = |text: &str| text.replace(NAME, name).replace(&type_name(NAME), &type_name(name));
     FILES.iter().map(move |(place, text)| {
-        let text = named(text);
-        (named(place), if *place == "Cargo.toml" { harness.manifest(&text) } else { text })
+        let mut text = named(text);
+        if *place == "Cargo.toml" {
+            text = harness.manifest(&text);
+            if workspace == Workspace::Own {
+                text += OWN_WORKSPACE;
+            }
+        }
+        (named(place), text)
     })
 }
 
