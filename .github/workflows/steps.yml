@@ -16,6 +16,15 @@ jobs:
       fail-fast: false
       matrix:
         step:
+          - locks
+          - scripts
+          - book
+          - format
+          - deny
+          - lint
+          - docs
+          - records
+          - build
           - test
           - slow
           - readme
@@ -36,13 +45,7 @@ jobs:
           - tshark
           - workflows
           - peers
-          - lint
-          - macos
-          - docs
-          - format
           - python
-          - deny
-          - book
           - first_sweep
           - searches
           - corners
@@ -68,6 +71,8 @@ jobs:
           - races
           - existing_tests
           - existing_go_tests
+          - benches
+          - macos
           - aarch64
           - processors
           - slurm
