@@ -1,21 +1,18 @@
 //! `dst compare`, with the systems of this workspace.
 
-use std::process::{Command, Output};
-
+use e2e::{Ended, Exit};
 use serde_json::Value;
 
-use crate::root;
+use crate::in_repository;
 
-fn compare(line: &str) -> Output {
-    let args = line.split_whitespace();
-    Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(root()).arg("compare").args(args).output().unwrap()
+fn compare(line: &str) -> Ended {
+    in_repository().dst(&format!("compare {line}"))
 }
 
 #[test]
 fn one_store_stays_available_and_the_other_one_consistent() {
-    let output = compare("scenarios/ring/cap.toml --with kv --json");
-    let found: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(0), "{found}");
+    let compared = compare("scenarios/ring/cap.toml --with kv --json").expect(Exit::Passed);
+    let found: Value = serde_json::from_str(&compared.out).unwrap();
     let of = |system: usize| found["systems"][system]["seen"].as_array().unwrap();
     let is_cut_off = |row: &&Value| row["phase"] == "partition" && row["clients"].as_array().unwrap().len() == 1;
     let sum = |system: usize, field: &str| of(system).iter().map(|row| row[field].as_u64().unwrap()).sum::<u64>();
@@ -48,9 +45,6 @@ fn a_scenario_must_fit_both_systems_and_have_a_partition() {
         ("scenarios/ring/cap.toml --with kw", "unknown system `kw`"),
         (&*of_calm, "there is nothing to compare"),
     ] {
-        let output = compare(line);
-        let error = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{error}");
-        assert!(error.contains(says), "{error}");
+        compare(line).expect(Exit::BadInput).says(says);
     }
 }

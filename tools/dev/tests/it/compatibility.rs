@@ -13,15 +13,15 @@
 //! Each test still compares before it writes, so this cannot hide an incompatible change.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::path::PathBuf;
+use std::process::Command;
 use std::{env, fs};
 
+use e2e::{Exit, Project, run};
 use seedbed::scenario::RENAMED_KEYS;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::{STORE, files, root};
+use crate::{DST_PROGRAMS, files, root};
 
 /// The JSON objects whose keys are data, such as the names of the counters that a run has used.
 const MAPS: [&str; 6] = ["counters", "draws", "excuses", "recovery", "shares", "sometimes"];
@@ -46,17 +46,10 @@ fn record_list(file: &str, entries: &BTreeSet<String>) {
 }
 
 /// Copies the files of the release, since some commands write beside them.
-fn project() -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
-    let copied = Command::new("cp").arg("-R").arg(release().join(".")).arg(directory.path()).status().unwrap();
-    assert!(copied.success());
-    directory
-}
-
-fn dst(directory: &Path, arguments: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dst-programs"));
-    command.current_dir(directory).env("DST_STORE", STORE).args(arguments.split_whitespace());
-    command.output().unwrap()
+fn project() -> Project {
+    let project = Project::new(DST_PROGRAMS);
+    run(Command::new("cp").arg("-R").arg(release().join(".")).arg(project.directory())).expect_success();
+    project
 }
 
 fn objects(lines: &str) -> Vec<Value> {
@@ -116,19 +109,17 @@ fn stable_entries(page: &str, pattern: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_scenarios_are_still_valid() {
-    let output = dst(&release(), "check scenarios");
-    assert!(output.status.success(), "{output:?}");
+    Project::at(release(), DST_PROGRAMS).dst("check scenarios").expect(Exit::Passed);
 }
 
 #[test]
 fn the_saved_runs_still_load_and_run() {
     let project = project();
-    let saved_runs = files(&project.path().join("saved"), "toml");
+    let saved_runs = files(&project.path("saved"), "toml");
     assert_eq!(saved_runs.len(), 4);
     for saved in saved_runs {
-        let output = dst(project.path(), &format!("replay {} --json", saved.display()));
-        let printed = objects(&String::from_utf8_lossy(&output.stdout));
-        assert!(printed.iter().any(|object| object["type"] == "run"), "{}: {output:?}", saved.display());
+        let ended = project.dst(&format!("replay {} --json", saved.display()));
+        assert!(ended.json().iter().any(|object| object["type"] == "run"), "{ended}");
     }
 }
 
@@ -140,19 +131,19 @@ fn the_json_outputs_keep_their_fields() {
         let old = objects(&read(release().join(format!("outputs/{name}.jsonl"))));
         assert!(!old.is_empty(), "{name}");
 
-        let output = dst(project.path(), arguments);
-        let printed = String::from_utf8_lossy(&output.stdout);
-        let new = objects(&printed);
+        let ended = project.dst(arguments);
+        let new = ended.json();
         for old_object in old {
             let kind = old_object["type"].as_str().unwrap();
             let of_kind: Vec<&Value> = new.iter().filter(|object| object["type"] == kind).collect();
-            assert!(!of_kind.is_empty(), "`dst {arguments}` prints no `{kind}`: {output:?}");
+            assert!(!of_kind.is_empty(), "`dst {arguments}` prints no `{kind}`: {ended}");
             let broken = broken_fields(&json!([old_object]), &json!(of_kind), kind);
             assert!(broken.is_empty(), "`dst {arguments}` has lost or changed {broken:?}");
         }
 
         // The repository must not contain the directories of this host.
-        let portable = printed.replace(project.path().to_str().unwrap(), ".").replace(STORE, "store");
+        let portable = ended.out.replace(project.directory().to_str().unwrap(), ".");
+        let portable = portable.replace(e2e::store().to_str().unwrap(), "store");
         record(&format!("outputs/{name}.jsonl"), &portable);
     }
 }
@@ -178,21 +169,15 @@ fn an_old_name_of_a_key_takes_effect_with_a_warning() {
         ("programs.toml", "extends = 'scenarios/programs.toml'\nsystem.trial = true"),
     ];
     for (name, text) in files {
-        fs::write(project.path().join(name), text).unwrap();
+        project.write(name, text);
     }
-    let messages = |file: &str| {
-        let output = dst(project.path(), &format!("check {file}"));
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
-    };
+    let messages = |file: &str| project.dst(&format!("check {file}")).expect(Exit::Passed).text();
 
     assert!(!messages("base.toml").contains("renamed"));
     assert!(messages("programs.toml").contains("`trial` has been renamed to `smoke_test`"));
     for file in ["alone.toml", "derived.toml"] {
         assert!(messages(file).contains("`protect` has been renamed to `protect_data`"), "{file}");
-        let output = dst(project.path(), &format!("check {file} --plan --json"));
-        let plan = objects(&String::from_utf8_lossy(&output.stdout)).pop().unwrap();
-        assert_eq!(plan["run"]["protect_data"], false, "{file}");
+        project.dst(&format!("check {file} --plan --json")).expect_json(json!({ "run": { "protect_data": false } }));
     }
 }
 

@@ -2,28 +2,20 @@
 //! `dst-programs` with Cargo and passes the command on.
 
 use std::fs;
-use std::path::Path;
-use std::process::{Command, Output};
 
-use tempfile::TempDir;
+use e2e::{Ended, Exit, Project, example, run};
 
-const DST: &str = env!("CARGO_BIN_EXE_dst");
+use crate::{DST, DST_PROGRAMS};
 
-/// A directory with two scenarios. `native.toml` has a warning, and is read before `program.toml` causes a delegation.
-fn project() -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
+/// A project with two scenarios. `native.toml` has a warning, and is read before `program.toml` causes a delegation.
+fn project() -> Project {
+    let project = Project::new(DST);
     let native = "system.name = 'kv'\nfault = [{ at = '1s', for = '1s', do.crash_restart = 'server-0' }]";
     let program = "[system]\nname = 'programs'\n\
                    roles.client = { command = 'sh', args = ['-c', 'echo hello; exit 3'], history.model = 'none' }";
-    fs::write(directory.path().join("native.toml"), native).unwrap();
-    fs::write(directory.path().join("program.toml"), program).unwrap();
-    directory
-}
-
-fn command(program: impl AsRef<Path>, project: &TempDir, line: &str) -> Command {
-    let mut command = Command::new(program.as_ref());
-    command.current_dir(project).args(line.split(' '));
-    command
+    project.write("native.toml", native);
+    project.write("program.toml", program);
+    project
 }
 
 #[test]
@@ -35,32 +27,28 @@ fn a_delegated_command_has_the_same_output_and_exit_code() {
         ("list programs", "roles"),
         ("schema", "maelstrom"),
     ] {
-        let delegated = command(DST, &project, line).output().unwrap();
-        let direct = command(env!("CARGO_BIN_EXE_dst-programs"), &project, line).output().unwrap();
-        let printed = String::from_utf8_lossy(&delegated.stdout);
-        assert!(printed.contains(shown), "{line}: {delegated:?}");
-        assert_eq!(printed, String::from_utf8_lossy(&direct.stdout), "{line}");
+        let delegated = project.dst(line).prints(shown);
+        let direct = run(&mut project.command_of(DST_PROGRAMS, line));
+        assert_eq!(delegated.out, direct.out, "{line}");
         assert_eq!(delegated.status, direct.status, "{line}");
     }
 }
 
 #[track_caller]
-fn assert_refused(output: &Output, help: &str) {
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{error}");
-    assert!(error.contains("needs programs") && error.contains(help), "{error}");
+fn assert_refused(ended: Ended, help: &str) {
+    ended.expect(Exit::BadInput).says("needs programs").says(help);
 }
 
 #[test]
 fn a_failed_build_affects_only_the_commands_that_need_programs() {
     let project = project();
     // Cargo refuses this value before it builds anything.
-    let without_cargo = |line| command(DST, &project, line).env("CARGO_BUILD_JOBS", "0").output().unwrap();
+    let without_cargo = |line| run(project.command(line).env("CARGO_BUILD_JOBS", "0"));
     for line in ["check native.toml", "list", "test --help"] {
-        assert!(without_cargo(line).status.success(), "{line}");
+        without_cargo(line).expect(Exit::Passed);
     }
     for line in ["sweep program.toml", "test -- /bin/true", "maelstrom --bin /bin/true"] {
-        assert_refused(&without_cargo(line), "cargo build --bin dst-programs");
+        assert_refused(without_cargo(line), "cargo build --bin dst-programs");
     }
 }
 
@@ -71,15 +59,14 @@ fn a_sweep_of_programs_is_resumed_and_merged_by_the_same_executable() {
     let project = project();
 
     // Run the first of two shards, and leave the second to `resume`.
-    command(DST, &project, "sweep program.toml --seeds 2 --shard slice:1/2 --results results").output().unwrap();
-    let sweep = fs::read_dir(project.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path();
+    project.dst("sweep program.toml --seeds 2 --shard slice:1/2 --results results");
+    let sweep = fs::read_dir(project.path("results/sweeps")).unwrap().next().unwrap().unwrap().path();
 
     // Each command is refused if Cargo fails, as it does with zero jobs, which shows that the command is delegated.
-    // Otherwise it reports the failure of the scenario's program, with the exit code 1.
+    // Otherwise it reports the failure of the scenario's program.
     for line in [&format!("resume {} 2", sweep.display()), "merge results"] {
-        assert_refused(&command(DST, &project, line).env("CARGO_BUILD_JOBS", "0").output().unwrap(), "this sweep");
-        let output = command(DST, &project, line).output().unwrap();
-        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert_refused(run(project.command(line).env("CARGO_BUILD_JOBS", "0")), "this sweep");
+        project.dst(line).expect(Exit::BugFound);
     }
 }
 
@@ -87,15 +74,12 @@ fn a_sweep_of_programs_is_resumed_and_merged_by_the_same_executable() {
 #[test]
 fn a_scenario_from_a_pipe_is_not_passed_on() {
     let project = project();
-    let output =
-        command("sh", &project, "-c").args(["cat program.toml | \"$0\" check /dev/stdin", DST]).output().unwrap();
-    assert_eq!(output.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&output.stdout).contains("found a pipe"), "{output:?}");
+    let piped = run(project.command_of("sh", "-c").args(["cat program.toml | \"$0\" check /dev/stdin", DST]));
+    piped.expect(Exit::BadInput).prints("found a pipe");
 }
 
 #[test]
 fn a_new_crate_says_how_to_plug_programs_in() {
-    let new_crate = Path::new(DST).with_file_name("examples/first_lock");
     let project = project();
-    assert_refused(&command(new_crate, &project, "sweep program.toml").output().unwrap(), "plug_in");
+    assert_refused(run(&mut project.command_of(example("first_lock"), "sweep program.toml")), "plug_in");
 }

@@ -7,7 +7,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::{STORE, book, files, root, scratch};
+use e2e::{Exit, Project, example, run};
+
+use crate::{DST, book, files, root, scratch};
 
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 7] = [
@@ -37,10 +39,9 @@ pub(crate) fn help_texts(path: Option<&Path>) -> BTreeMap<Vec<String>, String> {
     let mut open = vec![Vec::new()];
     open.extend(HIDDEN.map(|name| vec![name.to_owned()]));
     while let Some(words) = open.pop() {
-        let mut dst = Command::new(env!("CARGO_BIN_EXE_dst"));
-        let output = dst.envs(path.map(|path| ("PATH", path))).args(&words).arg("--help").output().unwrap();
-        assert!(output.status.success(), "{words:?}");
-        let help = String::from_utf8(output.stdout).unwrap();
+        let mut dst = Command::new(DST);
+        dst.envs(path.map(|path| ("PATH", path))).args(&words).arg("--help");
+        let help = run(&mut dst).expect(Exit::Passed).out;
         // The commands are between the usage, which may be wrapped, and the options.
         let sections = help.split("\n\n").skip(2).take_while(|section| !section.starts_with("Options:"));
         let rows = sections.flat_map(str::lines).filter_map(|line| line.strip_prefix("  "));
@@ -158,7 +159,7 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
             && text.contains(&format!("--keep {file}"))
         {
             let last: &Vec<String> = replayed.as_ref().expect("a run to keep");
-            run(directory.path(), &[&last[..], &["--keep".to_owned(), file.clone()]].concat(), command);
+            run_shown(directory.path(), &[&last[..], &["--keep".to_owned(), file.clone()]].concat(), command);
         }
         // Once is enough for what leaves nothing behind.
         if done.insert(args.clone()) {
@@ -204,7 +205,8 @@ impl Example {
     }
 
     fn run(&self, directory: &Path, shown: &str) {
-        let out = run(directory, &self.args.iter().map(|arg| expanded(directory, arg)).collect::<Vec<_>>(), shown);
+        let out =
+            run_shown(directory, &self.args.iter().map(|arg| expanded(directory, arg)).collect::<Vec<_>>(), shown);
         if let Some(into) = &self.into {
             fs::write(directory.join(into), out).unwrap();
         }
@@ -214,7 +216,7 @@ impl Example {
             for part in 1..=parts {
                 let mut args = self.args.clone();
                 args[at] = format!("slice:{part}/{parts}");
-                run(directory, &args, shown);
+                run_shown(directory, &args, shown);
             }
         }
     }
@@ -280,26 +282,25 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
 }
 
 /// Runs it, and returns what it printed. It may find a bug where that is what it is for, and nothing else may be wrong.
-fn run(directory: &Path, args: &[String], shown: &str) -> Vec<u8> {
-    let dst = Path::new(env!("CARGO_BIN_EXE_dst"));
-    let (program, directory) = match args.iter().any(|arg| arg == "scenarios/first_lock") {
-        true => (dst.with_file_name("examples/first_lock"), root().join("tools/dst/template")),
-        false if args[0] == "test" => (dst.to_owned(), root().join("tools/dst/tests/suite")),
-        false => (dst.to_owned(), directory.to_owned()),
+fn run_shown(directory: &Path, args: &[String], shown: &str) -> String {
+    let project = match args.iter().any(|arg| arg == "scenarios/first_lock") {
+        true => Project::at(root().join("tools/dst/template"), example("first_lock")),
+        false if args[0] == "test" => Project::at(root().join("tools/dst/tests/suite"), DST),
+        false => Project::at(directory, DST),
     };
-    let output = Command::new(program).env("DST_STORE", STORE).current_dir(directory).args(args).output().unwrap();
+    // An argument may have spaces.
+    let ended = run(project.command("").args(args));
     let may_fail = ["sweep", "replay", "merge", "resume"].contains(&args.first().map_or("", String::as_str));
-    let code = output.status.code();
     let has = |flag: &str| args.iter().any(|arg| arg == flag);
     // A seed that is shown with a planted bug has it.
     let must_fail = args[0] == "replay" && has("--planted") && !has("--reseed-at") && args[1].starts_with("scenarios/");
-    assert!(
-        (code == Some(0) && !must_fail) || (may_fail && code == Some(1)),
-        "cargo dst {shown}\nrun as: {args:?}, ended with {code:?}\n{}{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
-    output.stdout
+    let is_right = match ended.exit() {
+        Exit::Passed => !must_fail,
+        Exit::BugFound => may_fail,
+        _ => false,
+    };
+    assert!(is_right, "cargo dst {shown}\nrun as: {ended}");
+    ended.out
 }
 
 /// The words of a command as a shell reads them, up to a pipe or a comment; and the file that its output goes to.

@@ -1,11 +1,12 @@
 //! An exported history that names its model is read back with the verdict of the run.
 
 use std::fs::File;
-use std::process::{Command, Output, Stdio};
+use std::process::Stdio;
 
+use e2e::{Ended, Exit, run};
 use serde_json::Value;
 
-use crate::root;
+use crate::in_repository;
 
 /// Scenarios that pass, each with the model of its export.
 const PASSING: [(&str, &str); 10] = [
@@ -32,16 +33,13 @@ const FAILING: [(&str, &str, &str, u64); 7] = [
     ("txn/snapshot", "txn.last-committer-wins", "isolation", 0),
 ];
 
-fn output(line: &str, stdin: impl Into<Stdio>) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dst"));
-    command.current_dir(root()).args(line.split_whitespace()).stdin(stdin).output().unwrap()
-}
-
-/// The last line of a command's output, if that is JSON.
-fn dst(line: &str, stdin: impl Into<Stdio>) -> Value {
-    let output = output(line, stdin);
-    assert!(matches!(output.status.code(), Some(0 | 1 | 4)), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_str(String::from_utf8(output.stdout).unwrap().lines().last().unwrap()).unwrap_or_default()
+/// Runs a command in the repository, which must come to a verdict and print something.
+#[track_caller]
+fn dst(line: &str, stdin: impl Into<Stdio>) -> Ended {
+    let ended = run(in_repository().command(line).stdin(stdin));
+    assert!(matches!(ended.exit(), Exit::Passed | Exit::BugFound | Exit::Inconclusive), "{ended}");
+    assert!(!ended.out.is_empty(), "{ended}");
+    ended
 }
 
 /// The judgement of the history of a run: that of its EDN on standard input, and of its JSON lines.
@@ -51,8 +49,8 @@ fn read_back(run: &str) -> Value {
     let edn = directory.path().join("run.edn");
     dst(&format!("export {run} --history {}", lines.display()), Stdio::null());
     dst(&format!("export {} --history {}", lines.display(), edn.display()), Stdio::null());
-    let judged = dst("check-history - --json", File::open(edn).unwrap());
-    let other = dst(&format!("check-history {} --json", lines.display()), Stdio::null());
+    let judged = dst("check-history - --json", File::open(edn).unwrap()).last();
+    let other = dst(&format!("check-history {} --json", lines.display()), Stdio::null()).last();
     assert_eq!((&judged["verdict"], &judged["ok"]), (&other["verdict"], &other["ok"]), "{run}");
     judged
 }
@@ -63,7 +61,7 @@ fn names(list: &Value) -> impl Iterator<Item = &str> {
 
 /// The description of the system of each scenario.
 fn systems<const N: usize>(scenarios: [&str; N]) -> [Value; N] {
-    let listing = dst("list --json", Stdio::null());
+    let listing = dst("list --json", Stdio::null()).last();
     let all = |what: &str| listing[what].as_array().unwrap().iter();
     scenarios.map(|scenario| {
         let scenario = all("scenarios").find(|one| one["path"] == format!("scenarios/{scenario}.toml")).unwrap();
@@ -97,7 +95,8 @@ fn a_run_that_a_check_of_histories_rejects_is_read_back_as_a_failure_in_each_row
         std::fs::write(&file, format!("{text}\n{known}")).unwrap();
         let rejected = |seed| {
             let run = format!("{} {seed} --planted {bug}", file.path().display());
-            let signature = dst(&format!("replay {run} --json"), Stdio::null())["signature"].as_str()?.to_owned();
+            let signature =
+                dst(&format!("replay {run} --json"), Stdio::null()).last()["signature"].as_str()?.to_owned();
             signature.starts_with(check).then_some(run)
         };
         let run = (first..first + 30).find_map(rejected).expect(bug);

@@ -3,15 +3,17 @@
 //! | module | what it tests |
 //! |---|---|
 //! | [`binary`], [`compare`], [`detection`], [`new`], [`seeds`] | the commands |
+//! | [`ci`] | the steps that `.ci/run` chooses |
 //! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
 //! | [`compatibility`] | the files and the outputs of release 0.1 |
 //! | [`delegation`] | `dst` passes the commands that need programs to `dst-programs` |
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
 //! | [`minimal`] | shrinking of the planted bugs |
+//! | [`one_build`] | the installation and a new crate reuse the build of the clone |
 //! | [`programs`] | the example programs, the presets and the published failures, with what `.ci/run` installs |
 //! | [`reference`] | the pages of the book that are generated from the code |
-//! | [`repository`] | every step of CI and every unit test is run; the layout of the packages |
+//! | [`repository`] | every unit test is run; the layout of the packages |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`stamp`] | the commit that the build script puts into `dst` |
 //! | [`template`] | the tests of the crate that `dst new system` writes |
@@ -22,6 +24,7 @@
 
 mod binary;
 mod book;
+mod ci;
 mod clusters;
 mod compare;
 mod compatibility;
@@ -33,6 +36,7 @@ mod github;
 mod known;
 mod minimal;
 mod new;
+mod one_build;
 mod programs;
 mod reference;
 mod repository;
@@ -53,20 +57,29 @@ use tempfile::TempDir;
 /// `dst new` writes the date of tomorrow into a scenario. Tests replace it, so that they make the same runs each day.
 const FIXED_DATE: &str = "2026-01-01";
 
-/// The directory in which the commands save their failing runs, so that the user's own store is left alone.
-const STORE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/store");
+/// The `dst` of a clone.
+const DST: &str = env!("CARGO_BIN_EXE_dst-examples");
+
+/// The same with programs.
+const DST_PROGRAMS: &str = env!("CARGO_BIN_EXE_dst-programs");
 
 /// The root of the repository.
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }
 
-/// The sorted paths of all files with this extension below a directory, except those in `target` and `.git`.
+/// The repository as a project, for commands that write nothing into it.
+fn in_repository() -> e2e::Project {
+    e2e::Project::at(root(), DST)
+}
+
+/// The sorted paths of all files with this extension below a directory, except those of Cargo, git and the user.
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
         let path = entry.path();
-        if entry.file_type().unwrap().is_dir() && !path.ends_with("target") && !path.ends_with(".git") {
+        let is_ours = ["target", ".git", "systems/mine"].iter().all(|other| !path.ends_with(other));
+        if entry.file_type().unwrap().is_dir() && is_ours {
             found.extend(files(&path, extension));
         } else if path.extension().is_some_and(|own| own == extension) {
             found.push(path);

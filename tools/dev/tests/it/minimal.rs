@@ -11,13 +11,12 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use seedbed::{DynSystem, RunOptions, Scenario};
 use serde_json::Value as Json;
 use toml::{Table, Value};
 
-use crate::root;
+use crate::{in_repository, root};
 
 /// A bug that its swarm does not find within this many seeds is shrunk from its own scenario.
 const SWARM_SEEDS: u64 = 3_000;
@@ -45,9 +44,9 @@ fn bugs() -> Vec<Bug> {
 }
 
 fn shrink(bug: &Bug, jobs: &str) -> Result<Json, String> {
-    let args = ["shrink", &bug.scenario, &bug.seed.to_string(), "--planted", &bug.name, "--jobs", jobs, "--json"];
-    let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(root()).args(args).output().unwrap();
-    serde_json::from_slice(&output.stdout).map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())
+    let Bug { name, scenario, seed } = bug;
+    let ended = in_repository().dst(&format!("shrink {scenario} {seed} --planted {name} --jobs {jobs} --json"));
+    serde_json::from_str(&ended.out).map_err(|_| ended.err)
 }
 
 /// The faults and nodes without which the result still fails in the same way.

@@ -3,60 +3,18 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value;
 
-use crate::{files, root};
+use crate::{files, in_repository, root};
 
 fn read(file: impl AsRef<Path>) -> String {
     fs::read_to_string(root().join(file)).unwrap()
 }
 
-fn output_of(command: &mut Command) -> String {
-    let output = command.current_dir(root()).output().unwrap();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
-
-/// The steps for which `.ci/run` has a function.
-fn steps() -> BTreeSet<String> {
-    let definition = regex_lite::Regex::new(r"(?m)^step_(\w+)\(\)").unwrap();
-    let scripts = read(".ci/default-steps") + &read(".ci/further-steps");
-    let steps: BTreeSet<String> = definition.captures_iter(&scripts).map(|found| found[1].to_owned()).collect();
-    assert!(steps.contains("test"), "{steps:?}");
-    steps
-}
-
-#[test]
-fn every_step_of_ci_is_listed() {
-    let list = output_of(Command::new("bash").args([".ci/run", "--list"]));
-    // Each indented line begins with the name of a step.
-    let name = |line: &str| Some(line.strip_prefix("  ")?.split(' ').next()?.to_owned());
-    assert_eq!(list.lines().filter_map(name).collect::<BTreeSet<_>>(), steps());
-}
-
-#[test]
-fn the_nightly_workflow_lists_every_step() {
-    let workflow: Value = serde_norway::from_str(&read(".github/workflows/steps.yml")).unwrap();
-    let matrix = workflow["jobs"]["step"]["strategy"]["matrix"]["step"].clone();
-    assert_eq!(serde_json::from_value::<BTreeSet<String>>(matrix).unwrap(), steps());
-    assert!(workflow["on"]["schedule"][0]["cron"].is_string());
-}
-
-/// An ignored test names the step that runs it, so this also notices a test that has lost its step.
-#[test]
-fn every_step_that_a_text_names_exists() {
-    let steps = steps();
-    let mention = regex_lite::Regex::new(r"\.ci/run ([a-z0-9_]+)").unwrap();
-    for file in [files(root(), "md"), files(root(), "rs")].concat() {
-        for line in read(&file).lines().filter(|line| line.contains(".ci/")) {
-            for found in mention.captures_iter(line) {
-                // `record` is a command of the script, and not a step.
-                assert!(steps.contains(&found[1]) || &found[1] == "record", "{}: {line}", file.display());
-            }
-        }
-    }
+/// The standard output of Cargo.
+fn cargo(args: &[&str]) -> String {
+    e2e::run(in_repository().command_of(env!("CARGO"), "").args(args)).expect_success().out
 }
 
 #[test]
@@ -74,8 +32,7 @@ fn no_directory_is_both_a_crate_and_a_directory_of_crates() {
 
 /// The libraries that Cargo compiles with these flags, each with its version and its features.
 fn compiled(flags: &[&str]) -> BTreeSet<String> {
-    let mut cargo = Command::new(env!("CARGO"));
-    let tree = output_of(cargo.args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]).args(flags));
+    let tree = cargo(&[&["tree", "--offline", "--prefix=none", "--format={p} {f}"], flags].concat());
     let libraries = tree.lines().filter(|line| !line.starts_with("seedbed-dst "));
     // Cargo appends `(*)` to a library that it has listed before.
     libraries.map(|line| line.trim_end_matches("(*)").trim().to_owned()).collect()
@@ -108,10 +65,11 @@ fn later_commands_compile_no_library_again() {
 
 /// The targets of all packages of the workspace, as `cargo metadata` describes them.
 fn targets() -> Vec<Value> {
-    let metadata = output_of(Command::new(env!("CARGO")).args(["metadata", "--no-deps", "--format-version=1"]));
+    let metadata = cargo(&["metadata", "--no-deps", "--format-version=1"]);
     let metadata: Value = serde_json::from_str(&metadata).unwrap();
     let packages = metadata["packages"].as_array().unwrap();
-    packages.iter().flat_map(|package| package["targets"].as_array().unwrap().clone()).collect()
+    let ours = packages.iter().filter(|package| !package["manifest_path"].as_str().unwrap().contains("/systems/mine/"));
+    ours.flat_map(|package| package["targets"].as_array().unwrap().clone()).collect()
 }
 
 fn crate_root(target: &Value) -> PathBuf {

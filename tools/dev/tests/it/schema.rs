@@ -8,12 +8,14 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
+use e2e::{Exit, Project, run};
 use serde_json::{Value, json};
 
+use crate::DST_PROGRAMS;
+
 pub(crate) static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
-    let output = Command::new(env!("CARGO_BIN_EXE_dst-programs")).arg("schema").output().unwrap();
-    assert!(output.status.success());
-    serde_json::from_slice(&output.stdout).unwrap()
+    let printed = run(Command::new(DST_PROGRAMS).arg("schema")).expect(Exit::Passed).out;
+    serde_json::from_str(&printed).unwrap()
 });
 
 const VALIDATE: &str = "
@@ -33,10 +35,9 @@ fn validate(scenarios: &[String]) -> Vec<Vec<String>> {
     let input = tempfile::NamedTempFile::new().unwrap();
     fs::write(&input, json!([*SCHEMA, scenarios]).to_string()).unwrap();
 
-    let output =
-        Command::new("/usr/bin/python3").args(["-c", VALIDATE]).stdin(input.reopen().unwrap()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_slice(&output.stdout).unwrap()
+    let mut python = Command::new("/usr/bin/python3");
+    python.args(["-c", VALIDATE]).stdin(input.reopen().unwrap());
+    serde_json::from_str(&run(&mut python).expect_success().out).unwrap()
 }
 
 fn each_scenario(directory: &Path, visit: &mut impl FnMut(&Path, &str)) {
@@ -162,8 +163,8 @@ struct OutOfBounds {
 
 /// Returns a case for each bound that `dst list` shows for the example systems.
 fn out_of_bounds_cases() -> Vec<OutOfBounds> {
-    let output = Command::new(env!("CARGO_BIN_EXE_dst-programs")).args(["list", "--json"]).output().unwrap();
-    let listing: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let listed = run(Command::new(DST_PROGRAMS).args(["list", "--json"]));
+    let listing: Value = serde_json::from_str(&listed.out).unwrap();
     // The list ends with the built-in systems, from `programs` on. Their scenarios would need further keys.
     let examples = listing["systems"].as_array().unwrap().iter().take_while(|system| system["name"] != "programs");
 
@@ -191,13 +192,11 @@ fn a_number_out_of_its_bounds_is_an_error() {
     assert!(cases.len() > 100, "{}", cases.len());
 
     // One command checks all cases, and prints each error as a line of JSON.
-    let directory = tempfile::tempdir().unwrap();
+    let project = Project::new(DST_PROGRAMS);
     for (number, case) in cases.iter().enumerate() {
-        fs::write(directory.path().join(format!("{number}.toml")), &case.scenario).unwrap();
+        project.write(format!("{number}.toml"), &case.scenario);
     }
-    let mut dst = Command::new(env!("CARGO_BIN_EXE_dst-programs"));
-    let output = dst.args(["check", "--json"]).arg(directory.path()).output().unwrap();
-    let printed = String::from_utf8(output.stdout).unwrap();
+    let printed = project.dst(&format!("check --json {}", project.directory().display())).out;
     let all_errors: Vec<Value> = printed.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
 
     for (number, case) in cases.iter().enumerate() {

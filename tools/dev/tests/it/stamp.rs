@@ -1,57 +1,53 @@
 //! Tests the build script of `dst`, with a small package in a repository of its own.
 
-use std::fs;
-use std::path::Path;
-use std::process::Command;
+use e2e::{Ended, Project, run};
 
-use super::root;
+use crate::{DST, in_repository};
 
+const PACKAGE: &str = "tools/dev";
 const MANIFEST: &str = "[package]\nname = 'stamped'\nedition = '2024'\n";
 const MAIN: &str = r#"fn main() { print!("{}", env!("DST_COMMIT")) }"#;
 
-fn git(package: &Path, args: &str) -> String {
-    let identity = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgSign=false"];
-    let output = Command::new("git").args(identity).args(args.split(' ')).current_dir(package).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+/// Runs a program in the directory of the package, which must succeed.
+#[track_caller]
+fn in_package(repository: &Project, program: &str, line: &str) -> Ended {
+    run(repository.command_of(program, line).current_dir(repository.path(PACKAGE))).expect_success()
 }
 
-fn commit(package: &Path) -> String {
-    git(package, "add .");
-    git(package, "commit --message=change");
-    git(package, "rev-parse HEAD")
+fn commit(repository: &Project) -> String {
+    let identity = "-c user.name=test -c user.email=test@example.com -c commit.gpgSign=false";
+    let git = |line: &str| in_package(repository, "git", &format!("{identity} {line}"));
+    git("add .");
+    git("commit --message=change");
+    git("rev-parse HEAD").out.trim().to_owned()
 }
 
 /// Builds the package, and returns its stamp, and whether Cargo compiled it again.
-fn build(package: &Path) -> (String, bool) {
-    let mut cargo = Command::new(env!("CARGO"));
-    let output = cargo.args(["run", "--offline", "--target-dir=target"]).current_dir(package).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let was_compiled = String::from_utf8_lossy(&output.stderr).contains("Compiling");
-    (String::from_utf8(output.stdout).unwrap(), was_compiled)
+fn build(repository: &Project) -> (String, bool) {
+    let ended = in_package(repository, env!("CARGO"), "run --offline --target-dir=target");
+    let was_compiled = ended.err.contains("Compiling");
+    (ended.out, was_compiled)
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn only_a_commit_of_code_changes_the_stamp_and_links_again() {
-    let repository = tempfile::tempdir().unwrap();
-    let package = repository.path().join("tools/dev");
-    let write = |file: &str, text: &str| fs::write(package.join(file), text).unwrap();
-    fs::create_dir_all(package.join("src")).unwrap();
-    fs::copy(root().join("tools/dev/build.rs"), package.join("build.rs")).unwrap();
+    let repository = Project::new(DST);
+    let write = |file: &str, text: &str| repository.write(format!("{PACKAGE}/{file}"), text);
+    write("build.rs", &in_repository().read("tools/dev/build.rs"));
     write("Cargo.toml", MANIFEST);
     write("src/main.rs", MAIN);
     write(".gitignore", "target\nCargo.lock\n");
-    git(repository.path(), "init");
-    let first = commit(&package);
-    assert_eq!(build(&package), (first.clone(), true));
+    repository.shell("git init");
+    let first = commit(&repository);
+    assert_eq!(build(&repository), (first.clone(), true));
 
     write("README.md", "This is no code.\n");
-    commit(&package);
-    assert_eq!(build(&package), (first.clone(), false));
+    commit(&repository);
+    assert_eq!(build(&repository), (first.clone(), false));
 
     write("src/main.rs", &format!("{MAIN} // This is."));
-    assert_eq!(build(&package), (format!("{first}-dirty"), true));
-    let second = commit(&package);
-    assert_eq!(build(&package), (second, true));
+    assert_eq!(build(&repository), (format!("{first}-dirty"), true));
+    let second = commit(&repository);
+    assert_eq!(build(&repository), (second, true));
 }

@@ -172,6 +172,6 @@ pub(crate) fn assert_page_explains(phrases: &[&str], write_page: impl FnOnce(&st
         "opensAtFailure": true, "drawsEachSentence": true, "cutSentences": [], "deadSentences": [], "emptyTabs": [],
     });
     assert_eq!(observed["behaviour"], expected);
-    crate::dst::assert_has(observed["text"].as_str().unwrap(), phrases);
+    e2e::assert_has(observed["text"].as_str().unwrap(), phrases);
     assert_eq!(browser.errors, [""; 0]);
 }

@@ -27,7 +27,8 @@ use std::path::{Path, PathBuf};
 
 use regex_lite::Regex;
 
-use self::shell::{Shell, alias_for, assert_shows, example};
+use self::shell::{Shell, assert_shows};
+use crate::one_build::{built_clone, target_directory};
 use crate::{files, root, scratch};
 
 const BOOK: &str = "tools/book";
@@ -102,24 +103,15 @@ fn tutorial_blocks_of_an_installed_dst_are_real() {
     assert!(commands >= minimum, "{commands}");
 }
 
-#[test]
-#[ignore = "builds the simulator again: .ci/run installed"]
-fn the_blocks_of_a_new_crate_are_real() {
-    assert!(check_installed(&root().join(NEW_CRATE), str::to_owned) >= 8);
-}
-
-/// Checks the same page without building a crate. The tutorial creates `my_lock` from the template `first_lock`, which
-/// `cargo test` has already built as an example. So this test replaces the name, and runs that example as `cargo dst`.
+/// This tutorial adds a crate to the clone, so it gets a copy.
 #[test]
 #[ignore = "sweeps 600 seeds: .ci/run tutorials"]
-fn tutorial_blocks_of_a_new_crate_are_those_of_the_template() {
-    let text = fs::read_to_string(root().join(NEW_CRATE)).unwrap().replace("my_lock", "first_lock");
-
-    let directory = tempfile::tempdir().unwrap();
-    let mut shell = Shell::new(directory.path(), alias_for(&example("first_lock")));
-    // The longer name moves the columns of tables.
-    shell.normalize = |line| Vec::from_iter(line.split_whitespace()).join(" ");
-    assert!(shell.check_installed_blocks(&text) >= 8);
+fn tutorial_blocks_of_a_new_crate_are_real() {
+    let clone = built_clone();
+    let mut shell =
+        Shell::new(clone.directory(), format!("export CARGO_TARGET_DIR='{}'; ", target_directory().display()));
+    let text = fs::read_to_string(root().join(NEW_CRATE)).unwrap();
+    assert!(shell.check_installed_blocks(&text.replace("~/seedbed", clone.directory().to_str().unwrap())) >= 8);
 }
 
 /// Checks the `installed` blocks of a page in an empty directory, and returns the number of commands.

@@ -8,15 +8,14 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use e2e::{Exit, example};
 use regex_lite::Regex;
 use tempfile::TempDir;
 
 use super::{APPS, GDB, INSTALLED, LARGE, blocks, steps, write_file};
-use crate::{FIXED_DATE, STORE, files, root};
+use crate::{DST, FIXED_DATE, files, root};
 
-// Exit codes of `dst` and of Cargo.
-const BUG_FOUND: i32 = 1;
-const INCONCLUSIVE: i32 = 4;
+/// The exit code of `cargo test` after a failure.
 const CARGO_TEST_FAILED: i32 = 101;
 
 /// The state that the commands of one page share.
@@ -36,13 +35,8 @@ pub(super) struct Shell {
     bin: TempDir,
 }
 
-/// The path of an example program of this package.
-pub(super) fn example(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples").join(name)
-}
-
 /// A prelude with which `cargo dst` starts a program.
-pub(super) fn alias_for(program: &Path) -> String {
+fn alias_for(program: &Path) -> String {
     let program = program.display();
     format!(r#"cargo() {{ if [ "$1" = dst ]; then shift; '{program}' "$@"; else command cargo "$@"; fi; }}; "#)
 }
@@ -65,9 +59,9 @@ impl Shell {
         }
     }
 
-    /// A shell in which `cargo dst` and `target/debug/dst` start the program of this package.
+    /// A shell in which `cargo dst` and `target/debug/dst-examples` start the program of this package.
     pub(super) fn in_a_clone(directory: &Path) -> Shell {
-        Shell::new(directory, alias_for(env!("CARGO_BIN_EXE_dst").as_ref()))
+        Shell::new(directory, alias_for(DST.as_ref()))
     }
 
     /// Runs the commands and writes the files of a page's `installed` blocks. Returns the number of commands.
@@ -107,13 +101,13 @@ impl Shell {
 
     /// Runs a command, and compares its exit code and its output with what the page shows.
     pub(super) fn check(&mut self, command: &str, shown: &str) {
-        // These build programs first: `.ci/adapters` and the tests of `tools` run them.
-        if command.starts_with("cd systems/") || command.starts_with("cd tools/dst/tests/") {
-            return;
-        }
         // Each command gets a new shell, so a plain `cd` has to be remembered here.
         if let Some(directory) = command.strip_prefix("cd ").filter(|rest| !rest.contains(' ')) {
             self.directory.push(directory);
+            return;
+        }
+        // These build programs first: `.ci/adapters` and the tests of `tools` run them.
+        if command.starts_with("cd systems/") || command.starts_with("cd tools/dst/tests/") {
             return;
         }
 
@@ -133,7 +127,7 @@ impl Shell {
     /// Fills in the placeholders of a command and runs it. Its standard error is part of its standard output.
     fn run(&self, command: &str) -> Output {
         let line = command
-            .replace("target/debug/dst", "\"$0\"")
+            .replace("target/debug/dst-examples", "\"$0\"")
             .replace(" SEED", &format!(" {}", self.seed))
             .replace("--path systems", &format!("--path {}/systems", root().display()))
             .replace("~/seedbed", &root().display().to_string())
@@ -142,9 +136,9 @@ impl Shell {
         let script = format!("PATH='{}':$PATH; {}{line} 2>&1", self.bin.path().display(), self.prelude);
 
         let mut shell = Command::new("sh");
-        // The argument after the script becomes its `$0`, which has replaced `target/debug/dst` above.
-        shell.args(["-c", &script, env!("CARGO_BIN_EXE_dst")]);
-        shell.env("DST_STORE", STORE).current_dir(&self.directory).output().unwrap()
+        // The argument after the script becomes its `$0`, which has replaced `target/debug/dst-examples` above.
+        shell.args(["-c", &script, DST]);
+        shell.env("DST_STORE", e2e::store()).current_dir(&self.directory).output().unwrap()
     }
 
     /// Takes the values of `SCENARIO`, `SEED` and `TIME` from the output of a command, if it reports a failure.
@@ -173,9 +167,9 @@ fn expected_exit_code(command: &str, shown: &str) -> i32 {
     if fails && command.starts_with("cargo test") {
         CARGO_TEST_FAILED
     } else if fails {
-        BUG_FOUND
+        Exit::BugFound as i32
     } else if shown.contains("NOT THE SAME RUN") {
-        INCONCLUSIVE
+        Exit::Inconclusive as i32
     } else {
         0
     }

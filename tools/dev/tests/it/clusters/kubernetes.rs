@@ -3,28 +3,30 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 
-use super::{FAILING, PASSING, PROGRAMS, Project, RESULTS, cluster, shell, until};
+use e2e::Exit;
 
-fn project() -> Project {
-    Project::new("--on kubernetes --image local.test/dst:1")
+use super::{FAILING, PASSING, PROGRAMS, RESULTS, Submitter, cluster, on_host, until};
+
+fn submitter() -> Submitter {
+    Submitter::new("--on kubernetes --image local.test/dst:1")
 }
 
 /// The names of a job's pods, the newest last.
 fn pods(job: &str) -> Vec<String> {
-    let names = shell(&format!("kubectl get pods -l job-name={job} -o name --sort-by .metadata.creationTimestamp"));
+    let names = on_host(&format!("kubectl get pods -l job-name={job} -o name --sort-by .metadata.creationTimestamp"));
     names.lines().map(str::to_owned).collect()
 }
 
 fn assert_resumed(job: &str) {
-    let log = shell(&format!("kubectl logs {}", pods(job).pop().unwrap()));
+    let log = on_host(&format!("kubectl logs {}", pods(job).pop().unwrap()));
     assert!(log.contains("resuming after"), "{log}");
 }
 
 #[test]
 #[ignore = "needs a cluster"]
 fn eight_shards_add_up_and_none_is_retried() {
-    for (flags, code) in [(PASSING, 0), (FAILING, 1)] {
-        assert_eq!(pods(&project().adds_up(flags, code)).len(), 8);
+    for (flags, exit) in [(PASSING, Exit::Passed), (FAILING, Exit::BugFound)] {
+        assert_eq!(pods(&submitter().adds_up(flags, exit)).len(), 8);
     }
 }
 
@@ -32,22 +34,24 @@ fn eight_shards_add_up_and_none_is_retried() {
 #[test]
 #[ignore = "needs a cluster"]
 fn programs_reach_pods_that_have_none_of_their_files() {
-    let project = project().with_programs();
-    let mut sweep = project.submit(&format!("{PROGRAMS} --tasks 2"));
-    project.assert_as_alone(&sweep.summary(0), PROGRAMS);
+    let submitter = submitter().with_programs();
+    let mut sweep = submitter.submit(&format!("{PROGRAMS} --tasks 2"));
+    submitter.assert_as_alone(&sweep.summary(Exit::Passed), PROGRAMS);
     assert!(sweep.read("err").contains("a shard also needs"));
 }
 
 #[test]
 #[ignore = "needs a cluster"]
 fn a_lost_node_loses_no_seed() {
-    let job = project().survives(|job, task| {
+    let job = submitter().survives(|job, task| {
         let kubelet = fs::read_to_string(cluster().join("kubelet.pid")).unwrap();
-        shell(&format!("kill -STOP {}; kill -KILL {task}", kubelet.trim()));
+        on_host(&format!("kill -STOP {}; kill -KILL {task}", kubelet.trim()));
         // Kubernetes would evict the pod after five minutes. Its node never confirms that.
-        shell(&format!("kubectl delete pod --wait=false -l job-name={job},batch.kubernetes.io/job-completion-index=0"));
+        on_host(&format!(
+            "kubectl delete pod --wait=false -l job-name={job},batch.kubernetes.io/job-completion-index=0"
+        ));
         until("the pod is replaced", || pods(job).len() == 3);
-        shell(&format!("kill -CONT {kubelet}"));
+        on_host(&format!("kill -CONT {kubelet}"));
     });
     assert_resumed(&job);
 }
@@ -55,56 +59,57 @@ fn a_lost_node_loses_no_seed() {
 #[test]
 #[ignore = "needs a cluster"]
 fn a_shard_that_is_cut_after_a_bug_is_retried() {
-    assert_resumed(&project().survives(|_, task| drop(shell(&format!("kill -TERM {task}")))));
+    assert_resumed(&submitter().survives(|_, task| drop(on_host(&format!("kill -TERM {task}")))));
 }
 
 #[test]
 #[ignore = "needs a cluster"]
 fn ctrl_c_cancels() {
-    let job = project().is_cancelled_by_ctrl_c();
-    assert_eq!(shell(&format!("kubectl get job {job} --ignore-not-found")), "");
+    let job = submitter().is_cancelled_by_ctrl_c();
+    assert_eq!(on_host(&format!("kubectl get job {job} --ignore-not-found")), "");
 }
 
 #[test]
 #[ignore = "needs a cluster"]
 fn a_job_that_cannot_run_is_one_error() {
-    project().fails("-- --namespace none", r#"namespaces "none" not found"#);
-    project().fails("--scheduler-timeout 10s --volume none", r#"persistentvolumeclaim "none" not found"#);
-    project().fails("--scheduler-timeout 10s --volume /none", "/none is not a directory");
-    Project::new("--on kubernetes --image local.test/none:1").fails("--scheduler-timeout 10s", "Image");
-    assert_eq!(shell("kubectl get pods --field-selector status.phase=Pending -o name"), "");
+    submitter().fails("-- --namespace none", r#"namespaces "none" not found"#);
+    submitter().fails("--scheduler-timeout 10s --volume none", r#"persistentvolumeclaim "none" not found"#);
+    submitter().fails("--scheduler-timeout 10s --volume /none", "/none is not a directory");
+    Submitter::new("--on kubernetes --image local.test/none:1").fails("--scheduler-timeout 10s", "Image");
+    assert_eq!(on_host("kubectl get pods --field-selector status.phase=Pending -o name"), "");
 }
 
 #[test]
 #[ignore = "needs a cluster"]
 fn a_shard_that_fails_shows_its_error() {
-    project().fails("--volume /var/log", "expected the directory of a sweep");
+    submitter().fails("--volume /var/log", "expected the directory of a sweep");
     // The pods get a directory whose sweep is of another commit.
-    let other = project();
-    let project = project();
-    other.submit(&format!("{PASSING} --tasks 2 --print")).end(0);
+    let other = submitter();
+    let submitter = submitter();
+    other.submit(&format!("{PASSING} --tasks 2 --print")).end().expect(Exit::Passed);
     let definition = other.sweep().join("sweep.json");
     fs::write(&definition, fs::read_to_string(&definition).unwrap().replace(r#""commit":""#, r#""commit":"0"#))
         .unwrap();
-    fs::rename(other.directory.path().join(RESULTS), other.directory.path().join("results")).unwrap();
-    project.fails(&format!("--volume {}/results", other.directory.path().display()), "belongs to a different build");
+    fs::rename(other.project.path(RESULTS), other.project.path("results")).unwrap();
+    submitter
+        .fails(&format!("--volume {}/results", other.project.directory().display()), "belongs to a different build");
 }
 
 #[test]
 #[ignore = "needs a cluster"]
 fn a_printed_job_uses_a_directory_of_a_claim() {
-    let project = project();
+    let submitter = submitter();
     let flags = format!("{PASSING} --tasks 2 --volume results/nightly --print");
-    project.submit(&flags).end(0);
+    submitter.submit(&flags).end().expect(Exit::Passed);
     // As if another user than root had submitted it.
-    chown(project.sweep(), Some(1234), Some(1234)).unwrap();
-    let mut print = project.submit(&flags);
-    let name = project.sweep().file_name().unwrap().to_owned();
-    print.end(0);
-    let directory = project.directory.path();
+    chown(submitter.sweep(), Some(1234), Some(1234)).unwrap();
+    let mut print = submitter.submit(&flags);
+    let name = submitter.sweep().file_name().unwrap().to_owned();
+    print.end().expect(Exit::Passed);
+    let directory = submitter.project.directory();
     let file = print.output.path().join("out");
     fs::rename(directory.join(RESULTS), directory.join("nightly")).unwrap();
-    let job = shell(&format!(
+    let job = on_host(&format!(
         "kubectl create -f - >/dev/null <<END
 apiVersion: v1
 kind: PersistentVolume
@@ -120,7 +125,7 @@ kubectl create -o name -f {}",
         directory.display(),
         file.display()
     ));
-    shell(&format!("kubectl wait --for condition=Complete --timeout 5m {job}"));
-    project.assert_as_alone(&project.start(["merge", "nightly", "--json"]).summary(0), PASSING);
+    on_host(&format!("kubectl wait --for condition=Complete --timeout 5m {job}"));
+    submitter.assert_as_alone(&submitter.start(["merge", "nightly", "--json"]).summary(Exit::Passed), PASSING);
     assert_eq!(fs::metadata(directory.join("nightly/sweeps").join(name).join("1.done")).unwrap().uid(), 1234);
 }

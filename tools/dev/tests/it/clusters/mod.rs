@@ -9,10 +9,11 @@ use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use e2e::{Ended, Exit, Project, run};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::scratch;
+use crate::{DST_PROGRAMS, scratch};
 
 /// A sweep of two cheap scenarios.
 const PASSING: &str = "scenarios/lock --seeds 12";
@@ -23,47 +24,49 @@ const LONG: &str = "scenarios/kv/crash.toml --seeds 28..228 --planted rsm.execut
 /// The same without an end.
 const ENDLESS: &str = "scenarios/kv/crash.toml --seeds 28..1000000 --for 1h --planted rsm.executes-again";
 
-/// A sweep of the scenario that [`Project::with_programs`] writes.
+/// A sweep of the scenario that [`Submitter::with_programs`] writes.
 const PROGRAMS: &str = "scenarios/programs.toml --seeds 12";
 
 /// The directory of results, with characters that are special to a shell, Slurm or YAML.
 const RESULTS: &str = r#"it's 100%j "$(HOME)" \#"#;
 
-/// A directory with the scenarios, from which sweeps are submitted.
-struct Project {
-    directory: TempDir,
+/// A project with the scenarios, from which sweeps are submitted.
+struct Submitter {
+    project: Project,
     /// The flags that name the engine.
     on: &'static str,
+    /// The directory of the project, which is deleted with this value.
+    _scratch: TempDir,
 }
 
 /// A running `dst`.
 struct Running {
+    command: String,
     child: Child,
     /// Has the files `out` and `err`.
     output: TempDir,
 }
 
-impl Project {
-    fn new(on: &'static str) -> Project {
+impl Submitter {
+    fn new(on: &'static str) -> Submitter {
         cluster();
-        Project { directory: scratch(), on }
+        let scratch = scratch();
+        Submitter { project: Project::at(scratch.path(), DST_PROGRAMS), on, _scratch: scratch }
     }
 
     /// Adds a scenario whose server is a copy of the shell, and reads a mount.
-    fn with_programs(self) -> Project {
-        fs::write(self.directory.path().join("scenarios/programs.toml"), include_str!("programs.toml")).unwrap();
-        shell(&format!("cd {}; cp /bin/sh server; mkdir app; echo good >app/word", self.directory.path().display()));
+    fn with_programs(self) -> Submitter {
+        self.project.write("scenarios/programs.toml", include_str!("programs.toml"));
+        self.project.shell("cp /bin/sh server; mkdir app; echo good >app/word");
         self
     }
 
     fn start<'a>(&self, args: impl IntoIterator<Item = &'a str>) -> Running {
         let output = tempfile::tempdir().unwrap();
         let [out, err] = ["out", "err"].map(|name| File::create(output.path().join(name)).unwrap());
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dst-programs"));
-        Running {
-            child: command.args(args).current_dir(&self.directory).stdout(out).stderr(err).spawn().unwrap(),
-            output,
-        }
+        let mut command = self.project.command("");
+        let child = command.args(args).stdout(out).stderr(err).spawn().unwrap();
+        Running { command: format!("{command:?}"), child, output }
     }
 
     fn submit(&self, flags: &str) -> Running {
@@ -75,26 +78,27 @@ impl Project {
     /// The summary is that of the same sweep on this host alone.
     fn assert_as_alone(&self, summary: &Value, flags: &str) {
         let mut alone = self.start(["sweep", "--json", "--results", "alone"].into_iter().chain(flags.split(' ')));
-        let alone = alone.summary(summary["exit_code"].as_i64().unwrap() as i32);
+        let ended = alone.end();
+        assert_eq!(summary["exit_code"], ended.exit() as i32, "{ended}");
+        let alone = lasting(&ended);
         for field in [summary, &alone].into_iter().flat_map(|summary| summary.as_object().unwrap().keys()) {
             assert_eq!(as_installed(&summary[field]), as_installed(&alone[field]), "{field}");
         }
     }
 
     fn sweep(&self) -> PathBuf {
-        fs::read_dir(self.directory.path().join(RESULTS).join("sweeps")).unwrap().next().unwrap().unwrap().path()
+        fs::read_dir(self.project.path(RESULTS).join("sweeps")).unwrap().next().unwrap().unwrap().path()
     }
 
     /// Returns the name of the job.
-    fn adds_up(&self, flags: &str, code: i32) -> String {
+    fn adds_up(&self, flags: &str, exit: Exit) -> String {
         let mut sweep = self.submit(&format!("{flags} --tasks 8"));
-        let summary = sweep.summary(code);
+        let summary = sweep.summary(exit);
         self.assert_as_alone(&summary, flags);
-        assert_eq!(summary["failures"].as_array().unwrap().len(), code as usize);
+        assert_eq!(summary["failures"].as_array().unwrap().len(), usize::from(exit == Exit::BugFound));
         if let Some(replay) = summary["failures"][0]["replay"].as_str() {
             let mut replay = self.start(replay.trim_start_matches("cargo ").strip_prefix("dst ").unwrap().split(' '));
-            replay.end(1);
-            assert!(replay.read("out").contains(summary["failures"][0]["signature"].as_str().unwrap()));
+            replay.end().expect(Exit::BugFound).prints(summary["failures"][0]["signature"].as_str().unwrap());
         }
         sweep.job()
     }
@@ -109,15 +113,15 @@ impl Project {
             merge.read("err").lines().any(|line| line.contains("1 of 2 is still running") && !line.contains(" 0 runs"))
         });
         cut(&job, &first_task().unwrap());
-        self.assert_as_alone(&sweep.summary(1), LONG);
+        self.assert_as_alone(&sweep.summary(Exit::BugFound), LONG);
         job
     }
 
     fn is_cancelled_by_ctrl_c(&self) -> String {
         let mut sweep = self.submit(&format!("{ENDLESS} --tasks 1"));
         until("a bug is shown", || sweep.read("err").contains("found "));
-        shell(&format!("kill -INT {}", sweep.child.id()));
-        let summary = sweep.summary(1);
+        on_host(&format!("kill -INT {}", sweep.child.id()));
+        let summary = sweep.summary(Exit::BugFound);
         assert_eq!((&summary["interrupted"], &summary["unfinished_shards"][0]), (&true.into(), &1.into()));
         assert_eq!(summary["failures"].as_array().unwrap().len(), 1, "the signal is no bug");
         assert_eq!(first_task(), None);
@@ -127,8 +131,7 @@ impl Project {
     /// The sweep ends with one error, which has this text.
     fn fails(&self, flags: &str, text: &str) {
         let mut sweep = self.submit(&format!("{PASSING} --tasks 2 {flags}"));
-        sweep.end(2);
-        let said = sweep.read("err");
+        let said = sweep.end().expect(Exit::BadInput).err;
         let error = said.split_once("error: ").unwrap().1;
         assert_eq!(error.matches(text).count(), 1, "{text}");
     }
@@ -145,23 +148,28 @@ impl Running {
         self.read("err").split("; results in").next().unwrap().rsplit(' ').next().unwrap().to_owned()
     }
 
-    fn end(&mut self, code: i32) {
+    fn end(&mut self) -> Ended {
         until("dst ends", || self.child.try_wait().unwrap().is_some());
         print!("\n{}", self.read("err"));
-        assert_eq!(self.child.wait().unwrap().code(), Some(code), "{}", self.read("out"));
+        let status = self.child.wait().unwrap();
+        Ended { command: self.command.clone(), status, out: self.read("out"), err: self.read("err") }
     }
 
-    /// The summary without what depends on the host.
-    fn summary(&mut self, code: i32) -> Value {
-        self.end(code);
-        let mut summary: Value = serde_json::from_str(self.read("out").lines().last().unwrap()).unwrap();
-        for field in ["wall_seconds", "cpu_seconds", "jobs"] {
-            summary[field].take();
-        }
-        summary["scenarios"].as_array_mut().unwrap().iter_mut().for_each(|row| drop(row["run_seconds"].take()));
-        println!("verdict {}: {} runs, {} failed", summary["verdict"], summary["runs"], summary["failed"]);
-        summary
+    /// Waits for this exit code, and returns the [`lasting`] summary.
+    fn summary(&mut self, exit: Exit) -> Value {
+        lasting(&self.end().expect(exit))
     }
+}
+
+/// The summary without what depends on the host.
+fn lasting(ended: &Ended) -> Value {
+    let mut summary = ended.summary();
+    for field in ["wall_seconds", "cpu_seconds", "jobs"] {
+        summary[field].take();
+    }
+    summary["scenarios"].as_array_mut().unwrap().iter_mut().for_each(|row| drop(row["run_seconds"].take()));
+    println!("verdict {}: {} runs, {} failed", summary["verdict"], summary["runs"], summary["failed"]);
+    summary
 }
 
 /// The directory of the test cluster. The tests kill nodes, so they must not meet another one.
@@ -178,11 +186,10 @@ fn first_task() -> Option<String> {
     ids.find(|id| fs::read(format!("/proc/{id}/cmdline")).is_ok_and(|line| line.ends_with(b"--index\x000\0")))
 }
 
+/// Runs a script that inspects or disturbs the cluster, and returns its answer.
 #[track_caller]
-fn shell(script: &str) -> String {
-    let output = Command::new("sh").args(["-ec", script]).output().unwrap();
-    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+fn on_host(script: &str) -> String {
+    run(Command::new("sh").args(["-ec", script])).expect_success().out.trim().to_owned()
 }
 
 #[track_caller]

@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use e2e::run;
 use tempfile::TempDir;
 
 use super::actions::Storage;
@@ -214,8 +215,8 @@ impl GitHub {
         [&outputs, &summary].iter().for_each(|file| fs::write(file, "").unwrap());
         let prepend = |path: String, directory: &str| format!("{directory}:{path}");
         let path = fs::read_to_string(machine.join("path")).unwrap().lines().fold(env::var("PATH").unwrap(), prepend);
-        let output = Command::new("bash")
-            .args(["-e", "-c", script])
+        let mut bash = Command::new("bash");
+        bash.args(["-e", "-c", script])
             .current_dir(directory)
             .env_clear()
             .env("PATH", path)
@@ -224,15 +225,14 @@ impl GitHub {
             .env("RUNNER_TEMP", context.get("runner.temp"))
             .env("GITHUB_OUTPUT", &outputs)
             .env("GITHUB_STEP_SUMMARY", &summary)
-            .envs(workflow.env.iter().chain(&step.env).map(|(name, value)| (name, context.expand(value))))
-            .output()
-            .unwrap();
-        self.log += &String::from_utf8_lossy(&[output.stdout, output.stderr].concat());
+            .envs(workflow.env.iter().chain(&step.env).map(|(name, value)| (name, context.expand(value))));
+        let ended = run(&mut bash);
+        self.log += &ended.text();
         self.summary += &fs::read_to_string(summary).unwrap();
         for line in fs::read_to_string(outputs).unwrap().lines() {
             let (name, value) = line.split_once('=').unwrap();
             context.set(format!("steps.{}.outputs.{name}", step.id), value);
         }
-        output.status.success()
+        ended.status.success()
     }
 }

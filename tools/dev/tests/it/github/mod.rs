@@ -9,13 +9,14 @@ mod programs;
 mod workflow;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use self::emulator::{Fault, GitHub};
-use crate::root;
+use e2e::{Exit, Project, assert_has, example, run};
 
-const DST: &str = env!("CARGO_BIN_EXE_dst-programs");
+use self::emulator::{Fault, GitHub};
+use crate::{DST_PROGRAMS, root};
+
 const NIGHTLY: &str = ".github/workflows/nightly.yml";
 const PULL_REQUEST: &str = ".github/workflows/pull-request.yml";
 
@@ -34,22 +35,17 @@ max_down = "all"
 fn git(directory: &Path, args: &[&str]) {
     let mut git = Command::new("git");
     git.env("GIT_CONFIG_GLOBAL", "/dev/null").args(["-c", "user.name=test", "-c", "user.email=test@example.com"]);
-    let output = git.args(args).current_dir(directory).output().unwrap();
-    assert!(output.status.success(), "git {args:?}: {}", String::from_utf8_lossy(&output.stderr));
-}
-
-fn first_lock() -> PathBuf {
-    Path::new(DST).with_file_name("examples/first_lock")
+    run(git.args(args).current_dir(directory)).expect_success();
 }
 
 /// A repository that is what `dst new system` writes, with a sweep of few seeds in two shards.
 fn new_crate(flags: &[&str]) -> GitHub {
     let repository = tempfile::tempdir().unwrap();
     fs::remove_dir(&repository).unwrap();
-    let new =
-        Command::new(DST).args(["new", "system", "first_lock", "--into"]).arg(repository.path()).args(flags).output();
-    assert!(new.unwrap().status.success());
-    let github = GitHub::new(repository, first_lock());
+    let mut new = Command::new(DST_PROGRAMS);
+    new.args(["new", "system", "first_lock", "--into"]).arg(repository.path()).args(flags);
+    run(&mut new).expect(Exit::Passed);
+    let github = GitHub::new(repository, example("first_lock"));
     github.edit(NIGHTLY, "shards: 4", "shards: 2");
     github.edit(NIGHTLY, "--for 10m", "--seeds 10");
     github
@@ -91,13 +87,6 @@ impl GitHub {
     }
 }
 
-#[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "no `{part}` in\n{text}");
-    }
-}
-
 #[test]
 #[ignore = "emulates GitHub Actions: .ci/run github"]
 fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
@@ -116,10 +105,9 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     actions::write(&directory, &github.storage.artifacts["sweep-report-1"]);
     let replays: Vec<&str> = github.summary.lines().filter_map(|line| line.strip_prefix("cargo dst replay ")).collect();
     assert!(replays.iter().any(|line| line.starts_with("target/sweep/bugs/")), "{}", github.summary);
+    let checkout = Project::at(github.repository.path(), example("first_lock"));
     for line in replays {
-        let mut replay = Command::new(first_lock());
-        let output = replay.arg("replay").args(line.split(' ')).current_dir(&github.repository).output().unwrap();
-        assert_eq!(output.status.code(), Some(1), "{line}");
+        checkout.dst(&format!("replay {line}")).expect(Exit::BugFound);
     }
     assert_has(&fs::read_to_string(directory.join("junit.xml")).unwrap(), &["<failure", "wipes.toml"]);
     assert_has(&fs::read_to_string(directory.join("report.html")).unwrap(), &["<html"]);
@@ -223,7 +211,7 @@ fn bad_input_is_red_and_says_why() {
 #[test]
 #[ignore = "emulates GitHub Actions: .ci/run github"]
 fn the_nightly_sweep_of_this_repository_finds_its_canary() {
-    let mut github = GitHub::new(tempfile::tempdir().unwrap(), DST.into());
+    let mut github = GitHub::new(tempfile::tempdir().unwrap(), DST_PROGRAMS.into());
     let files = [NIGHTLY, ".github/workflows/sweep.yml", ".cargo/config.toml", "Cargo.toml", "Cargo.lock"];
     for file in files.into_iter().chain(["scenarios/primary_backup/swarm.toml"]) {
         github.commit(file, &fs::read_to_string(root().join(file)).unwrap());

@@ -1,9 +1,9 @@
 //! The workflows that `dst new workflows` writes.
 
-use std::process::Command;
+use e2e::{Exit, Project, assert_has};
 
 use super::emulator::GitHub;
-use super::{DST, assert_has};
+use crate::DST_PROGRAMS;
 
 const NIGHTLY: &str = ".github/workflows/seedbed-nightly.yml";
 const PULL_REQUEST: &str = ".github/workflows/seedbed-pull-request.yml";
@@ -34,11 +34,10 @@ do.crash = "server"
 
 /// A repository with one file, and the workflows for it.
 fn with_workflows(file: &str, text: &str) -> GitHub {
-    let github = GitHub::new(tempfile::tempdir().unwrap(), DST.into());
+    let github = GitHub::new(tempfile::tempdir().unwrap(), DST_PROGRAMS.into());
     github.commit(file, text);
-    let mut new = Command::new(DST);
-    new.args(["new", "workflows", "--git", "https://example.com/seedbed.git"]).current_dir(&github.repository);
-    assert!(new.output().unwrap().status.success());
+    let checkout = Project::at(github.repository.path(), DST_PROGRAMS);
+    checkout.dst("new workflows --git https://example.com/seedbed.git").expect(Exit::Passed);
     github
 }
 

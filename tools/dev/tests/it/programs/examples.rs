@@ -3,17 +3,18 @@
 use std::fs;
 use std::path::Path;
 
+use e2e::Exit;
 use serde_json::json;
 
-use super::{Dst, apps, lines_after};
+use super::{Lab, apps, first_failure, lines_after, prepare};
 
 #[test]
 #[ignore = "builds the example programs: .ci/run programs"]
 fn shown_commands_pass() {
     let readme = fs::read_to_string(apps().join("README.md")).unwrap();
-    let dst = Dst::in_repository();
+    let lab = Lab::in_repository();
     for line in lines_after("cargo dst ", &readme) {
-        dst.run(&line).expect(0);
+        lab.dst(&line).expect(Exit::Passed);
     }
 }
 
@@ -24,10 +25,10 @@ fn shown_bugs_are_found_shrunk_and_explained() {
         ("apps/axum/planted/retry", "prints to stderr: retrying `"),
         ("apps/threads/planted/half-open", "fault: crash server-0"),
     ] {
-        let dst = Dst::in_repository();
-        let flags = format!("--seeds 20 --fail-fast --jobs 1 --bundles {}", dst.file("bugs"));
-        let failure = dst.sweep(&dst.failing_scenario(name), &flags).first_failure();
-        dst.assert_narrative(&format!("{}/minimal.toml", failure["bundle"].as_str().unwrap()), &[cause]);
+        let lab = Lab::in_repository();
+        let flags = format!("--seeds 20 --fail-fast --jobs 1 --bundles {}", lab.file("bugs"));
+        let failure = first_failure(lab.sweep(&lab.failing_scenario(name), &flags));
+        lab.assert_narrative(&format!("{}/minimal.toml", failure["bundle"].as_str().unwrap()), &[cause]);
     }
 }
 
@@ -35,18 +36,21 @@ fn shown_bugs_are_found_shrunk_and_explained() {
 #[test]
 #[ignore = "builds the example programs: .ci/run programs"]
 fn shown_race_is_explained_by_its_preemption() {
-    let dst = Dst::in_repository();
+    let lab = Lab::in_repository();
     let cause = regex_lite::Regex::new("was preempted for .* at store/src/lib.rs").unwrap();
-    let narrative =
-        |seed| dst.run(&format!("explain scenarios/apps/threads/planted/lost-update.toml {seed} --text")).expect(0);
+    let narrative = |seed| {
+        lab.dst(&format!("explain scenarios/apps/threads/planted/lost-update.toml {seed} --text")).expect(Exit::Passed)
+    };
     assert!((0..20).any(|seed| cause.is_match(&narrative(seed).out)));
 }
 
 #[test]
 #[ignore = "builds the example programs: .ci/run programs_assertions"]
 fn assertions_that_never_hold_are_listed() {
-    let summary =
-        Dst::in_repository().run("sweep scenarios/apps/assertions/swarm.toml --seeds 5 --json").expect(0).json();
+    let summary = Lab::in_repository()
+        .dst("sweep scenarios/apps/assertions/swarm.toml --seeds 5 --json")
+        .expect(Exit::Passed)
+        .last();
     let [never] = &summary["missed_probes"].as_array().unwrap()[..] else { panic!("{}", summary["missed_probes"]) };
     assert_eq!([&never["name"], &never["kind"]], [&json!("antithesis:a value is appended"), &json!("reachable")]);
     assert!(never["at"].as_str().unwrap().starts_with("asserting/src/main.rs:"), "{never}");
@@ -56,26 +60,26 @@ fn assertions_that_never_hold_are_listed() {
 #[test]
 #[ignore = "builds the example programs: .ci/run programs_assertions"]
 fn assertions_fail_each_run_of_a_worker_whatever_the_host_has() {
-    let dst = Dst::in_repository();
+    let lab = Lab::in_repository();
 
     // First, the SDK reports only the first failure of a process. One worker makes all runs here, and yet more than one
     // of them must fail.
-    let flags = format!("--seeds 20 --jobs 1 --bundles {}", dst.file("bugs"));
-    let failure = dst.sweep(&dst.failing_scenario("apps/assertions/waits-once"), &flags).first_failure();
+    let flags = format!("--seeds 20 --jobs 1 --bundles {}", lab.file("bugs"));
+    let failure = first_failure(lab.sweep(&lab.failing_scenario("apps/assertions/waits-once"), &flags));
     assert_eq!(failure["signature"], "always:the limit holds");
     assert!(failure["count"].as_u64().unwrap() > 1, "{failure}");
 
     // Second, the SDK sends its reports to Antithesis' library `libvoidstar` if the host has it. Add a stub of that
     // library to the saved run, whose replay must still report the failure.
     let bundle = failure["bundle"].as_str().unwrap();
-    let source = dst.file("voidstar.c");
+    let source = lab.file("voidstar.c");
     fs::write(&source, "void fuzz_json_data() {} void fuzz_flush() {} long fuzz_get_random() { return 0; }").unwrap();
-    let library = dst.file("libvoidstar.so");
-    dst.prepare("cc", &format!("-shared {source} -o {library}"));
+    let library = lab.file("libvoidstar.so");
+    prepare(&lab, "cc", &format!("-shared {source} -o {library}"));
     add_input(Path::new(bundle), "/usr/lib/libvoidstar.so", &fs::read(library).unwrap());
 
     let cause = r#"`the limit holds` does not hold at asserting/src/main.rs:\d+ \{"left":3,"right":2\}"#;
-    dst.assert_narrative(&format!("{bundle}/minimal.toml"), &[cause]);
+    lab.assert_narrative(&format!("{bundle}/minimal.toml"), &[cause]);
 }
 
 /// A planted race of the Raft in Go.
@@ -109,21 +113,23 @@ const RACES: [Race; 3] = [
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn races_in_go_are_found_and_shrunk_to_three_preemptions() {
-    let dst = Dst::at(apps().join("go-raft"));
-    _ = fs::remove_dir_all(dst.directory.join(".dst-test"));
-    dst.run("test --seeds 100").expect(0);
+    let lab = Lab::at(apps().join("go-raft"));
+    _ = fs::remove_dir_all(lab.path(".dst-test"));
+    lab.dst("test --seeds 100").expect(Exit::Passed);
 
     for Race { tag, test, message, function } in RACES {
-        dst.run(&format!("test -tags {tag} -run {test} --seeds 100")).expect(1);
+        lab.dst(&format!("test -tags {tag} -run {test} --seeds 100")).expect(Exit::BugFound);
 
         // The command has left the scenario of the test that failed.
         let scenario = format!(".dst-test/{test}.toml");
-        let failure = dst.run(&format!("sweep {scenario} --seeds 100 --fail-fast --jobs 1 --json")).first_failure();
+        let failure = first_failure(lab.dst(&format!("sweep {scenario} --seeds 100 --fail-fast --jobs 1 --json")));
         let small = format!(".dst-test/{tag}.toml");
-        let shrunk =
-            dst.run(&format!("shrink {scenario} {} --output {small} --json", failure["seed"])).expect(0).json();
+        let shrunk = lab
+            .dst(&format!("shrink {scenario} {} --output {small} --json", failure["seed"]))
+            .expect(Exit::Passed)
+            .last();
         assert!((1..=3).contains(&shrunk["after"]["preemptions"].as_u64().unwrap()), "{shrunk}");
-        dst.assert_narrative(&small, &[message, &format!(r"(?m)was preempted .* in raft.\(\*Raft\).{function}$")]);
+        lab.assert_narrative(&small, &[message, &format!(r"(?m)was preempted .* in raft.\(\*Raft\).{function}$")]);
     }
 }
 

@@ -2,27 +2,29 @@
 
 use std::fs;
 
-use super::{Dst, apps, guide, lines_after};
+use e2e::Exit;
+
+use super::{Lab, apps, guide, lines_after, path_preferring, prepare, project_at};
 
 #[test]
 #[ignore = "builds the example programs: .ci/run programs_maelstrom"]
 fn the_commands_of_the_guide_and_the_help_have_their_verdicts() {
     let build = "build --locked --release --package caspaxos --target-dir target";
-    Dst::at(apps()).prepare(env!("CARGO"), build);
-    let dst = Dst::in_scratch();
-    fs::copy(apps().join("target/release/caspaxos"), dst.file("caspaxos")).unwrap();
+    prepare(&project_at(apps()), env!("CARGO"), build);
+    let lab = Lab::in_scratch();
+    fs::copy(apps().join("target/release/caspaxos"), lab.file("caspaxos")).unwrap();
 
     // The guide shows the beginning of each verdict below its command.
     for step in guide("maelstrom").split("\n$ dst ").skip(1) {
         let (line, rest) = step.split_once('\n').unwrap();
         let shown = rest.split("```").next().unwrap();
         let finds_a_bug = line.starts_with("maelstrom") && shown.lines().any(|line| line.starts_with("FAIL"));
-        dst.run(line).expect(i32::from(finds_a_bug));
+        lab.dst(line).expect(if finds_a_bug { Exit::BugFound } else { Exit::Passed });
     }
-    dst.assert_narrative("small.toml", &["FAIL linearizable", "'s accept .* is lost: "]);
+    lab.assert_narrative("small.toml", &["FAIL linearizable", "'s accept .* is lost: "]);
 
-    for line in lines_after("  cargo dst ", &dst.run("maelstrom --help").expect(0).out) {
-        dst.run(&line).expect(0);
+    for line in lines_after("  cargo dst ", &lab.dst("maelstrom --help").expect(Exit::Passed).out) {
+        lab.dst(&line).expect(Exit::Passed);
     }
 }
 
@@ -30,35 +32,37 @@ fn the_commands_of_the_guide_and_the_help_have_their_verdicts() {
 #[ignore = "needs Go, Java, Node, Python and Ruby: .ci/run programs_maelstrom"]
 fn nodes_in_five_languages_need_no_flag_but_those_of_maelstrom() {
     // Within the work tree a script would see all files, also those that `dst` has failed to find.
-    let dst = Dst::in_scratch();
+    let lab = Lab::in_scratch();
     let sources = apps().join("echo");
     for directory in ["app/bin", "app/lib"] {
-        fs::create_dir_all(dst.file(directory)).unwrap();
+        fs::create_dir_all(lab.file(directory)).unwrap();
     }
     let scripts = ["echo.py", "echo.js", "echo.rb", "echo.sh"];
     for script in scripts {
-        fs::copy(sources.join(script), dst.file(&format!("app/bin/{script}"))).unwrap();
+        fs::copy(sources.join(script), lab.file(&format!("app/bin/{script}"))).unwrap();
     }
     for source in ["echo.go", "Echo.java"] {
-        fs::copy(sources.join(source), dst.file(source)).unwrap();
+        fs::copy(sources.join(source), lab.file(source)).unwrap();
     }
-    dst.prepare("go", "build -o app/bin/echo echo.go");
-    dst.prepare("javac", "-d classes Echo.java");
-    dst.prepare("jar", "--create --file app/lib/echo.jar --main-class Echo -C classes .");
+    prepare(&lab, "go", "build -o app/bin/echo echo.go");
+    prepare(&lab, "javac", "-d classes Echo.java");
+    prepare(&lab, "jar", "--create --file app/lib/echo.jar --main-class Echo -C classes .");
     for node in scripts.into_iter().chain(["echo"]) {
         let line = format!("maelstrom test -w echo --bin app/bin/{node} --node-count 2 --time-limit 10 --test-count 2");
-        dst.run(&line).expect(0);
+        lab.dst(&line).expect(Exit::Passed);
     }
 
     // A JDK that is not the distribution's is selected in one of two ways.
-    dst.prepare("jlink", "--add-modules java.logging --output jdk");
-    let jdk = dst.file("jdk");
-    let mut by_path = Dst::at(&dst.directory).preferring(format!("{jdk}/bin"));
-    by_path.env.push(("JAVA_HOME", None));
-    let by_variable = Dst { env: vec![("JAVA_HOME", Some(jdk.clone().into()))], ..Dst::at(&dst.directory) };
+    prepare(&lab, "jlink", "--add-modules java.logging --output jdk");
+    let jdk = lab.file("jdk");
+    let by_path = project_at(lab.directory()).with_env("PATH", path_preferring(format!("{jdk}/bin")));
+    let by_path = by_path.without_env("JAVA_HOME");
+    let by_variable = project_at(lab.directory()).with_env("JAVA_HOME", &jdk);
     for selected in [by_path, by_variable] {
-        selected.run("maelstrom -w echo --bin app/bin/echo.sh --node-count 1 --seeds 1 -o jdk.toml").expect(0);
-        let log = dst.run("replay jdk.toml 0 --kind log").expect(0).out;
+        selected
+            .dst("maelstrom -w echo --bin app/bin/echo.sh --node-count 1 --seeds 1 -o jdk.toml")
+            .expect(Exit::Passed);
+        let log = lab.dst("replay jdk.toml 0 --kind log").expect(Exit::Passed).out;
         assert!(log.contains(&format!("runs on {jdk}")), "{log}");
     }
 }

@@ -19,17 +19,18 @@ mod published;
 mod repeatability;
 
 use std::ffi::OsString;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::{env, fs};
 
+use e2e::{Ended, Exit, Project, run};
 use seedbed::Scenario;
 use seedbed::scenario::{Draft, Source};
 use serde_json::Value;
 use tempfile::TempDir;
 use toml::Table;
 
-use crate::{FIXED_DATE, root};
+use crate::{DST_PROGRAMS, FIXED_DATE, root};
 
 /// On a slow host, a run of MongoDB, RabbitMQ or ZooKeeper exceeds the default limit of CPU time, and has no verdict.
 const TIMEOUT: &str = "--timeout 15m";
@@ -38,73 +39,61 @@ fn apps() -> PathBuf {
     root().join("systems/apps")
 }
 
-/// Runs `dst` in one directory, and keeps the files of a test in a temporary one.
-struct Dst {
-    directory: PathBuf,
-    /// The variables that differ from those of the test. `None` removes one.
-    env: Vec<(&'static str, Option<OsString>)>,
+/// A project for `dst-programs`. The progress of its commands goes to the test's standard error.
+fn project_at(directory: impl Into<PathBuf>) -> Project {
+    Project::at(directory, DST_PROGRAMS).with_inherited_stderr()
+}
+
+/// A value for `PATH` with which programs are looked for in this directory first.
+fn path_preferring(directory: impl Into<PathBuf>) -> OsString {
+    let usual = env::var_os("PATH").unwrap_or_default();
+    env::join_paths([directory.into()].into_iter().chain(env::split_paths(&usual))).unwrap()
+}
+
+/// Runs another program than `dst`, which must succeed.
+#[track_caller]
+fn prepare(project: &Project, program: &str, line: &str) {
+    run(&mut project.command_of(program, line)).expect_success();
+}
+
+/// A project in which a test derives and sweeps scenarios, and a temporary directory for the files of that test.
+struct Lab {
+    project: Project,
     scratch: TempDir,
 }
 
-/// What a command has printed, and its exit code.
-struct Ended {
-    line: String,
-    code: Option<i32>,
-    out: String,
+impl Deref for Lab {
+    type Target = Project;
+
+    fn deref(&self) -> &Project {
+        &self.project
+    }
 }
 
-impl Dst {
-    fn at(directory: impl Into<PathBuf>) -> Dst {
-        Dst { directory: directory.into(), env: Vec::new(), scratch: tempfile::tempdir().unwrap() }
+impl Lab {
+    fn at(directory: impl Into<PathBuf>) -> Lab {
+        Lab { project: project_at(directory), scratch: tempfile::tempdir().unwrap() }
     }
 
     /// Works in the root of the repository, against which the paths in its scenarios are resolved.
-    fn in_repository() -> Dst {
-        Dst::at(root())
+    fn in_repository() -> Lab {
+        Lab::at(root())
     }
 
     /// Works in its temporary directory.
-    fn in_scratch() -> Dst {
-        let mut dst = Dst::at("");
-        dst.directory = dst.scratch.path().to_owned();
-        dst
+    fn in_scratch() -> Lab {
+        let scratch = tempfile::tempdir().unwrap();
+        Lab { project: project_at(scratch.path()), scratch }
     }
 
     /// Looks for programs in this directory first.
-    fn preferring(mut self, directory: impl Into<PathBuf>) -> Dst {
-        let usual = env::var_os("PATH").unwrap_or_default();
-        let path = env::join_paths([directory.into()].into_iter().chain(env::split_paths(&usual))).unwrap();
-        self.env.push(("PATH", Some(path)));
-        self
+    fn preferring(self, directory: impl Into<PathBuf>) -> Lab {
+        Lab { project: self.project.with_env("PATH", path_preferring(directory)), scratch: self.scratch }
     }
 
     /// The absolute path of a temporary file, as a word of a command line.
     fn file(&self, name: &str) -> String {
         self.scratch.path().join(name).display().to_string()
-    }
-
-    fn command(&self, program: &str, line: &str) -> Command {
-        let mut command = Command::new(program);
-        command.current_dir(&self.directory).args(line.split_whitespace()).stdin(Stdio::null());
-        for (name, value) in &self.env {
-            match value {
-                Some(value) => command.env(name, value),
-                None => command.env_remove(name),
-            };
-        }
-        command
-    }
-
-    /// Runs `dst`. Its progress goes to the test's standard error.
-    fn run(&self, line: &str) -> Ended {
-        let output = self.command(env!("CARGO_BIN_EXE_dst-programs"), line).stderr(Stdio::inherit()).output().unwrap();
-        Ended { line: line.to_owned(), code: output.status.code(), out: String::from_utf8(output.stdout).unwrap() }
-    }
-
-    /// Runs another program, which must succeed.
-    fn prepare(&self, program: &str, line: &str) {
-        let status = self.command(program, line).status().unwrap_or_else(|error| panic!("{program}: {error}"));
-        assert!(status.success(), "{program} {line}: {status}");
     }
 
     /// A scenario that extends an example such as `servers/redis/always`, or a preset such as `etcd` as `dst new`
@@ -114,9 +103,9 @@ impl Dst {
             let base = root().join(format!("scenarios/{name}.toml")).display().to_string();
             return toml::toml! { extends = base };
         }
-        let writer = Dst { env: self.env.clone(), ..Dst::in_scratch() };
-        writer.run(&format!("new scenario {name} preset")).expect(0);
-        let mut scenario = read_table(writer.file(&format!("scenarios/{name}/preset.toml")));
+        let empty = tempfile::tempdir().unwrap();
+        run(self.command(&format!("new scenario {name} preset")).current_dir(&empty)).expect(Exit::Passed);
+        let mut scenario = read_table(empty.path().join(format!("scenarios/{name}/preset.toml")));
         *key(&mut scenario, "run.date") = FIXED_DATE.into();
         scenario
     }
@@ -128,7 +117,7 @@ impl Dst {
         scenario
     }
 
-    /// A [scenario](Dst::scenario) without `fails`, so that a sweep reports the failure that it demonstrates.
+    /// A [scenario](Lab::scenario) without `fails`, so that a sweep reports the failure that it demonstrates.
     fn failing_scenario(&self, name: &str) -> Table {
         let mut scenario = self.scenario(name);
         *key(&mut scenario, "expect.fails") = toml::Value::Array(Vec::new());
@@ -139,37 +128,23 @@ impl Dst {
     fn sweep(&self, scenario: &Table, flags: &str) -> Ended {
         let file = self.file("swept.toml");
         fs::write(&file, scenario.to_string()).unwrap();
-        self.run(&format!("sweep {file} --json {TIMEOUT} {flags}"))
+        self.dst(&format!("sweep {file} --json {TIMEOUT} {flags}"))
     }
 
     /// Requires each part in the narrative of a scenario with `[replay]`.
     #[track_caller]
     fn assert_narrative(&self, file: &str, parts: &[&str]) {
-        let narrative = self.run(&format!("explain {file} --text {TIMEOUT}")).expect(0).out;
+        let narrative = self.dst(&format!("explain {file} --text {TIMEOUT}")).expect(Exit::Passed).out;
         for part in parts {
             assert!(regex_lite::Regex::new(part).unwrap().is_match(&narrative), "expected `{part}` in:\n{narrative}");
         }
     }
 }
 
-impl Ended {
-    #[track_caller]
-    fn expect(self, code: i32) -> Ended {
-        assert_eq!(self.code, Some(code), "dst {}\n{}", self.line, self.out);
-        self
-    }
-
-    /// The last object of the JSON output.
-    fn json(&self) -> Value {
-        let last = self.out.lines().last().unwrap_or_else(|| panic!("dst {} has printed nothing", self.line));
-        serde_json::from_str(last).unwrap()
-    }
-
-    /// The first failure in the summary of a sweep that has found a bug.
-    #[track_caller]
-    fn first_failure(self) -> Value {
-        self.expect(1).json()["failures"][0].take()
-    }
+/// The first failure in the summary of a sweep that has found a bug.
+#[track_caller]
+fn first_failure(swept: Ended) -> Value {
+    swept.expect(Exit::BugFound).last()["failures"][0].take()
 }
 
 fn read_table(file: impl AsRef<Path>) -> Table {

@@ -4,13 +4,14 @@
 //! a similar scenario that must pass, for example because it has a safer setting or another release.
 //!
 //! Scenarios are edited as TOML tables: [`key`] returns the value at a dotted path, and [`omit`] removes an inherited
-//! one. `expect` asserts the exit code of a command.
+//! one.
 
 use std::env;
 
+use e2e::Exit;
 use toml::{Table, toml};
 
-use super::{Dst, TIMEOUT, keep_isolation_levels, key, omit};
+use super::{Lab, TIMEOUT, first_failure, keep_isolation_levels, key, omit};
 
 struct Limit {
     /// A path below `scenarios`, or the name of a preset.
@@ -48,54 +49,55 @@ const CONTROLS: [&str; 8] = [
 #[ignore = "needs five servers: .ci/run programs_published"]
 fn limits_are_found_shrunk_and_explained() {
     for Limit { name, signature, causes } in LIMITS {
-        let dst = Dst::in_repository();
-        let mut scenario = dst.failing_scenario(name);
+        let lab = Lab::in_repository();
+        let mut scenario = lab.failing_scenario(name);
         // A preset lists the documented anomalies as known failures, which would keep the sweep from reporting them.
         let is_preset = !name.contains('/');
         if is_preset {
             omit(&mut scenario, "expect.known");
         }
-        let swept = dst.sweep(&scenario, "--seeds 40 --fail-fast --jobs 1");
-        let cpu_seconds = swept.json()["cpu_seconds"].take();
-        let seed = swept.first_failure()["seed"].take();
+        let swept = lab.sweep(&scenario, "--seeds 40 --fail-fast --jobs 1");
+        let cpu_seconds = swept.last()["cpu_seconds"].take();
+        let seed = first_failure(swept)["seed"].take();
         println!("{name}: found with seed {seed} in {cpu_seconds} CPU seconds");
 
         // `sweep` has written the scenario to this file.
-        let scenario = dst.file("swept.toml");
-        let minimal = dst.file("minimal.toml");
+        let scenario = lab.file("swept.toml");
+        let minimal = lab.file("minimal.toml");
         let line = format!("shrink {scenario} {seed} --for 1m --output {minimal} --json {TIMEOUT}");
-        let shrunk = dst.run(&line).expect(0).json();
+        let shrunk = lab.dst(&line).expect(Exit::Passed).last();
         assert!(shrunk["signature"].as_str().unwrap().starts_with(signature), "{name}: {shrunk}");
-        dst.assert_narrative(&minimal, causes);
+        lab.assert_narrative(&minimal, causes);
     }
 }
 
 #[test]
 #[ignore = "needs five servers: .ci/run programs_controls"]
 fn controls_pass() {
-    let dst = Dst::in_repository();
+    let lab = Lab::in_repository();
     for name in CONTROLS {
-        let summary = dst.sweep(&dst.scenario(name), "--seeds 200 --for 3m --jobs 1 --strict").expect(0).json();
+        let summary =
+            lab.sweep(&lab.scenario(name), "--seeds 200 --for 3m --jobs 1 --strict").expect(Exit::Passed).last();
         println!("{name}: {} runs have passed", summary["passed"]);
     }
 }
 
 /// Prefers an old release, whose directory `.ci/run` has put into a variable.
-pub(super) fn with_release(variable: &str) -> Dst {
-    Dst::in_repository().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
+pub(super) fn with_release(variable: &str) -> Lab {
+    Lab::in_repository().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
 }
 
 /// Asserts that one of the first `seeds` seeds fails with a signature that begins with one of `wanted`.
 ///
 /// The search ends at that failure, so a generous number costs nothing, and allows for other builds of the server.
 #[track_caller]
-pub(super) fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&str]) {
+pub(super) fn assert_finds(lab: &Lab, scenario: &Table, seeds: u64, wanted: &[&str]) {
     let mut others = Vec::new();
     let mut first = 0;
 
     // A sweep stops at any failure. If that is not a wanted one, the next sweep continues after its seed.
     while first < seeds {
-        let summary = dst.sweep(scenario, &format!("--seeds {first}..{seeds} --fail-fast --jobs 1")).json();
+        let summary = lab.sweep(scenario, &format!("--seeds {first}..{seeds} --fail-fast --jobs 1")).last();
         let failures = summary["failures"].as_array().unwrap();
         let Some(last) = failures.iter().filter_map(|failure| failure["seed"].as_u64()).max() else { break };
         for failure in failures {
@@ -114,20 +116,20 @@ pub(super) fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&s
 
 /// Asserts that all runs pass. The exit code is ignored, since the scenario may have expectations that need the bug.
 #[track_caller]
-fn assert_finds_nothing(dst: &Dst, scenario: &Table, seeds: u64) {
-    let summary = dst.sweep(scenario, &format!("--seeds {seeds}")).json();
+fn assert_finds_nothing(lab: &Lab, scenario: &Table, seeds: u64) {
+    let summary = lab.sweep(scenario, &format!("--seeds {seeds}")).last();
     assert_eq!(summary["passed"], seeds, "{}", summary["failures"]);
 }
 
 fn etcd_bug(name: &str) -> Table {
-    Dst::in_repository().failing_scenario(&format!("servers/bugs/etcd-{name}"))
+    Lab::in_repository().failing_scenario(&format!("servers/bugs/etcd-{name}"))
 }
 
 #[test]
 #[ignore = "needs two releases of etcd: .ci/run bugs"]
 fn aimed_scenarios_find_the_bugs_of_etcd() {
     assert_finds(&with_release("OLD_ETCD"), &etcd_bug("acknowledges-before-its-sync"), 40, &["version:order"]);
-    let packaged = Dst::in_repository();
+    let packaged = Lab::in_repository();
     assert_finds(&packaged, &etcd_bug("revision-decreases"), 300, &["version:order"]);
     assert_finds(&packaged, &etcd_bug("watch-goes-back"), 20, &["watch:duplicate"]);
     assert_finds(&packaged, &etcd_bug("watch-skips-a-deletion"), 100, &["watch:gap"]);
@@ -137,14 +139,14 @@ fn aimed_scenarios_find_the_bugs_of_etcd() {
 #[test]
 #[ignore = "needs two releases of etcd: .ci/run programs_bugs"]
 fn bugs_of_etcd_are_absent_from_other_releases() {
-    assert_finds_nothing(&Dst::in_repository(), &etcd_bug("acknowledges-before-its-sync"), 40);
+    assert_finds_nothing(&Lab::in_repository(), &etcd_bug("acknowledges-before-its-sync"), 40);
     assert_finds_nothing(&with_release("OLD_ETCD"), &etcd_bug("stale-read"), 50);
 }
 
 /// The preset of a database without faults, and with many sessions at one isolation level. It finds an anomaly within a
 /// few seeds, and avoids the server's other bugs.
-fn dense_preset(dst: &Dst, name: &str, level: &str, main: &str) -> Table {
-    let mut preset = dst.unavoiding_scenario(name);
+fn dense_preset(lab: &Lab, name: &str, level: &str, main: &str) -> Table {
+    let mut preset = lab.unavoiding_scenario(name);
     omit(&mut preset, "swarm");
     keep_isolation_levels(&mut preset, &[level]);
     preset.extend(toml! { workload = [{ name = "mixed", args = { concurrency = 12, custom = 0.0 } }] });
@@ -152,8 +154,8 @@ fn dense_preset(dst: &Dst, name: &str, level: &str, main: &str) -> Table {
     preset
 }
 
-fn postgres_bug(dst: &Dst) -> Table {
-    dense_preset(dst, "postgres", "SERIALIZABLE", "2s")
+fn postgres_bug(lab: &Lab) -> Table {
+    dense_preset(lab, "postgres", "SERIALIZABLE", "2s")
 }
 
 #[test]
@@ -166,13 +168,13 @@ fn aimed_preset_finds_the_bug_of_postgres() {
 #[test]
 #[ignore = "needs PostgreSQL: .ci/run programs_bugs"]
 fn bugs_of_postgres_are_absent_from_a_later_release() {
-    let packaged = Dst::in_repository();
+    let packaged = Lab::in_repository();
     assert_finds_nothing(&packaged, &postgres_bug(&packaged), 8);
 }
 
 /// Takes `REPEATABLE READ` for snapshot isolation, which is more than the manual promises and the preset demands.
-fn mariadb_bug(dst: &Dst) -> Table {
-    let mut preset = dense_preset(dst, "mariadb", "REPEATABLE READ", "1s");
+fn mariadb_bug(lab: &Lab) -> Table {
+    let mut preset = dense_preset(lab, "mariadb", "REPEATABLE READ", "1s");
     key(&mut preset, "system.settings.isolation.one_of")[0]["level"] = "strong-snapshot-isolation".into();
     preset
 }
@@ -180,23 +182,23 @@ fn mariadb_bug(dst: &Dst) -> Table {
 #[test]
 #[ignore = "needs MariaDB: .ci/run bugs"]
 fn aimed_preset_finds_the_bug_of_mariadb() {
-    let dst = Dst::in_repository();
-    assert_finds(&dst, &mariadb_bug(&dst), 20, &["isolation:G-single", "isolation:lost-update"]);
+    let lab = Lab::in_repository();
+    assert_finds(&lab, &mariadb_bug(&lab), 20, &["isolation:G-single", "isolation:lost-update"]);
 }
 
 #[test]
 #[ignore = "needs MariaDB: .ci/run programs_bugs"]
 fn bugs_of_mariadb_are_absent_with_snapshot_isolation() {
-    let dst = Dst::in_repository();
-    let mut preset = mariadb_bug(&dst);
+    let lab = Lab::in_repository();
+    let mut preset = mariadb_bug(&lab);
     *key(&mut preset, "system.settings.config") = "innodb_snapshot_isolation = ON".into();
-    assert_finds_nothing(&dst, &preset, 4);
+    assert_finds_nothing(&lab, &preset, 4);
 }
 
 #[test]
 #[ignore = "needs etcd and an old PostgreSQL: .ci/run programs_bugs"]
 fn bugs_are_found_by_the_presets_without_their_known_failures() {
-    let debian = Dst::in_scratch().preferring("/usr/bin");
+    let debian = Lab::in_scratch().preferring("/usr/bin");
     let mut etcd = debian.unavoiding_scenario("etcd");
     omit(&mut etcd, "expect.known");
     assert_finds(&debian, &etcd, 100, &["always:a progress notification"]);

@@ -7,9 +7,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{env, fs, hint, iter, thread};
 
+use e2e::{example, run};
 use seedbed::scenario::Draft;
+use serde_json::json;
 
-use super::{Dst, key};
+use super::{Lab, key};
 use crate::{files, root};
 
 /// The digest of each seed, followed by the signature if its run has failed.
@@ -17,19 +19,18 @@ type Digests = BTreeMap<u64, String>;
 
 /// Makes the runs of these seeds in one process, in this order. `shell` is the beginning of the shell line for it.
 fn digests(shell: &str, scenario: &Path, seeds: impl IntoIterator<Item = u64>) -> Digests {
-    let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/digests");
+    let program = example("digests");
     // That program has no presets.
     let whole = tempfile::NamedTempFile::new().unwrap();
     fs::write(&whole, Draft::load(&root().join(scenario), seedbed_tools::presets()).source().text()).unwrap();
     let mut command = Command::new("sh");
     command.current_dir(root()).arg("-c").arg(format!(r#"{shell} "$0" "$@""#)).arg(program).arg(whole.path());
-    let output = command.args(seeds.into_iter().map(|seed| seed.to_string())).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let printed = run(command.args(seeds.into_iter().map(|seed| seed.to_string()))).expect_success().out;
     let parse = |line: &str| {
         let (seed, rest) = line.split_once(' ').unwrap();
         (seed.parse().unwrap(), rest.trim().to_owned())
     };
-    String::from_utf8(output.stdout).unwrap().lines().map(parse).collect()
+    printed.lines().map(parse).collect()
 }
 
 /// Does some work while four threads compete with it for the processors.
@@ -90,15 +91,14 @@ fn snapshots_change_no_run_of_a_preset() {
 }
 
 fn assert_same_from_snapshots(name: &str) {
-    let dst = Dst::in_scratch();
-    let mut preset = dst.scenario(name);
+    let lab = Lab::in_scratch();
+    let mut preset = lab.scenario(name);
     *key(&mut preset, "run.seeds_per_setup") = 10.into();
     // The second side of `--verify` takes no snapshots. A preset may find a bug of its server, which does no harm.
-    let summary = dst.sweep(&preset, "--seeds 20 --verify").json();
+    let swept = lab.sweep(&preset, "--seeds 20 --verify");
+    let summary = swept.last();
     println!("{name}: {} runs, {} not deterministic", summary["runs"], summary["nondeterministic"]);
-    for (field, expected) in [("runs", 20), ("nondeterministic", 0), ("harness_failures", 0)] {
-        assert_eq!(summary[field], expected, "`{field}` of {name}: {:#}", summary["failures"]);
-    }
+    swept.expect_json(json!({ "runs": 20, "nondeterministic": 0, "harness_failures": 0 }));
 }
 
 #[test]

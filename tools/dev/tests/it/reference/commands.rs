@@ -1,13 +1,16 @@
 //! `commands.md`: the help of every command, as an installed `dst` prints it.
 
-use std::path::Path;
+use std::os::unix::fs::symlink;
 
 use super::{link, sentence, table};
+use crate::DST;
 use crate::examples::help_texts;
 
 pub(super) fn generate() -> String {
     // A `dst` that finds itself in PATH does not call itself `cargo dst`. Help in a pipe has a fixed width.
-    let texts = help_texts(Path::new(env!("CARGO_BIN_EXE_dst")).parent());
+    let bin = tempfile::tempdir().unwrap();
+    symlink(DST, bin.path().join("dst")).unwrap();
+    let texts = help_texts(Some(bin.path()));
     let mut overview = Vec::new();
     let mut sections = String::new();
     for (words, help) in &texts {

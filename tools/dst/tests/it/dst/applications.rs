@@ -6,9 +6,8 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has, run};
 
-use super::assert_has;
 use super::program_narratives::{assert_in_order, suggestion};
 use super::programs::dst_on;
 use crate::browser::assert_page_explains;
@@ -17,7 +16,7 @@ use crate::browser::assert_page_explains;
 pub(crate) static BANK_PROGRAM: LazyLock<&str> = LazyLock::new(|| {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/dst/applications.c");
     let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/bank");
-    assert!(Command::new("cc").args(["-w", source, "-o", program]).status().unwrap().success());
+    run(Command::new("cc").args(["-w", source, "-o", program])).expect_success();
     program
 });
 

@@ -1,9 +1,8 @@
 //! The assertions and panics of programs in a scenario, with lines that the crate `antithesis_sdk` has written.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use serde_json::{Value, json};
 
-use super::assert_has;
 use super::dst;
 use super::programs::{CACHE, REDIS, dst_on, failure};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use seedbed_tools::Exit;
+use e2e::Exit;
 use serde_json::Value;
 
 use super::dst;

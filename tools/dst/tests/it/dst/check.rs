@@ -1,8 +1,8 @@
 //! `dst check`.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::{assert_has, column, dst, has_row};
+use super::{column, dst, has_row};
 
 #[test]
 fn valid_scenarios_are_reported_in_one_line() {
@@ -106,7 +106,7 @@ fn json_has_an_object_for_each_diagnostic_and_a_summary() {
     assert_eq!(lines[6]["level"], "warning");
     let expected = serde_json::json!({
         "type": "check", "scenarios": 2, "errors": 5, "with_errors": 1, "warnings": 2, "with_warnings": 1,
-        "exit_code": 2,
+        "exit_code": Exit::BadInput as i32,
     });
     assert_eq!(ended.last(), expected);
 }

@@ -3,14 +3,14 @@
 use std::fs;
 use std::time::Duration;
 
+use e2e::{Ended, Exit, assert_has};
 use seedbed::check::Linearizable;
 use seedbed::models::{CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
 use seedbed::{Client, Manifest, NoArgs, System, Topology, time};
-use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{assert_has, dst, dst_of};
+use super::{dst, dst_of};
 
 /// Runs the command on a file with this text.
 fn judged(text: &str, flags: &str, exit: Exit) -> String {
@@ -173,7 +173,7 @@ impl System for Local {
 }
 
 /// Runs `command` on seed 1 of a scenario of [`Local`].
-fn on_local(miscounts: bool, command: &str, flags: &str) -> super::Ended {
+fn on_local(miscounts: bool, command: &str, flags: &str) -> Ended {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("local.toml");
     let scenario = "description = 'Overlaps'\nworkload = [{ name = 'overlap', phase = 'final' }]\nrun.main = '1s'";

@@ -6,10 +6,9 @@
 //! A quirk acts from the start, unless the server's variable `FROM` is `restart` or a number of milliseconds. The
 //! client program has one custom operation, which is named `command`.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use serde_json::Value;
 
-use super::assert_has;
 use super::programs::{dst_on, failure};
 use super::verdicts::{STORE, STORE_CLIENT};
 

@@ -6,12 +6,12 @@
 //! The default file system is `posix`, which promises the least. Unlike ext4, xfs and btrfs, it may lose a new file
 //! that was synced unless its directory was synced too.
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::dst_of;
 use super::store::Store;
-use super::{Ended, dst_of};
 use crate::browser::assert_page_explains;
 
 /// A scenario in a directory of its own.
@@ -38,12 +38,10 @@ fn enumerate_states(bound: u64) -> String {
     format!("[crash_states]\nof = 'server'\ncount = 0\nenumerate = {bound}\n")
 }
 
-impl Ended {
-    /// The rest of the line that begins with these words.
-    #[track_caller]
-    fn line_after(&self, words: &str) -> &str {
-        self.out.lines().find_map(|line| line.trim().strip_prefix(words)).expect(&self.out)
-    }
+/// The rest of the line of the standard output that begins with these words.
+#[track_caller]
+fn line_after<'a>(ended: &'a Ended, words: &str) -> &'a str {
+    ended.out.lines().find_map(|line| line.trim().strip_prefix(words)).expect(&ended.out)
 }
 
 #[test]
@@ -69,7 +67,7 @@ fn assert_coverage(case: &Case, exit: Exit, replay_says: &str, sweep_says: &str)
         assert_eq!(counts["complete"], coverage.starts_with("exhaustive"));
 
         let expected = format!("{} checked at {} crash points; {coverage}", counts["opened"], counts["points"]);
-        assert_eq!(case.dst(command).expect(exit).line_after("crash states: "), expected);
+        assert_eq!(line_after(&case.dst(command).expect(exit), "crash states: "), expected);
     }
 }
 
@@ -132,14 +130,14 @@ fn a_missing_sync_of_the_directory_is_seen_only_on_posix() {
     let on_posix = &failure["file_systems"]["own"]["failed"];
     let sweep = case.dst("sweep @ --seeds 8");
     assert_eq!(
-        sweep.line_after("file systems: "),
+        line_after(&sweep, "file systems: "),
         format!("not seen on ext4, xfs, btrfs with 8 seeds (32 runs each; {on_posix} on posix)")
     );
     assert!(sweep.err.contains("unknown; now trying other file systems"), "the verdict comes first: {}", sweep.err);
 
     let narrative = case.dst(&format!("explain {run} --text"));
     assert!(
-        narrative.line_after("file systems: ").starts_with("not seen on ext4, xfs, btrfs with this one seed ("),
+        line_after(&narrative, "file systems: ").starts_with("not seen on ext4, xfs, btrfs with this one seed ("),
         "{}",
         narrative.out
     );
@@ -147,7 +145,7 @@ fn a_missing_sync_of_the_directory_is_seen_only_on_posix() {
     // If all crash states are enumerated, one run on each file system is enough.
     let narrative = Case::new("directory", &enumerate_states(100)).dst("explain @/store.toml 1 --text");
     let line = "not seen on ext4, xfs, btrfs with this one seed (1 run each, with all crash states)";
-    assert_eq!(narrative.line_after("file systems: "), line);
+    assert_eq!(line_after(&narrative, "file systems: "), line);
 }
 
 #[test]
@@ -160,13 +158,13 @@ fn a_sweep_names_ext4_if_any_of_its_seeds_fails_there() {
     std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("'directory'", drawn)).unwrap();
 
     let fails_on_ext4 =
-        |seed: u64| case.dst(&format!("replay @/store.toml {seed} --file-system ext4")).exit == Exit::BugFound;
+        |seed: u64| case.dst(&format!("replay @/store.toml {seed} --file-system ext4")).exit() == Exit::BugFound;
 
     let mut checked_sweeps = 0;
     for first in (0..60).step_by(10) {
         let sweep = case.dst(&format!("sweep @ --seeds {first}..{}", first + 10));
         if (first..first + 10).any(fails_on_ext4) {
-            assert!(sweep.line_after("file systems: ").starts_with("also on ext4"), "{}", sweep.out);
+            assert!(line_after(&sweep, "file systems: ").starts_with("also on ext4"), "{}", sweep.out);
             checked_sweeps += 1;
         }
     }
@@ -188,9 +186,9 @@ fn a_missing_sync_of_the_file_is_seen_on_all_and_each_can_be_replayed() {
 
         let narrative = case.dst(&format!("explain {run} --text"));
         assert!(
-            narrative.line_after("file systems: ").starts_with("also on ext4") && !narrative.out.contains("not seen")
+            line_after(&narrative, "file systems: ").starts_with("also on ext4") && !narrative.out.contains("not seen")
         );
-        case.dst(narrative.line_after("on ext4: cargo dst ")).expect(Exit::BugFound);
+        case.dst(line_after(&narrative, "on ext4: cargo dst ")).expect(Exit::BugFound);
     }
 }
 

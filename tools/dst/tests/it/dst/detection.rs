@@ -1,6 +1,6 @@
 //! Mutations of the environment, which `--planted` enables.
 
-use seedbed_tools::Exit;
+use e2e::Exit;
 
 use super::dst;
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::Exit;
 
 use super::dst;
 

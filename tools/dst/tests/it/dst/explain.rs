@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, run};
 use serde_json::json;
 
 use super::dst;
@@ -187,9 +187,7 @@ fn the_logic_of_the_page_holds_without_a_browser() {
     let script = ["run.js", "replicas.js", "timeline.js"]
         .map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
     let test = include_str!("../page/logic.js");
-    let ended = Command::new("node").args(["-e", &(script.concat() + test)]).output().expect("Node.js is installed");
-    let printed = [ended.stdout, ended.stderr].concat();
-    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&printed));
+    run(Command::new("node").args(["-e", &(script.concat() + test)])).expect_success();
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, run};
 use serde_json::Value;
 
 use super::dst;
@@ -43,9 +43,7 @@ fn packets_are_read_by_tshark() {
     for field in fields {
         tshark.args(["-e", field]);
     }
-    let shown = tshark.output().expect("tshark is installed");
-    assert!(shown.status.success(), "{}", String::from_utf8_lossy(&shown.stderr));
-    let shown = String::from_utf8(shown.stdout).unwrap();
+    let shown = run(&mut tshark).expect_success().out;
     let packets: Vec<Vec<&str>> = shown.lines().map(|line| line.split('\t').collect()).collect();
     let trace = dst(&format!("replay {} --json --kind send --kind recv", crash())).json();
     let trace: Vec<&Value> = trace.iter().filter(|line| line["type"] == "record").collect();

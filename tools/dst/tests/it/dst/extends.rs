@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, Project, assert_has};
 
-use super::{assert_has, dst};
+use super::dst;
+use crate::workers::program;
 
 /// Writes a base, and beside it a directory with a scenario that extends it. Returns the paths of both files.
 fn write_scenarios(directory: &Path, base: &str, own: &str) -> (String, String) {
@@ -86,15 +86,15 @@ fn a_bundle_has_the_base_and_the_included_files() {
     for file in [Path::new(&base), &directory.path().join("script.sh")] {
         fs::remove_file(file).unwrap();
     }
-    for (file, seed) in [("scenario.toml", Some("0")), ("frozen.toml", None), ("minimal.toml", None)] {
+    for (file, seed) in [("scenario.toml", "0"), ("frozen.toml", ""), ("minimal.toml", "")] {
         let file = format!("{}/{file}", failure["bundle"].as_str().unwrap());
         let text = fs::read_to_string(&file).unwrap();
         assert!(text.contains(script) && !text.contains("extends"), "{text}");
 
         // This needs a new process, because the inputs of a bundle would also apply to the other tests in this one.
-        let replayed = Command::new(crate::workers::program()).args(["replay", &file]).args(seed).output().unwrap();
-        assert_eq!(replayed.status.code(), Some(1), "{replayed:?}");
-        assert_has(&String::from_utf8_lossy(&replayed.stdout), &[failure["signature"].as_str().unwrap()]);
+        let package = Project::at(env!("CARGO_MANIFEST_DIR"), program());
+        let replayed = package.dst(&format!("replay {file} {seed}")).expect(Exit::BugFound);
+        replayed.prints(failure["signature"].as_str().unwrap());
     }
 }
 

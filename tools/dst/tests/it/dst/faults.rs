@@ -9,16 +9,16 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has, run};
 
+use super::dst;
 use super::programs::dst_on;
-use super::{assert_has, dst};
 
 /// The roles of the services, as keys of `[system]`. The program is compiled on first use.
 static SERVICES: LazyLock<String> = LazyLock::new(|| {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/dst/faults.c");
     let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/faults");
-    assert!(Command::new("cc").args(["-w", source, "-o", program]).status().unwrap().success());
+    run(Command::new("cc").args(["-w", source, "-o", program])).expect_success();
     format!(
         "
         roles.api = {{ command = '{program}', args = ['api', 'db-0'], ready.line = 'ready' }}

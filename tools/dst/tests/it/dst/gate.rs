@@ -7,12 +7,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use serde_json::{Value, json};
 
 use super::client_programs::{RESTARTS, with_dump};
+use super::has_row;
 use super::programs::{dst_on, failure};
-use super::{assert_has, has_row};
 
 /// The keys of `[system]` that find the release of `store` in the output of [`BANNER`].
 const RELEASES: &str = "releases.store = 'this is store (\\S+)'\nsettings.release = '2.4beta1'\n";

@@ -4,16 +4,16 @@ use std::fs;
 use std::hint::black_box;
 use std::time::Duration;
 
+use e2e::{Ended, Exit};
 use seedbed::check::{Invariant, Linearizable, Violation};
 use seedbed::event::On;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use seedbed::{Client, Manifest, System, Topology, always, ensure, planted, rand, time};
-use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{Ended, dst_of};
+use super::dst_of;
 
 /// One client, which plays its register itself.
 struct Twins;

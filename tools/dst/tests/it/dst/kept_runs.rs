@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::Exit;
 use serde_json::json;
 
 use super::dst;

@@ -1,8 +1,8 @@
 //! Tests of `dst list`, which describes systems and scenarios.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::{assert_has, column, dst, has_row};
+use super::{column, dst, has_row};
 
 #[test]
 fn the_overview_has_a_line_for_each_system() {

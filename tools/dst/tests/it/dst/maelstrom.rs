@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
+use e2e::{Ended, Exit, assert_has};
 use seedbed_programs::program::Executable;
-use seedbed_tools::Exit;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{Ended, assert_has, column, dst};
+use super::{column, dst};
 use crate::browser::assert_page_explains;
 
 /// A directory for the scenario of a command.
@@ -22,8 +22,8 @@ impl Test {
     /// Runs a command, in which `FILE` is the scenario.
     fn dst(&self, line: &str) -> Ended {
         let directory = self.0.path().to_str().unwrap();
-        let Ended { exit, out, err } = dst(&line.replace("FILE", &format!("{directory}/s.toml")));
-        Ended { exit, out: out.replace(directory, ""), err: err.replace(directory, "") }
+        let ended = dst(&line.replace("FILE", &format!("{directory}/s.toml")));
+        Ended { out: ended.out.replace(directory, ""), err: ended.err.replace(directory, ""), ..ended }
     }
 
     /// One short run with these flags. What follows `--` is the mode of the node.

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::dst;
 use super::sweep::lasting;
-use super::{Ended, dst};
 
 /// A results directory.
 pub(super) struct Results(pub TempDir);
@@ -73,7 +73,7 @@ fn merged_shards_have_the_summary_of_one_sweep() {
         // Only a search has all combinations.
         for of in SHARDS.into_iter().filter(|of| *of == own || seeds::is_search()) {
             let sum = Results::of(flags, of).dst("merge @ --json");
-            assert_eq!(sum.exit, whole.exit, "{flags}: {}", sum.err);
+            assert_eq!(sum.exit(), whole.exit(), "{flags}: {}", sum.err);
             let mut sum = lasting(&sum);
             let mut whole = lasting(&whole);
             for summary in [&mut sum, &mut whole] {
@@ -116,10 +116,8 @@ fn shards_together_find_a_planted_bug_or_not() {
 #[test]
 fn a_shard_makes_every_nth_run_and_does_not_judge_the_whole_sweep() {
     let ended = dst("sweep tests/others/unmet.toml --seeds 5 --shard slice:2/2 --json").expect(Exit::Passed);
-    let summary = ended.last();
-    assert_eq!((&summary["runs"], &summary["complete"]), (&json!(2), &json!(true)));
+    let summary = ended.expect_json(json!({ "runs": 2, "complete": true, "seeds": [0, 5] })).last();
     assert_eq!(summary["shard"], json!({ "index": 2, "of": 2 }));
-    assert_eq!(summary["seeds"], json!([0, 5]));
     assert_eq!(summary["build"]["executable"].as_str().unwrap().len(), 32);
     assert!(summary["build"]["commit"].is_string());
     let ended = dst("sweep tests/others/failing.toml --seeds 10..20 --shard slice:3/4 --json").expect(Exit::BugFound);

@@ -54,43 +54,14 @@ mod witnesses;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
+use e2e::{Ended, Exit};
 use seedbed::DynSystem;
-use seedbed_tools::{Console, Exit};
+use seedbed_tools::Console;
 use serde_json::Value;
-
-/// What a command wrote, and how it ended.
-pub(crate) struct Ended {
-    exit: Exit,
-    pub out: String,
-    err: String,
-}
-
-impl Ended {
-    #[track_caller]
-    fn expect(self, exit: Exit) -> Ended {
-        assert_eq!(self.exit, exit, "\nstdout:\n{}\nstderr:\n{}", self.out, self.err);
-        self
-    }
-
-    /// The lines of stdout as JSON.
-    fn json(&self) -> Vec<Value> {
-        self.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
-    }
-
-    /// The last line of stdout as JSON.
-    fn last(&self) -> Value {
-        self.json().pop().expect("some output")
-    }
-}
 
 /// The values of one field in a list of objects.
 fn column<'a>(list: &'a Value, field: &str) -> Vec<&'a Value> {
     list.as_array().unwrap().iter().map(|row| &row[field]).collect()
-}
-
-#[track_caller]
-pub(crate) fn assert_has(text: &str, parts: &[&str]) {
-    parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
 }
 
 /// Whether a line of the text begins with these words, however they are spaced.
@@ -130,7 +101,7 @@ fn dst_of(systems: &[Box<dyn DynSystem>], line: &str) -> Ended {
     let err = Buffer::default();
     let args = std::iter::once("dst").chain(line.split_whitespace());
     let exit = run_from(args, systems, &Console::new(out.clone(), err.clone()));
-    Ended { exit, out: out.text(), err: err.text() }
+    Ended::in_process(&format!("dst {line}"), exit, out.text(), err.text())
 }
 
 /// Runs a command in this process, with programs.

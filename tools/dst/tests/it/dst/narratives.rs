@@ -4,11 +4,11 @@ use std::fs;
 use std::rc::Rc;
 use std::time::Duration;
 
+use e2e::Exit;
 use seedbed::check::{Invariant, Violation};
 use seedbed::event::On;
 use seedbed::models::{RegisterOp as Op, RegisterRet as Ret};
 use seedbed::{Client, Manifest, NoArgs, System, Topology, ensure, node, observe, rand, rpc, time};
-use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tempfile::TempDir;

@@ -5,10 +5,10 @@
 
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit, assert_has};
 use serde_json::{Value, json};
 
-use super::{Ended, assert_has, dst};
+use super::dst;
 
 /// The first five lines of each scenario.
 const HEAD: &str = "[system]\nname = 'plain'\nclients = 1\n[run]\nmain = '100ms'\n";

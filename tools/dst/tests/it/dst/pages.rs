@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
+use super::dst;
 use super::merge::Results;
-use super::{assert_has, dst};
 
 /// Runs a sweep, and returns its JUnit report and its Markdown report.
 fn reports(flags: &str, exit: Exit) -> (String, String) {

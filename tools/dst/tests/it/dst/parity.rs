@@ -6,8 +6,8 @@ use std::fs;
 use std::num::NonZeroU64;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use e2e::Exit::{self, BadInput, BugFound, Inconclusive, Passed};
 use seedbed::testing::Test;
-use seedbed_tools::Exit::{self, BadInput, BugFound, Inconclusive, Passed};
 
 use super::dst;
 use super::system::Forgetful;
@@ -61,7 +61,7 @@ fn a_scenario_has_the_same_verdict_in_every_command() {
         let sweep = format!("sweep {}/s.toml --seeds {SEEDS}", directory.display());
         let merged = in_shards(&sweep, &format!("{}/results", directory.display()), dst);
         for ended in [dst(&sweep), merged] {
-            assert_eq!(ended.exit, expected, "{name}\n{}{}", ended.out, ended.err);
+            assert_eq!(ended.exit(), expected, "{name}\n{ended}");
         }
 
         // This is what `scenario_tests!` calls. It has no exit code, so its first word is the verdict.
@@ -80,9 +80,7 @@ fn a_scenario_has_the_same_verdict_in_every_command() {
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod cluster_test {
-    use std::ffi::OsStr;
-    use std::path::Path;
-    use std::process::Command;
+    use e2e::{Ended, Project, run};
 
     use super::*;
     use crate::workers::program;
@@ -92,58 +90,61 @@ mod cluster_test {
     const PROJECT: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/parity");
     const LIBTEST_FAILED: i32 = 101;
 
-    fn write(file: &str, text: &str) {
-        fs::write(Path::new(PROJECT).join(file), text).unwrap();
-    }
-
-    fn create_project() {
-        fs::create_dir_all(PROJECT).unwrap();
+    fn create_project() -> Project {
+        let project = Project::at(PROJECT, program())
+            .without_env("CARGO_TARGET_DIR")
+            .with_env("DST", program())
+            .with_env("DST_SEEDS", "1")
+            .with_env("DST_STORE", format!("{PROJECT}-store"));
         let manifest = format!(
             "package = {{ name = 'parity', edition = '2024' }}\nlib = {{ path = 'lib.rs', doctest = false }}\n\
              dependencies.seedbed-test.path = '{ROOT}/sim/cluster'\nprofile.dev.debug = false\n[workspace]\n"
         );
-        write("Cargo.toml", &manifest);
-        write("Cargo.lock", &fs::read_to_string(format!("{ROOT}/Cargo.lock")).unwrap());
-        write("lib.rs", include_str!("../../parity/lib.rs"));
-        write("dst-test.toml", "expect.subject.known = ['linearizable']");
+        project.write("Cargo.toml", manifest);
+        project.write("Cargo.lock", fs::read(format!("{ROOT}/Cargo.lock")).unwrap());
+        project.write("lib.rs", include_str!("../../parity/lib.rs"));
+        project.write("dst-test.toml", "expect.subject.known = ['linearizable']");
+        project
     }
 
-    /// Runs a command in the project, and returns its exit code and its output.
-    fn run(executable: impl AsRef<OsStr>, line: &str, seeds_of_cargo: u64) -> (i32, String) {
-        let mut command = Command::new(executable);
-        command.args(line.split(' ')).current_dir(PROJECT).env_remove("CARGO_TARGET_DIR");
-        command.env("DST", program()).env("DST_SEEDS", seeds_of_cargo.to_string());
-        let output = command.env("DST_STORE", format!("{PROJECT}-store")).output().unwrap();
-        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    fn cargo_test(project: &Project, seeds: u64) -> Ended {
+        run(project.command_of(env!("CARGO"), "test").env("DST_SEEDS", seeds.to_string()))
     }
 
-    fn dst(line: &str) -> (i32, String) {
-        run(program(), line, 1)
+    /// libtest has only one exit code for a test that does not pass, so the text must tell why.
+    fn verdict_of_cargo(ended: &Ended) -> Exit {
+        match ended.status.code() {
+            Some(LIBTEST_FAILED) if ended.text().contains("the test has no verdict") => Inconclusive,
+            Some(LIBTEST_FAILED) => BugFound,
+            _ => ended.exit(),
+        }
     }
 
     #[test]
     #[ignore = "builds a crate twice: .ci/run cluster"]
     fn it_has_the_same_verdict_in_every_command() {
-        create_project();
-        write("case", "bug");
+        let project = create_project();
+        let dst = |line: &str| project.dst(line);
+        project.write("case", "bug");
         let test = format!("test --seeds {SEEDS}");
-        let (_, report) = dst(&test);
+        let report = dst(&test).text();
         let saved = report.split_once("dst retest ").expect(&report).1.lines().next().unwrap();
         dst(&format!("replay {saved} --keep kept.toml --force"));
         let sweep = format!("sweep {} --seeds {SEEDS}", saved.split(' ').next().unwrap());
 
         let mut wrong = Vec::new();
         for (name, expected, _) in CASES.into_iter().filter(|(.., form)| !matches!(form, Form::Native(_))) {
-            write("case", name);
+            project.write("case", name);
             let results = tempfile::tempdir().unwrap();
             let results = results.path().display();
-            let by_cargo = match run(env!("CARGO"), "test", SEEDS) {
-                (LIBTEST_FAILED, text) if text.contains("the test has no verdict") => (Inconclusive as i32, text),
-                (LIBTEST_FAILED, text) => (BugFound as i32, text),
-                other => other,
+            let by_cargo = cargo_test(&project, SEEDS);
+            let mut check = |way: &str, found: Exit, ended: &Ended| {
+                if found != expected {
+                    wrong.push(format!("==== {name} in {way}: expected {expected:?}, found {found:?}\n{ended}"));
+                }
             };
-            for (way, (code, text)) in [
-                ("cargo test", by_cargo),
+            check("cargo test", verdict_of_cargo(&by_cargo), &by_cargo);
+            for (way, ended) in [
                 ("dst test", dst(&test)),
                 ("shards of dst test", in_shards(&test, &format!("{results}/test"), dst)),
                 ("dst sweep", dst(&sweep)),
@@ -151,16 +152,13 @@ mod cluster_test {
                 ("dst retest", dst(&format!("retest {saved} --jobs 1"))),
                 ("the corpus", dst("sweep kept.toml")),
             ] {
-                if code != expected as i32 {
-                    wrong.push(format!("==== {name} in {way}: expected {expected:?}, found {code}\n{text}"));
-                }
+                check(way, ended.exit(), &ended);
             }
         }
         assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 
         // A single seed may simply not have reached a rare branch.
-        write("case", "unmet-obligation");
-        let (code, text) = run(env!("CARGO"), "test", 1);
-        assert_eq!(code, 0, "{text}");
+        project.write("case", "unmet-obligation");
+        cargo_test(&project, 1).expect_success();
     }
 }

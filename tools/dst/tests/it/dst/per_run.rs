@@ -1,8 +1,7 @@
 //! Tests of `per_run`: the choices of a client program that seeds with the same setup draw for themselves.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::assert_has;
 use super::programs::{dst_on, failure};
 use super::verdicts::{STORE, STORE_CLIENT};
 

@@ -2,9 +2,8 @@
 //!
 //! [`dst_on`] puts a header of five lines before each scenario. [`CACHE`] and [`REDIS`] are a valid server and client.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::assert_has;
 use super::programs::{CACHE, REDIS, dst_on, printing_client};
 
 /// A scenario with these keys for its server. They begin in line 7 of the file, after the header and the heading.

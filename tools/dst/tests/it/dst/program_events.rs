@@ -4,10 +4,9 @@
 //! [`CACHE`] begins the role of a server that prints its file `/etc/banner` at each boot, so a test chooses the output
 //! through that file. In it, `{index}` is the number of the server. [`REDIS`] is the role of a client for that server.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use serde_json::Value;
 
-use super::assert_has;
 use super::programs::{CACHE, REDIS, dst_on, failure, printing_client};
 
 /// Three servers that print a text at each boot, and this table `[system.events]`.

@@ -2,10 +2,10 @@
 //!
 //! There are no servers. [`printing_client`] makes a scenario whose client prints the given lines.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
+use super::dst;
 use super::programs::{dst_on, failure, printing_client};
-use super::{assert_has, dst};
 
 // The lines of two operations on one key. A history may mix JSON with Jepsen's format.
 const GET_BEGINS: &str = r#"{"process": 0, "type": "invoke", "f": "get", "key": "k"}"#;

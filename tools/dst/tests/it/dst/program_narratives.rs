@@ -8,9 +8,8 @@
 
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::assert_has;
 use super::programs::{CACHE, REDIS, dst_on};
 use crate::browser::{Browser, assert_page_explains};
 

@@ -4,12 +4,12 @@
 //! [`CACHE`] and [`REDIS`] each begin the table of a role, and the keys that follow one belong to that role.
 
 use std::fs;
-use std::process::Command;
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit, Project, assert_has};
 use serde_json::Value;
 
-use super::{Ended, assert_has, dst};
+use super::dst;
+use crate::workers::program;
 
 /// The first five lines of each scenario. It ends inside `[system]`.
 pub(super) const HEADER: &str = "[run]\nmain = \"300ms\"\nmax_down = \"all\"\n[system]\nname = \"programs\"\n";
@@ -367,10 +367,10 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
 
     // This needs a new process, because the inputs of a bundle would also apply to the other tests in this one.
     let frozen = format!("{}/frozen.toml", bundle.as_str().unwrap());
-    let replayed = Command::new(crate::workers::program()).args(["replay", &frozen]).output().unwrap();
+    let replayed = Project::at(env!("CARGO_MANIFEST_DIR"), program()).dst(&format!("replay {frozen}"));
 
     // The first number is 2030-01-01 in Unix time.
-    assert_has(&String::from_utf8_lossy(&replayed.stdout), &["    1893456000\n", "    Ok(1234)\n"]);
+    assert_has(&replayed.out, &["    1893456000\n", "    Ok(1234)\n"]);
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! Tests of the verdicts on queues with acknowledgements. Lua scripts in Redis implement correct and broken queues.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::assert_has;
 use super::programs::{dst_on, failure};
 
 // Scripts that enqueue a message. The second one loses the fifth message.

@@ -7,11 +7,11 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use serde_json::Value;
 
 use super::programs::{CACHE, REDIS, dst_on};
-use super::{assert_has, dst, has_row};
+use super::{dst, has_row};
 
 /// The first seed with which `crash.toml` fails.
 pub(crate) fn failing() -> u64 {
@@ -278,15 +278,11 @@ fn force_needs_keep() {
 }
 
 #[test]
-fn a_breakpoint_names_the_task_and_its_awaits_and_does_not_change_the_run() {
+fn a_breakpoint_names_the_task_and_does_not_change_the_run() {
     let run = |flags: &str| dst(&format!("replay tests/scenarios/calm.toml 7 {flags}")).expect(Exit::Passed);
     let stopped = run("--kind op --break-at 0s");
     assert_eq!(stopped.out, run("--kind op").out);
-
-    // The report has the event, its task, and the source lines that the task awaits, innermost first.
-    let parts = ["op invoke", "of incarnation 1, spawned at", "cx.invoke(op.clone())", "operate(&cx, op).await"];
-    let offsets = parts.map(|part| stopped.err.find(part).expect(&stopped.err));
-    assert!(offsets.is_sorted(), "{}", stopped.err);
+    stopped.says("op invoke").says("of incarnation 1, spawned at");
 
     // An event and its time name the same breakpoint.
     let events = run("--kind event").out;

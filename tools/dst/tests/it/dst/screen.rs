@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit, assert_has};
 use tempfile::TempDir;
 
-use super::{Ended, assert_has, dst, has_row};
+use super::{dst, has_row};
 
 /// The sweep without what depends on the host.
 fn redacted(ended: &Ended) -> String {

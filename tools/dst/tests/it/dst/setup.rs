@@ -7,11 +7,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit, assert_has};
 
 use super::programs::{CACHE, dst_on, start_error};
 use super::templates::run_error;
-use super::{Ended, assert_has};
 
 /// Builds a scenario with two servers and a client that does nothing. Each `Vec` has lines for [`Cluster::toml`].
 #[derive(Default)]

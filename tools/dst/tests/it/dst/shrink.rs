@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use tempfile::TempDir;
 
-use super::{assert_has, dst};
+use super::dst;
 
 /// Four faults, of which a crash is enough, and settings that do not matter.
 const STORMY: &str = r#"

@@ -2,9 +2,8 @@
 
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::assert_has;
 use super::programs::dst_on;
 
 /// A server that runs a shell script, with further keys of `[system]` and of its role.

@@ -3,9 +3,8 @@
 //! A suite has two selections of tests, one for the time of the faults and one for after the heal. Both run once in the
 //! setup too, where they must pass.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 
-use super::assert_has;
 use super::programs::{dst_on, failure};
 
 /// The scripts never use the server. This fault only keeps a failure from being classed as `without-faults`.

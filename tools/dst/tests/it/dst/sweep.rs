@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use e2e::{Ended, Exit};
 use seedbed::DynSystem;
-use seedbed_tools::Exit;
 use serde_json::{Value, json};
 
 use super::merge::Results;
 use super::system::Misdeclared;
-use super::{Ended, dst, dst_of};
+use super::{dst, dst_of};
 
 /// The summary without what depends on the host.
 pub(crate) fn lasting(ended: &Ended) -> Value {
@@ -119,9 +119,8 @@ fn the_result_is_the_same_with_any_number_of_jobs() {
 
 #[test]
 fn fail_fast_stops_at_the_first_failure() {
-    let summary = dst("sweep tests/scenarios/crash.toml --seeds 1000 --json --fail-fast").expect(Exit::BugFound).last();
-    assert_eq!(summary["failed"], 1);
-    assert_eq!(summary["complete"], false);
+    let ended = dst("sweep tests/scenarios/crash.toml --seeds 1000 --json --fail-fast").expect(Exit::BugFound);
+    let summary = ended.expect_json(json!({ "failed": 1, "complete": false })).last();
     assert!(summary["runs"].as_u64().unwrap() < 100);
 }
 

@@ -4,14 +4,14 @@ use std::fs;
 use std::process::Command;
 use std::rc::Rc;
 
+use e2e::{Ended, Exit, run};
 use seedbed::check::Linearizable;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use seedbed::net::{TcpListener, TcpStream};
 use seedbed::{Client, Manifest, NoArgs, System, Topology, node};
-use seedbed_tools::Exit;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{Ended, dst_of};
+use super::dst_of;
 
 /// Answers one request with a value that nobody wrote, and much else.
 struct Web;
@@ -79,9 +79,7 @@ fn tshark_follows_a_stream() {
     let directory = tempfile::tempdir().unwrap();
     dst(&directory, "export @/s.toml 1 --pcap @/run.pcapng");
     let tshark = |args: &str| {
-        let output =
-            Command::new("tshark").arg("-r").arg(directory.path().join("run.pcapng")).args(args.split(' ')).output();
-        String::from_utf8(output.expect("tshark is installed").stdout).unwrap()
+        run(Command::new("tshark").arg("-r").arg(directory.path().join("run.pcapng")).args(args.split(' '))).out
     };
     let packets = tshark("-o tcp.check_checksum:TRUE -T fields -e tcp.checksum.status -e frame.comment");
     assert!(packets.lines().all(|packet| packet.starts_with("1\t")), "a checksum is wrong: {packets}");

@@ -9,11 +9,10 @@
 
 use std::collections::BTreeSet;
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit, assert_has};
 
 use super::programs::{dst_on, failure};
 use super::verdicts::{STORE, STORE_CLIENT};
-use super::{Ended, assert_has};
 
 // The templates of the server's commands. `put` replaces the list of a key, and `push` appends to it.
 const GET: &str = r#"{ send = "get {key}\n", ok = 'END\n' }"#;

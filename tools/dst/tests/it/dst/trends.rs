@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
-use seedbed_tools::Exit;
+use e2e::Exit;
 use serde_json::{Value, json};
 
 use super::merge::Results;

@@ -4,12 +4,12 @@
 //! opens, writes and closes `/data.new`, and renames it to `/data`. Then the server replies.
 
 use std::fs;
+use std::process::Command;
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit, assert_has, run};
 
-use super::assert_has;
+use super::dst;
 use super::programs::dst_on;
-use super::{Ended, dst};
 
 const STORE: &str = concat!(
     "[system.roles.server]\nbin = '",
@@ -203,10 +203,10 @@ fn a_frozen_run_is_the_same_with_or_without_its_breakpoints() {
 fn go_functions_are_found_in_a_stripped_file_and_entered_once_for_each_call() {
     let directory = tempfile::tempdir().unwrap();
     let subject = directory.path().join("subject");
-    let mut build = std::process::Command::new("go");
+    let mut build = Command::new("go");
     build.args(["build", "-buildvcs=false", "-ldflags", "-s -w", "-o"]).arg(&subject).env("CGO_ENABLED", "0");
     build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim/testing/programs/go"));
-    assert!(build.status().unwrap().success());
+    run(&mut build).expect_success();
 
     // Three goroutines make 50 requests each. Their stacks begin small, so they grow at the entries of functions.
     let fault = "
@@ -264,7 +264,7 @@ fn a_trigger_matches_every_spelling_of_its_call_and_its_path() {
     let source = directory.path().join("spellings.c");
     let program = directory.path().join("spellings");
     fs::write(&source, SPELLINGS).unwrap();
-    assert!(std::process::Command::new("cc").arg("-w").arg("-o").args([&program, &source]).status().unwrap().success());
+    run(Command::new("cc").arg("-w").arg("-o").args([&program, &source])).expect_success();
 
     // Each row has the call and the path of a trigger, and the number of its matches.
     let expected = [

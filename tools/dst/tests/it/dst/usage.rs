@@ -2,9 +2,10 @@
 
 use std::io::{self, Write};
 
-use seedbed_tools::{Console, Exit};
+use e2e::{Exit, assert_has};
+use seedbed_tools::Console;
 
-use super::{assert_has, dst, system};
+use super::{dst, system};
 
 #[test]
 fn help_shows_examples() {

@@ -1,9 +1,8 @@
 //! Runs that test nothing are no passes, and no bugs either.
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use serde_json::json;
 
-use super::assert_has;
 use super::dst;
 use super::programs::{CACHE, REDIS, dst_on, failure, start_error};
 

@@ -10,12 +10,12 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::{env, fs};
 
-use seedbed_tools::Exit;
+use e2e::{Ended, Exit, assert_has};
 use serde::Deserialize;
 use serde_json::json;
 use toml::{Table, Value};
 
-use super::{Ended, assert_has, dst};
+use super::dst;
 
 /// The role of the server that misbehaves on request.
 pub(super) const STORE: &str =
@@ -230,7 +230,7 @@ impl Row {
     /// Whether the run with this seed has the expected failure.
     fn finds_bug(&self, path: &Path, seed: u64) -> bool {
         let ended = dst(&format!("replay {} {seed} --json", path.display()));
-        if ended.exit != Exit::BugFound {
+        if ended.exit() != Exit::BugFound {
             return false;
         }
         let run = ended.last();
@@ -263,8 +263,8 @@ impl Row {
             let Ended { out, err, .. } = dst(&sweep);
             out + &err
         };
-        if ended.exit != expected {
-            return Err(format!("expected {expected:?}, found {:?}\n{}", ended.exit, screen()));
+        if ended.exit() != expected {
+            return Err(format!("expected {expected:?}, found {:?}\n{}", ended.exit(), screen()));
         }
         if let Some(text) = &self.says
             && !ended.err.contains(text)

@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use seedbed_tools::Exit;
+use e2e::{Exit, assert_has};
 use tempfile::TempDir;
 
-use super::{assert_has, dst};
+use super::dst;
 
 /// The server is cut off twice, amid harmless faults.
 const SCENARIO: &str = "

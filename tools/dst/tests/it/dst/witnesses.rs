@@ -4,11 +4,11 @@ use std::fs;
 use std::rc::Rc;
 use std::time::Duration;
 
+use e2e::Exit;
 use seedbed::check::{Invariant, Linearizable, Violation};
 use seedbed::event::On;
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use seedbed::{Client, Manifest, NoArgs, RunOptions, Scenario, System, Topology, always, observe, time};
-use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 
 use super::dst_of;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use e2e::{assert_has, run};
 use protocols::{Connection, Content, Part, Side, Status};
 use serde_json::Value;
 
@@ -15,10 +16,8 @@ const COMPARED: [&str; 5] =
 const INPUTS: [&str; 6] =
     ["tcp.stream", "tcp.dstport", "tcp.seq", "tcp.payload", "http2.header.name", "http2.header.value"];
 
-fn tshark(capture: &Path, configure: impl FnOnce(&mut Command) -> &mut Command) -> Vec<u8> {
-    let output = configure(Command::new("tshark").arg("-r").arg(capture)).output().expect("tshark is installed");
-    assert!(output.status.success(), "{output:?}");
-    output.stdout
+fn tshark(capture: &Path, configure: impl FnOnce(&mut Command) -> &mut Command) -> String {
+    run(configure(Command::new("tshark").arg("-r").arg(capture))).expect_success().out
 }
 
 /// The segments with data, as their senders saw them.
@@ -29,7 +28,7 @@ fn packets(capture: &Path, port: &str) -> Vec<Value> {
     let json = tshark(sent.path(), |command| {
         command.args(["-Y", "tcp.len > 0", "-T", "json", "-d", &format!("tcp.port=={port},http2")]).args(fields)
     });
-    serde_json::from_slice(&json).unwrap()
+    serde_json::from_str(&json).unwrap()
 }
 
 fn theirs<'a>(packet: &'a Value, field: &str) -> Vec<&'a str> {
@@ -113,5 +112,5 @@ fn tshark_agrees_on_the_traffic_of_tonic() {
         "(3000 bytes), 2: 1}",
         "GOAWAY NO_ERROR",
     ];
-    crate::dst::assert_has(&assert_agreement(Path::new(capture), "50051"), &expected);
+    assert_has(&assert_agreement(Path::new(capture), "50051"), &expected);
 }

@@ -2,73 +2,56 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::process::Command;
 
-use serde_json::Value;
-use tempfile::TempDir;
+use e2e::{Ended, Exit, Project, assert_has};
+use serde_json::{Value, json};
 
-use super::test::run;
-use super::{BAD_INPUT, Ended, PASSED, dst, scenarios};
-use crate::dst::assert_has;
+use super::{misbehaving, scenarios};
 
 const C: &str = include_str!("../../code_coverage/subject.c");
 const GO: &str = include_str!("../../code_coverage/subject.go");
 
-/// A directory with the executable `subject`.
-struct Project(TempDir);
+/// A project with the executable `subject`, which a shell command builds from a source file.
+fn built(file: &str, source: &str, command: &str) -> Project {
+    let project = misbehaving();
+    project.write(file, source);
+    project.shell(command);
+    write_scenario(&project, "'./subject'", "");
+    project
+}
 
-impl Project {
-    fn built(file: &str, source: &str, command: &str) -> Project {
-        let project = Project(tempfile::tempdir().unwrap());
-        fs::write(project.0.path().join(file), source).unwrap();
-        run(Command::new("sh").args(["-c", command]).current_dir(&project.0), 0);
-        project.scenario("'./subject'", "");
-        project
-    }
+fn in_c(flags: &str) -> Project {
+    built("subject.c", C, &format!("cc -pthread -fcf-protection=none {flags} subject.c -o subject"))
+}
 
-    fn in_c(flags: &str) -> Project {
-        Project::built("subject.c", C, &format!("cc -pthread -fcf-protection=none {flags} subject.c -o subject"))
-    }
+/// Writes `s.toml`. `command` may be followed by further keys of the role, and `rest` continues the table `[run]`.
+fn write_scenario(project: &Project, command: &str, rest: &str) {
+    let system = format!("[system]\nname = 'programs'\n[system.roles.client]\ncount = 1\ncommand = {command}");
+    let workload = "[[workload]]\nname = 'program'\nphase = 'final'";
+    let text = format!("{system}\nhistory.model = 'none'\n{workload}\n[run]\nmain = '1s'\n");
+    project.write("s.toml", text + rest);
+}
 
-    /// Writes `s.toml`. `command` may be followed by further keys of the role, and `rest` continues the table `[run]`.
-    fn scenario(&self, command: &str, rest: &str) {
-        let system = format!("[system]\nname = 'programs'\n[system.roles.client]\ncount = 1\ncommand = {command}");
-        let workload = "[[workload]]\nname = 'program'\nphase = 'final'";
-        let text = format!("{system}\nhistory.model = 'none'\n{workload}\n[run]\nmain = '1s'\n");
-        fs::write(self.0.path().join("s.toml"), text + rest).unwrap();
-    }
+/// The coverage of the only executable, from a command that passes.
+#[track_caller]
+fn coverage_of(project: &Project, line: &str) -> Value {
+    project.dst(&format!("{line} --json")).expect(Exit::Passed).summary()["code_coverage"][0].take()
+}
 
-    #[track_caller]
-    fn dst(&self, line: &str, code: i32) -> Ended {
-        dst(&self.0, line).end().expect(code)
-    }
-
-    /// The coverage of the only executable, from a command that passes.
-    #[track_caller]
-    fn coverage(&self, line: &str) -> Value {
-        self.dst(&format!("{line} --json"), 0).summary()["code_coverage"][0].take()
-    }
-
-    fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.0.path().join(file)).unwrap()
-    }
-
-    /// Checks that measuring changes no digest, although the runs also have breakpoints at atomic instructions and at
-    /// the entry of `function`. Returns the coverage.
-    fn assert_same_digests(&self, function: &str) -> Value {
-        let fault = format!("[[fault]]\nwhen.function = '{function}'\nfor = '1ms'\ndo.pause = 'self'");
-        let during_faults = "[[workload]]\nname = 'program'";
-        // A sweep prints the digests of its failing runs.
-        self.scenario("'./subject'\nargs = ['fail']", &format!("breakpoints = 1.0\n{during_faults}\n{fault}"));
-        let [plain, measured] =
-            ["", "--coverage"].map(|flag| self.dst(&format!("sweep s.toml --seeds 6 --jobs 1 --json {flag}"), 1));
-        let digests = |ended: &Ended| Vec::from_iter(ended.json().iter().filter_map(|it| it.get("digest").cloned()));
-        assert_eq!((digests(&measured).len(), digests(&measured)), (6, digests(&plain)));
-        let mut summary = measured.summary();
-        assert_eq!((&summary["counters"]["pause"], &summary["nondeterministic"]), (&6.into(), &0.into()));
-        assert!(plain.summary().get("code_coverage").is_none());
-        summary["code_coverage"][0].take()
-    }
+/// Checks that measuring changes no digest, although the runs also have breakpoints at atomic instructions and at the
+/// entry of `function`. Returns the coverage.
+fn assert_same_digests(project: &Project, function: &str) -> Value {
+    let fault = format!("[[fault]]\nwhen.function = '{function}'\nfor = '1ms'\ndo.pause = 'self'");
+    let during_faults = "[[workload]]\nname = 'program'";
+    // A sweep prints the digests of its failing runs.
+    write_scenario(project, "'./subject'\nargs = ['fail']", &format!("breakpoints = 1.0\n{during_faults}\n{fault}"));
+    let [plain, measured] = ["", "--coverage"]
+        .map(|flag| project.dst(&format!("sweep s.toml --seeds 6 --jobs 1 --json {flag}")).expect(Exit::BugFound));
+    let digests = |ended: &Ended| Vec::from_iter(ended.json().iter().filter_map(|it| it.get("digest").cloned()));
+    assert_eq!((digests(&measured).len(), digests(&measured)), (6, digests(&plain)));
+    let mut summary = measured.expect_json(json!({ "counters": { "pause": 6 }, "nondeterministic": 0 })).summary();
+    assert!(plain.summary().get("code_coverage").is_none());
+    summary["code_coverage"][0].take()
 }
 
 #[track_caller]
@@ -113,8 +96,8 @@ fn line_of(source: &str, text: &str) -> usize {
 #[ignore = "slow: .ci/run slow"]
 fn functions_and_lines_are_reported_as_they_ran() {
     for flags in ["-g -fPIE -pie", "-g -no-pie", "-g -static"] {
-        let project = Project::in_c(flags);
-        let coverage = project.coverage("sweep s.toml --seeds 2 --verify --coverage=out.info");
+        let project = in_c(flags);
+        let coverage = coverage_of(&project, "sweep s.toml --seeds 2 --verify --coverage=out.info");
         let entered = ["main", "in_thread", "in_child", "only_inlined"];
         assert_entered(&coverage, &entered, &["large_and_unused", "small_and_unused"]);
         assert_eq!(function(&coverage, "only_inlined")["blocks"]["reached"], 0);
@@ -126,90 +109,96 @@ fn functions_and_lines_are_reported_as_they_ran() {
 
 #[test]
 fn the_screen_has_the_files_and_the_largest_functions_that_were_never_entered() {
-    let project = Project::in_c("-g");
-    let screen = project.dst("sweep --coverage s.toml --seeds 1", 0).out;
+    let project = in_c("-g");
+    let screen = project.dst("sweep --coverage s.toml --seeds 1").expect(Exit::Passed).out;
     assert_has(&screen, &["code coverage of subject: ", "subject.c"]);
-    let title = format!("in {}/ that were never entered\n", project.0.path().canonicalize().unwrap().display());
+    let title = format!("in {}/ that were never entered\n", project.directory().canonicalize().unwrap().display());
     let (_, list) = screen.split_once(&title).expect(&screen);
     assert!(list.lines().next().unwrap().ends_with(" bytes  large_and_unused"), "{screen}");
     let listed = |screen: &str| screen.matches(" bytes  ").count();
     // Besides the two unused functions, seven of the eight in `drawn` are not entered.
-    assert_eq!((listed(&screen), listed(&project.dst("sweep s.toml --seeds 1 --coverage -v", 0).out)), (5, 9));
+    assert_eq!(listed(&screen), 5);
+    let verbose = project.dst("sweep s.toml --seeds 1 --coverage -v").expect(Exit::Passed).out;
+    assert_eq!(listed(&verbose), 9);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn measuring_changes_no_digest_beside_other_breakpoints() {
     for flags in ["-O2 -fPIE -pie", "-O2 -no-pie"] {
-        let coverage = Project::in_c(flags).assert_same_digests("watched");
+        let coverage = assert_same_digests(&in_c(flags), "watched");
         assert_entered(&coverage, &["watched", "increment", "in_child"], &["small_and_unused"]);
     }
 }
 
 #[test]
 fn a_program_that_sees_the_breakpoints_is_noticed() {
-    let project = Project::in_c("");
-    project.scenario("'./subject'\nargs = ['introspect']", "");
-    project.dst("sweep s.toml --seeds 1", 0);
-    let summary = project.dst("sweep s.toml --seeds 1 --coverage --json", 3).summary();
+    let project = in_c("");
+    write_scenario(&project, "'./subject'\nargs = ['introspect']", "");
+    project.dst("sweep s.toml --seeds 1").expect(Exit::Passed);
+    let summary = project.dst("sweep s.toml --seeds 1 --coverage --json").expect(Exit::HarnessFailed).summary();
     assert_has(summary["harness_examples"][0]["what"].as_str().unwrap(), &["reads its own machine code"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn shards_merge_to_the_coverage_of_one_sweep_without_the_executable() {
-    let project = Project::in_c("-g");
-    project.scenario("'./subject'\nargs = ['draw']", "");
-    let whole = project.coverage("sweep s.toml --seeds 6 --jobs 1 --coverage=whole.info");
-    assert_eq!(project.coverage("sweep s.toml --seeds 6 --jobs 2 --coverage"), whole);
+    let project = in_c("-g");
+    write_scenario(&project, "'./subject'\nargs = ['draw']", "");
+    let whole = coverage_of(&project, "sweep s.toml --seeds 6 --jobs 1 --coverage=whole.info");
+    assert_eq!(coverage_of(&project, "sweep s.toml --seeds 6 --jobs 2 --coverage"), whole);
     let shard = |index| format!("sweep s.toml --seeds 6 --coverage --shard slice:{index}/6 --results results");
     let shards =
-        BTreeSet::from_iter((1..=6).map(|index| project.coverage(&shard(index))["blocks"]["reached"].as_u64()));
+        BTreeSet::from_iter((1..=6).map(|index| coverage_of(&project, &shard(index))["blocks"]["reached"].as_u64()));
     assert!(shards.last() < Some(&whole["blocks"]["reached"].as_u64()), "no shard may reach all of it: {shards:?}");
-    fs::remove_file(project.0.path().join("subject")).unwrap();
-    assert_eq!(project.coverage("merge results --coverage=merged.info"), whole);
+    fs::remove_file(project.path("subject")).unwrap();
+    assert_eq!(coverage_of(&project, "merge results --coverage=merged.info"), whole);
     assert_eq!(project.read("merged.info"), project.read("whole.info"));
 
-    run(Command::new("sh").args(["-c", "rm results/sweeps/*/*.map"]).current_dir(&project.0), 0);
-    assert_has(&project.dst("merge results", 3).err.join("\n"), &["the code coverage omits"]);
+    project.shell("rm results/sweeps/*/*.map");
+    project.dst("merge results").expect(Exit::HarnessFailed).says("the code coverage omits");
 }
 
 #[test]
 fn a_stripped_executable_has_its_exported_names_and_otherwise_addresses() {
-    let project = Project::in_c("-s -rdynamic");
-    let coverage = project.coverage("sweep s.toml --seeds 1 --coverage");
+    let project = in_c("-s -rdynamic");
+    let coverage = coverage_of(&project, "sweep s.toml --seeds 1 --coverage");
     assert_entered(&coverage, &["in_child"], &["large_and_unused"]);
     let all = coverage["by_function"].as_array().unwrap();
     let unnamed = all.iter().filter(|function| function["name"].as_str().unwrap().starts_with("0x"));
     // These are the eight in `drawn`, and `only_inlined`.
     assert_eq!((unnamed.clone().count(), unnamed.filter(|function| function["entered"] == true).count()), (9, 1));
-    let ended = project.dst("sweep s.toml --seeds 1 --coverage=out.info", 0);
-    assert_has(&(ended.out + &ended.err.join("\n")), &["no symbols for 9 functions", "`out.info` has no records"]);
+    let ended = project.dst("sweep s.toml --seeds 1 --coverage=out.info").expect(Exit::Passed);
+    ended.mentions(&["no symbols for 9 functions", "`out.info` has no records"]);
 }
 
 #[test]
 fn a_child_of_a_shell_is_measured_and_its_script_is_not() {
-    let project = Project::in_c("");
-    project.scenario("'/bin/sh'\nargs = ['-c', '/app/subject; true']\nfiles.'/app/subject'.host = 'subject'", "");
-    let screen = project.dst("sweep s.toml --seeds 1 --coverage", 0).out;
+    let project = in_c("");
+    write_scenario(
+        &project,
+        "'/bin/sh'\nargs = ['-c', '/app/subject; true']\nfiles.'/app/subject'.host = 'subject'",
+        "",
+    );
+    let screen = project.dst("sweep s.toml --seeds 1 --coverage").expect(Exit::Passed).out;
     assert_has(&screen, &["code coverage of subject: ", "other executables: sh ", "not the scripts that it runs"]);
 }
 
 #[test]
 fn it_is_an_error_if_there_is_nothing_to_measure() {
     let native = scenarios(&[("a", "seeds = {}")]);
-    let error = dst(&native, "sweep . --seeds 1 --coverage").end().expect(BAD_INPUT).err.join("\n");
+    let error = native.dst("sweep . --seeds 1 --coverage").expect(Exit::BadInput).err;
     assert_has(&error, &["expected a scenario that runs an executable"]);
-    dst(&native, "sweep . --seeds 1 --results results").end().expect(PASSED);
-    assert_has(&dst(&native, "merge results --coverage").end().expect(BAD_INPUT).err.join("\n"), &["did not measure"]);
+    native.dst("sweep . --seeds 1 --results results").expect(Exit::Passed);
+    native.dst("merge results --coverage").expect(Exit::BadInput).says("did not measure");
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn go_packages_functions_and_lines_are_found_in_a_stripped_file() {
     let build = "CGO_ENABLED=0 go build -ldflags '-s -w' -o subject subject.go";
-    let project = Project::built("subject.go", GO, build);
-    let coverage = project.coverage("sweep s.toml --seeds 2 --coverage=out.info");
+    let project = built("subject.go", GO, build);
+    let coverage = coverage_of(&project, "sweep s.toml --seeds 2 --coverage=out.info");
     // The loader replaces the first instruction of `runtime.gettid`.
     let entered = ["main.main", "main.watched", "main.onlyInlined", "runtime.gettid"];
     assert_entered(&coverage, &entered, &["main.largeAndUnused", "main.inlinedAndUnused"]);
@@ -218,5 +207,5 @@ fn go_packages_functions_and_lines_are_found_in_a_stripped_file() {
     assert_eq!(total - reached, 2);
     let record = assert_lines(&project.read("out.info"), "subject.go", GO);
     assert_has(&record, &[&format!("FN:{},main.watched\n", line_of(GO, "func watched"))]);
-    assert_entered(&project.assert_same_digests("main.watched"), &entered, &["main.largeAndUnused"]);
+    assert_entered(&assert_same_digests(&project, "main.watched"), &entered, &["main.largeAndUnused"]);
 }

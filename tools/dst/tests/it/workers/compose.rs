@@ -2,36 +2,35 @@
 //!
 //! A YAML file needs Docker Compose, so most tests import the normalised JSON that Compose would print for it.
 //!
-//! `Project::image` writes the container image `./layout`, which has only a shell, `cat` and `stat`.
+//! `write_image` writes the container image `./layout`, which has only a shell, `cat` and `stat`.
 
 use std::fs;
 
+use e2e::{Exit, Project, assert_has};
 use regex_lite::Regex;
 use serde_json::json;
 use toml::{Table, toml};
 
-use super::images::Project;
-use super::{BAD_INPUT, INCONCLUSIVE, PASSED};
+use super::images::{isolated_project, only_error, write_image};
 use crate::dst::applications::BANK_PROGRAM;
-use crate::dst::assert_has;
 
 const SCENARIO: &str = "scenarios/programs/app.toml";
 
 /// Imports a file and checks the resulting scenario. Returns its text and its table of roles.
 fn import(project: &Project, file: &str) -> (String, Table) {
-    project.dst(&format!("new scenario {file} app")).expect(PASSED);
-    project.dst("check scenarios --deny-warnings").expect(PASSED);
-    let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
+    project.dst(&format!("new scenario {file} app")).expect(Exit::Passed);
+    project.dst("check scenarios --deny-warnings").expect(Exit::Passed);
+    let text = project.read(SCENARIO);
     let roles = text.parse::<Table>().unwrap()["system"]["roles"].as_table().unwrap().clone();
     (text, roles)
 }
 
 #[test]
 fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check_of_an_image() {
-    let project = Project::new();
+    let project = isolated_project();
     let check = json!({ "Test": ["CMD-SHELL", "echo checked >&2"] });
-    project.image(json!({ "Entrypoint": ["sh", "-c"], "Healthcheck": check }), &[]);
-    project.write("sleep", fs::read("/bin/sleep").unwrap());
+    write_image(&project, json!({ "Entrypoint": ["sh", "-c"], "Healthcheck": check }), &[]);
+    project.write_executable("sleep", fs::read("/bin/sleep").unwrap());
 
     // The image has no `sleep`, so the service mounts that of the host.
     let sleep = json!({ "type": "bind", "source": project.path("sleep"), "target": "/sleep", "read_only": true });
@@ -66,21 +65,19 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
 
 #[test]
 fn the_first_version_of_compose_is_refused() {
-    let project = Project::new();
+    let project = isolated_project();
     project.write("compose.yaml", "services: {}");
 
     // Both commands for Compose are replaced by a script that prints an old version.
-    project.write("old", "#!/bin/sh\necho 1.29.2");
-    project.shell("install -D old bin/docker && install old bin/docker-compose");
-    assert_has(
-        &project.dst("new scenario compose.yaml app").expect(BAD_INPUT).err.concat(),
-        &["in version 2 or later, found neither"],
-    );
+    for command in ["bin/docker", "bin/docker-compose"] {
+        project.write_executable(command, "#!/bin/sh\necho 1.29.2");
+    }
+    project.dst("new scenario compose.yaml app").expect(Exit::BadInput).says("in version 2 or later, found neither");
 }
 
 #[test]
 fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
-    let project = Project::new();
+    let project = isolated_project();
     let services = json!({
         "a": { "volumes": [{ "type": "bind", "source": "/run/docker.sock", "target": "/data" }] },
         "b": { "network_mode": "host", "future": 1, "networks": { "default": { "ipv4_address": "10.1.1.1" } } },
@@ -91,7 +88,7 @@ fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
 
     let keys =
         ["a.volumes (/data)", "daemons", "b.network_mode", "b.future", "b.networks.ipv4_address", "c.healthcheck"];
-    assert_has(&project.error("new scenario c.json app"), &keys);
+    assert_has(&only_error(&project, "new scenario c.json app"), &keys);
     assert!(!project.path("scenarios").exists());
 }
 
@@ -125,8 +122,8 @@ volumes: { data: {} }
 #[test]
 #[ignore = "needs Docker Compose: .ci/run shop"]
 fn each_service_becomes_a_role() {
-    let project = Project::new();
-    project.image(json!({}), &[]);
+    let project = isolated_project();
+    write_image(&project, json!({}), &[]);
     project.write("compose.yaml", APPLICATION);
     project.write("compose.override.yaml", "services: { api: { user: app } }");
     project.write("api.env", "A=1");
@@ -170,10 +167,10 @@ fn each_service_becomes_a_role() {
 #[test]
 #[ignore = "needs Docker Compose: .ci/run shop"]
 fn variables_profiles_and_cycles_are_treated_as_by_compose() {
-    let project = Project::new();
-    project.image(json!({}), &[]);
+    let project = isolated_project();
+    write_image(&project, json!({}), &[]);
     project.write("compose.yaml", "services: { a: { image: a, depends_on: [b] }, b: { image: b, depends_on: [a] } }");
-    assert_has(&project.error("new scenario compose.yaml app"), &["cycle"]);
+    assert_has(&only_error(&project, "new scenario compose.yaml app"), &["cycle"]);
 
     project.write(".env", "COMPOSE_PROFILES=web");
     project.write("compose.yaml", "services: { web: { image: './layout${NO_SUCH_TAG}', profiles: [web] } }");
@@ -183,7 +180,7 @@ fn variables_profiles_and_cycles_are_treated_as_by_compose() {
 
 #[test]
 fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
-    let project = Project::new();
+    let project = isolated_project();
 
     // The tests of `api` need `db`, on which it depends, `mail`, which its environment names, and `worker`, which has
     // the same image. `admin` and `browser` must be left out.
@@ -198,14 +195,14 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
     });
     project.write("c.json", json!({ "services": services }).to_string());
 
-    assert_has(&project.error("new scenario c.json app --service apl -- pytest"), &["did you mean `api`"]);
+    assert_has(&only_error(&project, "new scenario c.json app --service apl -- pytest"), &["did you mean `api`"]);
 
     // Any command will do, even if it writes no report.
-    project.dst("new scenario c.json make --service api -- make test").expect(PASSED);
-    assert_has(&fs::read_to_string(project.path("scenarios/programs/make.toml")).unwrap(), &["tests = {}"]);
+    project.dst("new scenario c.json make --service api -- make test").expect(Exit::Passed);
+    assert_has(&project.read("scenarios/programs/make.toml"), &["tests = {}"]);
 
-    project.dst("new scenario c.json app --exec api -- python -m pytest tests").expect(PASSED);
-    let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
+    project.dst("new scenario c.json app --exec api -- python -m pytest tests").expect(Exit::Passed);
+    let text = project.read(SCENARIO);
     let scenario: Table = text.parse().unwrap();
     let roles = scenario["system"]["roles"].as_table().unwrap();
     assert_eq!(Vec::from_iter(roles.keys()), ["api", "client", "db", "mail", "worker"]);
@@ -219,33 +216,32 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn tests_on_the_host_see_its_files_and_reach_the_published_ports() {
-    let project = Project::new();
+    let project = isolated_project();
     project.write("expected", "ready");
     let ports = json!([{ "target": 7000, "published": "7001", "protocol": "tcp" }]);
     let ledger = json!({ "image": "/", "entrypoint": [*BANK_PROGRAM, "ledger"], "ports": ports });
     let services = json!({ "db": ledger, "console": { "image": "dpage/pgadmin4" } });
     project.write("c.json", json!({ "services": services }).to_string());
-    project.write(
+    project.write_executable(
         "test",
         "#!/bin/bash\nset -e; grep -q ready expected; echo changed >expected; : <>/dev/tcp/127.0.0.1/7001",
     );
-    project.shell("chmod +x test");
 
-    project.dst("new scenario c.json app -- ./test").expect(PASSED);
-    let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
+    project.dst("new scenario c.json app -- ./test").expect(Exit::Passed);
+    let text = project.read(SCENARIO);
     assert_has(&text, &["from = 7001, to = 7000", "#     services.console"]);
 
     // The suite passes, but the ledger calls no other service.
-    assert_has(&project.dst(&format!("sweep {SCENARIO}")).expect(INCONCLUSIVE).out, &["the suite has no fault points"]);
-    assert_eq!(fs::read_to_string(project.path("expected")).unwrap(), "ready");
+    project.dst(&format!("sweep {SCENARIO}")).expect(Exit::Inconclusive).prints("the suite has no fault points");
+    assert_eq!(project.read("expected"), "ready");
 }
 
 #[test]
 fn the_private_keys_of_job_queues_are_exempt() {
-    let project = Project::new();
+    let project = isolated_project();
     project.write("c.json", json!({ "services": { "cache": { "image": "redis:7" } } }).to_string());
-    project.dst("new scenario c.json app -- true").expect(PASSED);
-    let scenario: Table = fs::read_to_string(project.path(SCENARIO)).unwrap().parse().unwrap();
+    project.dst("new scenario c.json app -- true").expect(Exit::Passed);
+    let scenario: Table = project.read(SCENARIO).parse().unwrap();
     let patterns = scenario["system"]["roles"]["client"]["tests"]["exempt"].as_array().unwrap();
     let is_exempt =
         |table: &str| patterns.iter().any(|pattern| Regex::new(pattern.as_str().unwrap()).unwrap().is_match(table));
@@ -260,8 +256,8 @@ fn the_private_keys_of_job_queues_are_exempt() {
 
 #[test]
 fn a_run_says_when_a_node_misses_a_file_of_a_shared_volume() {
-    let project = Project::new();
-    project.image(json!({ "Entrypoint": ["sh", "-c"] }), &[]);
+    let project = isolated_project();
+    write_image(&project, json!({ "Entrypoint": ["sh", "-c"] }), &[]);
 
     // Nodes cannot share a volume: each gets a directory of its own, so the reader fails.
     let volume = |target| json!([{ "type": "volume", "source": "v", "target": target }]);
@@ -278,5 +274,5 @@ fn a_run_says_when_a_node_misses_a_file_of_a_shared_volume() {
     import(&project, "c.json");
 
     let ended = project.dst(&format!("replay {SCENARIO} 1"));
-    assert_has(&(ended.out + &ended.err.concat()), &["reader-0 has asked for a file in /in that only writer-0 has"]);
+    ended.mentions(&["reader-0 has asked for a file in /in that only writer-0 has"]);
 }

@@ -1,21 +1,22 @@
 //! Each way in which a run can take its process with it.
 
+use e2e::{Ended, Exit, run};
 use nix::sys::signal::{Signal, kill};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{BAD_INPUT, BUG_FOUND, Ended, HARNESS_FAILED, INCONCLUSIVE, PASSED, dst, scenarios, sweep, sweep_with};
+use super::{WORKER_MODE, scenarios, start, sweep};
 
-fn exit_code(signature: &str) -> i32 {
-    if signature.starts_with("unknown:") { 4 } else { 1 }
+fn exit_code(signature: &str) -> Exit {
+    if signature.starts_with("unknown:") { Exit::Inconclusive } else { Exit::BugFound }
 }
 
 /// Sweeps seeds 0 to 9, one of which ends like this, and checks that it alone does, with one job and with several.
 fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
     let bad = scenarios(&[("s", params)]);
     let good = scenarios(&[("s", "seeds = {}")]);
-    let reference = sweep(&good, "--seeds 10 --json").end().expect(PASSED).summary();
+    let reference = sweep(&good, "--seeds 10 --json").expect(Exit::Passed).summary();
     assert_eq!(reference["passed"], 10);
-    let begin = |jobs| sweep(&bad, &format!("--seeds 10 --json --jobs {jobs} {flags}"));
+    let begin = |jobs| start(&bad, &format!("sweep . --seeds 10 --json --jobs {jobs} {flags}"));
     // At the same time, since some wait for a run that hangs.
     let one = begin(1);
     let several = begin(3);
@@ -35,16 +36,19 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
     assert_eq!(alike(&one), alike(&several));
     let failure = failures(&several).remove(0);
     for ended in [one, several] {
-        let summary = ended.summary();
         let kind = if signature.starts_with("unknown:") { "unknown" } else { "failed" };
-        assert_eq!((&summary["runs"], &summary["passed"], &summary[kind]), (&10.into(), &9.into(), &1.into()));
+        let expected = json!({
+            "runs": 10,
+            "passed": 9,
+            kind: 1,
+            "failures": [{ "signature": signature, "seed": 3 }],
+            "complete": true,
+            "interrupted": false,
+            "harness_failures": 0,
+        });
+        let summary = ended.expect_json(expected).summary();
         let failure = &summary["failures"][0];
-        assert_eq!(failure["signature"], signature, "{failure}");
-        assert_eq!(failure["seed"], 3);
         assert!(failure["replay"].as_str().unwrap().starts_with("cargo dst replay ./s.toml 3"), "{failure}");
-        assert_eq!(summary["complete"], true);
-        assert_eq!(summary["interrupted"], false);
-        assert_eq!(summary["harness_failures"], 0);
         let ops = |summary: &Value| summary["counters"]["ops_ok"].as_u64().unwrap();
         assert_eq!(ops(&summary), ops(&reference) / 10 * 9, "the counters of the other nine");
     }
@@ -74,7 +78,7 @@ fn a_panic_during_unwinding_reports_both_panics() {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
-    let directory = scenarios(&[(
+    let project = scenarios(&[(
         "s",
         "seeds = { hang = [1], abort = [2], overflow = [3], allocate = [4], exit = [5], succeed = [7] }",
     )]);
@@ -86,18 +90,17 @@ fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
         (5, "process:exit-7", ""),
         (7, "process:exit-0", ""),
     ] {
-        let ended = dst(&directory, &format!("replay s.toml {seed} {flags}")).end().expect(exit_code(signature));
+        let ended = project.dst(&format!("replay s.toml {seed} {flags}")).expect(exit_code(signature));
         let verdict = if signature.starts_with("unknown:") { "UNKNOWN" } else { "FAIL" };
         assert!(ended.out.contains(&format!("{verdict} {signature}\n")), "{}", ended.out);
-        let run =
-            dst(&directory, &format!("replay s.toml {seed} {flags} --json")).end().expect(exit_code(signature)).json();
+        let run = project.dst(&format!("replay s.toml {seed} {flags} --json")).expect(exit_code(signature)).json();
         assert_eq!((run.len(), &run[0]["signature"]), (1, &signature.into()));
     }
     // Its trace goes on to the end of the process.
-    let traced = dst(&directory, "replay s.toml 2 --kind op").end().expect(BUG_FOUND);
+    let traced = project.dst("replay s.toml 2 --kind op").expect(Exit::BugFound);
     assert!(traced.out.matches("invoke Write").count() == 8, "{}", traced.out);
     assert!(traced.out.contains("FAIL process:abort\n"), "{}", traced.out);
-    dst(&directory, "replay s.toml 6").end().expect(PASSED);
+    project.dst("replay s.toml 6").expect(Exit::Passed);
 }
 
 #[test]
@@ -117,7 +120,7 @@ fn an_exit_fails_one_seed_and_names_its_caller() {
     let failure = costs_one_seed("seeds = { exit = [3] }", "", "process:exit-7");
     let text = failure["explanation"].as_str().unwrap();
     assert!(text.starts_with("client-0, in the task spawned at "), "{text}");
-    assert!(text.contains(" called exit(7) at dst/examples/misbehaving.rs:"), "{text}");
+    assert!(text.contains(" called exit(7) at testing/examples/misbehaving.rs:"), "{text}");
 }
 
 #[test]
@@ -136,21 +139,21 @@ fn a_hang_fails_one_seed() {
 fn names_the_place(failure: &Value) {
     let text = failure["explanation"].as_str().unwrap();
     assert!(text.contains("client-0, in "), "{text}");
-    assert!(text.contains("does not return to the simulator: it is at dst/examples/misbehaving.rs:"), "{text}");
+    assert!(text.contains("does not return to the simulator: it is at testing/examples/misbehaving.rs:"), "{text}");
 }
 
 #[test]
 fn a_known_death_is_counted() {
-    let directory = scenarios(&[("s", "seeds = { abort = [1] }\n[expect]\nknown = ['process:abort']")]);
-    let ended = sweep(&directory, "--seeds 3").end().expect(PASSED);
+    let project = scenarios(&[("s", "seeds = { abort = [1] }\n[expect]\nknown = ['process:abort']")]);
+    let ended = sweep(&project, "--seeds 3").expect(Exit::Passed);
     assert!(ended.out.contains("1 run with the known process:abort"), "{}", ended.out);
 }
 
 #[test]
 fn a_huge_timeout_is_accepted_unless_it_overflows() {
-    let directory = scenarios(&[("s", "seeds = {}")]);
-    sweep(&directory, "--seeds 2 --json --verify --timeout 5000000h").end().expect(PASSED);
-    sweep(&directory, "--seeds 2 --json --timeout 18446744073709551615s").end().expect(BAD_INPUT);
+    let project = scenarios(&[("s", "seeds = {}")]);
+    sweep(&project, "--seeds 2 --json --verify --timeout 5000000h").expect(Exit::Passed);
+    sweep(&project, "--seeds 2 --json --timeout 18446744073709551615s").expect(Exit::BadInput);
 }
 
 #[test]
@@ -165,9 +168,9 @@ fn a_flood_of_output_is_truncated_in_the_explanation() {
 fn binary_output_does_not_corrupt_the_reports() {
     let failure = costs_one_seed("seeds = { garbage = [3] }", "", "process:abort");
     assert!(failure["explanation"].as_str().unwrap().contains('\u{fffd}'), "{failure}");
-    let directory = scenarios(&[("s", "seeds = { garbage = [3] }")]);
-    sweep(&directory, "--seeds 4 --junit page.xml --markdown page.md").end().expect(BUG_FOUND);
-    let junit = std::fs::read_to_string(directory.path().join("page.xml")).unwrap();
+    let project = scenarios(&[("s", "seeds = { garbage = [3] }")]);
+    sweep(&project, "--seeds 4 --junit page.xml --markdown page.md").expect(Exit::BugFound);
+    let junit = project.read("page.xml");
     let is_allowed = |c: char| c == '\n' || c == '\t' || !c.is_control();
     assert!(junit.contains("process:abort") && junit.chars().all(is_allowed), "XML has no place for it: {junit:?}");
 }
@@ -188,25 +191,22 @@ fn a_destructor_that_waits_for_a_lock_is_reported_as_a_hang() {
 
 #[test]
 fn a_worker_that_is_killed_repeatedly_is_a_harness_error() {
-    let directory = scenarios(&[("s", "seeds = { stop = [3] }")]);
-    let mut running = sweep(&directory, "--seeds 10 --json --jobs 1");
+    let project = scenarios(&[("s", "seeds = { stop = [3] }")]);
+    let mut running = start(&project, "sweep . --seeds 10 --json --jobs 1");
     for _ in 0..2 {
         running.wait_for("about to misbehave with seed 3");
         kill(running.wait_for_stop(), Signal::SIGKILL).unwrap();
     }
-    let summary = running.end().expect(HARNESS_FAILED).summary();
-    assert_eq!(
-        (&summary["passed"], &summary["failed"], &summary["harness_examples"][0]["seed"]),
-        (&9.into(), &0.into(), &3.into())
-    );
+    let summary = running.end().expect(Exit::HarnessFailed).expect_json(json!({ "passed": 9, "failed": 0 })).summary();
+    assert_eq!(summary["harness_examples"][0]["seed"], 3);
     assert!(summary["harness_examples"][0]["what"].as_str().unwrap().contains("killed by SIGKILL"), "{summary}");
 }
 
 #[test]
 fn a_run_that_was_killed_from_outside_once_is_no_bug() {
-    let directory = scenarios(&[("s", "seeds = { stop = [3] }")]);
+    let project = scenarios(&[("s", "seeds = { stop = [3] }")]);
     for signal in [Signal::SIGKILL, Signal::SIGTERM] {
-        let mut running = sweep(&directory, "--seeds 10 --json --jobs 1");
+        let mut running = start(&project, "sweep . --seeds 10 --json --jobs 1");
         running.wait_for("about to misbehave with seed 3");
         let first = running.wait_for_stop();
         kill(first, signal).unwrap();
@@ -214,7 +214,7 @@ fn a_run_that_was_killed_from_outside_once_is_no_bug() {
         let _ = kill(first, Signal::SIGCONT);
         running.wait_for("about to misbehave with seed 3");
         kill(running.wait_for_stop(), Signal::SIGCONT).unwrap();
-        let summary = running.end().expect(PASSED).summary();
+        let summary = running.end().expect(Exit::Passed).summary();
         assert_eq!((&summary["passed"], &summary["harness_failures"]), (&10.into(), &0.into()), "{signal}");
     }
 }
@@ -222,32 +222,32 @@ fn a_run_that_was_killed_from_outside_once_is_no_bug() {
 #[test]
 fn memory_that_other_runs_took_is_no_bug_of_a_run() {
     let leaks = "seeds = { leak = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19] }";
-    let directory = scenarios(&[("s", leaks)]);
-    let summary = sweep(&directory, "--seeds 20 --json --jobs 1 --memory 256MiB").end().expect(PASSED).summary();
-    assert_eq!((&summary["passed"], &summary["nondeterministic"]), (&20.into(), &0.into()));
+    let project = scenarios(&[("s", leaks)]);
+    let ended = sweep(&project, "--seeds 20 --json --jobs 1 --memory 256MiB").expect(Exit::Passed);
+    ended.expect_json(json!({ "passed": 20, "nondeterministic": 0 }));
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_death_may_be_declared() {
-    let directory = scenarios(&[("s", "seeds = { abort = [1, 2], exit = [3] }")]);
-    let file = directory.path().join("s.toml");
-    let text = std::fs::read_to_string(&file).unwrap();
-    std::fs::write(&file, text + "[expect]\nfails = [\"process:abort\"]\n").unwrap();
+    let project = scenarios(&[("s", "seeds = { abort = [1, 2], exit = [3] }")]);
+    project.write("s.toml", project.read("s.toml") + "[expect]\nfails = [\"process:abort\"]\n");
     for flags in ["", "--verify"] {
-        let summary = sweep(&directory, &format!("--seeds 4 --json {flags}")).end().expect(BUG_FOUND).summary();
-        assert_eq!((&summary["passed"], &summary["counters"]["declared_failures"]), (&3.into(), &2.into()));
-        assert_eq!(summary["failures"][0]["signature"], "process:exit-7");
-        assert_eq!(summary["nondeterministic"], 0);
+        sweep(&project, &format!("--seeds 4 --json {flags}")).expect(Exit::BugFound).expect_json(json!({
+            "passed": 3,
+            "counters": { "declared_failures": 2 },
+            "failures": [{ "signature": "process:exit-7" }],
+            "nondeterministic": 0,
+        }));
     }
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_sweep_completes_although_every_run_dies() {
-    let directory = scenarios(&[("s", "seeds = { abort = [0, 1, 2, 3, 4], exit = [5, 6], panic = [7] }")]);
-    let summary = sweep(&directory, "--seeds 8 --json --jobs 2").end().expect(BUG_FOUND).summary();
-    assert_eq!((&summary["runs"], &summary["failed"]), (&8.into(), &8.into()));
+    let project = scenarios(&[("s", "seeds = { abort = [0, 1, 2, 3, 4], exit = [5, 6], panic = [7] }")]);
+    let ended = sweep(&project, "--seeds 8 --json --jobs 2").expect(Exit::BugFound);
+    let summary = ended.expect_json(json!({ "runs": 8, "failed": 8 })).summary();
     let found = summary["failures"].as_array().unwrap().iter();
     let found: Vec<_> = found.map(|failure| (failure["signature"].as_str().unwrap(), &failure["count"])).collect();
     assert_eq!(found[..2], [("process:abort", &5.into()), ("process:exit-7", &2.into())]);
@@ -256,38 +256,37 @@ fn a_sweep_completes_although_every_run_dies() {
 
 #[test]
 fn a_sweep_with_enough_failures_does_not_wait_for_a_hanging_run() {
-    let directory = scenarios(&[("s", "seeds = { abort = [0], hang = [1] }")]);
-    let summary =
-        sweep(&directory, "--seeds 8 --json --jobs 2 --fail-fast --timeout 1h").end().expect(BUG_FOUND).summary();
-    assert_eq!((&summary["runs"], &summary["failed"]), (&1.into(), &1.into()));
+    let project = scenarios(&[("s", "seeds = { abort = [0], hang = [1] }")]);
+    let ended = sweep(&project, "--seeds 8 --json --jobs 2 --fail-fast --timeout 1h").expect(Exit::BugFound);
+    ended.expect_json(json!({ "runs": 1, "failed": 1 }));
 }
 
 #[test]
 fn the_output_of_a_run_is_kept_apart_from_that_of_a_replay() {
-    let directory = scenarios(&[("s", "seeds = { print = [3] }")]);
+    let project = scenarios(&[("s", "seeds = { print = [3] }")]);
     for line in ["replay s.toml 3 --json", "replay s.toml 3 --json --trace"] {
-        let ended = dst(&directory, line).end().expect(PASSED);
-        assert_eq!(ended.json().last().unwrap()["verdict"], "pass");
-        assert!(ended.err.iter().any(|line| line == "{\"type\":\"summary\",\"runs\":1000000}"), "{:?}", ended.err);
+        let ended = project.dst(line).expect(Exit::Passed);
+        assert_eq!(ended.last()["verdict"], "pass");
+        assert!(ended.err.lines().any(|line| line == "{\"type\":\"summary\",\"runs\":1000000}"), "{ended}");
     }
 }
 
 #[test]
 fn the_output_of_a_run_is_not_taken_for_a_reply_of_its_worker() {
-    let directory = scenarios(&[("s", "seeds = { print = [0, 3, 4] }")]);
-    let ended = sweep(&directory, "--seeds 10 --json --jobs 2").end().expect(PASSED);
+    let project = scenarios(&[("s", "seeds = { print = [0, 3, 4] }")]);
+    let ended = sweep(&project, "--seeds 10 --json --jobs 2").expect(Exit::Passed);
     assert_eq!(ended.json().len(), 1);
     assert_eq!(ended.summary()["passed"], 10);
-    assert_eq!(ended.err.iter().filter(|line| line.contains("1000000")).count(), 3, "{:?}", ended.err);
+    assert_eq!(ended.times_said("1000000"), 3, "{ended}");
 }
 
 #[test]
 fn a_sweep_whose_workers_do_not_start_is_a_harness_error() {
-    let directory = scenarios(&[("s", "seeds = {}")]);
+    let project = scenarios(&[("s", "seeds = {}")]);
     for (workers, why) in [("absent", "exit status: 4"), ("senseless", "117901063 bytes")] {
-        let ended = sweep_with(&directory, "--seeds 1000000 --json --jobs 2", workers).end().expect(HARNESS_FAILED);
-        let summary = ended.summary();
-        assert_eq!((&summary["runs"], &summary["harness_failures"]), (&0.into(), &1.into()), "{workers}");
+        let ended = run(project.command("sweep . --seeds 1000000 --json --jobs 2").env(WORKER_MODE, workers));
+        let summary =
+            ended.expect(Exit::HarnessFailed).expect_json(json!({ "runs": 0, "harness_failures": 1 })).summary();
         let what = summary["harness_examples"][0]["what"].as_str().unwrap();
         assert!(what.contains("a worker process failed to start") && what.contains(why), "{what}");
     }
@@ -300,15 +299,12 @@ fn a_history_that_overwhelms_its_check_is_kept_in_the_bundle() {
         ("hang-check", "--timeout 200ms", "unknown:timeout"),
         ("allocate-check", "--memory 256MiB", "unknown:out-of-memory"),
     ] {
-        let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [1] }}"))]);
+        let project = scenarios(&[("s", &format!("seeds = {{ {how} = [1] }}"))]);
         let summary =
-            sweep(&directory, &format!("--seeds 2 --json --bundles bugs {flags}")).end().expect(INCONCLUSIVE).summary();
+            sweep(&project, &format!("--seeds 2 --json --bundles bugs {flags}")).expect(Exit::Inconclusive).summary();
         let failure = &summary["failures"][0];
         assert_eq!(failure["signature"], signature);
-        let file = |name: &str| {
-            let path = directory.path().join(failure["bundle"].as_str().unwrap()).join(name);
-            std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-        };
+        let file = |name: &str| project.read(format!("{}/{name}", failure["bundle"].as_str().unwrap()));
         let history: Vec<Value> =
             file("history.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         assert!(history.len() > 20 && history.iter().all(|line| line["kind"] == "write"), "{history:?}");

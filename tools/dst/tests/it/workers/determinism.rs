@@ -1,17 +1,18 @@
 //! The same results from any processes, and the event that is not.
 
-use serde_json::Value;
+use e2e::Exit;
+use serde_json::{Value, json};
 
-use super::{BUG_FOUND, HARNESS_FAILED, PASSED, dst, scenarios, sweep};
+use super::{scenarios, sweep};
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn the_result_is_the_same_with_any_number_of_workers() {
-    let directory = scenarios(&[("a", "seeds = { abort = [3], panic = [4, 5] }"), ("b", "seeds = { exit = [0, 6] }")]);
+    let project = scenarios(&[("a", "seeds = { abort = [3], panic = [4, 5] }"), ("b", "seeds = { exit = [0, 6] }")]);
     // `--fail-fast` leaves one failure and the summary.
     for (flags, min_lines) in [("--seeds 20", 4), ("--seeds 20 --fail-fast", 2), ("--seeds 20 --verify", 4)] {
         let lasting = |jobs| {
-            let mut lines = sweep(&directory, &format!("{flags} --json --jobs {jobs}")).end().expect(BUG_FOUND).json();
+            let mut lines = sweep(&project, &format!("{flags} --json --jobs {jobs}")).expect(Exit::BugFound).json();
             let summary = lines.last_mut().unwrap().as_object_mut().unwrap();
             for field in ["wall_seconds", "cpu_seconds", "jobs"] {
                 assert!(summary.remove(field).is_some());
@@ -30,10 +31,9 @@ fn the_result_is_the_same_with_any_number_of_workers() {
 
 #[test]
 fn a_dependency_on_the_process_is_found_and_named() {
-    let directory = scenarios(&[("s", "seeds = { differ = [3] }")]);
-    let ended = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED);
-    let summary = ended.summary();
-    assert_eq!((&summary["runs"], &summary["nondeterministic"]), (&5.into(), &1.into()));
+    let project = scenarios(&[("s", "seeds = { differ = [3] }")]);
+    let ended = sweep(&project, "--seeds 5 --verify --json --jobs 1").expect(Exit::HarnessFailed);
+    let summary = ended.expect_json(json!({ "runs": 5, "nondeterministic": 1 })).summary();
     let harness: &Value = &summary["harness_examples"][0];
     assert_eq!(harness["seed"], 3);
     assert_eq!(harness["replay"], "cargo dst replay ./s.toml 3");
@@ -51,8 +51,8 @@ fn a_dependency_on_the_process_is_found_and_named() {
 #[test]
 fn a_sweep_without_verify_repeats_at_least_one_run() {
     for (how, flags) in [("differ", "--seeds 1"), ("environment", "--for 0s"), ("count", "--seeds 3 --jobs 1")] {
-        let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2] }}"))]);
-        let summary = sweep(&directory, &format!("{flags} --json")).end().expect(HARNESS_FAILED).summary();
+        let project = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2] }}"))]);
+        let summary = sweep(&project, &format!("{flags} --json")).expect(Exit::HarnessFailed).summary();
         let what = summary["harness_examples"][0]["what"].as_str().unwrap();
         assert!(what.contains("the traces diverge"), "{how}: {what}");
     }
@@ -62,34 +62,34 @@ fn a_sweep_without_verify_repeats_at_least_one_run() {
 #[ignore = "slow: .ci/run slow"]
 fn the_same_sample_is_repeated_with_any_jobs_and_shards() {
     // Two periods of the sample differ. The last seed, which is repeated in any case, does not.
-    let directory = scenarios(&[("s", &format!("seeds = {{ differ = {:?} }}", Vec::from_iter(0..106)))]);
+    let project = scenarios(&[("s", &format!("seeds = {{ differ = {:?} }}", Vec::from_iter(0..106)))]);
     let found = |summary: Value| {
         assert_eq!((&summary["runs"], &summary["nondeterministic"]), (&107.into(), &2.into()));
         [0, 1].map(|index| summary["harness_examples"][index]["seed"].as_u64().unwrap())
     };
-    let alone = found(sweep(&directory, "--seeds 107 --jobs 1 --json").end().expect(HARNESS_FAILED).summary());
-    assert_eq!(found(sweep(&directory, "--seeds 107 --jobs 3 --json").end().expect(HARNESS_FAILED).summary()), alone);
+    let alone = found(sweep(&project, "--seeds 107 --jobs 1 --json").expect(Exit::HarnessFailed).summary());
+    assert_eq!(found(sweep(&project, "--seeds 107 --jobs 3 --json").expect(Exit::HarnessFailed).summary()), alone);
     for shard in 1..=3 {
-        sweep(&directory, &format!("--seeds 107 --shard slice:{shard}/3 --results results")).end();
+        sweep(&project, &format!("--seeds 107 --shard slice:{shard}/3 --results results"));
     }
-    assert_eq!(found(dst(&directory, "merge results --json").end().expect(HARNESS_FAILED).summary()), alone);
+    assert_eq!(found(project.dst("merge results --json").expect(Exit::HarnessFailed).summary()), alone);
 }
 
 #[test]
 fn a_repeated_run_shows_its_output_once() {
-    let directory = scenarios(&[("s", "seeds = { print = [0] }")]);
-    let err = sweep(&directory, "--seeds 1").end().expect(PASSED).err;
-    assert_eq!(err.iter().filter(|line| line.contains("about to misbehave")).count(), 1, "{err:#?}");
+    let project = scenarios(&[("s", "seeds = { print = [0] }")]);
+    let ended = sweep(&project, "--seeds 1").expect(Exit::Passed);
+    assert_eq!(ended.times_said("about to misbehave"), 1, "{ended}");
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn state_that_leaks_between_runs_is_found() {
     for (how, jobs) in [("count", 1), ("count", 2), ("environment", 1)] {
-        let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2, 3, 4] }}"))]);
+        let project = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2, 3, 4] }}"))]);
         for seeds in 1..=5 {
             let flags = format!("--seeds {seeds} --verify --json --jobs {jobs}");
-            let summary = sweep(&directory, &flags).end().expect(HARNESS_FAILED).summary();
+            let summary = sweep(&project, &flags).expect(Exit::HarnessFailed).summary();
             assert_eq!(summary["nondeterministic"], seeds, "{how} {flags}");
             let what = summary["harness_examples"][0]["what"].as_str().unwrap();
             assert!(what.contains("the traces diverge") && what.contains("value: "), "{what}");
@@ -99,8 +99,8 @@ fn state_that_leaks_between_runs_is_found() {
 
 #[test]
 fn a_difference_in_polls_alone_is_found_and_named() {
-    let directory = scenarios(&[("s", "seeds = { poll = [3] }")]);
-    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED).summary();
+    let project = scenarios(&[("s", "seeds = { poll = [3] }")]);
+    let summary = sweep(&project, "--seeds 5 --verify --json --jobs 1").expect(Exit::HarnessFailed).summary();
     assert_eq!(summary["nondeterministic"], 1);
     let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.contains("the traces diverge") && what.contains("  first   "), "{what}");
@@ -109,8 +109,8 @@ fn a_difference_in_polls_alone_is_found_and_named() {
 
 #[test]
 fn a_difference_in_timers_alone_is_found_and_named() {
-    let directory = scenarios(&[("s", "seeds = { timer = [3] }")]);
-    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED).summary();
+    let project = scenarios(&[("s", "seeds = { timer = [3] }")]);
+    let summary = sweep(&project, "--seeds 5 --verify --json --jobs 1").expect(Exit::HarnessFailed).summary();
     assert_eq!(summary["nondeterministic"], 1);
     let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.contains("the traces diverge") && what.contains("  first   "), "{what}");
@@ -119,25 +119,24 @@ fn a_difference_in_timers_alone_is_found_and_named() {
 
 #[test]
 fn a_failing_seed_that_does_not_repeat_in_a_fresh_process_has_no_replay_line() {
-    let directory = scenarios(&[("s", "seeds = { panic = [1], panic-later = [3] }")]);
-    let ended = sweep(&directory, "--seeds 5 --jobs 1 --json").end().expect(HARNESS_FAILED);
-    let summary = ended.summary();
-    assert_eq!((&summary["failed"], &summary["nondeterministic"]), (&2.into(), &1.into()));
+    let project = scenarios(&[("s", "seeds = { panic = [1], panic-later = [3] }")]);
+    let ended = sweep(&project, "--seeds 5 --jobs 1 --json").expect(Exit::HarnessFailed);
+    let summary = ended.expect_json(json!({ "failed": 2, "nondeterministic": 1 })).summary();
     let repeats: Vec<_> = summary["failures"].as_array().unwrap().iter().map(|failure| &failure["repeats"]).collect();
     assert_eq!(repeats, [true, false]);
     let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.starts_with("it is not reproducible: in the sweep it failed with panic:"), "{what}");
     assert!(what.contains("in a fresh process it passed\nthe traces diverge"), "{what}");
 
-    let screen = sweep(&directory, "--seeds 5 --jobs 1").end().expect(HARNESS_FAILED).out;
+    let screen = sweep(&project, "--seeds 5 --jobs 1").expect(Exit::HarnessFailed).out;
     assert!(screen.contains("dst replay ./s.toml 1"), "{screen}");
     assert!(screen.contains("    it is not reproducible in a fresh process"), "{screen}");
 }
 
 #[test]
 fn an_intermittent_difference_is_reported_as_such() {
-    let directory = scenarios(&[("s", "seeds = { differ-once = [3] }")]);
-    let summary = sweep(&directory, "--seeds 5 --verify --json --jobs 1").end().expect(HARNESS_FAILED).summary();
+    let project = scenarios(&[("s", "seeds = { differ-once = [3] }")]);
+    let summary = sweep(&project, "--seeds 5 --verify --json --jobs 1").expect(Exit::HarnessFailed).summary();
     assert_eq!(summary["nondeterministic"], 1);
     let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.contains("the difference is intermittent"), "{what}");
@@ -145,8 +144,7 @@ fn an_intermittent_difference_is_reported_as_such() {
 
 #[test]
 fn a_run_that_dies_twice_in_the_same_way_is_deterministic() {
-    let directory = scenarios(&[("s", "seeds = { abort = [1] }")]);
-    let summary = sweep(&directory, "--seeds 3 --verify --json").end().expect(BUG_FOUND).summary();
-    assert_eq!(summary["failures"][0]["signature"], "process:abort");
-    assert_eq!(summary["nondeterministic"], 0);
+    let project = scenarios(&[("s", "seeds = { abort = [1] }")]);
+    let ended = sweep(&project, "--seeds 3 --verify --json").expect(Exit::BugFound);
+    ended.expect_json(json!({ "failures": [{ "signature": "process:abort" }], "nondeterministic": 0 }));
 }

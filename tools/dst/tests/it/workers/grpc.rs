@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use super::images::Project;
-use super::{BUG_FOUND, PASSED};
-use crate::dst::assert_has;
+use e2e::{Exit, Project, assert_has};
+
+use super::images::isolated_project;
 use crate::protocols::tshark::assert_agreement;
 
 fn file(name: &str) -> String {
@@ -12,7 +12,7 @@ fn file(name: &str) -> String {
 }
 
 fn counter(case: &str) -> Project {
-    let project = Project::new();
+    let project = isolated_project();
     project.write("counter.py", file("counter.py"));
     project.write("a.toml", file("counter.toml").replace("retry", case));
     project
@@ -21,9 +21,9 @@ fn counter(case: &str) -> Project {
 #[test]
 #[ignore = "needs etcd and tshark: .ci/run tshark"]
 fn tshark_agrees_on_the_traffic_of_etcdctl() {
-    let project = Project::new();
+    let project = isolated_project();
     project.write("a.toml", file("etcd.toml"));
-    project.dst("export a.toml 1 --pcap run.pcapng").expect(PASSED);
+    project.dst("export a.toml 1 --pcap run.pcapng").expect(Exit::Passed);
     let expected = [r#"KV/Put {1: "colour", 2: "green"}"#, "KV/Range: OUT_OF_RANGE", "Maintenance/Snapshot: {"];
     assert_has(&assert_agreement(&project.path("run.pcapng"), "2379"), &expected);
 
@@ -35,7 +35,7 @@ fn tshark_agrees_on_the_traffic_of_etcdctl() {
 #[ignore = "needs grpcio: .ci/run applications"]
 fn attempts_find_and_explain_a_repeated_call() {
     let project = counter("retry");
-    let summary = project.dst("sweep a.toml --seeds 2 --jobs 1 --json").expect(BUG_FOUND).summary();
+    let summary = project.dst("sweep a.toml --seeds 2 --jobs 1 --json").expect(Exit::BugFound).summary();
     assert_eq!(summary["failures"][0]["signature"], "program:wrong-result:shop.v1.Counter/Add");
     let expected = [
         r#"api-0 asks store-0 `Counter/Add {1: "order-"#,
@@ -43,13 +43,13 @@ fn attempts_find_and_explain_a_repeated_call() {
         r#"{1: "count 1"}` is lost"#,
         r#"and gets `Counter/Add: OK {1: "count 2"}`"#,
     ];
-    assert_has(&project.dst("explain a.toml 1 --text").expect(PASSED).out, &expected);
+    assert_has(&project.dst("explain a.toml 1 --text").expect(Exit::Passed).out, &expected);
 }
 
 #[test]
 #[ignore = "needs grpcio: .ci/run applications"]
 fn attempts_accept_a_harmless_retry_and_an_error_status() {
     for case in ["deduplicate", "give-up"] {
-        counter(case).dst("sweep a.toml --seeds 4 --jobs 1").expect(PASSED);
+        counter(case).dst("sweep a.toml --seeds 4 --jobs 1").expect(Exit::Passed);
     }
 }

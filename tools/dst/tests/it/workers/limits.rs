@@ -1,20 +1,19 @@
 //! Tests that a run which reaches a limit of the harness or of the host is never reported as a bug of the system.
 //!
-//! Most use the system of `examples/misbehaving.rs`, whose parameter `seeds` says what it does with which seeds. To
+//! Most use the system of the example `misbehaving`, whose parameter `seeds` says what it does with which seeds. To
 //! `crawl` is to make progress for ever, `hang-later` hangs only in a process that has made a run before, and `stop`
 //! stops the worker process with a signal.
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
+use e2e::{Exit, run};
 use nix::sys::signal::{Signal, kill};
 use seedbed_programs::program::Executable;
+use serde_json::json;
 
-use super::{
-    BAD_INPUT, HARNESS_FAILED, INCONCLUSIVE, PASSED, dst, launch, program, scenarios, sweep, with_enough_time,
-};
+use super::{misbehaving, scenarios, start, sweep, through_shell, with_enough_time};
 
 /// These runs never end, so no host is fast enough for them.
 const SLOW: &str = "seeds = { crawl = [0, 1, 2, 3, 4] }";
@@ -22,28 +21,30 @@ const SLOW: &str = "seeds = { crawl = [0, 1, 2, 3, 4] }";
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_run_that_is_still_making_progress_is_unknown() {
-    let directory = scenarios(&[("s", SLOW)]);
+    let project = scenarios(&[("s", SLOW)]);
     for flags in ["", "--verify", "--bundles bugs"] {
         // The sweep abandons the scenario after three such runs.
-        let summary =
-            sweep(&directory, &format!("--seeds 5 --json --timeout 5ms {flags}")).end().expect(INCONCLUSIVE).summary();
-        assert_eq!(summary["verdict"], "unknown");
-        assert_eq!(summary["failed"], 0);
-        assert_eq!(summary["unknown"], 3);
-        assert_eq!(summary["failures"][0]["signature"], "unknown:timeout");
-        assert!(summary["failures"][0]["explanation"].as_str().unwrap().contains("raise --timeout"), "{summary}");
-        assert_eq!(summary["scenarios"][0]["abandoned"], true);
-        assert_eq!(summary["complete"], false);
+        let ended = sweep(&project, &format!("--seeds 5 --json --timeout 5ms {flags}")).expect(Exit::Inconclusive);
+        let expected = json!({
+            "verdict": "unknown",
+            "failed": 0,
+            "unknown": 3,
+            "scenarios": [{ "abandoned": true }],
+            "complete": false,
+        });
+        let failure = &ended.expect_json(expected).summary()["failures"][0];
+        assert_eq!(failure["signature"], "unknown:timeout");
+        assert!(failure["explanation"].as_str().unwrap().contains("raise --timeout"), "{failure}");
     }
 }
 
 #[test]
 fn the_run_up_to_a_moment_has_the_same_limits_and_leaves_nothing_behind() {
-    let directory = scenarios(&[("s", SLOW)]);
-    let entries = || fs::read_dir(&directory).unwrap().count();
+    let project = scenarios(&[("s", SLOW)]);
+    let entries = || fs::read_dir(project.directory()).unwrap().count();
     let before = entries();
     let line = "replay s.toml 0 --timeout 50ms --break-at 1h --node client-0 --copy-files copy";
-    let error = dst(&directory, line).end().expect(BAD_INPUT).err.concat();
+    let error = project.dst(line).expect(Exit::BadInput).err;
     assert!(error.contains("exceeded --timeout"), "{error}");
     assert_eq!(entries(), before);
 }
@@ -51,12 +52,12 @@ fn the_run_up_to_a_moment_has_the_same_limits_and_leaves_nothing_behind() {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn an_unknown_run_reports_its_progress_and_its_use_of_cpu_time() {
-    let directory = scenarios(&[("s", SLOW), ("check", "seeds = { hang-check = [0] }")]);
-    let slow = dst(&directory, "replay s.toml 0 --timeout 200ms").end().expect(INCONCLUSIVE).out;
+    let project = scenarios(&[("s", SLOW), ("check", "seeds = { hang-check = [0] }")]);
+    let slow = project.dst("replay s.toml 0 --timeout 200ms").expect(Exit::Inconclusive).out;
     assert!(slow.contains("of virtual time, in the main phase"), "{slow}");
     assert!(slow.contains("% client-0"), "{slow}");
 
-    let check = dst(&directory, "replay check.toml 0 --timeout 200ms").end().expect(INCONCLUSIVE).out;
+    let check = project.dst("replay check.toml 0 --timeout 200ms").expect(Exit::Inconclusive).out;
     assert!(check.contains("it had reached 2.") && check.contains("% the checks"), "{check}");
 }
 
@@ -69,7 +70,7 @@ fn an_unknown_run_names_the_nodes_of_an_endless_exchange() {
     let flags = "-w broadcast --node-count 2 --time-limit 3600 --rate 1 --seeds 1";
     let screen = with_enough_time(|limit| {
         let line = format!("maelstrom test {flags} --timeout {limit} --bin {} -- maelstrom storm", subject.display());
-        let screen = dst(&scenarios(&[]), &line).end().expect(INCONCLUSIVE).out;
+        let screen = misbehaving().dst(&line).expect(Exit::Inconclusive).out;
         let screen = Vec::from_iter(screen.split_whitespace()).join(" ");
         // The exchange begins with the first broadcast.
         screen.contains("node-1 -> node-0 (").then_some(screen)
@@ -84,15 +85,15 @@ fn an_unknown_run_names_the_nodes_of_an_endless_exchange() {
 /// The program executes a few instructions for each megabyte that the simulator generates.
 #[test]
 fn an_unknown_run_names_the_system_call_that_used_the_time() {
-    let directory = tempfile::tempdir().unwrap();
+    let project = misbehaving();
     let source =
         "#include <sys/random.h>\nchar bytes[4 << 20]; int main() { for (;;) getrandom(bytes, sizeof bytes, 0); }";
-    fs::write(directory.path().join("draws.c"), source).unwrap();
-    assert!(Command::new("cc").args(["draws.c", "-o", "draws"]).current_dir(&directory).status().unwrap().success());
+    project.write("draws.c", source);
+    project.shell("cc draws.c -o draws");
 
     let screen = with_enough_time(|limit| {
         let screen =
-            dst(&directory, &format!("test --seeds 1 --timeout {limit} -- ./draws")).end().expect(INCONCLUSIVE).out;
+            project.dst(&format!("test --seeds 1 --timeout {limit} -- ./draws")).expect(Exit::Inconclusive).out;
         screen.contains("% in getrandom").then_some(screen)
     });
     assert!(screen.contains("% the simulator ("), "{screen}");
@@ -100,54 +101,48 @@ fn an_unknown_run_names_the_system_call_that_used_the_time() {
 
 #[test]
 fn no_command_takes_a_slow_run_for_a_bug() {
-    let directory = scenarios(&[("s", SLOW)]);
+    let project = scenarios(&[("s", SLOW)]);
 
     // The table `[replay]` makes the scenario a saved run.
-    let kept = fs::read_to_string(directory.path().join("s.toml")).unwrap() + "[replay]\nseed = 1\ndigest = ''\n";
-    fs::write(directory.path().join("kept.toml"), kept).unwrap();
-    for (line, code, text) in [
-        ("replay s.toml 1", INCONCLUSIVE, "UNKNOWN unknown:timeout"),
-        ("replay s.toml 1 --trace", INCONCLUSIVE, "UNKNOWN unknown:timeout"),
-        ("sweep kept.toml --refresh", INCONCLUSIVE, "INCONCLUSIVE, the time limit was reached: 1 run"),
-        ("shrink s.toml 1", BAD_INPUT, "--timeout"),
-        ("explain s.toml 1 --text", PASSED, "UNKNOWN unknown:timeout"),
+    let kept = project.read("s.toml") + "[replay]\nseed = 1\ndigest = ''\n";
+    project.write("kept.toml", kept);
+    for (line, exit, text) in [
+        ("replay s.toml 1", Exit::Inconclusive, "UNKNOWN unknown:timeout"),
+        ("replay s.toml 1 --trace", Exit::Inconclusive, "UNKNOWN unknown:timeout"),
+        ("sweep kept.toml --refresh", Exit::Inconclusive, "INCONCLUSIVE, the time limit was reached: 1 run"),
+        ("shrink s.toml 1", Exit::BadInput, "--timeout"),
+        ("explain s.toml 1 --text", Exit::Passed, "UNKNOWN unknown:timeout"),
     ] {
-        let ended = dst(&directory, &format!("{line} --timeout 5ms")).end().expect(code);
-        let printed = ended.out + &ended.err.join("\n");
-        assert!(printed.contains(text), "{line}:\n{printed}");
+        project.dst(&format!("{line} --timeout 5ms")).expect(exit).mentions(&[text]);
     }
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_hang_that_does_not_repeat_is_unknown() {
-    let directory = scenarios(&[("s", "seeds = { hang-later = [1] }")]);
-    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 200ms").end().expect(INCONCLUSIVE).summary();
-    assert_eq!(summary["verdict"], "unknown");
-    assert_eq!(summary["failed"], 0);
-    assert_eq!(summary["unknown"], 1);
+    let project = scenarios(&[("s", "seeds = { hang-later = [1] }")]);
+    let ended = sweep(&project, "--seeds 2 --jobs 1 --json --timeout 200ms").expect(Exit::Inconclusive);
+    ended.expect_json(json!({ "verdict": "unknown", "failed": 0, "unknown": 1 }));
 }
 
 /// A worker that is stopped gets as little CPU time as one on a very busy host.
 #[test]
 fn time_without_a_processor_does_not_count() {
-    let directory = scenarios(&[("s", "seeds = { stop-midway = [0] }")]);
-    let mut running = sweep(&directory, "--seeds 1 --timeout 3s");
+    let project = scenarios(&[("s", "seeds = { stop-midway = [0] }")]);
+    let mut running = start(&project, "sweep . --seeds 1 --timeout 3s");
     let worker = running.wait_for_stop();
 
     // The worker stays stopped for longer than the timeout.
     std::thread::sleep(Duration::from_secs(4));
     kill(worker, Signal::SIGCONT).unwrap();
-    running.end().expect(PASSED);
+    running.end().expect(Exit::Passed);
 }
 
 #[test]
 fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
-    let directory = scenarios(&[("s", "seeds = { stop = [0] }")]);
-    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 6s").end().expect(HARNESS_FAILED).summary();
-    assert_eq!(summary["passed"], 1);
-    assert_eq!(summary["failed"], 0);
-    assert_eq!(summary["nondeterministic"], 0);
+    let project = scenarios(&[("s", "seeds = { stop = [0] }")]);
+    let ended = sweep(&project, "--seeds 2 --jobs 1 --json --timeout 6s").expect(Exit::HarnessFailed);
+    let summary = ended.expect_json(json!({ "passed": 1, "failed": 0, "nondeterministic": 0 })).summary();
     assert!(summary["harness_examples"][0]["what"].as_str().unwrap().contains("no CPU time for 30s"), "{summary}");
 }
 
@@ -155,11 +150,10 @@ fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
 #[ignore = "slow: .ci/run slow"]
 fn a_limit_of_the_host_is_named() {
     for (misbehaviour, limit, cause) in [("allocate", "-d 400000", "`ulimit -d`"), ("hang", "-S -t 1", "`ulimit -t`")] {
-        let directory = scenarios(&[("s", &format!("seeds = {{ {misbehaviour} = [0] }}"))]);
-        let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("ulimit {limit} && exec \"$0\" \"$@\"")]).arg(program());
-        let summary =
-            launch(shell, &directory, "sweep s.toml --seeds 1 --json", "").end().expect(HARNESS_FAILED).summary();
+        let project = scenarios(&[("s", &format!("seeds = {{ {misbehaviour} = [0] }}"))]);
+        let script = format!("ulimit {limit} && exec \"$0\" \"$@\"");
+        let mut shell = through_shell(&project, &script, "sweep s.toml --seeds 1 --json");
+        let summary = run(&mut shell).expect(Exit::HarnessFailed).summary();
         assert_eq!(summary["failed"], 0);
         assert!(summary["harness_examples"][0]["what"].as_str().unwrap().contains(cause), "{summary}");
     }

@@ -1,6 +1,6 @@
 //! Tests that run `dst` as a real process with worker processes, and their shared helpers.
 //!
-//! Most use the system of `examples/misbehaving.rs`, which hangs, aborts or leaks with chosen seeds. Whatever one seed
+//! Most use the system of the example `misbehaving`, which hangs, aborts or leaks with chosen seeds. Whatever one seed
 //! does, the sweep must name it, report the results of all other seeds, and leave no process behind.
 
 #![cfg(target_os = "linux")]
@@ -66,26 +66,18 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Once};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use e2e::{Ended, Project, example};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde_json::Value;
-use tempfile::TempDir;
 
-// The exit codes of `dst`.
-const PASSED: i32 = 0;
-const BUG_FOUND: i32 = 1;
-const BAD_INPUT: i32 = 2;
-const HARNESS_FAILED: i32 = 3;
-const INCONCLUSIVE: i32 = 4;
-
-/// The default directory in which the commands save their failing runs, so that the user's own store is left alone.
-const STORE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/store");
+/// The variable with a mode in which the workers themselves misbehave. `misbehaving.rs` lists the modes.
+const WORKER_MODE: &str = "MISBEHAVING_WORKER";
 
 /// The copy of a file with this name in a bundle, a store or the directory of a sweep.
 fn copy_in(directory: &Path, name: &str) -> Option<PathBuf> {
@@ -93,20 +85,47 @@ fn copy_in(directory: &Path, name: &str) -> Option<PathBuf> {
     entries.map(|entry| entry.unwrap().path().join(name)).find(|copy| copy.exists())
 }
 
-/// A directory with a scenario `NAME.toml` for each pair of a name and the parameters of its system.
-fn scenarios(all: &[(&str, &str)]) -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
+/// The path of the `dst` that has the misbehaving system.
+pub(crate) fn program() -> PathBuf {
+    example("misbehaving")
+}
+
+/// An empty project for that `dst`.
+fn misbehaving() -> Project {
+    reset_signals_of_children();
+    // The empty mode means ordinary workers. Without the variable, no run would stop its worker.
+    Project::new(program()).with_env(WORKER_MODE, "")
+}
+
+/// A project with a scenario `NAME.toml` for each pair of a name and the parameters of its system.
+fn scenarios(all: &[(&str, &str)]) -> Project {
+    let project = misbehaving();
     for (name, params) in all {
         let text = format!(
             "[system]\nname = \"misbehaving\"\n{params}\n[run]\nmain = \"2s\"\n[[workload]]\nname = \"mixed\"\n"
         );
-        fs::write(directory.path().join(format!("{name}.toml")), text).unwrap();
+        project.write(format!("{name}.toml"), text);
     }
-    directory
+    project
+}
+
+/// Sweeps all scenarios of a project, with flags such as `--seeds 7`.
+#[track_caller]
+fn sweep(project: &Project, flags: &str) -> Ended {
+    project.dst(&format!("sweep . {flags}"))
+}
+
+/// A command in which a shell script starts `dst`, with `exec "$0" "$@"`.
+fn through_shell(project: &Project, script: &str, line: &str) -> Command {
+    let mut shell = project.command_of("sh", "-c");
+    shell.arg(script).arg(program()).args(line.split_whitespace());
+    shell
 }
 
 /// A command that is still running.
 struct Running {
+    /// Its command line, for the message of a failed assertion.
+    command: String,
     child: Child,
     /// The thread that collects its standard output.
     out: JoinHandle<String>,
@@ -118,53 +137,17 @@ struct Running {
     workers: BTreeSet<i32>,
 }
 
-/// The exit status and the output of a command.
-struct Ended {
-    status: ExitStatus,
-    out: String,
-    err: Vec<String>,
-}
-
-/// Starts a sweep of all scenarios in a directory, with flags such as `--seeds 7`.
-fn sweep(directory: &TempDir, flags: &str) -> Running {
-    sweep_with(directory, flags, "")
-}
-
-/// Starts any command in a directory, such as `replay s.toml 1`.
-fn dst(directory: &TempDir, line: &str) -> Running {
-    start(directory, line, "")
-}
-
-/// Like [`sweep`], with a mode in which the workers themselves misbehave. `misbehaving.rs` lists the modes.
-fn sweep_with(directory: &TempDir, flags: &str, worker_mode: &str) -> Running {
-    start(directory, &format!("sweep . {flags}"), worker_mode)
-}
-
-fn start(directory: &TempDir, line: &str, worker_mode: &str) -> Running {
-    launch(Command::new(program()), directory, line, worker_mode)
+/// Starts a command of `dst` in the background, such as `replay s.toml 1`.
+fn start(project: &Project, line: &str) -> Running {
+    Running::start(&mut project.command(line))
 }
 
 /// Like [`start`], for a command that a test will stop with `SIGSTOP`. It gets a process group of its own.
 ///
 /// Linux sends `SIGHUP` to a whole group that becomes orphaned while one of its members is stopped; see _exit(2).
 /// Without a shell with job control, that happens to the group of the tests whenever a supervised command exits.
-fn start_stoppable(directory: &TempDir, line: &str, worker_mode: &str) -> Running {
-    let mut command = Command::new(program());
-    command.process_group(0);
-    launch(command, directory, line, worker_mode)
-}
-
-/// The path of the `dst` that has the misbehaving system.
-pub(crate) fn program() -> PathBuf {
-    example("misbehaving")
-}
-
-fn example(name: &str) -> PathBuf {
-    // This test is `target/PROFILE/deps/NAME`, and Cargo puts the examples beside `deps`.
-    let test = std::env::current_exe().unwrap();
-    let program = test.ancestors().nth(2).unwrap().join("examples").join(name);
-    assert!(program.exists(), "first: cargo build --package seedbed-tools --example {name}");
-    program
+fn start_stoppable(project: &Project, line: &str) -> Running {
+    Running::start(project.command(line).process_group(0))
 }
 
 /// Gives the children of this process the default actions of the signals that the tests send or provoke.
@@ -186,36 +169,6 @@ fn reset_signals_of_children() {
     });
 }
 
-/// Appends the words of `line` to the arguments of `command`, and starts it in a directory.
-///
-/// `worker_mode` is as for [`sweep_with`], or empty for ordinary workers.
-fn launch(mut command: Command, directory: &TempDir, line: &str, worker_mode: &str) -> Running {
-    reset_signals_of_children();
-    if command.get_envs().all(|(name, _)| name != "DST_STORE") {
-        command.env("DST_STORE", STORE);
-    }
-    let mut child = command
-        .args(line.split_whitespace())
-        .current_dir(directory.path())
-        .env("MISBEHAVING_WORKER", worker_mode)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-
-    // A thread drains each pipe, so that the command never blocks on its output.
-    let mut stdout = child.stdout.take().unwrap();
-    let stderr = child.stderr.take().unwrap();
-    let out = thread::spawn(move || {
-        let mut text = String::new();
-        stdout.read_to_string(&mut text).unwrap();
-        text
-    });
-    let (lines, err) = mpsc::channel();
-    thread::spawn(move || BufReader::new(stderr).lines().map_while(Result::ok).try_for_each(|line| lines.send(line)));
-    Running { child, out, err, received: Vec::new(), workers: BTreeSet::new() }
-}
-
 /// Calls `attempt` with longer and longer values for `--timeout`, until it returns a value.
 ///
 /// A test of a hang takes as long as its limit, so the limit should be short. But a program must get to its hang within
@@ -226,6 +179,25 @@ fn with_enough_time<T>(attempt: impl FnMut(&str) -> Option<T>) -> T {
 }
 
 impl Running {
+    /// Starts a command that a [`Project`] has made.
+    fn start(command: &mut Command) -> Running {
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+
+        // A thread drains each pipe, so that the command never blocks on its output.
+        let mut stdout = child.stdout.take().unwrap();
+        let stderr = child.stderr.take().unwrap();
+        let out = thread::spawn(move || {
+            let mut text = String::new();
+            stdout.read_to_string(&mut text).unwrap();
+            text
+        });
+        let (lines, err) = mpsc::channel();
+        thread::spawn(move || {
+            BufReader::new(stderr).lines().map_while(Result::ok).try_for_each(|line| lines.send(line))
+        });
+        Running { command: format!("{command:?}"), child, out, err, received: Vec::new(), workers: BTreeSet::new() }
+    }
+
     fn pid(&self) -> Pid {
         Pid::from_raw(self.child.id() as i32)
     }
@@ -288,31 +260,8 @@ impl Running {
             assert!(Instant::now() < deadline, "workers are left over");
             thread::sleep(Duration::from_millis(10));
         }
-        Ended { status, out: self.out.join().unwrap(), err: self.received }
-    }
-}
-
-impl Ended {
-    #[track_caller]
-    fn expect(self, code: i32) -> Ended {
-        assert_eq!(self.status.code(), Some(code), "\n{}\n{}", self.out, self.err.join("\n"));
-        self
-    }
-
-    /// `None` if the command was inconclusive, as it is if a run reaches a limit.
-    fn if_conclusive(self) -> Option<Ended> {
-        (self.status.code() != Some(INCONCLUSIVE)).then_some(self)
-    }
-
-    /// Parses each line of the standard output as JSON.
-    fn json(&self) -> Vec<Value> {
-        self.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
-    }
-
-    fn summary(&self) -> Value {
-        let last = self.json().pop().expect("some output");
-        assert_eq!(last["type"], "summary");
-        last
+        let err = self.received.into_iter().map(|line| line + "\n").collect();
+        Ended { command: self.command, status, out: self.out.join().unwrap(), err }
     }
 }
 

@@ -7,9 +7,9 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tempfile::TempDir;
+use e2e::{Exit, Project, run};
 
-use super::{BAD_INPUT, PASSED, dst, launch, program, scenarios};
+use super::{program, scenarios};
 
 /// What a command does if the file that it wrote before is still there.
 #[derive(Clone, Copy, PartialEq)]
@@ -59,22 +59,21 @@ const IMPLIED: [(&str, &str); 3] = [
     ("man .", "dst-sweep.1"),
 ];
 
-/// A directory with the inputs of all commands, and with things that no command may replace.
-fn project() -> TempDir {
+/// A project with the inputs of all commands, and with things that no command may replace.
+fn project() -> Project {
     let project = scenarios(&[("calm", "seeds = {}"), ("panics", "seeds = { panic = [1] }")]);
-    let at = |name| project.path().join(name);
-    dst(&project, "sweep calm.toml --seeds 1 --results results").end().expect(PASSED);
+    project.dst("sweep calm.toml --seeds 1 --results results").expect(Exit::Passed);
     let read = "{:process 0, :type :invoke, :f :read, :value nil}\n{:process 0, :type :ok, :f :read, :value 1}\n";
-    fs::write(at("stale.edn"), read).unwrap();
-    fs::create_dir(at("directory")).unwrap();
-    symlink("calm.toml", at("link")).unwrap();
-    symlink("nowhere", at("dangling")).unwrap();
-    assert!(Command::new("mkfifo").arg(at("fifo")).status().unwrap().success());
+    project.write("stale.edn", read);
+    fs::create_dir(project.path("directory")).unwrap();
+    symlink("calm.toml", project.path("link")).unwrap();
+    symlink("nowhere", project.path("dangling")).unwrap();
+    project.shell("mkfifo fifo");
     project
 }
 
-fn line(project: &TempDir, command: &str, out: &str) -> String {
-    let sweep = fs::read_dir(project.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path();
+fn line(project: &Project, command: &str, out: &str) -> String {
+    let sweep = fs::read_dir(project.path("results/sweeps")).unwrap().next().unwrap().unwrap().path();
     command.replace("OUT", out).replace("SWEEP", sweep.to_str().unwrap())
 }
 
@@ -95,23 +94,22 @@ fn contents(directory: &Path) -> BTreeMap<PathBuf, (u64, Vec<u8>)> {
 
 /// Asserts that a command ends with one error about `out`, has printed no result, and has changed no file.
 #[track_caller]
-fn assert_refuses(project: &TempDir, program: Command, line: &str, out: &str) {
-    let before = contents(project.path());
-    let ended = launch(program, project, line, "").end();
-    let err = ended.err.join("\n");
-    assert_eq!((ended.status.code(), &*ended.out), (Some(2), ""), "{line}\n{err}");
-    let error = err.split_once("error: ").expect(&err).1;
-    assert!(error.contains(out) && error.contains("help: ") && !error.contains(".tmp\""), "{line}\n{err}");
-    let after = contents(project.path());
+fn assert_refuses(project: &Project, mut command: Command, out: &str) {
+    let before = contents(project.directory());
+    let ended = run(&mut command).expect(Exit::BadInput);
+    assert_eq!(ended.out, "", "{ended}");
+    let error = ended.err.split_once("error: ").expect(&ended.err).1;
+    assert!(error.contains(out) && error.contains("help: ") && !error.contains(".tmp\""), "{ended}");
+    let after = contents(project.directory());
     // `maelstrom` has written its scenario before its sweep begins.
     let changed =
         before.iter().find(|(path, old)| after.get(*path) != Some(old) && !path.iter().any(|it| it == "store"));
-    assert_eq!(changed.map(|(path, _)| path), None, "{line}");
+    assert_eq!(changed.map(|(path, _)| path), None, "{command:?}");
 }
 
 #[track_caller]
-fn refuses(project: &TempDir, command: &str, out: &str) {
-    assert_refuses(project, Command::new(program()), &line(project, command, out), out.trim_end_matches("/out"));
+fn refuses(project: &Project, command: &str, out: &str) {
+    assert_refuses(project, project.command(&line(project, command, out)), out.trim_end_matches("/out"));
 }
 
 #[test]
@@ -135,14 +133,14 @@ fn each_command_refuses_an_invalid_output_path() {
 #[ignore = "slow: .ci/run slow"]
 fn a_command_replaces_only_its_own_unedited_output() {
     let project = project();
-    let file = project.path().join("out");
+    let file = project.path("out");
     for (command, again) in FILES {
         let writes = || {
             let old = fs::metadata(&file).map(|old| old.ino()).ok();
             // The open file keeps its inode number from being used again.
             let _old = fs::File::open(&file);
-            let ended = dst(&project, &line(&project, command, "out")).end();
-            assert_ne!(fs::metadata(&file).map(|new| new.ino()).ok(), old, "{command}\n{}", ended.err.join("\n"));
+            let ended = project.dst(&line(&project, command, "out"));
+            assert_ne!(fs::metadata(&file).map(|new| new.ino()).ok(), old, "{ended}");
         };
         // As from mktemp(1).
         fs::write(&file, "").unwrap();
@@ -160,19 +158,18 @@ fn a_command_replaces_only_its_own_unedited_output() {
             refuses(&project, command, "out");
         }
     }
-    dst(&project, "explain calm.toml 0 -o page").end().expect(PASSED);
+    project.dst("explain calm.toml 0 -o page").expect(Exit::Passed);
     refuses(&project, "sweep calm.toml --seeds 1 --junit OUT", "page");
 }
 
 #[test]
 fn a_name_that_the_command_chooses_is_checked_too() {
     let project = project();
-    fs::create_dir_all(project.path().join("scenarios/etcd")).unwrap();
     for (command, file) in IMPLIED {
-        fs::write(project.path().join(file), "mine").unwrap();
+        project.write(file, "mine");
         refuses(&project, command, file);
     }
-    assert!(!project.path().join("dst.1").exists(), "all pages are checked before the first is written");
+    assert!(!project.path("dst.1").exists(), "all pages are checked before the first is written");
 }
 
 #[test]
@@ -192,15 +189,15 @@ fn two_outputs_cannot_be_one_file() {
 fn a_directory_without_write_permission_is_refused() {
     const NOBODY: u32 = 65534;
     let project = project();
-    dst(&project, "replay calm.toml 0 --keep kept.toml").end().expect(PASSED);
+    project.dst("replay calm.toml 0 --keep kept.toml").expect(Exit::Passed);
     // Root may write anywhere, so another user runs the commands, from a place that it can reach.
-    let is_root = project.path().metadata().unwrap().uid() == 0;
+    let is_root = project.directory().metadata().unwrap().uid() == 0;
     let copy = tempfile::tempdir().unwrap();
     let executable = copy.path().join("dst");
-    assert!(Command::new("cp").arg(program()).arg(&executable).status().unwrap().success());
+    run(Command::new("cp").arg(program()).arg(&executable)).expect_success();
     let sweep = PathBuf::from(line(&project, "SWEEP", ""));
     let set_mode = |mode| {
-        for directory in [project.path(), &sweep, copy.path()] {
+        for directory in [project.directory(), &sweep, copy.path()] {
             fs::set_permissions(directory, Permissions::from_mode(mode)).unwrap();
         }
     };
@@ -208,11 +205,11 @@ fn a_directory_without_write_permission_is_refused() {
     let others = [("sweep kept.toml --refresh", "kept.toml"), ("resume SWEEP 1", "sweeps"), ("test -- /bin/false", "")];
     let implied = IMPLIED.map(|(command, _)| (command, ""));
     for (command, named) in DIRECTORIES.map(|command| (command, "out")).into_iter().chain(implied).chain(others) {
-        let mut program = Command::new(&executable);
+        let mut program = project.command_of(&executable, &line(&project, command, "out"));
         if is_root {
             program.uid(NOBODY).gid(NOBODY);
         }
-        assert_refuses(&project, program, &line(&project, command, "out"), named);
+        assert_refuses(&project, program, named);
     }
     set_mode(0o755);
 }
@@ -227,7 +224,6 @@ fn an_input_without_an_end_is_refused() {
         "explain calm.toml 0 --diff /dev/zero",
         "check-history /dev/zero --model register",
     ] {
-        let ended = dst(&project, command).end().expect(BAD_INPUT);
-        assert!((ended.out + &ended.err.concat()).contains("expected at most"), "{command}");
+        project.dst(command).expect(Exit::BadInput).mentions(&["expected at most"]);
     }
 }

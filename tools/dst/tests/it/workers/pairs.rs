@@ -1,12 +1,11 @@
 //! Tests of the races between requests, each with a broken program and a correct one. They are the handlers of
 //! `clients/bookings.py`. The scenario has no other fault, so all of its points are those of pairs.
 
+use e2e::{Exit, Project, assert_has};
 use serde_json::Value;
 
-use super::images::Project;
+use super::images::isolated_project;
 use super::points::{DUMP, only_bug, sweep};
-use super::{BUG_FOUND, INCONCLUSIVE, PASSED};
-use crate::dst::assert_has;
 
 /// Writes `a.toml` for values of CASE and REQUESTS, with a further key for the table `roles`.
 fn write_bookings(project: &Project, case: &str, requests: &str, key: &str) {
@@ -54,7 +53,7 @@ fn write_bookings(project: &Project, case: &str, requests: &str, key: &str) {
 }
 
 fn bookings(case: &str, requests: &str, key: &str) -> Project {
-    let project = Project::new();
+    let project = isolated_project();
     write_bookings(&project, case, requests, key);
     project
 }
@@ -67,7 +66,7 @@ fn first_bug(project: &Project) -> String {
 /// Asserts that some seeds try all points and pass, and returns their warnings.
 #[track_caller]
 fn warnings_of_pass(project: &Project, seeds: &str) -> String {
-    let summary = sweep(project, seeds, PASSED);
+    let summary = sweep(project, seeds, Exit::Passed);
     let points = points(&summary);
     assert_eq!(points["tried"], points["total"], "{summary}");
     summary["warnings"].to_string()
@@ -86,28 +85,28 @@ fn a_lost_update_is_reported_explained_side_by_side_and_retested() {
     let line = r"tests.sequential = ['^POST /book/\*$']";
     assert_has(&first_bug(&project), &["program:race:POST /book/*:total", sentence, line]);
 
-    let narrative = project.dst("explain a.toml 1 --text").expect(PASSED).out;
+    let narrative = project.dst("explain a.toml 1 --text").expect(Exit::Passed).out;
     let calls = narrative.lines().filter(|line| line.trim_start().starts_with("api-0: "));
     let is_of_rival = Vec::from_iter(calls.map(|line| line.starts_with(' ')));
     assert_eq!(is_of_rival, [false, true, true, false], "{narrative}");
 
-    let summary = sweep(&project, "2", BUG_FOUND);
+    let summary = sweep(&project, "2", Exit::BugFound);
     let retest =
         format!("retest a.toml {}", summary["failures"][0]["replay"].as_str().unwrap().rsplit(' ').next().unwrap());
-    project.dst(&retest).expect(BUG_FOUND);
+    project.dst(&retest).expect(Exit::BugFound);
     write_bookings(&project, "loses_update", "POST 1", &format!("client.{line}"));
-    project.dst(&retest).expect(INCONCLUSIVE);
+    project.dst(&retest).expect(Exit::Inconclusive);
     write_bookings(&project, "gives_up_on_slow_write", "POST 1", "");
-    assert_has(&project.dst(&retest).expect(INCONCLUSIVE).out, &["had no verdict"]);
+    project.dst(&retest).expect(Exit::Inconclusive).prints("had no verdict");
     write_bookings(&project, "increments", "POST 1", "");
-    assert_has(&project.dst(&retest).expect(PASSED).out, &["FIXED", "`POST /book/* with its copy`"]);
+    assert_has(&project.dst(&retest).expect(Exit::Passed).out, &["FIXED", "`POST /book/* with its copy`"]);
 }
 
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn the_first_tier_has_a_write_again_if_it_follows_another_statement() {
     let project = bookings("loses_update_of_existing_key", "POST 1,POST 1", "");
-    assert_has(&project.dst("sweep a.toml").expect(BUG_FOUND).out, &["race:POST /book/*:total"]);
+    project.dst("sweep a.toml").expect(Exit::BugFound).prints("race:POST /book/*:total");
 }
 
 #[test]
@@ -137,7 +136,7 @@ fn a_request_that_the_suite_sees_refused_is_held_too() {
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_slow_rival_begins_before_the_held_request() {
-    let summary = sweep(&bookings("is_slow_to_add", "POST 1,PUT 1", ""), "6", BUG_FOUND);
+    let summary = sweep(&bookings("is_slow_to_add", "POST 1,PUT 1", ""), "6", Exit::BugFound);
     assert_eq!(summary["failures"][0]["count"], 2, "both the copy and the slow rival must race: {summary}");
 }
 
@@ -207,11 +206,11 @@ fn data_that_is_repaired_later_is_a_warning() {
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_pair_whose_serial_order_is_broken_is_not_tried() {
-    let summary = sweep(&bookings("fails_when_repeated", "POST 1", ""), "1", INCONCLUSIVE);
+    let summary = sweep(&bookings("fails_when_repeated", "POST 1", ""), "1", Exit::Inconclusive);
     assert_has(&summary["warnings"].to_string(), &["gets 500 even in a serial order"]);
     assert_eq!(points(&summary)["tried"], 0);
 
-    let summary = sweep(&bookings("fails_when_first", "POST 1,PUT 1", ""), "4", PASSED);
+    let summary = sweep(&bookings("fails_when_first", "POST 1,PUT 1", ""), "4", Exit::Passed);
     assert_has(&summary["warnings"].to_string(), &["`PUT /book/*` gets 500 when it comes first"]);
 }
 
@@ -219,12 +218,12 @@ fn a_pair_whose_serial_order_is_broken_is_not_tried() {
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn pairs_from_snapshots_equal_those_from_the_start_and_shards_add_up() {
     let project = bookings("has_two_winners", "POST 1,POST 2", "");
-    let whole = sweep(&project, "4 --verify", BUG_FOUND);
+    let whole = sweep(&project, "4 --verify", Exit::BugFound);
     assert_eq!(whole["failures"].as_array().unwrap().len(), 1, "{whole}");
     for shard in 1..=2 {
         project.dst(&format!("sweep a.toml --seeds 4 --shard slice:{shard}/2 --results results"));
     }
-    assert_eq!(points(&project.dst("merge results --json").expect(BUG_FOUND).summary()), points(&whole));
+    assert_eq!(points(&project.dst("merge results --json").expect(Exit::BugFound).summary()), points(&whole));
 }
 
 #[test]

@@ -1,13 +1,15 @@
 //! Panics count as bugs by their places, whatever the code under test does with its hook and its payload.
 
-use super::{BUG_FOUND, scenarios, sweep};
+use e2e::Exit;
 
-const FILE: &str = "panic:dst/examples/misbehaving.rs";
+use super::{scenarios, sweep};
+
+const FILE: &str = "panic:testing/examples/misbehaving.rs";
 
 /// The signature and the count of each bug of a sweep, in the order of their seeds. One worker makes all runs.
 fn bugs(seeds: &str) -> Vec<(String, u64)> {
-    let directory = scenarios(&[("s", &format!("seeds = {{ {seeds} }}"))]);
-    let summary = sweep(&directory, "--seeds 6 --json --jobs 1").end().expect(BUG_FOUND).summary();
+    let project = scenarios(&[("s", &format!("seeds = {{ {seeds} }}"))]);
+    let summary = sweep(&project, "--seeds 6 --json --jobs 1").expect(Exit::BugFound).summary();
     assert_eq!(summary["runs"], 6);
     let bugs = summary["failures"].as_array().unwrap().iter();
     bugs.map(|bug| (bug["signature"].as_str().unwrap().to_owned(), bug["count"].as_u64().unwrap())).collect()

@@ -1,10 +1,10 @@
 //! Tests of the rules of an attempt, each with a broken program and a correct one. They are the handlers of
 //! `clients/payments.py`, whose suite has no report and no plugin.
 
-use super::images::Project;
+use e2e::{Exit, Project, assert_has};
+
+use super::images::isolated_project;
 use super::points::{DUMP, only_bug, sweep};
-use super::{BUG_FOUND, INCONCLUSIVE, PASSED};
-use crate::dst::assert_has;
 
 /// Writes `a.toml` for a value of CASE, with a further key for the client's table `tests`. `pairs` tests races.
 fn payments(case: &str, keys: &str) -> Project {
@@ -49,7 +49,7 @@ fn payments(case: &str, keys: &str) -> Project {
         api = role("api"),
         client = role("tests"),
     );
-    let project = Project::new();
+    let project = isolated_project();
     project.write("payments.py", include_str!("../../clients/payments.py"));
     project.write("a.toml", scenario);
     project
@@ -64,7 +64,7 @@ fn bug_of(case: &str, seeds: &str) -> String {
 /// Asserts that the whole first tier passes.
 #[track_caller]
 fn assert_passes(case: &str, keys: &str) {
-    let summary = sweep(&payments(case, keys), "10", PASSED);
+    let summary = sweep(&payments(case, keys), "10", Exit::Passed);
     let count = |name: &str| summary["scenarios"][0]["points"][name].as_u64().unwrap();
     assert_eq!(count("tried") - count("tried_in_second_tier"), count("total") - count("second_tier"), "{summary}");
 }
@@ -88,7 +88,7 @@ fn a_call_that_is_repeated_needs_an_idempotency_key_or_a_declaration() {
     assert_has(&bug, &["provider-0 accepts `POST /charges` 2 times instead of 1", lines[0], lines[1]]);
     assert_passes("charges_with_key", "");
     assert_passes("charges_twice", lines[0]);
-    sweep(&payments("forgets_charge", lines[1]), "4", PASSED);
+    sweep(&payments("forgets_charge", lines[1]), "4", Exit::Passed);
 
     assert_has(&bug_of("mails_twice", "2"), &["provider-0 accepts `mail` 2 times instead of 1", "Receipt"]);
 }
@@ -98,7 +98,7 @@ fn a_call_that_is_repeated_needs_an_idempotency_key_or_a_declaration() {
 fn a_call_may_be_missing_only_if_the_request_fails_and_must_have_its_usual_values() {
     let forgotten = only_bug(&payments("forgets_charge", "at_least_once = ['provider']"), "3");
     assert_has(&forgotten, &["200 as usual", "accepts `POST /charges` 0 times instead of 1"]);
-    sweep(&payments("reports_failed_charge", "atomic = true"), "7", PASSED);
+    sweep(&payments("reports_failed_charge", "atomic = true"), "7", Exit::Passed);
     assert_has(&bug_of("charges_default_price", "9"), &["`body.cents` is 25 instead of 10 in `POST /charges`"]);
 }
 
@@ -123,13 +123,16 @@ fn a_failed_request_must_not_break_the_reads_that_follow_it() {
     assert_has(&bug_of("leaves_dangling_index", "2"), &["program:unreadable:POST /pay/*", "`GET /pay/*` gets 500"]);
     assert_has(&bug_of("leaves_dangling_index one-thread", "2"), &["program:unreadable:POST /pay/*"]);
     assert_passes("fails_on_unknown_payment one-thread", "");
-    sweep(&payments("crashes_on_unknown_payment", ""), "2", PASSED);
+    sweep(&payments("crashes_on_unknown_payment", ""), "2", Exit::Passed);
 }
 
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_late_effect_is_a_warning_and_a_stuck_job_a_bug() {
-    assert_has(&sweep(&payments("retries_job_later", ""), "1", PASSED)["warnings"].to_string(), &["up to 120 minutes"]);
+    assert_has(
+        &sweep(&payments("retries_job_later", ""), "1", Exit::Passed)["warnings"].to_string(),
+        &["up to 120 minutes"],
+    );
     let stuck = bug_of("leaves_job_running", "3");
     assert_has(&stuck, &[r#"`value` is "running" instead of "done" in `job:*`"#, "after a wait of 120 minutes"]);
 }
@@ -168,7 +171,7 @@ fn requests_on_loopback_are_judged_before_the_suite_times_out_and_cleans_up() {
     assert_has(&bug_of("appends_twice in-process", "2"), &["client-0's `RPUSH payments`", "gains 2 rows instead of 1"]);
 
     // A late reply outlasts the timeout, so that point cannot be judged, and does not count as tried.
-    let summary = sweep(&payments("idempotent in-process", ""), "4", PASSED);
+    let summary = sweep(&payments("idempotent in-process", ""), "4", Exit::Passed);
     assert_has(&summary["warnings"].to_string(), &["the suite has gone on"]);
     assert_eq!(summary["scenarios"][0]["points"]["tried"], 3);
 }
@@ -178,7 +181,7 @@ fn requests_on_loopback_are_judged_before_the_suite_times_out_and_cleans_up() {
 fn a_default_sweep_waits_for_the_ports_and_ends_after_the_first_tier_and_a_mix_of_faults() {
     let project = payments("idempotent slow-start", "");
     project.shell("sed -i 's/points = 99/points = 2/' a.toml");
-    let out = project.dst("sweep a.toml").expect(PASSED).out;
+    let out = project.dst("sweep a.toml").expect(Exit::Passed).out;
     assert_has(&out, &["tried 5 of 5 fault points in a.toml, and 0 of 5 in the second tier", "PASS: 8 runs"]);
 }
 
@@ -186,12 +189,15 @@ fn a_default_sweep_waits_for_the_ports_and_ends_after_the_first_tier_and_a_mix_o
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_suite_that_cannot_run_twice_has_attempts_but_no_mix_of_faults() {
     let project = payments("appends_twice once", "");
-    sweep(&project, "2", BUG_FOUND);
-    assert_has(&project.dst("sweep a.toml --seeds 99..100").expect(INCONCLUSIVE).out, &["run again on its own data"]);
+    sweep(&project, "2", Exit::BugFound);
+    project.dst("sweep a.toml --seeds 99..100").expect(Exit::Inconclusive).prints("run again on its own data");
 }
 
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_suite_without_points_is_inconclusive() {
-    assert_has(&payments("calls_nobody", "").dst("sweep a.toml").expect(INCONCLUSIVE).out, &["call another", "1 run"]);
+    assert_has(
+        &payments("calls_nobody", "").dst("sweep a.toml").expect(Exit::Inconclusive).out,
+        &["call another", "1 run"],
+    );
 }

@@ -7,12 +7,11 @@
 //! points in order, beginning with the writes, so a few seeds are enough for each test. `payments` has the tests of
 //! values, outgoing calls and statuses.
 
+use e2e::{Exit, Project, assert_has};
 use serde_json::Value;
 
-use super::images::Project;
-use super::{BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED};
+use super::images::isolated_project;
 use crate::dst::applications::BANK;
-use crate::dst::assert_has;
 
 /// The keys with which the data of a Redis server can be listed, so that the effects of requests are compared.
 pub(super) const DUMP: &str = "files.'/dump'.include = '<presets>/dumps/redis.sh'\ndump = 'sh /dump'";
@@ -61,21 +60,21 @@ fn write_orders(project: &Project, variants: &str, store_keys: &str, client_keys
 }
 
 fn orders(variants: &str, store_keys: &str, client_keys: &str) -> Project {
-    let project = Project::new();
+    let project = isolated_project();
     write_orders(&project, variants, store_keys, client_keys);
     project
 }
 
 /// Sweeps `a.toml`, asserts the exit code, and returns the summary.
 #[track_caller]
-pub(super) fn sweep(project: &Project, seeds: &str, code: i32) -> Value {
-    project.dst(&format!("sweep a.toml --seeds {seeds} --jobs 1 --json")).expect(code).summary()
+pub(super) fn sweep(project: &Project, seeds: &str, exit: Exit) -> Value {
+    project.dst(&format!("sweep a.toml --seeds {seeds} --jobs 1 --json")).expect(exit).summary()
 }
 
 /// Sweeps with this number of seeds, and returns the signature and the explanation of the only bug.
 #[track_caller]
 pub(super) fn only_bug(project: &Project, seeds: &str) -> String {
-    let summary = sweep(project, seeds, BUG_FOUND);
+    let summary = sweep(project, seeds, Exit::BugFound);
     let [bug] = summary["failures"].as_array().unwrap().as_slice() else { panic!("{summary}") };
     assert_eq!(bug["repeats"], true);
     format!("{}: {}", bug["signature"].as_str().unwrap(), bug["explanation"].as_str().unwrap())
@@ -84,14 +83,14 @@ pub(super) fn only_bug(project: &Project, seeds: &str) -> String {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn attempts_from_snapshots_equal_those_from_the_start_and_shards_add_up() {
-    let project = Project::new();
+    let project = isolated_project();
 
     // The teller of this bank repeats a credit whose reply is lost. With `points = 99`, all 40 seeds are attempts.
     let swarm = "[swarm]\napplication = ['teller']\npoints = 99\n[run]\nseeds_per_setup = 100";
     project.write("a.toml", format!("[system]\nname = 'programs'\n{}{swarm}", *BANK));
 
     // `--verify` repeats each run and compares the two.
-    let whole = sweep(&project, "40 --verify", BUG_FOUND);
+    let whole = sweep(&project, "40 --verify", Exit::BugFound);
     assert_has(&whole["failures"].to_string(), &["program:wrong-result:CREDIT to", "wrong balance"]);
     let points = &whole["scenarios"][0]["points"];
     assert!(points["total"].as_u64() > Some(10) && points["tried"] == points["total"], "{points}");
@@ -99,7 +98,7 @@ fn attempts_from_snapshots_equal_those_from_the_start_and_shards_add_up() {
     for shard in 1..=2 {
         project.dst(&format!("sweep a.toml --seeds 40 --shard slice:{shard}/2 --results results"));
     }
-    assert_eq!(project.dst("merge results --json").expect(BUG_FOUND).summary()["scenarios"][0]["points"], *points);
+    assert_eq!(project.dst("merge results --json").expect(Exit::BugFound).summary()["scenarios"][0]["points"], *points);
 }
 
 #[test]
@@ -109,22 +108,22 @@ fn a_duplicate_is_one_bug_that_is_explained_shrunk_and_retested() {
     let bug = only_bug(&project, "6");
     assert_has(&bug, &["program:wrong-effect:POST /*:cart:*", "200 as usual when", "gains 2 rows instead of 1"]);
 
-    project.dst("shrink a.toml 1 -o small.toml").expect(PASSED);
-    let narrative = project.dst("explain small.toml --text").expect(PASSED).out;
+    project.dst("shrink a.toml 1 -o small.toml").expect(Exit::Passed);
+    let narrative = project.dst("explain small.toml --text").expect(Exit::Passed).out;
     assert_has(&narrative, &["client-0 asks api-0 `POST /cart:", "the reply `:1` is lost", "and gets `:2`"]);
 
     // The narrative suggests a command that looks at the store. Run the dump at that moment.
     let (_, suggestion) = narrative.split_once("--break-at").unwrap();
     let (moment, _) = suggestion.split_once(" -- ").unwrap();
-    assert_has(&project.dst(&format!("replay small.toml --break-at{moment} -- sh /dump")).out, &["cart:*\t"]);
+    project.dst(&format!("replay small.toml --break-at{moment} -- sh /dump")).prints("cart:*\t");
 
     // The further calls of this variant renumber the points, but the bug must still be found.
     write_orders(&project, "retry noise", DUMP, "");
-    assert_has(&project.dst("retest small.toml --jobs 1").expect(BUG_FOUND).out, &["STILL FAILS"]);
+    project.dst("retest small.toml --jobs 1").expect(Exit::BugFound).prints("STILL FAILS");
 
     // Without the dump the bug could not be seen, so this does not count as a fix.
     write_orders(&project, "", "", "");
-    let answer = project.dst("retest small.toml --jobs 1 --for 1ms").expect(INCONCLUSIVE).out;
+    let answer = project.dst("retest small.toml --jobs 1 --for 1ms").expect(Exit::Inconclusive).out;
     assert_has(&answer, &["db.dump` is not what it was"]);
 }
 
@@ -132,12 +131,12 @@ fn a_duplicate_is_one_bug_that_is_explained_shrunk_and_retested() {
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn a_lost_row_is_not_fixed_by_a_dump_that_lacks_its_table() {
     let project = orders("audit", DUMP, "");
-    let seed = &sweep(&project, "6 --fail-fast", BUG_FOUND)["failures"][0]["seed"];
-    project.dst(&format!("replay a.toml {seed} --keep kept.toml")).expect(BUG_FOUND);
+    let seed = &sweep(&project, "6 --fail-fast", Exit::BugFound)["failures"][0]["seed"];
+    project.dst(&format!("replay a.toml {seed} --keep kept.toml")).expect(Exit::BugFound);
 
     // The entry has its own copy of the scenario. It gets its least number of seeds however short the time is.
     project.shell("sed -i 's,sh /dump,sh /dump | sed /^audit/d,' kept.toml");
-    let out = project.dst("sweep kept.toml --for 5s --jobs 1").expect(INCONCLUSIVE).out;
+    let out = project.dst("sweep kept.toml --for 5s --jobs 1").expect(Exit::Inconclusive).out;
     assert_has(&out, &["`audit`", "compared"]);
 }
 
@@ -148,7 +147,7 @@ fn without_a_dump_a_test_must_pass_if_the_request_has_its_usual_status() {
     assert_has(&only_bug(&project, "4"), &["program:wrong-result:POST /*", "orders.test_order[0] failed: "]);
 
     // With one seed most points are not tried, and the summary names the tests that no fault has reached.
-    let points = &sweep(&project, "1", PASSED)["scenarios"][0]["points"];
+    let points = &sweep(&project, "1", Exit::Passed)["scenarios"][0]["points"];
     assert_has(&points["undisturbed"].to_string(), &["test_order[3]"]);
     assert_eq!(points["without_points"][0], "orders.test_nothing");
 }
@@ -161,14 +160,14 @@ fn keys_that_expire_vary_or_are_exempt_are_not_compared() {
         &only_bug(&orders("audit noise", DUMP, ""), "6"),
         &["`audit` gains 0 rows", "tests.exempt = ['^audit$']"],
     );
-    sweep(&orders("audit noise", DUMP, "tests.exempt = ['^audit$']"), "8", PASSED);
+    sweep(&orders("audit noise", DUMP, "tests.exempt = ['^audit$']"), "8", Exit::Passed);
 }
 
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn a_partial_effect_is_a_failure_within_one_store_and_a_warning_across_two() {
     assert_has(&only_bug(&orders("two-steps", DUMP, ""), "3"), &["gets no reply", "neither its usual effect nor none"]);
-    assert_has(&sweep(&orders("two-stores", DUMP, ""), "3", PASSED)["warnings"].to_string(), &["partial effect"]);
+    assert_has(&sweep(&orders("two-stores", DUMP, ""), "3", Exit::Passed)["warnings"].to_string(), &["partial effect"]);
     assert_has(&only_bug(&orders("two-stores", DUMP, "tests.atomic = true"), "3"), &["`carts` gains 0 rows"]);
 }
 
@@ -184,11 +183,11 @@ fn a_service_that_stays_broken_is_one_bug() {
 fn a_request_in_the_process_of_the_suite_needs_a_mark() {
     // A call through Werkzeug's test client is recognized as a request, but a direct call only in a marked test.
     assert_has(&only_bug(&orders("retry in-process", DUMP, ""), "2"), &["wrong-effect:POST /*", "client-0's `RPUSH"]);
-    let summary = sweep(&orders("retry in-process", DUMP, ""), "1", PASSED);
+    let summary = sweep(&orders("retry in-process", DUMP, ""), "1", Exit::Passed);
     assert_has(&summary["scenarios"][0]["points"]["unsendable_pairs"].to_string(), &["POST /* with its copy"]);
     assert_has(&only_bug(&orders("retry direct marked", DUMP, ""), "2"), &["wrong-effect:TEST test_order"]);
     assert_has(
-        &sweep(&orders("retry direct", DUMP, ""), "1", INCONCLUSIVE).to_string(),
+        &sweep(&orders("retry direct", DUMP, ""), "1", Exit::Inconclusive).to_string(),
         &["nothing has talked to api-0"],
     );
 }
@@ -196,7 +195,7 @@ fn a_request_in_the_process_of_the_suite_needs_a_mark() {
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn a_malformed_dump_is_an_error_of_the_scenario() {
-    let error = orders("", "dump = 'echo word'", "").dst("replay a.toml 0").expect(BAD_INPUT).err.concat();
+    let error = orders("", "dump = 'echo word'", "").dst("replay a.toml 0").expect(Exit::BadInput).err;
     assert_has(&error, &["the dump has failed", "expected a table and a row"]);
 }
 
@@ -225,10 +224,10 @@ fn the_commits_of_mysql_are_tried_first_and_its_rows_are_counted() {
 #[test]
 #[ignore = "needs MinIO and pytest: .ci/run applications"]
 fn the_writer_on_s3_fails_until_it_recognizes_its_own_entry() {
-    let project = Project::new();
+    let project = isolated_project();
     let example = concat!("extends = '", env!("CARGO_MANIFEST_DIR"), "/../../scenarios/apps/s3/log.toml'\n");
     project.write("a.toml", format!("{example}system.settings.planted = 'own-conflict'"));
     assert_has(&only_bug(&project, "3"), &["reply to writer-0's `PUT /logs/*/*`", "2 times instead of 1"]);
     project.write("a.toml", example);
-    sweep(&project, "6", PASSED);
+    sweep(&project, "6", Exit::Passed);
 }

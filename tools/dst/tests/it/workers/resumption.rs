@@ -3,34 +3,34 @@
 use std::fs;
 use std::path::PathBuf;
 
+use e2e::{Ended, Exit, Project, run};
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use super::{BUG_FOUND, HARNESS_FAILED, Running, dst, scenarios, start, start_stoppable};
+use super::{Running, WORKER_MODE, scenarios, start, start_stoppable};
 
 const SWEEP: &str = "sweep . --seeds 40";
 
 /// Two scenarios, with a bug before and after the seed at which a first attempt stops.
-fn directory() -> TempDir {
+fn project() -> Project {
     scenarios(&[("a", "seeds = { panic = [7, 35], stop = [20] }"), ("b", "seeds = {}")])
 }
 
 /// An attempt that has found the first bug, and cannot reach the second one.
-fn stopped_attempt(directory: &TempDir, line: &str) -> Running {
-    let mut attempt = start_stoppable(directory, line, "");
+fn stopped_attempt(project: &Project, line: &str) -> Running {
+    let mut attempt = start_stoppable(project, line);
     attempt.wait_for("found panic");
     attempt
 }
 
 /// An attempt that does not stop.
-fn attempt(directory: &TempDir, line: &str) -> Running {
-    start(directory, line, "restless")
+fn attempt(project: &Project, line: &str) -> Ended {
+    run(project.command(line).env(WORKER_MODE, "restless"))
 }
 
 /// The summary without what depends on the host, or on a results directory.
-fn lasting(directory: &TempDir, line: &str) -> Value {
-    let mut summary = attempt(directory, &format!("{line} --json")).end().expect(BUG_FOUND).summary();
+fn lasting(project: &Project, line: &str) -> Value {
+    let mut summary = attempt(project, &format!("{line} --json")).expect(Exit::BugFound).summary();
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
         summary[field].take();
     }
@@ -39,49 +39,49 @@ fn lasting(directory: &TempDir, line: &str) -> Value {
     summary
 }
 
-fn file(directory: &TempDir, name: &str) -> PathBuf {
-    fs::read_dir(directory.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path().join(name)
+fn file(project: &Project, name: &str) -> PathBuf {
+    fs::read_dir(project.path("results/sweeps")).unwrap().next().unwrap().unwrap().path().join(name)
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_sweep_that_was_cut_resumes() {
-    let whole = lasting(&directory(), SWEEP);
+    let whole = lasting(&project(), SWEEP);
     for signal in [Signal::SIGKILL, Signal::SIGTERM] {
-        let directory = directory();
-        let first = stopped_attempt(&directory, &format!("{SWEEP} --jobs 2 --results results"));
+        let project = project();
+        let first = stopped_attempt(&project, &format!("{SWEEP} --jobs 2 --results results"));
         first.signal(signal);
         first.end();
-        let partial = lasting(&directory, "merge results");
+        let partial = lasting(&project, "merge results");
         assert_eq!(partial["failures"][0]["seed"], 7);
-        let second = attempt(&directory, &format!("{SWEEP} --results results --json")).end().expect(BUG_FOUND);
-        assert!(second.err.concat().contains(&format!("resuming after {} runs", partial["runs"])), "{:?}", second.err);
+        let second = attempt(&project, &format!("{SWEEP} --results results --json")).expect(Exit::BugFound);
+        let second = second.says(&format!("resuming after {} runs", partial["runs"]));
         assert!(second.json().iter().all(|line| line["seed"] != 7), "a saved run is not made again");
-        assert_eq!(lasting(&directory, "merge results"), whole);
+        assert_eq!(lasting(&project, "merge results"), whole);
     }
 }
 
 #[test]
 fn runs_after_an_unfinished_one_are_not_saved() {
-    let directory = scenarios(&[("a", "seeds = { stop = [2] }")]);
-    let mut first = dst(&directory, "sweep . --seeds 100 --jobs 3 --results results");
+    let project = scenarios(&[("a", "seeds = { stop = [2] }")]);
+    let mut first = start(&project, "sweep . --seeds 100 --jobs 3 --results results");
     first.wait_for("waiting for ./a.toml seed 2");
     first.signal(Signal::SIGTERM);
-    first.end().expect(HARNESS_FAILED);
-    assert_eq!(dst(&directory, "merge results --json").end().expect(HARNESS_FAILED).summary()["runs"], 2);
+    first.end().expect(Exit::HarnessFailed);
+    assert_eq!(project.dst("merge results --json").expect(Exit::HarnessFailed).summary()["runs"], 2);
 }
 
 #[test]
 fn two_attempts_at_once_do_no_harm() {
-    let directory = directory();
+    let project = project();
     let line = format!("{SWEEP} --jobs 1 --results results");
-    let slow = stopped_attempt(&directory, &line);
+    let slow = stopped_attempt(&project, &line);
     slow.signal(Signal::SIGSTOP);
-    attempt(&directory, &line).end().expect(BUG_FOUND);
-    let done = fs::read(file(&directory, "1.done")).unwrap();
+    attempt(&project, &line).expect(Exit::BugFound);
+    let done = fs::read(file(&project, "1.done")).unwrap();
     slow.signal(Signal::SIGTERM);
     slow.signal(Signal::SIGCONT);
     slow.end();
-    assert_eq!(fs::read(file(&directory, "1.done")).unwrap(), done);
-    assert_eq!(lasting(&directory, "merge results"), lasting(&directory, SWEEP));
+    assert_eq!(fs::read(file(&project, "1.done")).unwrap(), done);
+    assert_eq!(lasting(&project, "merge results"), lasting(&project, SWEEP));
 }

@@ -4,66 +4,54 @@
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use e2e::{Ended, Exit, Project, assert_has};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
-use super::{
-    BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED, STORE, copy_in, is_alive, program, reset_signals_of_children,
-    with_enough_time,
-};
-use crate::dst::assert_has;
+use super::{copy_in, is_alive, program, reset_signals_of_children, with_enough_time};
 
 const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
 
-/// Runs a command in the package, and returns all that it has printed.
-#[track_caller]
-fn dst(line: &str, code: i32) -> String {
-    run(&mut command(line), code)
-}
-
-/// A command in the package. Its environment has the variable `SECRET`, which must not be copied into a scenario.
-pub(super) fn command(line: &str) -> Command {
+/// Gives a project the environment for `dst test`. It has `SECRET`, which must not be copied into a scenario.
+fn with_test_environment(project: Project) -> Project {
     reset_signals_of_children();
-    let mut command = Command::new(program());
-    command.args(line.split(' ')).current_dir(SUITE).env("SECRET", "1").env("DST_STORE", STORE);
-    command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR").env_remove("TOKEN");
-    command
+    project.with_env("SECRET", "1").without_env("RUSTFLAGS").without_env("CARGO_TARGET_DIR").without_env("TOKEN")
 }
 
-/// Runs a command, asserts its exit code, and returns all that it has printed.
+/// An empty project with that environment.
+pub(super) fn empty_project() -> Project {
+    with_test_environment(Project::new(program()))
+}
+
+/// The same in a directory of the repository.
+pub(super) fn project_at(directory: &str) -> Project {
+    with_test_environment(Project::at(directory, program()))
+}
+
+fn suite() -> Project {
+    project_at(SUITE)
+}
+
+/// Runs a command with a `--timeout` that is long enough for it to end with this exit code.
 #[track_caller]
-pub(super) fn run(command: &mut Command, code: i32) -> String {
-    let (found, printed) = outcome(command);
-    assert_eq!(found, Some(code), "{command:?}\n{printed}");
-    printed
-}
-
-/// The exit code of a command, and all that it has printed.
-fn outcome(command: &mut Command) -> (Option<i32>, String) {
-    let output = command.output().unwrap();
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
-}
-
-/// As [`run`] in a directory, with a `--timeout` that is long enough for a conclusive result.
-#[track_caller]
-pub(super) fn run_until_hang(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
+pub(super) fn run_until_hang(project: &Project, line: &str, exit: Exit) -> Ended {
     with_enough_time(|limit| {
-        let (found, printed) = outcome(command(&format!("{line} --timeout {limit}")).current_dir(&directory));
-        println!("{line} --timeout {limit}\n{printed}");
+        let ended = project.dst(&format!("{line} --timeout {limit}"));
+        println!("{ended}");
 
         // After a hang, `dst` tries again with a breakpoint in the loop. If the limit is too short for that second run,
         // it reports the hang with these words, and a longer limit is needed.
-        (found == Some(code) && !printed.contains("still making progress")).then_some(printed)
+        (ended.exit() == exit && !ended.text().contains("still making progress")).then_some(ended)
     })
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn good_tests_pass_in_virtual_time_and_change_only_copies() {
-    let printed = dst("test good --seeds 2 -- --nocapture", PASSED);
+    let printed = suite().dst("test good --seeds 2 -- --nocapture").expect(Exit::Passed).text();
     let result = "test result: ok. 6 passed; 0 failed; 1 ignored; 0 skipped; ";
     assert_has(&printed, &["running 7 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(12 runs, "]);
     assert_has(&printed, &["doctests were not run", "`harness = false`"]);
@@ -88,19 +76,22 @@ pub(super) fn run_block_of_guide(directory: &str, run: impl Fn(&str) -> String) 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn the_race_of_the_guide_is_found_and_then_fails_every_time() {
-    let printed = run_block_of_guide("suite", |line| dst(line, BUG_FOUND));
+    let printed = run_block_of_guide("suite", |line| suite().dst(line).expect(Exit::BugFound).text());
     let (scenario, seed) = failed_run(&printed);
     let run = format!("{scenario} {seed}");
 
-    let first = dst(&format!("replay {run}"), BUG_FOUND);
-    let second = dst(&format!("replay {run}"), BUG_FOUND);
+    let first = suite().dst(&format!("replay {run}")).expect(Exit::BugFound).text();
+    let second = suite().dst(&format!("replay {run}")).expect(Exit::BugFound).text();
     assert_has(&first, &["an update was lost", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
 
-    assert_has(&dst(&format!("explain {run} --text"), PASSED), &["was preempted for", "s  the test prints: left: "]);
-    assert_has(&dst(&format!("shrink {run}"), PASSED), &["preemptions = [\n  { on = "]);
+    suite()
+        .dst(&format!("explain {run} --text"))
+        .expect(Exit::Passed)
+        .mentions(&["was preempted for", "s  the test prints: left: "]);
+    suite().dst(&format!("shrink {run}")).expect(Exit::Passed).mentions(&["preemptions = [\n  { on = "]);
 
     // The scenario has the variables that Cargo sets, but no others of the host.
-    let scenario = fs::read_to_string(format!("{SUITE}/{scenario}")).unwrap();
+    let scenario = suite().read(scenario);
     assert!(scenario.contains("CARGO_PKG_NAME") && !scenario.contains("SECRET"), "{scenario}");
 }
 
@@ -110,7 +101,7 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 
     // The filter `proc` selects a test that reads a file that is not simulated, and whose result is therefore unknown.
     let line = format!("test bad proc --seeds 2 --timeout 5s --junit {}", junit.path().display());
-    let printed = dst(&line, BUG_FOUND);
+    let printed = suite().dst(&line).expect(Exit::BugFound).text();
     for part in [
         "bad::aborts ... FAILED, 2 of 2 seeds",
         "did not panic as expected",
@@ -134,20 +125,21 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_loop_that_never_yields_costs_one_run() {
-    assert_has(&run_until_hang(SUITE, "test spins --jobs 1", BUG_FOUND), &["slow::spins ... FAILED, 1 of 1 seed"]);
+    run_until_hang(&suite(), "test spins --jobs 1", Exit::BugFound).mentions(&["slow::spins ... FAILED, 1 of 1 seed"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
-    assert_has(&run_until_hang(SUITE, "test tallies_while_it_waits --seeds 2 --jobs 1", PASSED), &["1 passed"]);
+    run_until_hang(&suite(), "test tallies_while_it_waits --seeds 2 --jobs 1", Exit::Passed).mentions(&["1 passed"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_test_that_is_only_slow_has_not_failed() {
     let printed = with_enough_time(|limit| {
-        let printed = dst(&format!("test works_for_long --timeout {limit} --jobs 1"), INCONCLUSIVE);
+        let printed =
+            suite().dst(&format!("test works_for_long --timeout {limit} --jobs 1")).expect(Exit::Inconclusive).text();
 
         // These words mean that the time ran out while the executable was still being loaded. Try a longer limit then.
         (!printed.contains("on one step")).then_some(printed)
@@ -157,11 +149,12 @@ fn a_test_that_is_only_slow_has_not_failed() {
 }
 
 /// Finds a seed with which `dst test` fails and prints a text, and returns all that it has printed.
-pub(super) fn find_failure(directory: &Path, arguments: &str, text: &str, within: u64) -> String {
+pub(super) fn find_failure(project: &Project, arguments: &str, text: &str, within: u64) -> String {
     seeds::find(text, within, |seed| {
         let line = format!("test --seeds {seed}..{} {arguments}", seed + 1);
-        let (code, printed) = outcome(command(&line).current_dir(directory));
-        (code == Some(BUG_FOUND) && printed.contains(text)).then_some(printed)
+        let ended = project.dst(&line);
+        let printed = ended.text();
+        (ended.exit() == Exit::BugFound && printed.contains(text)).then_some(printed)
     })
 }
 
@@ -183,11 +176,10 @@ fn any_file_contains(text: &str, path: &Path) -> bool {
 #[ignore = "slow: .ci/run slow"]
 fn a_bundle_has_no_file_that_was_only_listed() {
     let out = tempfile::tempdir().unwrap();
-    let printed = dst("test lists_its_package --seeds 1 -- --ignored", BUG_FOUND);
-    dst(
-        &format!("sweep {} --seeds 1 --no-shrink --bundles {}", failed_run(&printed).0, out.path().display()),
-        BUG_FOUND,
-    );
+    let printed = suite().dst("test lists_its_package --seeds 1 -- --ignored").expect(Exit::BugFound).text();
+    suite()
+        .dst(&format!("sweep {} --seeds 1 --no-shrink --bundles {}", failed_run(&printed).0, out.path().display()))
+        .expect(Exit::BugFound);
 
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
     let kept = |name: &str| copy_in(&bundle, name).is_some();
@@ -195,7 +187,8 @@ fn a_bundle_has_no_file_that_was_only_listed() {
     assert!(!kept("Cargo.toml"), "the test has only listed this file");
 
     let report: serde_json::Value = serde_json::from_slice(&fs::read(bundle.join("report.json")).unwrap()).unwrap();
-    let replayed = dst(&format!("replay {}/frozen.toml --verbose", bundle.display()), BUG_FOUND);
+    let replayed =
+        suite().dst(&format!("replay {}/frozen.toml --verbose", bundle.display())).expect(Exit::BugFound).text();
     assert_has(&replayed, &["bytes, and hello", report["world_digest"].as_str().unwrap()]);
 }
 
@@ -205,15 +198,18 @@ fn the_value_of_a_passed_variable_is_written_to_no_file() {
     const TOKEN: &str = "t0ps3cr3t";
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().display();
-    let printed =
-        dst(&format!("test its_token --seeds 1 --env TOKEN={TOKEN} --junit {out}/1.xml -- --ignored"), BUG_FOUND);
+    let printed = suite()
+        .dst(&format!("test its_token --seeds 1 --env TOKEN={TOKEN} --junit {out}/1.xml -- --ignored"))
+        .expect(Exit::BugFound)
+        .text();
     assert_has(&printed, &["of 9 bytes", "left: \"${TOKEN}\"", "a replay needs TOKEN in its environment"]);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&format!("replay {scenario} {seed}"), BAD_INPUT), &["`TOKEN`, which is not set"]);
+    suite().dst(&format!("replay {scenario} {seed}")).expect(Exit::BadInput).mentions(&["`TOKEN`, which is not set"]);
 
     // Write every kind of output. They have the failure, but with the name of the variable in place of its value.
     let files = format!("--bundles {out}/bugs --results {out}/results --junit {out}/2.xml --markdown {out}/2.md");
-    run(command(&format!("sweep {scenario} --seeds 2 --verify --no-shrink {files}")).env("TOKEN", TOKEN), BUG_FOUND);
+    let with_token = suite().with_env("TOKEN", TOKEN);
+    with_token.dst(&format!("sweep {scenario} --seeds 2 --verify --no-shrink {files}")).expect(Exit::BugFound);
     assert!(any_file_contains("of 9 bytes", &directory.path().join("2.xml")));
     assert!(any_file_contains("${TOKEN}", &directory.path().join("bugs")));
     assert!(!any_file_contains(TOKEN, directory.path()));
@@ -246,16 +242,22 @@ fn no_process_of_a_run_on_the_host_survives() {
     let line = |flags| format!("test a_daemon --seeds 1 --env DAEMON={} {flags} -- --ignored", file.display());
 
     // The test ends by itself, or at the timeout.
-    assert_has(&dst(&line("--env LINGER=0"), INCONCLUSIVE), &["not simulated: /proc/self/sched", "on the host passed"]);
+    suite()
+        .dst(&line("--env LINGER=0"))
+        .expect(Exit::Inconclusive)
+        .mentions(&["not simulated: /proc/self/sched", "on the host passed"]);
     assert!(!is_alive(take_pid(&file)));
-    assert_has(&dst(&line("--env LINGER=1000 --timeout 5s"), INCONCLUSIVE), &["UNKNOWN", "did not finish within 5s"]);
+    suite()
+        .dst(&line("--env LINGER=1000 --timeout 5s"))
+        .expect(Exit::Inconclusive)
+        .mentions(&["UNKNOWN", "did not finish within 5s"]);
     assert!(!is_alive(take_pid(&file)));
 
     // `dst` gets a signal, either alone or with its process group, as from Ctrl-C in a terminal.
     for (signal, to_group) in
         [(Signal::SIGINT, true), (Signal::SIGTERM, false), (Signal::SIGKILL, false), (Signal::SIGKILL, true)]
     {
-        let mut command = command(&line("--env LINGER=1000 --timeout 1h"));
+        let mut command = suite().command(&line("--env LINGER=1000 --timeout 1h"));
         let mut child = command.process_group(0).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_until("the test has not started its daemon", || file.exists());
         let daemon = take_pid(&file);
@@ -284,91 +286,102 @@ fn no_process_of_a_run_on_the_host_survives() {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
-    let printed = dst("test flaky --seeds 30 -- --skip counts", BUG_FOUND);
+    let printed = suite().dst("test flaky --seeds 30 -- --skip counts").expect(Exit::BugFound).text();
     assert_has(&printed, &["is deadlocked", "a short read", "WouldBlock", "--plain-loopback", "0 passed; 5 failed"]);
-    dst("test reads_once does_not_wait --seeds 10 --plain-loopback", PASSED);
+    suite().dst("test reads_once does_not_wait --seeds 10 --plain-loopback").expect(Exit::Passed);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn neither_an_unsimulated_call_nor_an_empty_selection_passes() {
-    let printed = dst("test watches_files --seeds 2", INCONCLUSIVE);
+    let printed = suite().dst("test watches_files --seeds 2").expect(Exit::Inconclusive).text();
     assert_has(&printed, &["UNKNOWN, 20 seeds failed after requests that are not simulated: io_setup"]);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["io_setup() >= 0"]);
+    suite().dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&["io_setup() >= 0"]);
 
-    assert_has(&dst("test good -- --exact", BAD_INPUT), &["expected a test to run, found none"]);
+    suite().dst("test good -- --exact").expect(Exit::BadInput).mentions(&["expected a test to run, found none"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn flags_select_as_those_of_cargo_do() {
-    let listed = dst("test -p suite --lib -F extra good::s extra -- --list --skip sees", PASSED);
+    let listed =
+        suite().dst("test -p suite --lib -F extra good::s extra -- --list --skip sees").expect(Exit::Passed).text();
     assert!(listed.starts_with("extra: test\ngood::sleeps: test\n\n2 tests in suite/lib/suite\n"), "{listed}");
     assert!(!listed.contains("note:"), "{listed}");
 
-    assert_has(&dst("test good --seeds 1 --env GIVEN=1 -- --ignored", PASSED), &["1 passed; 0 failed; 0 ignored"]);
-    assert_has(&dst("test --test missing", BAD_INPUT), &["no test target named `missing`"]);
+    suite()
+        .dst("test good --seeds 1 --env GIVEN=1 -- --ignored")
+        .expect(Exit::Passed)
+        .mentions(&["1 passed; 0 failed; 0 ignored"]);
+    suite().dst("test --test missing").expect(Exit::BadInput).mentions(&["no test target named `missing`"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn tests_that_disturb_each_other_are_found_together_and_named() {
-    assert_has(&dst("test sharing --seeds 5", PASSED), &["3 passed"]);
+    suite().dst("test sharing --seeds 5").expect(Exit::Passed).mentions(&["3 passed"]);
 
-    let printed = dst("test sharing --seeds 5 --together", BUG_FOUND);
+    let printed = suite().dst("test sharing --seeds 5 --together").expect(Exit::BugFound).text();
     assert_has(&printed, &["3 tests together ... FAILED", "no seed fails: sharing::sets_one, sharing::sets_two\n"]);
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["the mode has changed"]);
+    suite().dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&["the mode has changed"]);
 
-    assert_has(&dst("test sharing --seeds 5 --together -- --skip two", PASSED), &["2 tests together ... ok"]);
-    assert_has(
-        &dst("test sets_one an_order --together --seeds 20", BUG_FOUND),
-        &["expects_an_order also fails without"],
-    );
+    suite()
+        .dst("test sharing --seeds 5 --together -- --skip two")
+        .expect(Exit::Passed)
+        .mentions(&["2 tests together ... ok"]);
+    suite()
+        .dst("test sets_one an_order --together --seeds 20")
+        .expect(Exit::BugFound)
+        .mentions(&["expects_an_order also fails without"]);
 }
 
 #[test]
 fn a_command_is_judged_by_its_exit_code() {
-    let directory = tempfile::tempdir().unwrap();
-    let dst = |line: &str, code| run(command(line).current_dir(&directory), code);
-    let write = |name: &str, script: &str| fs::write(directory.path().join(name), script).unwrap();
+    let project = empty_project();
 
-    write("good.sh", "sleep 600; rm good.sh && echo removed a copy");
-    assert_has(&dst("test --seeds 3 -- sh good.sh", PASSED), &["removed a copy\ntest sh good.sh ... ok", "(3 runs, "]);
-    assert!(directory.path().join("good.sh").exists());
+    project.write("good.sh", "sleep 600; rm good.sh && echo removed a copy");
+    project
+        .dst("test --seeds 3 -- sh good.sh")
+        .expect(Exit::Passed)
+        .mentions(&["removed a copy\ntest sh good.sh ... ok", "(3 runs, "]);
+    assert!(project.path("good.sh").exists());
 
-    write("flaky.sh", "byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ] || exit 7");
-    let printed = dst("test --seeds 20 -- sh flaky.sh", BUG_FOUND);
+    project.write("flaky.sh", "byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ] || exit 7");
+    let printed = project.dst("test --seeds 20 -- sh flaky.sh").expect(Exit::BugFound).text();
     assert!(!printed.contains("on the host"), "{printed}");
     let (scenario, seed) = failed_run(&printed);
     let drawn = printed.lines().find(|line| line.starts_with("drew ")).unwrap();
-    assert_has(&dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["exited with code 7", drawn]);
+    project.dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&["exited with code 7", drawn]);
 
     // This script fails only in the simulator, where the host name is `test-0`.
-    write("host.sh", "[ $(uname -n) != test-0 ]");
-    assert_has(&dst("test --seeds 2 -- bash host.sh", BUG_FOUND), &["2 of 2 seeds", "the simulator may be the cause"]);
+    project.write("host.sh", "[ $(uname -n) != test-0 ]");
+    project
+        .dst("test --seeds 2 -- bash host.sh")
+        .expect(Exit::BugFound)
+        .mentions(&["2 of 2 seeds", "the simulator may be the cause"]);
 
-    assert_has(&dst("test -- no-such-command", BAD_INPUT), &["expected a command after `--`"]);
-    assert_has(&dst("test", BAD_INPUT), &["expected a Cargo.toml or a go.mod"]);
+    project.dst("test -- no-such-command").expect(Exit::BadInput).mentions(&["expected a command after `--`"]);
+    project.dst("test").expect(Exit::BadInput).mentions(&["expected a Cargo.toml or a go.mod"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn an_unsimulated_request_does_not_excuse_a_failure_of_only_some_seeds() {
-    let directory = tempfile::tempdir().unwrap();
+    let project = empty_project();
 
     // The script always reads a file that is not simulated, but hangs with only half of the seeds. So that file is not
     // the cause, and must not make the verdict unknown.
     let script =
         "cat /proc/self/sched; [ $(uname -n) != test-0 ] || [ $(od -An -N1 -tu1 /dev/urandom) -lt 128 ] || sleep 1d";
-    fs::write(directory.path().join("hangs.sh"), script).unwrap();
+    project.write("hangs.sh", script);
     let verdict = |seed: u64| {
         let line = format!("test --seeds {seed}..{} -- sh hangs.sh", seed + 1);
-        match command(&line).current_dir(&directory).output().unwrap().status.code() {
-            Some(PASSED) => "passes",
-            Some(BUG_FOUND) => "fails",
-            code => panic!("seed {seed}: {code:?}"),
+        match project.dst(&line).exit() {
+            Exit::Passed => "passes",
+            Exit::BugFound => "fails",
+            exit => panic!("seed {seed}: {exit:?}"),
         }
     };
 
@@ -383,7 +396,7 @@ fn an_unsimulated_request_does_not_excuse_a_failure_of_only_some_seeds() {
 #[ignore = "slow: .ci/run slow"]
 fn the_default_number_of_seeds_depends_only_on_the_work() {
     let result = |jobs| {
-        let printed = dst(&format!("test sleeps_often --jobs {jobs}"), PASSED);
+        let printed = suite().dst(&format!("test sleeps_often --jobs {jobs}")).expect(Exit::Passed).text();
         printed.lines().find(|line| line.starts_with("test slow::")).unwrap().to_owned()
     };
     let alone = result(1);
@@ -394,31 +407,34 @@ fn the_default_number_of_seeds_depends_only_on_the_work() {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn an_edited_scenario_of_a_failure_is_not_replaced() {
-    let directory = tempfile::tempdir().unwrap();
+    let project = empty_project();
     let failing_scenario = || {
-        let printed = run(command("test --seeds 1 -- false").current_dir(&directory), BUG_FOUND);
+        let printed = project.dst("test --seeds 1 -- false").expect(Exit::BugFound).text();
         let (scenario, _) = failed_run(&printed);
         scenario.to_owned()
     };
     let first = failing_scenario();
     assert_eq!(failing_scenario(), first);
 
-    fs::write(directory.path().join(&first), "mine").unwrap();
+    project.write(&first, "mine");
     assert_eq!(failing_scenario(), first.replace(".toml", ".new.toml"));
-    assert_eq!(fs::read_to_string(directory.path().join(first)).unwrap(), "mine");
+    assert_eq!(project.read(first), "mine");
 }
 
 #[test]
 fn in_a_cargo_workspace_a_command_needs_a_path() {
-    assert_has(&dst("test --seeds 1 -- true", BAD_INPUT), &["found none", "a command after `--` needs a path"]);
-    assert_has(&dst("test --seeds 1 -- /bin/true", PASSED), &["test /bin/true ... ok"]);
+    suite()
+        .dst("test --seeds 1 -- true")
+        .expect(Exit::BadInput)
+        .mentions(&["found none", "a command after `--` needs a path"]);
+    suite().dst("test --seeds 1 -- /bin/true").expect(Exit::Passed).mentions(&["test /bin/true ... ok"]);
 }
 
 #[test]
 fn a_flag_of_go_that_cannot_work_is_refused() {
-    assert_has(&dst("test -msan ./...", BAD_INPUT), &["does not support the flag `-msan`"]);
-    assert_has(
-        &dst("test --lib -run x", BAD_INPUT),
-        &["`--lib` is an argument of `cargo test`, but `-run` is an argument of `go test`"],
-    );
+    suite().dst("test -msan ./...").expect(Exit::BadInput).mentions(&["does not support the flag `-msan`"]);
+    suite()
+        .dst("test --lib -run x")
+        .expect(Exit::BadInput)
+        .mentions(&["`--lib` is an argument of `cargo test`, but `-run` is an argument of `go test`"]);
 }

@@ -3,81 +3,51 @@
 //! Under `dst test`, the flag `-count` of Go gives the number of seeds.
 
 use std::fs;
-use std::process::Command;
 
-use tempfile::TempDir;
+use e2e::{Exit, Project, assert_has, run};
 
-use super::test::{command, failed_run, run, run_block_of_guide};
-use super::{BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED};
-use crate::dst::assert_has;
+use super::test::{empty_project, failed_run, run_block_of_guide};
 
 /// A copy of the module, which a test may change.
-struct Module(TempDir);
-
-impl Module {
-    fn new() -> Module {
-        let copy = tempfile::tempdir().unwrap();
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/go/.");
-        assert!(Command::new("cp").args(["-r", source]).arg(copy.path()).status().unwrap().success());
-        Module(copy)
-    }
-
-    fn command(&self, line: &str) -> Command {
-        let mut command = command(line);
-        command.current_dir(&self.0);
-        command
-    }
-
-    #[track_caller]
-    fn dst(&self, line: &str, code: i32) -> String {
-        run(&mut self.command(line), code)
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        let path = self.0.path().join(file);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
-    }
-
-    fn edit(&self, file: &str, from: &str, to: &str) {
-        let path = self.0.path().join(file);
-        fs::write(&path, fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
-    }
+fn module() -> Project {
+    let copy = empty_project();
+    copy.shell(concat!("cp -r '", env!("CARGO_MANIFEST_DIR"), "/tests/go/.' ."));
+    copy
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn good_tests_pass_as_under_go_test() {
-    let module = Module::new();
-    let printed = module.dst("test ./good ./none -count 3 -v -args -word=!", PASSED);
+    let module = module();
+    let printed = module.dst("test ./good ./none -count 3 -v -args -word=!").expect(Exit::Passed).text();
     let lines = ["slept for 5 minutes!\n--- PASS: TestSleeps (", "--- PASS: FuzzSeeds", "--- PASS: Example"];
     assert_has(&printed, &lines);
     assert_has(&printed, &["ok  \texample.com/suite/good\t", "6 passed (18 runs, ", "none\t[no test files]"]);
-    assert!(module.0.path().join("good/testdata/greeting").exists());
+    assert!(module.path("good/testdata/greeting").exists());
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_example_of_the_help_works() {
-    let module = Module::new();
-    let help = module.dst("test --help", PASSED);
+    let module = module();
+    let help = module.dst("test --help").expect(Exit::Passed).text();
     let example = help.lines().find_map(|line| line.trim().strip_prefix("cargo dst test ./")).unwrap();
 
     // Two spaces separate the example from its description.
     let arguments = example.split("  ").next().unwrap();
-    assert_has(&module.dst(&format!("test ./{arguments}"), PASSED), &["--- PASS: TestSleeps"]);
+    module.dst(&format!("test ./{arguments}")).expect(Exit::Passed).mentions(&["--- PASS: TestSleeps"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn allocation_takes_virtual_time() {
-    assert_has(&Module::new().dst("test ./busy -count 3", PASSED), &["\t1 passed"]);
+    module().dst("test ./busy -count 3").expect(Exit::Passed).mentions(&["\t1 passed"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn locks_count_as_work() {
-    let module = Module::new();
+    let module = module();
     let test = "package busy
         import (\"sync\"; \"testing\")
         func TestLocks(t *testing.T) {
@@ -86,13 +56,13 @@ fn locks_count_as_work() {
     module.write("busy/busy_test.go", test);
 
     // The test does so much work that it gets far fewer than the usual 100 seeds.
-    assert_has(&module.dst("test ./busy", PASSED), &["1 passed (7 runs, "]);
+    module.dst("test ./busy").expect(Exit::Passed).mentions(&["1 passed (7 runs, "]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn only_a_test_without_choices_gets_few_seeds() {
-    let module = Module::new();
+    let module = module();
     let test = r#"package busy
         import ("context"; "testing"; "time")
         var table = map[int]int{1: 1, 2: 2}
@@ -104,13 +74,13 @@ fn only_a_test_without_choices_gets_few_seeds() {
     module.write("busy/busy_test.go", test);
 
     // `TestFixed` gets 3 seeds, and each of the others 100.
-    assert_has(&module.dst("test ./busy", PASSED), &["5 passed (403 runs, "]);
+    module.dst("test ./busy").expect(Exit::Passed).mentions(&["5 passed (403 runs, "]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn failing_subtests_and_a_deadlock_after_a_stall_are_bugs_of_their_own() {
-    let module = Module::new();
+    let module = module();
 
     // The test blocks for ever if its goroutine stalls for 300 ms. Otherwise two subtests fail, and the third passes
     // with much output, which the report must omit.
@@ -127,7 +97,7 @@ fn failing_subtests_and_a_deadlock_after_a_stall_are_bugs_of_their_own() {
         }"#;
     module.write("busy/busy_test.go", test);
 
-    let printed = module.dst("test ./busy -count 200", BUG_FOUND);
+    let printed = module.dst("test ./busy -count 200").expect(Exit::BugFound).text();
     assert_has(&printed, &["bug 3 of 3", "the first message", "the second message", "is deadlocked"]);
     assert_eq!(printed.matches("only if a thread stalls").count(), 1, "{printed}");
     assert!(!printed.contains("noise"), "{printed}");
@@ -136,57 +106,60 @@ fn failing_subtests_and_a_deadlock_after_a_stall_are_bugs_of_their_own() {
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_race_detector_fails_only_the_test_with_a_data_race() {
-    let module = Module::new();
+    let module = module();
     let test = "package busy
         import \"testing\"
         func TestRace(*testing.T) { n, done := 0, make(chan int); go func() { n++; close(done) }(); n++; <-done }
         func TestOrdered(*testing.T) { n, done := 0, make(chan int); go func() { n++; close(done) }(); <-done; n++ }";
     module.write("busy/busy_test.go", test);
 
-    let printed = run(module.command("test ./busy -race -count 3").env("CGO_ENABLED", "1").env("CC", "cc"), BUG_FOUND);
+    let printed = run(module.command("test ./busy -race -count 3").env("CGO_ENABLED", "1").env("CC", "cc"))
+        .expect(Exit::BugFound)
+        .text();
     assert_has(&printed, &["FAIL: TestRace", "has a data race", "busy_test.go:3 in ", "1 passed, 1 failed"]);
 
     let (scenario, seed) = failed_run(&printed);
-    let replayed = run(module.command(&format!("replay {scenario} {seed}")).env("CC", "cc"), BUG_FOUND);
+    let replayed =
+        run(module.command(&format!("replay {scenario} {seed}")).env("CC", "cc")).expect(Exit::BugFound).text();
     assert_has(&replayed, &["FAIL program:busy:race:busy_test.go"]);
 
     // Without the detector, the race goes unnoticed.
-    assert_has(&module.dst("test ./busy -count 3", PASSED), &["2 passed"]);
+    module.dst("test ./busy -count 3").expect(Exit::Passed).mentions(&["2 passed"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn only_a_goroutine_that_a_test_leaves_blocked_has_leaked() {
-    let module = Module::new();
-    assert_has(&module.dst("test ./blocked -run Leaves --strict -count 10", PASSED), &["4 passed ("]);
+    let module = module();
+    module.dst("test ./blocked -run Leaves --strict -count 10").expect(Exit::Passed).mentions(&["4 passed ("]);
 
-    let printed = module.dst("test ./blocked -run Leaks -count 10", PASSED);
+    let printed = module.dst("test ./blocked -run Leaks -count 10").expect(Exit::Passed).text();
     assert_has(&printed, &["--- WARN: TestLeaksAfterATimeout", "in runtime.chansend1", "1 passed, 1 warning"]);
     assert!(printed.lines().any(|line| line.contains("created at ") && line.ends_with("TestLeaksAfterATimeout")));
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&module.dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["FAIL test:leak"]);
-    assert_has(
-        &module.dst("test ./blocked -run Leaks -count 10 --strict", BUG_FOUND),
-        &["--- FAIL: TestLeaksAfterATimeout"],
-    );
+    module.dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&["FAIL test:leak"]);
+    module
+        .dst("test ./blocked -run Leaks -count 10 --strict")
+        .expect(Exit::BugFound)
+        .mentions(&["--- FAIL: TestLeaksAfterATimeout"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn a_blocked_test_is_a_deadlock_unless_it_ends() {
-    let module = Module::new();
+    let module = module();
     for test in ["DeadlocksAlone", "DeadlocksBesideATicker"] {
-        let printed = module.dst(&format!("test ./blocked -run {test} -count 30"), BUG_FOUND);
+        let printed = module.dst(&format!("test ./blocked -run {test} -count 30")).expect(Exit::BugFound).text();
         assert_has(&printed, &["is deadlocked", "in sync.(*Mutex).Lock", "blocked.lockBoth", " of 30 seeds failed"]);
         assert!(!printed.contains("30 of 30") && !printed.contains("goroutine 1 ["), "{printed}");
     }
-    module.dst("test ./blocked -run WaitsBesideATicker -count 1", PASSED);
+    module.dst("test ./blocked -run WaitsBesideATicker -count 1").expect(Exit::Passed);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_commands_that_a_test_starts_are_rebuilt() {
-    let module = Module::new();
+    let module = module();
 
     // Only the command that the test names may be built, since the other does not compile.
     module.write("main/peerd.go", "package main\nimport \"os\"\nfunc main() { os.Exit(0) }");
@@ -195,28 +168,28 @@ fn the_commands_that_a_test_starts_are_rebuilt() {
         import (\"os/exec\"; \"testing\")
         func TestStarts(t *testing.T) { if err := exec.Command(\"../main/peerd\").Run(); err != nil { t.Fatal(err) } }";
     module.write("busy/busy_test.go", test);
-    module.dst("test ./busy -count 2", PASSED);
+    module.dst("test ./busy -count 2").expect(Exit::Passed);
 
     module.edit("main/peerd.go", "Exit(0)", "Exit(3)");
-    let printed = module.dst("test ./busy -count 2", BUG_FOUND);
+    let printed = module.dst("test ./busy -count 2").expect(Exit::BugFound).text();
     assert_has(&printed, &["exit status 3"]);
 
     module.edit("main/peerd.go", "Exit(3)", "Exit(0)");
     let (scenario, seed) = failed_run(&printed);
-    module.dst(&format!("replay {scenario} {seed}"), BUG_FOUND);
+    module.dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound);
     // Without its digest, a seed runs on today's files.
     let (bare_seed, _) = seed.split_once('@').unwrap();
-    module.dst(&format!("replay {scenario} {bare_seed}"), PASSED);
-    assert!(!module.0.path().join("main/peerd").exists());
+    module.dst(&format!("replay {scenario} {bare_seed}")).expect(Exit::Passed);
+    assert!(!module.path("main/peerd").exists());
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn flags_select_as_those_of_go_do() {
-    let module = Module::new();
-    let listed = module.dst("test -list Ta|Bench -tags extra ./...", PASSED);
+    let module = module();
+    let listed = module.dst("test -list Ta|Bench -tags extra ./...").expect(Exit::Passed).text();
     assert_eq!(listed, "TestTable\nTestTagged\nok  \texample.com/suite/good\n");
-    let printed = module.dst("test -run=Table/second|Sees -skip Sees -v -count=1 ./good", PASSED);
+    let printed = module.dst("test -run=Table/second|Sees -skip Sees -v -count=1 ./good").expect(Exit::Passed).text();
     assert_has(&printed, &["in TestTable/second_row", "\t1 passed (1 run"]);
     assert!(!printed.contains("first_row"), "{printed}");
 }
@@ -224,46 +197,47 @@ fn flags_select_as_those_of_go_do() {
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn a_test_that_has_not_run_has_not_passed() {
-    let module = Module::new();
+    let module = module();
     for selection in ["./good -run Sleeps -short", "./good -run Table/third", "./absent"] {
-        assert_has(
-            &module.dst(&format!("test -v -count 2 {selection}"), INCONCLUSIVE),
-            &["--- SKIP: ", "\t1 skipped", "each test skipped itself"],
-        );
+        module.dst(&format!("test -v -count 2 {selection}")).expect(Exit::Inconclusive).mentions(&[
+            "--- SKIP: ",
+            "\t1 skipped",
+            "each test skipped itself",
+        ]);
     }
-    assert_has(&module.dst("test ./good -run Nothing", BAD_INPUT), &["[no tests to run]"]);
+    module.dst("test ./good -run Nothing").expect(Exit::BadInput).mentions(&["[no tests to run]"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn each_way_to_fail_is_a_failure() {
-    let module = Module::new();
-    let printed = module.dst("test ./bad ./shared -count 2 -timeout 5m --timeout 5s", BUG_FOUND);
+    let module = module();
+    let printed = module.dst("test ./bad ./shared -count 2 -timeout 5m --timeout 5s").expect(Exit::BugFound).text();
     assert_has(&printed, &["panic: on purpose", "os.Exit(0)", "test timed out after 5m0s", "want:\n    goodbye"]);
     assert_has(&printed, &["FAIL\texample.com/suite/bad\t", "\t5 failed", "ok  \texample.com/suite/shared"]);
     assert_eq!(printed.matches("the simulator may be the cause").count(), 1, "{printed}");
 
-    let printed = module.dst("test ./bad ./shared -count 1 -failfast", BUG_FOUND);
+    let printed = module.dst("test ./bad ./shared -count 1 -failfast").expect(Exit::BugFound).text();
     assert!(printed.contains("\t1 failed") && !printed.contains("suite/shared"), "{printed}");
 
     module.edit("shared/shared_test.go", "var mode", "const mode");
-    assert_has(&module.dst("test ./shared", BAD_INPUT), &["cannot build the tests of", "shared_test.go:"]);
+    module.dst("test ./shared").expect(Exit::BadInput).mentions(&["cannot build the tests of", "shared_test.go:"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn a_flaky_test_is_replayed_shrunk_explained_and_rebuilt() {
-    let module = Module::new();
-    let printed = run_block_of_guide("go", |line| module.dst(line, BUG_FOUND));
+    let module = module();
+    let printed = run_block_of_guide("go", |line| module.dst(line).expect(Exit::BugFound).text());
     let (scenario, seed) = failed_run(&printed);
     let replay = format!("replay {scenario} {seed}");
-    let first = module.dst(&replay, BUG_FOUND);
-    let second = module.dst(&replay, BUG_FOUND);
+    let first = module.dst(&replay).expect(Exit::BugFound).text();
+    let second = module.dst(&replay).expect(Exit::BugFound).text();
     assert_has(&first, &["the second channel", second.lines().find(|line| line.starts_with("digest")).unwrap()]);
 
     // The narrative has each line of the test at the virtual second in which it was printed.
-    module.dst(&format!("shrink {scenario} {seed} -o small.toml"), PASSED);
-    let narrative = module.dst("explain small.toml --text", PASSED);
+    module.dst(&format!("shrink {scenario} {seed} -o small.toml")).expect(Exit::Passed);
+    let narrative = module.dst("explain small.toml --text").expect(Exit::Passed).text();
     let second_of = |text: &str| {
         let line = narrative.lines().find(|line| line.contains("the test prints: ") && line.ends_with(text));
         line.and_then(|line| line.trim().split('.').next())
@@ -273,22 +247,25 @@ fn a_flaky_test_is_replayed_shrunk_explained_and_rebuilt() {
 
     // After a fix, a replay still uses the saved executable, whereas a retest builds a new one.
     module.edit("flaky/flaky_test.go", "t.Fatal", "t.Log");
-    module.dst(&replay, BUG_FOUND);
-    assert_has(&module.dst(&format!("retest {scenario} {seed}"), PASSED), &["FIXED"]);
+    module.dst(&replay).expect(Exit::BugFound);
+    module.dst(&format!("retest {scenario} {seed}")).expect(Exit::Passed).mentions(&["FIXED"]);
 
     // From another directory, the test cannot start. That says nothing about the bug.
     let mut elsewhere = module.command("retest ../small.toml");
-    elsewhere.current_dir(module.0.path().join("flaky"));
-    assert_has(&run(&mut elsewhere, super::INCONCLUSIVE), &["cannot enter its working directory"]);
+    elsewhere.current_dir(module.path("flaky"));
+    run(&mut elsewhere).expect(Exit::Inconclusive).mentions(&["cannot enter its working directory"]);
 
     module.edit("flaky/flaky_test.go", "TestExpects", "TestRenamed");
-    assert_has(&module.dst(&format!("{replay} --current-build"), BUG_FOUND), &["has no test `TestExpectsAnOrder`"]);
+    module
+        .dst(&format!("{replay} --current-build"))
+        .expect(Exit::BugFound)
+        .mentions(&["has no test `TestExpectsAnOrder`"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn a_narrative_ends_at_the_first_failure_and_has_the_states_of_goroutines() {
-    let module = Module::new();
+    let module = module();
     let test = "package flaky
         import (\"sync\"; \"testing\"; \"time\")
         func TestGoesOn(t *testing.T) {
@@ -303,14 +280,14 @@ fn a_narrative_ends_at_the_first_failure_and_has_the_states_of_goroutines() {
         func afterwards(lock *sync.Mutex) { for n := 0; n < 1000; n++ { lock.Lock(); lock.Unlock() } }";
     module.write("flaky/flaky_test.go", test);
 
-    let failed = module.dst("test ./flaky --seeds 1", BUG_FOUND);
+    let failed = module.dst("test ./flaky --seeds 1").expect(Exit::BugFound).text();
     let (scenario, _) = failed_run(&failed);
 
     let mut traces = String::new();
     let mut narratives = String::new();
     for seed in 0..8 {
-        traces += &module.dst(&format!("replay {scenario} {seed} --kind preempt"), BUG_FOUND);
-        narratives += &module.dst(&format!("explain {scenario} {seed} --text"), PASSED);
+        traces += &module.dst(&format!("replay {scenario} {seed} --kind preempt")).expect(Exit::BugFound).text();
+        narratives += &module.dst(&format!("explain {scenario} {seed} --text")).expect(Exit::Passed).text();
     }
 
     // Some runs have a preemption after the failure, but no narrative shows one.
@@ -325,28 +302,29 @@ fn a_narrative_ends_at_the_first_failure_and_has_the_states_of_goroutines() {
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn tests_that_disturb_each_other_are_found_together() {
-    let module = Module::new();
-    assert_has(
-        &module.dst("test ./shared -count 2 --together", BUG_FOUND),
-        &["2 of 2", ": TestSetsMode, TestReadsMode\n"],
-    );
+    let module = module();
+    module
+        .dst("test ./shared -count 2 --together")
+        .expect(Exit::BugFound)
+        .mentions(&["2 of 2", ": TestSetsMode, TestReadsMode\n"]);
 
     // The failure needs one order of the two tests, so with shuffling some seeds pass.
-    assert!(!module.dst("test ./shared -count 20 --together -shuffle on", BUG_FOUND).contains("20 of 20"));
+    let shuffled = module.dst("test ./shared -count 20 --together -shuffle on").expect(Exit::BugFound);
+    assert!(!shuffled.text().contains("20 of 20"), "{shuffled}");
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn code_from_before_modules_replays_without_its_variable() {
-    let module = Module::new();
+    let module = module();
 
     // Without `go.mod` and with a relative import, the code builds only with `GO111MODULE=off`.
-    fs::remove_file(module.0.path().join("go.mod")).unwrap();
+    fs::remove_file(module.path("go.mod")).unwrap();
     module.edit("flaky/flaky_test.go", "\"time\"", "\"time\"\n_ \"../none\"");
-    assert_has(&module.dst("test ./flaky", BAD_INPUT), &["needs GO111MODULE=off"]);
-    let printed = run(module.command("test ./flaky -count 20").env("GO111MODULE", "off"), BUG_FOUND);
+    module.dst("test ./flaky").expect(Exit::BadInput).mentions(&["needs GO111MODULE=off"]);
+    let printed = run(module.command("test ./flaky -count 20").env("GO111MODULE", "off")).expect(Exit::BugFound).text();
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&module.dst(&format!("replay {scenario} {seed}"), BUG_FOUND), &["the second channel"]);
+    module.dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&["the second channel"]);
 }
 
 #[test]
@@ -374,25 +352,27 @@ func TestToss(t *testing.T) {
 #[test]
 #[ignore = "needs Go: .ci/run tutorials"]
 fn a_flaky_test_is_not_fixed_by_leaving_out_its_subtest() {
-    let module = Module::new();
+    let module = module();
     module.write("toss/toss_test.go", TOSS);
-    let report = module.dst("test ./toss -count 20", BUG_FOUND);
+    let report = module.dst("test ./toss -count 20").expect(Exit::BugFound).text();
     let (_, run) = report.split_once("dst retest ").unwrap();
-    let retest = |text: &str, code| {
+    let retest = |text: &str| {
         module.write("toss/toss_test.go", text);
-        module.dst(&format!("retest {} --jobs 1", run.lines().next().unwrap()), code)
+        module.dst(&format!("retest {} --jobs 1", run.lines().next().unwrap()))
     };
 
     let fixed = TOSS.replace("t.Fatal", "t.Log");
-    assert_has(&retest(&fixed.replace("heads", "renamed"), INCONCLUSIVE), &["`TestToss/heads` passed in none"]);
-    assert_has(&retest(&TOSS.replace("t.Fatal", "t.Skip"), INCONCLUSIVE), &["passed only in some runs"]);
-    assert_has(&retest(&fixed, PASSED), &["in each run that counts: the test `TestToss"]);
+    retest(&fixed.replace("heads", "renamed"))
+        .expect(Exit::Inconclusive)
+        .mentions(&["`TestToss/heads` passed in none"]);
+    retest(&TOSS.replace("t.Fatal", "t.Skip")).expect(Exit::Inconclusive).mentions(&["passed only in some runs"]);
+    retest(&fixed).expect(Exit::Passed).mentions(&["in each run that counts: the test `TestToss"]);
 }
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_coverage_of_tests_shows_their_own_code() {
-    let printed = Module::new().dst("test ./good -run Table -count 2 --coverage", PASSED);
+    let printed = module().dst("test ./good -run Table -count 2 --coverage").expect(Exit::Passed).text();
     assert_has(&printed, &["never entered", "good.Test"]);
     assert!(!printed.contains("runtime"), "{printed}");
 }

@@ -3,35 +3,24 @@
 //! The ignored tests are run by `.ci/run races`.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 
-use tempfile::TempDir;
+use e2e::{Exit, Project, assert_has, run};
 
-use super::test::{command, failed_run, run};
-use super::{BUG_FOUND, PASSED};
-use crate::dst::assert_has;
+use super::test::{empty_project, failed_run, project_at};
 
-/// A directory with these files, all of which are executable.
-fn project(files: &[(&str, &str)]) -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
+/// A project with these files, all of which are executable.
+fn project(files: &[(&str, &str)]) -> Project {
+    let project = empty_project();
     for (name, text) in files {
-        let path = directory.path().join(name);
-        fs::write(&path, text).unwrap();
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+        project.write_executable(name, text);
     }
-    directory
+    project
 }
 
 /// A Rust package with this `lib.rs`.
-fn package(source: &str) -> TempDir {
+fn package(source: &str) -> Project {
     let manifest = "package = { name = 'search', edition = '2024' }\nlib.path = 'lib.rs'\n[workspace]\n";
     project(&[("Cargo.toml", manifest), ("lib.rs", source)])
-}
-
-#[track_caller]
-fn dst(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
-    run(command(line).current_dir(directory.as_ref()), code)
 }
 
 #[test]
@@ -45,18 +34,18 @@ fn each_bug_of_a_test_has_its_replay_line_and_its_bundle() {
             assert!(drawn % 3 != 1, "some remainder in {drawn}");
         }"#,
     );
-    let printed = dst(&package, "test --seeds 30 --bundles bugs --no-shrink", BUG_FOUND);
+    let printed = package.dst("test --seeds 30 --bundles bugs --no-shrink").expect(Exit::BugFound).text();
     assert_has(&printed, &["bug 1 of 2, ", "bug 2 of 2, "]);
 
     for message in ["no remainder", "some remainder"] {
         let (_, after_message) = printed.split_once(message).unwrap();
         let (scenario, seed) = failed_run(after_message);
-        assert_has(&dst(&package, &format!("replay {scenario} {seed}"), BUG_FOUND), &[message]);
+        package.dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&[message]);
     }
 
     let bundles = Vec::from_iter(printed.lines().filter_map(|line| line.strip_prefix("its bundle is ")));
     assert_ne!(bundles[0], bundles[1]);
-    assert!(bundles.iter().all(|bundle| package.path().join(bundle).join("frozen.toml").exists()));
+    assert!(bundles.iter().all(|bundle| package.path(bundle).join("frozen.toml").exists()));
 }
 
 #[test]
@@ -68,9 +57,13 @@ fn seeds_go_to_the_tests_that_have_choices() {
     );
 
     // The test with a thread gets 100 seeds, and the other 3. With a time limit, each still gets at least one.
-    assert_has(&dst(&package, "test", PASSED), &["(103 runs, ", "nothing to vary in 1 test", "weak memory orderings"]);
-    assert_has(&dst(&package, "test --for 1us", PASSED), &["2 passed", "(2 runs, "]);
-    assert_has(&dst(&package, "test fixed --for 1h", PASSED), &["(3 runs, "]);
+    package.dst("test").expect(Exit::Passed).mentions(&[
+        "(103 runs, ",
+        "nothing to vary in 1 test",
+        "weak memory orderings",
+    ]);
+    package.dst("test --for 1us").expect(Exit::Passed).mentions(&["2 passed", "(2 runs, "]);
+    package.dst("test fixed --for 1h").expect(Exit::Passed).mentions(&["(3 runs, "]);
 }
 
 #[test]
@@ -87,7 +80,7 @@ fn the_fixed_order_of_a_single_threaded_runtime_is_noted_once() {
         #[test] fn workers() { run(Builder::new_multi_thread()) }";
     let package = project(&[("Cargo.toml", manifest), ("lib.rs", source)]);
     // This workspace depends on tokio too, so Cargo has downloaded it.
-    let printed = run(command("test --seeds 3").current_dir(package.path()).env("CARGO_NET_OFFLINE", "true"), PASSED);
+    let printed = run(package.command("test --seeds 3").env("CARGO_NET_OFFLINE", "true")).expect(Exit::Passed).text();
     assert_has(&printed, &["3 passed", "note: 2 tests ran on a single-threaded tokio runtime", "worker_threads = 2"]);
     assert_eq!(printed.matches("fixed order").count(), 1);
 }
@@ -105,17 +98,17 @@ fn a_rust_thread_is_preempted_between_an_atomic_and_a_plain_store() {
             assert!(unsafe { VALUE } == 1, "published too early");
         }"#,
     );
-    assert_has(&dst(&package, "test", BUG_FOUND), &["published too early"]);
+    package.dst("test").expect(Exit::BugFound).mentions(&["published too early"]);
 }
 
 #[test]
 fn a_script_sees_the_installation_of_its_interpreter() {
     // The interpreter is outside both the project and the directories of the system.
     let installation = project(&[]);
-    let interpreter = installation.path().join("shell");
+    let interpreter = installation.path("shell");
     fs::copy("/bin/sh", &interpreter).unwrap();
     let project = project(&[("check", &format!("#!{}\necho checked\n", interpreter.display()))]);
-    assert_has(&dst(&project, "test --seeds 2 -- ./check", PASSED), &["checked\n"]);
+    project.dst("test --seeds 2 -- ./check").expect(Exit::Passed).mentions(&["checked\n"]);
 }
 
 #[test]
@@ -126,22 +119,22 @@ fn a_seed_that_shares_a_long_start_replays_on_its_own() {
     let start = "n=0; while [ $n -lt 1500 ]; do n=$((n + 1)); echo $n; done >numbers\n";
     let flaky = format!("{start}byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ]");
     let project = project(&[("flaky", &flaky)]);
-    let printed = dst(&project, "test --seeds 20 -- sh flaky", BUG_FOUND);
+    let printed = project.dst("test --seeds 20 -- sh flaky").expect(Exit::BugFound).text();
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&fs::read_to_string(project.path().join(scenario)).unwrap(), &["seeds_per_setup"]);
+    assert_has(&project.read(scenario), &["seeds_per_setup"]);
 
     let drawn = printed.lines().find(|line| line.starts_with("drew ")).unwrap();
-    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), BUG_FOUND), &[drawn]);
+    project.dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&[drawn]);
 }
 
 #[test]
 #[ignore = "takes minutes: .ci/run races"]
 fn nine_tenths_of_the_races_of_the_benchmark_are_found_and_no_correction_is_blamed() {
-    let benchmark = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/races");
-    let printed = dst(benchmark, "test buggy --seeds 200", BUG_FOUND);
+    let benchmark = project_at(concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/races"));
+    let printed = benchmark.dst("test buggy --seeds 200").expect(Exit::BugFound).text();
     assert!(printed.contains("running 24 tests"), "{printed}");
     assert!(printed.matches(" ... FAILED").count() >= 22, "{printed}");
-    assert_has(&dst(benchmark, "test fixed --strict", PASSED), &["24 passed"]);
+    benchmark.dst("test fixed --strict").expect(Exit::Passed).mentions(&["24 passed"]);
 }
 
 #[test]
@@ -165,10 +158,10 @@ for thread in threads: thread.start()
 for thread in threads: thread.join()
 assert len(sold) == 1, 'sold twice'";
     let project = project(&[("seats.py", script)]);
-    let printed = dst(&project, "test --seeds 200 -- /usr/bin/python3 seats.py unlocked", BUG_FOUND);
+    let printed = project.dst("test --seeds 200 -- /usr/bin/python3 seats.py unlocked").expect(Exit::BugFound).text();
     let (scenario, seed) = failed_run(&printed);
-    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), BUG_FOUND), &["AssertionError: sold twice"]);
-    dst(&project, "test --strict -- /usr/bin/python3 seats.py locked", PASSED);
+    project.dst(&format!("replay {scenario} {seed}")).expect(Exit::BugFound).mentions(&["AssertionError: sold twice"]);
+    project.dst("test --strict -- /usr/bin/python3 seats.py locked").expect(Exit::Passed);
 }
 
 #[test]
@@ -177,13 +170,13 @@ fn ruby_switches_threads_between_bytecodes() {
     let script = "cache, made = {}, []
         2.times.map { Thread.new { cache[:db] ||= 'db'.upcase.tap { |client| made << client } } }.each(&:join)
         raise 'made twice' if made.size != 1";
-    let printed =
-        dst(project(&[("cache.rb", script)]), "test --seeds 300 --strict -- ruby --disable-gems cache.rb", BUG_FOUND);
-    assert_has(&printed, &["made twice (RuntimeError)"]);
+    let project = project(&[("cache.rb", script)]);
+    let ended = project.dst("test --seeds 300 --strict -- ruby --disable-gems cache.rb").expect(Exit::BugFound);
+    ended.mentions(&["made twice (RuntimeError)"]);
 }
 
 #[test]
 #[ignore = "needs Java: .ci/run races"]
 fn a_pass_in_java_says_what_it_does_not_cover() {
-    assert_has(&dst(project(&[]), "test --seeds 1 -- java -version", PASSED), &["a just-in-time compiler"]);
+    project(&[]).dst("test --seeds 1 -- java -version").expect(Exit::Passed).mentions(&["a just-in-time compiler"]);
 }

@@ -1,13 +1,15 @@
 //! Tests of how a sweep divides its time among scenarios, and how it accounts for CPU time.
 
-use super::{BUG_FOUND, INCONCLUSIVE, scenarios, sweep};
+use e2e::Exit;
+
+use super::{scenarios, sweep};
 
 /// The unit tests of the schedule show that the shares are even.
 #[test]
 fn scenarios_get_equal_shares_of_time_rather_than_of_runs() {
     // One slow run computes for longer than all the fast ones together.
-    let directory = scenarios(&[("fast", "seeds = { panic = [20] }"), ("slow", "seeds = {}\nwork = 10_000_000")]);
-    let summary = sweep(&directory, "--for 1h --fail-fast --json --jobs 1").end().expect(BUG_FOUND).summary();
+    let project = scenarios(&[("fast", "seeds = { panic = [20] }"), ("slow", "seeds = {}\nwork = 10_000_000")]);
+    let summary = sweep(&project, "--for 1h --fail-fast --json --jobs 1").expect(Exit::BugFound).summary();
     let fast_runs = summary["scenarios"][0]["runs"].as_u64().unwrap();
     let slow_runs = summary["scenarios"][1]["runs"].as_u64().unwrap();
 
@@ -20,8 +22,8 @@ fn scenarios_get_equal_shares_of_time_rather_than_of_runs() {
 #[ignore = "slow: .ci/run slow"]
 fn the_summary_includes_the_cpu_time_of_workers() {
     // The run never ends, so its worker computes for the whole timeout of 0.3 seconds.
-    let directory = scenarios(&[("s", "seeds = { crawl = [0] }")]);
-    let summary = sweep(&directory, "--seeds 1 --timeout 300ms --json").end().expect(INCONCLUSIVE).summary();
+    let project = scenarios(&[("s", "seeds = { crawl = [0] }")]);
+    let summary = sweep(&project, "--seeds 1 --timeout 300ms --json").expect(Exit::Inconclusive).summary();
     for seconds in [&summary["cpu_seconds"], &summary["scenarios"][0]["run_seconds"]] {
         assert!(seconds.as_f64().unwrap() >= 0.25, "{summary}");
     }

@@ -1,43 +1,37 @@
 //! Sweeps of the commits of a real repository, and the page of `merge --trends` in a real browser.
 
 use std::fs;
-use std::process::Command;
 
+use e2e::{Ended, Exit, Project, assert_has, run};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use super::{BUG_FOUND, PASSED, dst, scenarios, sweep};
+use super::{misbehaving, scenarios, sweep};
 use crate::browser::Browser;
 
 struct Repository {
-    directory: TempDir,
+    project: Project,
     commits: Vec<String>,
 }
 
 impl Repository {
     fn new() -> Repository {
-        let repository = Repository { directory: tempfile::tempdir().unwrap(), commits: Vec::new() };
+        let repository = Repository { project: misbehaving(), commits: Vec::new() };
         repository.git("init");
         repository
     }
 
     fn git(&self, line: &str) -> String {
         let date = format!("2026-03-{:02}T12:00:00Z", self.commits.len() + 1);
-        let output = Command::new("git")
-            .args(["-c", "user.name=test", "-c", "user.email=test@example.org"])
-            .args(line.split(' '))
-            .envs([("GIT_COMMITTER_DATE", date.as_str()), ("GIT_CONFIG_GLOBAL", "/dev/null")])
-            .current_dir(self.directory.path())
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "git {line}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+        let mut git =
+            self.project.command_of("git", &format!("-c user.name=test -c user.email=test@example.org {line}"));
+        git.env("GIT_COMMITTER_DATE", date).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        run(&mut git).expect_success().out.trim().to_owned()
     }
 
     /// Commits a scenario that misbehaves with these seeds.
     fn commit(&mut self, seeds: &str) {
         let made = scenarios(&[("a", &format!("seeds = {{ {seeds} }}"))]);
-        fs::copy(made.path().join("a.toml"), self.directory.path().join("a.toml")).unwrap();
+        self.project.write("a.toml", made.read("a.toml"));
         self.git("add a.toml");
         self.git("commit --allow-empty -m change");
         self.commits.push(self.git("rev-parse HEAD"));
@@ -45,14 +39,14 @@ impl Repository {
 
     /// Sweeps, and keeps only the records.
     #[track_caller]
-    fn sweep(&self, seeds: &str, code: i32) -> String {
-        let ended = sweep(&self.directory, &format!("--seeds {seeds} --jobs 1 --results results")).end().expect(code);
-        fs::remove_dir_all(self.directory.path().join("results/sweeps")).unwrap();
-        ended.out
+    fn sweep(&self, seeds: &str, exit: Exit) -> Ended {
+        let ended = sweep(&self.project, &format!("--seeds {seeds} --jobs 1 --results results")).expect(exit);
+        fs::remove_dir_all(self.project.path("results/sweeps")).unwrap();
+        ended
     }
 
     fn bugs(&self) -> Value {
-        dst(&self.directory, "merge results --trends report.html --json").end().expect(PASSED).json()[0]["bugs"].clone()
+        self.project.dst("merge results --trends report.html --json").expect(Exit::Passed).json()[0]["bugs"].clone()
     }
 
     /// The state of the only bug, and the numbers of its first and last commit.
@@ -70,13 +64,8 @@ impl Repository {
     }
 
     fn url(&self) -> String {
-        format!("file://{}/report.html", self.directory.path().display())
+        format!("file://{}/report.html", self.project.directory().display())
     }
-}
-
-#[track_caller]
-fn says(text: &str, part: &str) {
-    assert!(text.contains(part), "expected {part}\n{text}");
 }
 
 #[test]
@@ -95,37 +84,37 @@ fn the_course_of_a_bug_is_shown_in_a_browser() {
 fn follow_a_bug(browser: Option<Browser>) {
     let mut repository = Repository::new();
     repository.commit("");
-    repository.sweep("0..20", 0);
+    repository.sweep("0..20", Exit::Passed);
     assert_eq!(repository.bugs(), json!([]));
 
     repository.commit("panic = [25, 31, 47]");
-    says(&repository.sweep("20..40", 1), &format!("; new since {}\n", repository.short(2)));
+    repository.sweep("20..40", Exit::BugFound).prints(&format!("; new since {}\n", repository.short(2)));
     assert_eq!(repository.expect("new", 2, 2)["rate"], 0.1);
 
     repository.commit("panic = [25, 31, 47]");
     for index in [1, 2] {
-        sweep(&repository.directory, &format!("--seeds 40..60 --shard slice:{index}/2 --results results")).end();
+        sweep(&repository.project, &format!("--seeds 40..60 --shard slice:{index}/2 --results results"));
     }
-    let merged = dst(&repository.directory, "merge results --json").end().expect(BUG_FOUND).summary();
+    let merged = repository.project.dst("merge results --json").expect(Exit::BugFound).summary();
     assert_eq!(merged["trends"]["bugs"], json!([repository.expect("ongoing", 2, 3)]));
 
     // Three sightings in 40 seeds: (40 / 109)^3 is the first below 0.05.
     repository.commit("");
-    says(&repository.sweep("60..80", 0), "not seen for 1 commit, 49 more seeds to call it fixed");
-    says(&repository.sweep("60..128", 0), "1 more seed to call it fixed");
+    repository.sweep("60..80", Exit::Passed).prints("not seen for 1 commit, 49 more seeds to call it fixed");
+    repository.sweep("60..128", Exit::Passed).prints("1 more seed to call it fixed");
     repository.expect("ongoing", 2, 3);
-    says(&repository.sweep("128..129", 0), "not seen in 69 seeds of 1 commit: fixed at 95% confidence");
+    repository.sweep("128..129", Exit::Passed).prints("not seen in 69 seeds of 1 commit: fixed at 95% confidence");
     assert_eq!(repository.expect("fixed", 2, 3)["absence"]["edited"], json!(["./a.toml"]));
 
     repository.commit("panic = [133]");
     let back = format!("back since {}, first seen at {}", repository.short(5), repository.short(2));
-    says(&repository.sweep("130..150", 1), &back);
+    repository.sweep("130..150", Exit::BugFound).prints(&back);
     let replay = repository.expect("back", 2, 5)["replay"].as_str().unwrap().to_owned();
-    dst(&repository.directory, replay.strip_prefix("cargo dst ").unwrap()).end().expect(BUG_FOUND);
+    repository.project.dst(replay.strip_prefix("cargo dst ").unwrap()).expect(Exit::BugFound);
 
     // A late sweep of an old commit changes only the past.
     repository.git(&format!("checkout {}", repository.commits[2]));
-    says(&repository.sweep("47..48", 1), &format!("; ongoing since {}\n", repository.short(2)));
+    repository.sweep("47..48", Exit::BugFound).prints(&format!("; ongoing since {}\n", repository.short(2)));
     repository.expect("back", 2, 5);
 
     let Some(mut browser) = browser else { return };
@@ -134,7 +123,7 @@ fn follow_a_bug(browser: Option<Browser>) {
         browser.open(&repository.url(), size, scheme);
         let shown = browser.value("document.body.innerText").as_str().unwrap().to_owned();
         for part in [&back, &replay, &format!("git checkout {}", &repository.commits[4][..12]), "a bug", "1 of 20"] {
-            says(&shown, part);
+            assert_has(&shown, &[part]);
         }
         let marks = browser.value("[...document.querySelectorAll('.strip path')].map(it => it.classList[0])");
         assert_eq!(marks, json!(["unseen", "seen", "seen", "unseen", "seen"]));
@@ -164,9 +153,9 @@ fn text_from_the_code_under_test_is_escaped_in_a_browser() {
 fn report_hostile_text(mut browser: Option<Browser>) {
     let mut repository = Repository::new();
     repository.commit("markup = [0, 1]");
-    repository.sweep("2", 1);
+    repository.sweep("2", Exit::BugFound);
     repository.commit("");
-    let record = fs::read_dir(repository.directory.path().join("results/records")).unwrap().next().unwrap().unwrap();
+    let record = fs::read_dir(repository.project.path("results/records")).unwrap().next().unwrap().unwrap();
     let json = fs::read_to_string(record.path()).unwrap();
     assert!(json.len() < 20 << 10, "a signature of 2 MB is cut");
     // Every other text of a record, too.
@@ -181,8 +170,8 @@ fn report_hostile_text(mut browser: Option<Browser>) {
     fs::write(record.path(), changed.to_string()).unwrap();
     for _ in ["one commit", "two commits, with charts"] {
         let ended =
-            dst(&repository.directory, "merge results --trends report.html --markdown report.md").end().expect(PASSED);
-        let markdown = fs::read_to_string(repository.directory.path().join("report.md")).unwrap();
+            repository.project.dst("merge results --trends report.html --markdown report.md").expect(Exit::Passed);
+        let markdown = repository.project.read("report.md");
         for text in [&ended.out, &markdown] {
             let is_injected = |line: &str| ["# injected", "::error"].iter().any(|it| line.trim().starts_with(it));
             assert!(!text.lines().any(is_injected) && !text.contains('\x1b'), "{text}");
@@ -191,10 +180,10 @@ fn report_hostile_text(mut browser: Option<Browser>) {
             browser.open(&repository.url(), (1280, 800), "light");
             let counts = "['.bug', 'img'].map(it => document.querySelectorAll(it).length)";
             assert_eq!(browser.value(counts), json!([2, 0]));
-            says(browser.value("document.body.innerText").as_str().unwrap(), hostile);
+            assert_has(browser.value("document.body.innerText").as_str().unwrap(), &[hostile]);
             assert_eq!(browser.value("document.documentElement.scrollWidth <= innerWidth"), true);
             assert_eq!(browser.errors, [""; 0]);
         }
-        repository.sweep("1", 0);
+        repository.sweep("1", Exit::Passed);
     }
 }

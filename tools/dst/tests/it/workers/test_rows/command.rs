@@ -1,7 +1,8 @@
 //! Commands. The code of a row is a script for `sh`, which may use the functions of [`PRELUDE`].
 
 use super::Status::*;
-use super::{Defect, Oddity, Row, check, rows, write};
+use super::{Defect, Oddity, Row, check, rows};
+use crate::workers::test::empty_project;
 
 const PRELUDE: &str = r#"
 is_simulated() { [ "$(uname -n)" = test-0 ]; }
@@ -41,10 +42,10 @@ const ODDITIES: &[Oddity] = &[
 
 #[test]
 fn the_status_is_right_in_each_row() {
-    let directory = tempfile::tempdir().unwrap();
+    let project = empty_project();
     let rows = Vec::from_iter(seeds::rows(rows(DEFECTS, ODDITIES), 6));
     for Row { name, code, .. } in &rows {
-        write(directory.path(), name, &format!("{PRELUDE}{code}\n"));
+        project.write(name, format!("{PRELUDE}{code}\n"));
     }
-    check(directory.path(), &rows, "-- sh ROW");
+    check(&project, &rows, "-- sh ROW");
 }

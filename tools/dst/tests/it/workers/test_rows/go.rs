@@ -2,7 +2,8 @@
 //! declarations, such as a `TestMain`, follow the body after a line that begins with `func`.
 
 use super::Status::*;
-use super::{Defect, Oddity, Row, check, rows, write};
+use super::{Defect, Oddity, Row, check, rows};
+use crate::workers::test::empty_project;
 
 const PRELUDE: &str = r#"
 package row
@@ -97,15 +98,15 @@ const ODDITIES: &[Oddity] = &[
 
 /// `test_go` calls this, since the step of CI that has Go selects the tests of that module.
 pub(in crate::workers) fn check_all() {
-    let module = tempfile::tempdir().unwrap();
+    let module = empty_project();
     let rows = rows(DEFECTS, ODDITIES);
-    write(module.path(), "go.mod", "module example.com/rows\n\ngo 1.18\n");
+    module.write("go.mod", "module example.com/rows\n\ngo 1.18\n");
     for Row { name, code, .. } in &rows {
         let lines: Vec<&str> = code.lines().collect();
         let end = lines.iter().position(|line| line.trim().starts_with("func ")).unwrap_or(lines.len());
         let [body, others] = [&lines[..end], &lines[end..]].map(|part| part.join("\n"));
         let source = format!("{PRELUDE}\nfunc TestRow(t *testing.T) {{\n{body}\n}}\n{others}\n");
-        write(module.path(), &format!("{name}/row_test.go"), &source);
+        module.write(format!("{name}/row_test.go"), &source);
     }
-    check(module.path(), &rows, "-vet off ./ROW");
+    check(&module, &rows, "-vet off ./ROW");
 }

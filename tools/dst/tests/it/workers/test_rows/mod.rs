@@ -15,11 +15,9 @@ mod command;
 pub(super) mod go;
 mod rust;
 
-use std::path::Path;
-use std::{env, fs};
+use std::env;
 
-use super::test::command;
-use super::{BAD_INPUT, BUG_FOUND, INCONCLUSIVE, PASSED};
+use e2e::{Exit, Project};
 
 /// The result that `dst test` must report for a test.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -65,20 +63,14 @@ fn rows(defects: &[Defect], oddities: &[Oddity]) -> Vec<Row> {
     rows
 }
 
-fn write(directory: &Path, file: &str, text: &str) {
-    let path = directory.join(file);
-    fs::create_dir_all(path.parent().unwrap()).unwrap();
-    fs::write(path, text).unwrap();
-}
-
 /// Runs `dst test` for each row, and then reports all rows with a wrong status. `selection` has the arguments that
 /// select a test, in which `ROW` stands for its name.
-fn check(directory: &Path, rows: &[Row], selection: &str) {
-    check_groups(directory, rows.chunks(1), selection);
+fn check(project: &Project, rows: &[Row], selection: &str) {
+    check_groups(project, rows.chunks(1), selection);
 }
 
 /// Like [`check`], with one command for each group of rows. The rows of a group must all pass, or all fail.
-fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Row]>, selection: &str) {
+fn check_groups<'a>(project: &Project, groups: impl Iterator<Item = &'a [Row]>, selection: &str) {
     let mut wrong = Vec::new();
     for group in groups {
         let names = Vec::from_iter(group.iter().map(|row| row.name)).join(" ");
@@ -87,24 +79,24 @@ fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Row]>, s
         let seeds = if group[0].status == Status::Passes { seeds::sample(2, 12) } else { 0..12 };
         let line =
             format!("test --seeds {seeds:?} --jobs 1 --virtual-timeout 10m {}", selection.replace("ROW", &names));
-        let output = command(&line).current_dir(directory).output().unwrap();
-        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let ended = project.dst(&line);
+        let printed = ended.text();
 
         let all_passed = format!("{} passed", group.len());
         for Row { name, status, .. } in group {
-            let (code, text) = match *status {
-                Status::Passes => (PASSED, &*all_passed),
-                Status::Fails(text) => (BUG_FOUND, text),
-                Status::Skipped => (INCONCLUSIVE, "each test skipped itself"),
-                Status::NotRun => (BAD_INPUT, "expected a test to run"),
-                Status::Unknown(text) => (INCONCLUSIVE, text),
+            let (exit, text) = match *status {
+                Status::Passes => (Exit::Passed, &*all_passed),
+                Status::Fails(text) => (Exit::BugFound, text),
+                Status::Skipped => (Exit::Inconclusive, "each test skipped itself"),
+                Status::NotRun => (Exit::BadInput, "expected a test to run"),
+                Status::Unknown(text) => (Exit::Inconclusive, text),
             };
 
             // If several tests fail together, the text must be in the report of this one.
             let report =
-                if code == BUG_FOUND && group.len() > 1 { failure_of(name, &printed) } else { printed.clone() };
-            if output.status.code() != Some(code) || !report.contains(text) {
-                wrong.push(format!("==== {name}: expected {status:?}, found {}\n{report}", output.status));
+                if exit == Exit::BugFound && group.len() > 1 { failure_of(name, &printed) } else { printed.clone() };
+            if ended.status.code() != Some(exit as i32) || !report.contains(text) {
+                wrong.push(format!("==== {name}: expected {status:?}, found {}\n{report}", ended.status));
             }
         }
     }

@@ -2,7 +2,8 @@
 //! inner attributes, such as `#![should_panic]`, each on a line of its own.
 
 use super::Status::*;
-use super::{Defect, Oddity, Row, check_groups, rows, write};
+use super::{Defect, Oddity, Row, check_groups, rows};
+use crate::workers::test::empty_project;
 
 const PRELUDE: &str = r#"
 #![cfg(test)]
@@ -136,7 +137,7 @@ const ODDITIES: &[Oddity] = &[
 
 #[test]
 fn the_status_is_right_in_each_row() {
-    let package = tempfile::tempdir().unwrap();
+    let package = empty_project();
     let mut rows = Vec::from_iter(seeds::rows(rows(DEFECTS, ODDITIES), 6));
     let mut source = PRELUDE.to_owned();
     for Row { name, code, .. } in &rows {
@@ -144,12 +145,12 @@ fn the_status_is_right_in_each_row() {
         let attributes = attributes.concat().replace("#![", "#[");
         source += &format!("#[test] {attributes}\nfn {name}() {{\n{}\n}}\n", body.join("\n"));
     }
-    write(package.path(), "src/lib.rs", &source);
+    package.write("src/lib.rs", &source);
     let manifest = "package = { name = 'rows', edition = '2024' }\nprofile.dev.debug = false\n[workspace]\n";
-    write(package.path(), "Cargo.toml", manifest);
+    package.write("Cargo.toml", manifest);
     // Each command asks Cargo for the executable, which takes longer than the runs of a row.
     rows.sort_by_key(|row| matches!(row.status, Fails(_)));
     let groups =
         rows.chunk_by(|one, next| matches!((one.status, next.status), (Passes, Passes) | (Fails(_), Fails(_))));
-    check_groups(package.path(), groups, "--lib ROW -- --exact");
+    check_groups(&package, groups, "--lib ROW -- --exact");
 }

@@ -164,6 +164,11 @@ static HAS_DIFFERED: AtomicBool = AtomicBool::new(false);
 /// How many runs this process has begun.
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
+/// A function of its own, so that a breakpoint has two frames to show.
+async fn write(cx: &Client<Params>, value: i64) {
+    cx.invoke(Op::Write { value }).ok(Ret::Done);
+}
+
 async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
     let runs = RUNS.fetch_add(1, Ordering::Relaxed) + 1;
     let params = &cx.params;
@@ -196,7 +201,7 @@ async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
             value => value,
         };
         let value = if differs { (&raw const RUNS).addr() as i64 } else { value };
-        cx.invoke(Op::Write { value }).ok(Ret::Done);
+        write(&cx, value).await;
         compute(params.work);
         let _ = planted!("misbehaving.harmless");
         assert!(!planted!("misbehaving.panics"), "a planted bug");
