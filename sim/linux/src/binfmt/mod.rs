@@ -41,6 +41,9 @@ const SLOTS_PER_NODE: usize = 4;
 /// The bytes of `AT_RANDOM` come from the main thread's random stream at this index, which its own draws never reach.
 const AT_RANDOM_INDEX: u64 = u64::MAX - 2;
 
+/// The word before them randomises the addresses of the program.
+const ADDRESSES_INDEX: u64 = AT_RANDOM_INDEX - 1;
+
 /// AddressSanitizer's check for leaks needs ptrace(2), so it is off. The settings of the program follow ours, and so
 /// can override them.
 const ASAN_OPTIONS: &[u8] = b"ASAN_OPTIONS=";
@@ -168,7 +171,8 @@ impl Invocation {
 
         // Node N prefers slot N, and further slots at equal distances from it.
         let preferred_slots = (node::this().index()..SLOTS).step_by(SLOTS / SLOTS_PER_NODE);
-        let mut space = AddressSpace::new(preferred_slots, fatal::hang_signal())?;
+        let offset = random_words(stream, ADDRESSES_INDEX).next().expect("the stream has this word");
+        let mut space = AddressSpace::new(preferred_slots, offset, fatal::hang_signal())?;
         let mut random = random_words(stream, AT_RANDOM_INDEX).flat_map(u64::to_le_bytes);
         let meter = world::with(|world| world.host.code_meter.clone());
         let context = space.exec(&Exec {

@@ -64,6 +64,9 @@
 //!
 //! # Addresses
 //!
+//! As on Linux, the stack, the heap and the mappings of a program are shifted by a random number of pages. The seed and
+//! the boot determine that number, so the order of a hasher that is seeded by addresses varies between runs.
+//!
 //! A process can have most addresses that it could have on a machine of its own. `mmap` follows hints, `MAP_FIXED` and
 //! `MAP_32BIT`, even if another process has the same addresses. A reservation costs nothing until it is used, also in a
 //! fork. Only the addresses of the simulator itself are not available, which are mainly those from 0x5540_0000_0000 on.

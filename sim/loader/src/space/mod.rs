@@ -88,14 +88,19 @@ pub struct AddressSpace {
 
 impl AddressSpace {
     /// Creates an empty address space. It gets the first free slot of `slots`, which must be below [`SLOTS`], or
-    /// another slot if all of those are taken. The call blocks while another thread has address spaces.
+    /// another slot if all of those are taken. `random` shifts all addresses in the slot. The call blocks while another
+    /// thread has address spaces.
     ///
     /// From now on the calling thread blocks asynchronous signals, except for `interrupt`. If that arrives while a
     /// program runs, [`Context::resume`](crate::Context::resume) returns. Otherwise it goes to the handler that
     /// was installed before.
-    pub fn new(slots: impl Iterator<Item = usize>, interrupt: Option<i32>) -> Result<AddressSpace, LoadError> {
+    pub fn new(
+        slots: impl Iterator<Item = usize>,
+        random: u64,
+        interrupt: Option<i32>,
+    ) -> Result<AddressSpace, LoadError> {
         let exhausted = || LoadError::Host("no address space is left for another program: run fewer at a time".into());
-        let slot = Slot::take(Registry::take(interrupt)?, slots).ok_or_else(exhausted)?;
+        let slot = Slot::take(Registry::take(interrupt)?, slots, random).ok_or_else(exhausted)?;
         let pages = Rc::<HostPages>::default();
         Ok(AddressSpace {
             memory: Memory::new(slot.registry.add(pages.clone()), slot.range.clone()),

@@ -13,6 +13,9 @@ pub const SLOTS: usize = 1024;
 /// The size of a slot: 16 GiB.
 const STRIDE: usize = (SLOTTED.end - SLOTTED.start) / SLOTS;
 
+/// The number of different pages at which the range of a slot may begin: 256 MiB.
+const RANDOM_PAGES: u64 = 1 << 16;
+
 /// A slot that is in use. Dropping it unmaps all of its pages, and frees it for another address space.
 pub(super) struct Slot {
     pub index: usize,
@@ -23,16 +26,16 @@ pub(super) struct Slot {
 
 impl Slot {
     /// The first of the preferred slots that is free, or else the last free one of all. `None` if all are taken.
-    pub(super) fn take(registry: Rc<Registry>, preferred: impl Iterator<Item = usize>) -> Option<Slot> {
+    /// `random` determines where its range begins.
+    pub(super) fn take(registry: Rc<Registry>, preferred: impl Iterator<Item = usize>, random: u64) -> Option<Slot> {
         let mut candidates = preferred.chain((0..SLOTS).rev());
         let index = candidates.find(|index| !registry.slots.borrow().contains(index))?;
         registry.slots.borrow_mut().insert(index);
         assert!(index < SLOTS, "there is no slot {index}");
 
-        // Each slot skips some pages. The first 16 leave room for the simulator's pages at the start of slot 0. The
-        // others make copies of one program differ in the low bits of their addresses too, which index the processor's
-        // caches. The factor is odd, so no two slots skip the same number.
-        let unused = (16 + (index * 0x357) % 0x1_0000) * PAGE;
+        // The first pages leave room for those of the simulator at the start of slot 0. The others randomise the
+        // address space as Linux does, so that a hasher which is seeded by addresses differs between seeds and boots.
+        let unused = (16 + (random % RANDOM_PAGES) as usize) * PAGE;
         let start = SLOTTED.start + index * STRIDE;
         Some(Slot { index, range: start + unused..start + STRIDE, registry })
     }

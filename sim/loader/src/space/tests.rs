@@ -17,7 +17,7 @@ const TIB: usize = 1 << 40;
 const PROBE_OFFSET: usize = 7;
 
 fn new_space(slot: usize) -> AddressSpace {
-    AddressSpace::new(std::iter::once(slot), None).unwrap()
+    AddressSpace::new(std::iter::once(slot), 0, None).unwrap()
 }
 
 fn map(space: &mut AddressSpace, address: usize, len: usize, protection: i32, flags: i32) -> Result<usize, i32> {

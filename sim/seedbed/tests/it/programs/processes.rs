@@ -125,3 +125,19 @@ fn shared_memory_outlives_a_kill_but_not_a_loss_of_power() {
     });
     assert_eq!(run.value, ["none", "none", "found"]);
 }
+
+#[test]
+fn the_addresses_of_a_program_depend_on_the_seed_and_the_boot() {
+    let stacks = |seed| {
+        let run = printed(seed, |sim| {
+            let node = serve(sim, shell("grep -F '[stack]' /proc/self/maps; sleep 100"));
+            sim.run_for(SECOND);
+            sim.crash(node);
+            sim.boot(node);
+            sim.run_for(SECOND);
+        });
+        run.value
+    };
+    assert_eq!(stacks(1), stacks(1));
+    assert_eq!(BTreeSet::from_iter([stacks(1), stacks(2)].concat()).len(), 4);
+}
