@@ -7,6 +7,8 @@
 
 pub mod code;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+pub mod counter;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 pub mod dispatch;
 pub mod errno;
 pub mod fatal;

@@ -49,7 +49,7 @@ mod intercept;
 /// Elsewhere nothing is intercepted.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 mod intercept {
-    pub(super) fn install() {}
+    pub(super) fn install(_: crate::base::seed::Seed) {}
 }
 mod refuse;
 
@@ -124,7 +124,7 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
     let mut runtime = madsim::runtime::Runtime::with_seed_and_config(config.seed.0, madsim::Config::default());
     // madsim would refuse a thread with a panic and advice of its own. `intercept` refuses all threads.
     runtime.set_allow_system_thread(cfg!(all(target_os = "linux", target_env = "gnu")));
-    intercept::install();
+    intercept::install(config.seed);
     if !hash_keys_come_from(config.seed.0) {
         return Err(HarnessError::HashKeys);
     }

@@ -86,6 +86,11 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
         let fatal = fatal::failure(ProcessEnd::After(Box::new(failure.kind)), text);
         fatal::exit(fatal.refined(failure.identity));
     }
+    // A child process would inherit the trap, and crash as soon as its dynamic linker reads the counter.
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    if !is_refused && kind == Kind::Processes {
+        platform::counter::release();
+    }
     is_refused
 }
 

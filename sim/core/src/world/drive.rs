@@ -25,6 +25,9 @@ enum Next {
 /// Runs the world until the clock would reach `horizon` nanoseconds. Only earlier events happen, so a fault scheduled
 /// at the horizon precedes everything else at that nanosecond.
 pub fn run_to(horizon: u64) -> Stop {
+    // The driver may have started a process.
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    platform::counter::trap_again();
     with(|world| world.kernel.horizon = horizon);
     loop {
         // One `catch_unwind` around the whole loop instead of one around each poll: a panic is rare, a poll is not.
@@ -179,7 +182,7 @@ impl World {
 /// The clock behind std's `Instant` and `SystemTime`, which madsim keeps.
 pub(super) struct StdClock {
     handle: madsim::time::TimeHandle,
-    /// Its reading, in nanoseconds since the run began.
+    /// The true time that it has followed, in nanoseconds. A busy wait may have advanced it further.
     shown: u64,
 }
 

@@ -99,30 +99,3 @@ pub struct Fault {
     /// The error code of the exception.
     pub error_code: usize,
 }
-
-const RDTSC: [u8; 2] = [0x0F, 0x31];
-const RDTSCP: [u8; 3] = [0x0F, 0x01, 0xF9];
-
-/// The length of an instruction, if it reads the time-stamp counter. `byte_at` reads the instruction at an offset.
-///
-/// A signal handler calls this function, so it must not allocate.
-pub(crate) fn counter_read(byte_at: impl Fn(usize) -> Option<u8>) -> Option<usize> {
-    let is = |opcode: &[u8]| opcode.iter().enumerate().all(|(offset, expected)| byte_at(offset) == Some(*expected));
-    if is(&RDTSC) {
-        Some(RDTSC.len())
-    } else if is(&RDTSCP) {
-        Some(RDTSCP.len())
-    } else {
-        None
-    }
-}
-
-/// Completes an instruction of `len` bytes that reads the counter. `rdtscp` also reports processor 0.
-pub(crate) fn complete_counter_read(general: &mut [usize], len: usize, value: u64) {
-    general[RAX] = value as u32 as usize;
-    general[RDX] = (value >> 32) as usize;
-    general[RIP] += len;
-    if len == RDTSCP.len() {
-        general[RCX] = 0;
-    }
-}

@@ -12,11 +12,12 @@ use std::mem::offset_of;
 use std::sync::OnceLock;
 
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, sigaction, siginfo_t, ucontext_t};
+use platform::counter;
 use platform::dispatch::set_alternate_stack;
 
 use super::ticks::{TICK, on_tick};
 use super::{FIXED_FLAGS, HOST, Host, REP_MOVSB_LEN, REP_MOVSB_OFFSET, copy, is_of_program, leave};
-use crate::arch::registers::{Fault, RIP, Registers, complete_counter_read, counter_read};
+use crate::arch::registers::{Fault, RIP, Registers};
 use crate::base::LoadError;
 
 /// The signals that an instruction of the thread itself raises.
@@ -75,8 +76,8 @@ pub(super) fn install_handlers(interrupt: Option<c_int>) -> Result<(), LoadError
 
         // On Linux this changes only the calling thread, and unlike `pthread_sigmask` it sets `errno`.
         check("sigprocmask", libc::sigprocmask(libc::SIG_SETMASK, &raw const blocked, std::ptr::null_mut()))?;
-        check("prctl(PR_SET_TSC)", libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV))
     }
+    if counter::trap() { Ok(()) } else { Err(denied("prctl(PR_SET_TSC)")) }
 }
 
 /// The handler of the [`SYNCHRONOUS`] signals. It saves the registers and continues the simulator if a program was
@@ -126,8 +127,7 @@ unsafe extern "C" fn on_interrupt() {
 /// The arguments must be those that the kernel has passed to the handler.
 unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, context: *mut ucontext_t) {
     // SAFETY: the kernel passes valid structs, which only this handler uses. `gregs` begins with these 18 words.
-    let (general, code) =
-        unsafe { (&mut *(&raw mut (*context).uc_mcontext.gregs).cast::<[usize; 18]>(), (*information).si_code) };
+    let general = unsafe { &mut *(&raw mut (*context).uc_mcontext.gregs).cast::<[usize; 18]>() };
 
     // A fault in `copy` only ends the copy.
     if matches!(signal, SIGSEGV | SIGBUS) && general[RIP] == copy as *const () as usize + REP_MOVSB_OFFSET {
@@ -135,22 +135,9 @@ unsafe extern "C" fn in_simulator(signal: c_int, information: *mut siginfo_t, co
         return;
     }
 
-    let byte_of_instruction = |offset: usize| {
-        let mut byte = 0;
-        // SAFETY: the simulator's code is never written, and a bad address only ends the copy.
-        let left = unsafe { copy(&raw mut byte, general[RIP].wrapping_add(offset) as *const u8, 1) };
-        (left == 0).then_some(byte)
-    };
-    // `rdtsc` faults in the simulator too, and the host's vDSO needs it for the real clocks. It gets the real value.
-    if (signal, code) == (SIGSEGV, libc::SI_KERNEL)
-        && let Some(len) = counter_read(byte_of_instruction)
-    {
-        // SAFETY: the arguments of both calls are integers, and `rdtsc` is enabled between them.
-        unsafe {
-            libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_ENABLE);
-            complete_counter_read(general, len, std::arch::x86_64::_rdtsc());
-            libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV);
-        }
+    // `rdtsc` faults in the simulator too, for example when the host's vDSO reads a real clock.
+    // SAFETY: guaranteed by the caller.
+    if unsafe { counter::handle_fault(signal, information, context) } {
         return;
     }
 

@@ -2,6 +2,7 @@
 //! [emulated](crate::elf::emulated) ones.
 
 use iced_x86::{Instruction, Mnemonic, Register};
+use platform::counter;
 
 use super::{Context, Trap};
 use crate::arch::processor;
@@ -117,13 +118,13 @@ impl Context {
 
     /// The length of the next instruction, if it reads the time-stamp counter.
     pub(super) fn counter_read(&self, memory: Memory) -> Option<usize> {
-        counter_read(|offset| memory.read(self.instruction().wrapping_add(offset)).ok())
+        counter::instruction_len(|offset| memory.read(self.instruction().wrapping_add(offset)).ok())
     }
 
     /// Completes the instruction of a [`Trap::Counter`] with this value of the time-stamp counter.
     pub fn set_counter(&mut self, memory: Memory, value: u64) {
         if let Some(len) = self.counter_read(memory) {
-            complete_counter_read(&mut self.registers.general, len, value);
+            counter::complete(&mut self.registers.general, len, value);
         }
     }
 }

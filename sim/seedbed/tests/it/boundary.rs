@@ -358,6 +358,106 @@ fn all_wall_clocks_show_virtual_time() {
     assert_eq!(shown, [shown[0]; 3]);
 }
 
+#[cfg(target_arch = "x86_64")]
+#[allow(unsafe_code)]
+mod clocks {
+    use std::arch::x86_64::{__rdtscp, _rdtsc};
+
+    use super::*;
+
+    /// The ways to read a clock, each in nanoseconds.
+    const CLOCKS: [fn() -> u64; 5] = [
+        || c_clock(libc::CLOCK_MONOTONIC_COARSE).unwrap(),
+        || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64,
+        || {
+            let mut now = libc::timeval { tv_sec: 0, tv_usec: 0 };
+            // SAFETY: the result pointer is valid.
+            unsafe { libc::gettimeofday(&raw mut now, std::ptr::null_mut()) };
+            (now.tv_sec * 1_000_000 + now.tv_usec) as u64 * 1000
+        },
+        // SAFETY: the instruction has no preconditions.
+        || unsafe { _rdtsc() },
+        // SAFETY: the result pointer is valid.
+        || unsafe { __rdtscp(&mut 0) },
+    ];
+
+    fn c_clock(id: libc::clockid_t) -> Option<u64> {
+        let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: the result pointer is valid.
+        let result = unsafe { libc::clock_gettime(id, &raw mut now) };
+        (result == 0).then_some((now.tv_sec * 1_000_000_000 + now.tv_nsec) as u64)
+    }
+
+    #[test]
+    fn a_busy_wait_ends_and_a_later_sleep_still_takes_its_time() {
+        for read in CLOCKS {
+            let wait_and_sleep = || async move {
+                let own = time::now();
+                let start = read();
+                while read() - start < 50_000 {}
+                assert_eq!(time::now(), own);
+                let waited = read();
+                time::sleep(Duration::from_secs(1)).await;
+                [start, waited - start, read() - waited]
+            };
+            let run =
+                || simulate(1, |sim| sim.wait(sim.client("a", wait_and_sleep()), Duration::from_secs(9))).unwrap();
+            let [_, waited, slept] = run().value.unwrap();
+            assert_eq!(waited, 50_000);
+            assert!((1_000_000_000..1_001_000_000).contains(&slept), "{slept}");
+            assert_eq!(run().value.unwrap(), run().value.unwrap());
+        }
+    }
+
+    #[test]
+    fn a_few_readings_in_one_poll_are_equal_and_a_long_wait_accelerates() {
+        let equal = || Vec::from_iter((0..100).map(|_| Instant::now())).is_sorted_by(Instant::eq).to_string();
+        let readings_in_a_second = || {
+            let start = Instant::now();
+            (0..).take_while(|_| start.elapsed() < Duration::from_secs(1)).count().to_string()
+        };
+        assert_eq!(result_on_node(1, equal), "true");
+        assert!(result_on_node(1, readings_in_a_second).parse::<u64>().unwrap() < 1_000_000);
+    }
+
+    #[test]
+    fn the_monotonic_clock_starts_where_the_seed_says() {
+        let now = || format!("{:?}", Instant::now());
+        assert_eq!(result_on_node(1, now), result_on_node(1, now));
+        assert_ne!(result_on_node(1, now), result_on_node(2, now));
+    }
+
+    #[test]
+    fn cpu_time_is_refused() {
+        assert_refused("clock_gettime", "use `seedbed::time", || _ = c_clock(libc::CLOCK_PROCESS_CPUTIME_ID));
+    }
+
+    #[test]
+    fn a_run_cannot_find_the_vdso() {
+        let vdso = || {
+            const PR_GET_AUXV: libc::c_int = 0x4155_5856;
+            let mut vector = [0_u64; 64];
+            // SAFETY: the buffer has this length.
+            let len =
+                unsafe { libc::syscall(libc::SYS_prctl, PR_GET_AUXV, &raw mut vector, size_of_val(&vector), 0, 0) };
+            assert!(len > 0 && vector.contains(&libc::AT_PAGESZ) && !vector.contains(&libc::AT_SYSINFO_EHDR));
+            assert!(File::open("/proc/self/auxv").is_err());
+            // SAFETY: the call only reads a value of the process.
+            unsafe { libc::getauxval(libc::AT_SYSINFO_EHDR) }.to_string()
+        };
+        assert_eq!(result_on_node(1, vdso), "0");
+    }
+
+    #[test]
+    fn a_process_that_the_driver_starts_can_read_the_counter() {
+        let counter_afterwards = |sim: &Sim| {
+            assert!(Command::new("true").status().unwrap().success());
+            sim.wait(sim.client("a", async { CLOCKS[3]() }), Duration::from_secs(1)).unwrap()
+        };
+        assert_eq!(simulate(1, counter_afterwards).unwrap().value, simulate(1, counter_afterwards).unwrap().value);
+    }
+}
+
 #[allow(unsafe_code)]
 fn c_time() -> i64 {
     // SAFETY: the answer is only returned.

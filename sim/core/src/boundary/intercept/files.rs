@@ -114,6 +114,10 @@ pub(super) unsafe fn on_path(kind: Kind, call: &str, path: *const c_char) -> Opt
     {
         return Some(libc::ENOENT);
     }
+    // It would reveal the vDSO.
+    if path == b"/proc/self/auxv" {
+        return Some(libc::ENOENT);
+    }
     is_refused(kind, call, Some(&String::from_utf8_lossy(path))).then_some(libc::EPERM)
 }
 

@@ -6,12 +6,13 @@
 
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
+use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_ulong, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
 
 use syscalls::x86_64::Sysno;
 
 use super::refuse::{End, Kind, is_inside, is_refused, report_end};
+use crate::base::seed::Seed;
 
 /// One register: a number, a pointer or a size.
 type Word = c_long;
@@ -92,6 +93,8 @@ macro_rules! refused {
 }
 
 // These modules use the macros above.
+#[cfg(target_arch = "x86_64")]
+mod clocks;
 mod files;
 #[cfg(target_arch = "x86_64")]
 mod raw;
@@ -101,13 +104,17 @@ mod trampolines;
 
 use files::on_path;
 
-/// Makes the linker keep the intercepting functions, and catches the raw system calls of this thread.
-pub(super) fn install() {
+/// Makes the linker keep the intercepting functions, and catches the raw system calls of this thread and its readings
+/// of the processor's counter.
+#[cfg_attr(not(target_arch = "x86_64"), allow(unused_variables))]
+pub(super) fn install(seed: Seed) {
     std::hint::black_box([LINKED, files::LINKED, refused::LINKED, refused::paths::LINKED]);
     #[cfg(target_arch = "x86_64")]
-    std::hint::black_box(trampolines::LINKED);
-    #[cfg(target_arch = "x86_64")]
-    raw::catch();
+    {
+        std::hint::black_box(trampolines::LINKED);
+        raw::catch();
+        clocks::catch(seed);
+    }
 }
 
 /// Random bytes from the seed: madsim intercepts `getrandom`.
@@ -147,6 +154,12 @@ const PROCESS: c_int = 1;
 
 /// The one clock of `timespec_get` that all systems have.
 const TIME_UTC: c_int = 1;
+
+/// The option of prctl(2) that reads the auxiliary vector, from `linux/prctl.h`.
+const PR_GET_AUXV: Word = 0x4155_5856;
+
+/// The auxiliary vector of a run. It has no vDSO, whose clocks show real time, so `rustix` makes system calls instead.
+const AUXILIARY_VECTOR: [[c_ulong; 2]; 3] = [[libc::AT_PAGESZ, 4096], [libc::AT_CLKTCK, 100], [libc::AT_NULL, 0]];
 
 const NO_LIMIT: libc::rlimit = libc::rlimit { rlim_cur: libc::RLIM_INFINITY, rlim_max: libc::RLIM_INFINITY };
 
@@ -225,6 +238,7 @@ calls! {
         is_refused(Kind::Sleeps, "clock_nanosleep", None).then_some(0);
     sleep(seconds: c_uint) -> c_uint, refused!(Sleeps, "sleep", 0);
     usleep(micros: c_uint) -> c_int, refused!(Sleeps, "usleep", 0);
+    getauxval(key: c_ulong) -> c_ulong, (key == libc::AT_SYSINFO_EHDR).then(|| fail_with(libc::ENOENT, 0));
     time(into: *mut libc::time_t) -> libc::time_t, {
         let now = wall_clock().tv_sec;
         if !into.is_null() {
@@ -281,7 +295,7 @@ calls! {
 /// The arguments have the types that the system call requires.
 unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
     use Sysno as S;
-    let [a, b, _, d, ..] = arguments;
+    let [a, b, c, d, ..] = arguments;
     // The tables name the calls of x86-64, which has some that other architectures lack.
     #[cfg(target_arch = "x86_64")]
     let call = Sysno::new(number as usize);
@@ -298,6 +312,12 @@ unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
         S::clock_gettime if is_virtual(a as c_int) => {
             // SAFETY: the caller passes a valid pointer for the result.
             return Some(Word::from(unsafe { libc::clock_gettime(a as c_int, b as *mut libc::timespec) }));
+        }
+        S::prctl if a == PR_GET_AUXV => {
+            let len = size_of_val(&AUXILIARY_VECTOR);
+            // SAFETY: the caller passes a buffer of this length.
+            unsafe { (b as *mut u8).copy_from(AUXILIARY_VECTOR.as_ptr().cast(), len.min(c as usize)) };
+            return Some(len as Word);
         }
         // A wait with a timeout waits in real time. A wait without one belongs to a lock.
         S::futex if is_wait(b as c_int) && d != 0 => {
