@@ -229,8 +229,9 @@ impl Recorder {
         self.names.get(node.index()).cloned()
     }
 
+    /// Whether records of this kind are recorded.
     #[inline]
-    pub(crate) fn wants(&self, kind: Kind) -> bool {
+    pub fn wants(&self, kind: Kind) -> bool {
         self.kinds & 1 << kind as u16 != 0
     }
 

@@ -53,6 +53,7 @@ use report::Report;
 use seedbed_core::base::Diagnostic;
 use seedbed_core::boundary::{self, HarnessError};
 use seedbed_core::programs::ExecutableError;
+use seedbed_core::trace::Kind;
 use seedbed_core::world;
 use serde::{Deserialize, Serialize};
 use snapshots::{Beginning, Origin};
@@ -101,7 +102,9 @@ impl Run<'_> {
         }
         // The system may need resources that live as long as the execution.
         let _resources = self.before_run()?;
-        let subscriber = capture.recorder.is_some().then(world::log::subscriber);
+        // A subscriber makes the code evaluate the arguments of its logs, which may change the run.
+        let wants_logs = capture.recorder.as_ref().is_some_and(|recorder| recorder.wants(Kind::Log));
+        let subscriber = wants_logs.then(world::log::subscriber);
 
         boundary::enter(self.world(capture.recorder.take()), || {
             let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
