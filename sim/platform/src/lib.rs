@@ -12,5 +12,6 @@ pub mod counter;
 pub mod dispatch;
 pub mod errno;
 pub mod fatal;
+pub mod isolation;
 pub mod snapshot;
 pub mod waker;

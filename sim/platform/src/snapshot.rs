@@ -204,11 +204,7 @@ impl Parent {
     /// That happens as soon as the *thread* that has forked it exits (see `PR_SET_PDEATHSIG` in prctl(2)). A child that
     /// must outlive that thread calls this function later, when the main thread has adopted it.
     pub fn die_with(&self) {
-        // SAFETY: the arguments are integers, so the call accesses no memory.
-        #[cfg(target_os = "linux")]
-        unsafe {
-            libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL)
-        };
+        crate::isolation::die_with_parent();
 
         // A parent that has died before the call sends no signal, but its end of the socket is closed.
         if is_closed_within(&self.0, Duration::ZERO) {

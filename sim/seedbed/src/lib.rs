@@ -102,10 +102,11 @@
 //!
 //! A call that would reach the host (files, sockets, threads, child processes, or a sleep in real time) fails the run.
 //! The failure reports the call, its caller and what to use instead. The table in [`boundary`] lists which calls are
-//! simulated, which are refused, and which only a sweep with `--verify` can detect.
+//! simulated, which are refused, and which a sweep can only detect.
 //!
-//! `tokio::time`, `tokio::spawn` and mutable statics are not supported. The Clippy configuration `systems/clippy.toml`
-//! in Seedbed's repository detects them at compile time.
+//! `tokio::time` and `tokio::spawn` are not supported. Statics work, but all nodes share them, and runs that depend on
+//! them must be isolated, which is slower. The Clippy configuration `systems/clippy.toml` in Seedbed's repository
+//! detects several such calls at compile time.
 //!
 //! # Crate structure
 //!

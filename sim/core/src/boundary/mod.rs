@@ -8,7 +8,8 @@
 //!
 //! | call | behaviour in a run |
 //! |---|---|
-//! | std's `Instant::now` and `SystemTime::now`; `time`, `gettimeofday`, `clock_gettime`, `timespec_get` | simulated: they return the simulator's own time, which only moves forward. A node's skewed clock is visible only through [`crate::api::time`] |
+//! | std's `Instant::now` and `SystemTime::now`; `time`, `gettimeofday`, `clock_gettime`, `timespec_get` | simulated: they follow the simulator's own time, which only moves forward. A node's skewed clock is visible only through [`crate::api::time`] |
+//! | a busy wait on these clocks; `rdtsc` | simulated on x86-64: after 100 readings in one poll, these clocks advance by a microsecond, and faster in a long wait. They keep that lead, and [`crate::api::time`] does not move. The counter runs at 1 GHz |
 //! | CPU time: `clock_gettime` with another clock, `clock`, `times`, `getrusage`; timer signals; setting a clock | refused |
 //! | random bytes: `getrandom`, `getentropy`, `arc4random`, `syscall(SYS_getrandom)`, `/dev/urandom`, `/dev/random` | simulated: derived from the seed |
 //! | the hash keys of std's `HashMap` | simulated: derived from the seed. With equal keys, the order of iteration still differs between x86-64 and ARM |
@@ -24,7 +25,8 @@
 //! | `std::process::exit` and `abort` | the run terminates with a failure that identifies the caller |
 //! | `std::panic::set_hook` and `take_hook` | a hook that replaces the simulator's hook is dropped; a hook that wraps it lasts until the next run |
 //! | standard output and standard error, `/dev/null`, and the files that a backtrace reads | passed through |
-//! | environment variables, the time zone, `Thread::id`, memory addresses, `static` variables that outlive a run (including those in `ahash`, `foldhash`, `fastrand` and the C library's `rand`), `rdtsc` and `rdrand`, raw system calls on other platforms; `vfork`, `execl` and `syslog` on architectures other than x86-64 | passed through; only `--verify` detects a dependence on them |
+//! | `static` variables that outlive a run, the C library's `rand`, `Thread::id` (which seeds `fastrand`), and the addresses that seed `hashbrown`, `foldhash` and `ahash` | passed through. If two runs of a seed differ, `dst` and `cargo test` *isolate* the runs: each is made in a fork of a process that has made no run, with addresses that the seed determines. Direct calls of `seedbed::run` and `seedbed::simulate` are not isolated |
+//! | environment variables, the time zone, other heap addresses, `rdrand`; `rdtsc`, raw system calls, `vfork`, `execl` and `syslog` on architectures other than x86-64 | passed through; a sweep that notices a dependence on them reports nondeterminism |
 //! | waiting for a lock that another task holds | passed through: the run hangs, and the hang report shows the source line |
 //!
 //! A refused call returns "permission denied" and fails the run with the signature `boundary:CALL:FILE`. The failure
@@ -39,7 +41,7 @@
 //!
 //! - std initialises its `HashMap` keys once per thread, so the runtime must start before anything else on its thread.
 //!   Otherwise, `HashMap` order would be random. Seedbed detects this and reports a harness error.
-//! - Reading a refused clock terminates the process that executes the run.
+//! - Except on x86-64 Linux, reading a refused clock terminates the process that executes the run.
 //! - Crates that call `tokio::time` or `tokio::spawn` are not supported, because there is no tokio runtime. Use
 //!   [`crate::node_local!`] instead of a `static` for per-node state.
 
@@ -51,11 +53,14 @@ mod intercept;
 mod intercept {
     pub(super) fn install(_: crate::base::seed::Seed) {}
 }
+#[doc(hidden)]
+pub mod isolation;
 mod refuse;
 
 use std::hash::{BuildHasher, Hasher};
 use std::path::PathBuf;
 
+use crate::base::seed::Purpose;
 #[doc(hidden)]
 pub use crate::world::Traffic;
 #[doc(hidden)]
@@ -112,12 +117,15 @@ pub fn enter<R: Send>(config: Config, program: impl FnOnce() -> R + Send) -> Res
 
 /// Not generic, since each copy of its callees costs the compiler seconds.
 fn on_new_thread(config: Config, program: &mut (dyn FnMut() + Send)) -> Result<(), HarnessError> {
-    std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().name(format!("seed {}", config.seed.0)).stack_size(STACK);
-        let thread = thread.spawn_scoped(scope, || in_new_world(config, program));
-        let ended = thread.map_err(|error| HarnessError::Thread(error.to_string()))?.join();
-        ended.map_err(|payload| HarnessError::Panic(Panic::caught(payload).message()))?
-    })
+    let name = format!("seed {}", config.seed.0);
+    let addresses = config.seed.key(Purpose::Host, "addresses").draw(0, 0).0;
+    let mut config = Some(config);
+    let mut result = None;
+    let mut run = || result = config.take().map(|config| in_new_world(config, program));
+    let started = platform::isolation::run_thread(name, STACK, addresses, &mut run);
+    let ended = started.map_err(|error| HarnessError::Thread(error.to_string()))?;
+    ended.map_err(|payload| HarnessError::Panic(Panic::caught(payload).message()))?;
+    result.expect("the thread has run")
 }
 
 fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), HarnessError> {

@@ -13,8 +13,10 @@
 //! | [`await_site`] | the project's line at which a task waits |
 //! | [`Backtrace::capture`] | all frames of the code under test, for the report of a panic |
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 use std::ops::ControlFlow;
+use std::sync::{Mutex, PoisonError};
 
 use backtrace::Symbol;
 
@@ -72,11 +74,24 @@ pub(crate) fn caller() -> Caller {
     caller_of(|file| INTERCEPTORS.iter().any(|interceptor| is_in_crate(file, "core", interceptor)))
 }
 
+/// The return addresses whose source lines this process has looked up.
+static RESOLVED: Mutex<BTreeSet<usize>> = Mutex::new(BTreeSet::new());
+
+/// Takes the return addresses that were looked up since the last call. A process that looks them up too has the same
+/// debug information cached afterwards.
+pub(crate) fn take_resolved() -> BTreeSet<usize> {
+    std::mem::take(&mut RESOLVED.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
 /// Visits the functions on the stack with their source files, innermost first, until `visit` breaks.
 fn walk_stack(mut visit: impl FnMut(&Symbol, String) -> ControlFlow<()>) {
     let _busy = Busy::in_simulator();
     let mut flow = ControlFlow::Continue(());
     backtrace::trace(|frame| {
+        // A signal handler may have interrupted this very function.
+        if let Ok(mut resolved) = RESOLVED.try_lock() {
+            resolved.insert(frame.ip().addr());
+        }
         // A frame has a symbol for each function that was inlined into it.
         backtrace::resolve_frame(frame, |symbol| {
             if flow.is_continue() {
