@@ -8,7 +8,9 @@ use seedbed_core::driver::Sim;
 use seedbed_core::driver::simulation::SimulationBuilder;
 use seedbed_core::world::panics;
 
-use super::{RunResult, Test, describe, first_failure};
+use super::search::{Cause, Search};
+use super::template::{Subject, serve_if_template};
+use super::{RunResult, Test, describe};
 
 /// How long an `async fn` may take in virtual time, unless its test has a `timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -74,15 +76,22 @@ impl Test {
         if let Err(error) = world().build() {
             return is_broken(&format!("the `world` of the test is invalid: {error}"));
         }
-        let Some(failed) = first_failure(self.seeds(), &|seed| run(world().seed(seed), program)) else { return };
+        let run_seed = |seed| run(world().seed(seed), program);
+        let subject = Subject::next(self, "");
+        if serve_if_template(&subject, &run_seed) {
+            return;
+        }
+
+        let searched = Search::new(self, &subject, &run_seed).first_failure(self.seeds(), (), &|(), _| {});
+        let Some(failed) = searched.failed else { return };
         let why = format!("FAIL with seed {}: {}", failed.seed, failed.why);
-        let repeat = format!("repeat:  {}", self.command(&failed, is_ignored));
-        match (should_panic, failed.is_repeatable()) {
-            (false, _) => panic!("{why}\n\n{repeat}\n"),
-            (true, false) => is_broken(&format!("{why}\n\n{repeat}")),
-            (true, true) => {
+        let repeat = self.repeat_line(&failed, is_ignored);
+        match (should_panic, failed.cause) {
+            (false, _) => panic!("{why}\n{repeat}"),
+            (true, Cause::Nondeterminism) => is_broken(&why),
+            (true, _) => {
                 // The name of the test must not match `expected`.
-                eprintln!("{repeat}");
+                eprint!("{repeat}");
                 panic!("{why}");
             }
         }
@@ -102,7 +111,7 @@ fn run(world: SimulationBuilder, program: Program<'_>) -> RunResult {
         Ok(run) => {
             let reasons: Vec<String> = run.failures.iter().map(describe).chain(run.value.err()).collect();
             let failure = (!reasons.is_empty()).then(|| reasons.join("\n"));
-            RunResult { digest: format!("{:032x}", run.digest), failure, is_vacuous: false }
+            RunResult { digest: format!("{:032x}", run.digest), failure, is_vacuous: false, report: None }
         }
         Err(error) => RunResult::error(error),
     }

@@ -2,13 +2,19 @@
 //!
 //! A test runs with consecutive seeds, starting at 0, and stops at the first seed that fails. It then prints the
 //! command that repeats that run. [Vacuous](crate::run::report::Report::vacuous) runs of a scenario fail the test only
-//! if they are the majority. The following environment variables apply to all tests:
+//! if they are the majority.
+//!
+//! A seed that fails is first repeated in a new process, and so is the last of several seeds. If that run differs, for
+//! example because a dependency keeps state in a `static`, the test starts again with each run isolated in a process of
+//! its own. To that end the test executable starts itself with the arguments of libtest that select the test.
+//!
+//! The following environment variables apply to all tests:
 //!
 //! | variable | effect |
 //! |---|---|
 //! | `DST_SEED=17` | runs only this seed or, with `DST_SEEDS`, starts at this seed |
 //! | `DST_SEEDS=1000` | runs this many seeds instead of the number that the test specifies |
-//! | `DST_VERIFY=1` | executes each run twice, and fails if the digests or the verdicts differ |
+//! | `DST_VERIFY=1` | repeats every run in a new process |
 //!
 //! An empty variable is treated as unset. If a variable is invalid, the process exits with code 2.
 
@@ -16,18 +22,23 @@
 
 pub(crate) mod function;
 pub(crate) mod scenario;
+mod search;
 mod settings;
+mod template;
 
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
 
+use search::{Cause, FailedSeed};
 use seedbed_core::base::{Failure, Stamp};
+use serde::{Deserialize, Serialize};
 use settings::Settings;
 
-use crate::run::vacuous::is_mostly_vacuous;
+use crate::run::report::Report;
 
 /// A test that executes one run for each of its seeds. The macros create these tests, and a custom test harness can
-/// create them too.
+/// create them too. Such a harness should accept `--exact`, `--include-ignored`, `--nocapture` and `--test-threads`, as
+/// `libtest-mimic` does. Otherwise runs cannot be isolated, and a failure comes with a warning that it may not repeat.
 #[derive(Clone, Debug)]
 pub struct Test {
     name: String,
@@ -35,6 +46,7 @@ pub struct Test {
 }
 
 /// The result of one run.
+#[derive(Serialize, Deserialize)]
 struct RunResult {
     /// Empty if the run could not be made.
     digest: String,
@@ -42,35 +54,19 @@ struct RunResult {
     failure: Option<String>,
     /// Whether the only thing wrong with the run is that it has tested nothing.
     is_vacuous: bool,
+    /// The report, if the run is one of a scenario.
+    report: Option<Box<Report>>,
 }
 
 impl RunResult {
     /// A run that could not be made.
     fn error(error: impl ToString) -> RunResult {
-        RunResult { digest: String::new(), failure: Some(error.to_string()), is_vacuous: false }
+        RunResult { digest: String::new(), failure: Some(error.to_string()), is_vacuous: false, report: None }
     }
-}
 
-/// The first seed that did not pass.
-struct FailedSeed {
-    seed: u64,
-    why: String,
-    cause: Cause,
-}
-
-/// Why a seed did not pass.
-#[derive(PartialEq)]
-enum Cause {
-    Failure,
-    /// Its run tested nothing, like most others.
-    Vacuous,
-    /// Two runs of the seed differed.
-    Nondeterminism,
-}
-
-impl FailedSeed {
-    fn is_repeatable(&self) -> bool {
-        self.cause != Cause::Nondeterminism
+    /// Whether both are the same run. The texts of failures are not compared, since a message may show an address.
+    fn is_same(&self, other: &RunResult) -> bool {
+        self.digest == other.digest && self.failure.is_some() == other.failure.is_some()
     }
 }
 
@@ -95,64 +91,35 @@ impl Test {
         Settings::of_process().seeds(self.seeds)
     }
 
-    /// The command that repeats a failure, from any directory of the workspace.
-    fn command(&self, failed: &FailedSeed, is_ignored: bool) -> String {
-        let verify = if failed.is_repeatable() { "" } else { " DST_VERIFY=1" };
+    /// Whether the name is that of a single test. A name that ends in `::` stands for the tests of a module.
+    fn is_exact(&self) -> bool {
+        !self.name.ends_with("::")
+    }
+
+    /// The line with the command that repeats a failure, from any directory of the workspace. It is empty if the run
+    /// cannot be repeated.
+    fn repeat_line(&self, failed: &FailedSeed, is_ignored: bool) -> String {
+        if failed.cause == Cause::Nondeterminism {
+            return String::new();
+        }
+        let ignored = if is_ignored { " --include-ignored" } else { "" };
+        let exact = if self.is_exact() { " --exact" } else { "" };
+        let arguments = format!("{ignored}{exact} {}", quoted(&self.name));
+        let repeat = format!("\nrepeat:  DST_SEED={}", failed.seed);
+
+        // With other options, Cargo may build another executable.
+        if failed.cause == Cause::FailureOfThisExecutable
+            && let Ok(executable) = std::env::current_exe()
+        {
+            let executable = quoted(&executable.display().to_string());
+            return format!(
+                "{repeat} {executable}{arguments}\nthe run depends on addresses, which a rebuild may change\n"
+            );
+        }
         // Cargo and nextest set it. Neither says which target of the package this is.
         let package = std::env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
-        let ignored = if is_ignored { " --include-ignored" } else { "" };
-        // A name that ends in `::` stands for the tests of a module.
-        let exact = if self.name.ends_with("::") { "" } else { " --exact" };
-        format!(
-            "DST_SEED={}{verify} cargo test{package} --tests --{ignored}{exact} {}",
-            failed.seed,
-            quoted(&self.name)
-        )
+        format!("{repeat} cargo test{package} --tests --{arguments}\n")
     }
-}
-
-/// Makes the run of each seed, until one fails. Vacuous runs are a failure only if most runs are.
-fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> RunResult) -> Option<FailedSeed> {
-    let mut runs = 0;
-    let mut vacuous = 0;
-    let mut first_vacuous = None;
-    for seed in seeds {
-        let first = run(seed);
-        if Settings::of_process().verify {
-            let second = run(seed);
-            if second.digest != first.digest || second.failure.is_some() != first.failure.is_some() {
-                return Some(FailedSeed {
-                    seed,
-                    why: describe_difference(&first, &second),
-                    cause: Cause::Nondeterminism,
-                });
-            }
-        }
-
-        runs += 1;
-        let Some(why) = first.failure else { continue };
-        if !first.is_vacuous {
-            return Some(FailedSeed { seed, why, cause: Cause::Failure });
-        }
-        vacuous += 1;
-        first_vacuous.get_or_insert((seed, why));
-    }
-
-    let (seed, why) = first_vacuous?;
-    let why = format!("{why}\n{vacuous} of {runs} runs tested nothing");
-    if !is_mostly_vacuous(vacuous, runs) {
-        eprintln!("note: seed {seed} does not count: {why}");
-        return None;
-    }
-    Some(FailedSeed { seed, why, cause: Cause::Vacuous })
-}
-
-fn describe_difference(first: &RunResult, second: &RunResult) -> String {
-    let line =
-        |result: &RunResult| format!("digest {}: {}", result.digest, result.failure.as_deref().unwrap_or("passed"));
-    let help =
-        "look for state that outlives a run, such as a `static`, and for calls that `seedbed::boundary` passes through";
-    format!("not deterministic: two runs differ\n  {}\n  {}\nhelp: {help}", line(first), line(second))
 }
 
 /// A failure of a run, as `dst replay` shows it.

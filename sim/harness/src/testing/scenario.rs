@@ -1,6 +1,5 @@
 //! The test of a scenario file.
 
-use std::cell::RefCell;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -8,12 +7,13 @@ use std::{fs, io};
 use check::sort;
 use seedbed_core::base::Counters;
 
-use super::{Cause, FailedSeed, RunResult, Test, describe, first_failure, quoted};
+use super::search::{Cause, FailedSeed, Search, Searched};
+use super::template::{Subject, serve_if_template};
+use super::{RunResult, Test, describe, quoted};
 use crate::run::options::RunOptions;
-use crate::run::report::Report;
 use crate::run::{run, validate};
 use crate::scenario::{Draft, Plan, Presets, Scenario, Source};
-use crate::system::DynSystem;
+use crate::system::{DynSystem, Witness};
 use crate::tally::{Consequence, Expectations, Extent, Obligations, Shortfall, Tally, rated_failures};
 
 /// The seeds that a saved run gets if it has changed. A sweep gives it at least as many.
@@ -30,7 +30,7 @@ impl Test {
     #[track_caller]
     pub fn scenario(&self, systems: &[&dyn DynSystem], home: &Path, file: &str) {
         if let Err(why) = self.try_scenario(systems, home, file) {
-            panic!("{why}\n");
+            panic!("{}\n", why.trim_end());
         }
     }
 
@@ -55,36 +55,42 @@ impl Test {
         let seeds = saved_run.map_or_else(|| self.seeds(), |replay| replay.seed..=replay.seed);
         let planted = saved_run.map_or(&[][..], |replay| &replay.planted);
 
-        let sums = RefCell::new(Sums::default());
-        let silent_witnesses = RefCell::new(saved_run.map(|replay| replay.witnesses.clone()).unwrap_or_default());
         let run_seed = |seed| match run(system, &scenario, seed, RunOptions::default().planted(planted)) {
-            Ok(report) => {
-                sums.borrow_mut().add(&plan, &report);
-                silent_witnesses.borrow_mut().retain(|witness| !report.has_evidence_from(witness));
-                RunResult {
-                    failure: report.failure.as_ref().map(describe),
-                    is_vacuous: report.is_only_vacuous(),
-                    digest: report.digest,
-                }
-            }
+            Ok(report) => RunResult {
+                digest: report.digest.clone(),
+                failure: report.failure.as_ref().map(describe),
+                is_vacuous: report.is_only_vacuous(),
+                report: Some(Box::new(report)),
+            },
             Err(error) => RunResult::error(error),
         };
-        let mut failed = first_failure(seeds, &run_seed);
+        let subject = Subject::next(self, file);
+        if serve_if_template(&subject, &run_seed) {
+            return Ok(());
+        }
+
+        let add = |sums: &mut Sums, result: &RunResult| sums.add(&plan, result);
+        let silent_witnesses = saved_run.map(|replay| replay.witnesses.clone()).unwrap_or_default();
+        let recorded = saved_run.and_then(|replay| replay.digest.as_deref());
+        let mut search = Search::new(self, &subject, &run_seed);
+        search.expect_digest(recorded);
+        let mut searched = search.first_failure(seeds, Sums { silent_witnesses, ..Sums::default() }, &add);
         let mut extent = if saved_run.is_some() { Extent::OneRun } else { Extent::Seeds };
 
         // If the digest is not the recorded one, the code has changed the run, which may now pass by luck. Further
         // seeds then search for its bug.
-        let recorded = saved_run.and_then(|replay| replay.digest.as_ref());
-        if failed.is_none() && recorded.is_some_and(|digest| *digest != sums.borrow().last_digest) {
-            failed = first_failure(FURTHER_SEEDS, &run_seed);
+        if searched.failed.is_none() && recorded.is_some_and(|digest| digest != searched.sum.last_digest) {
+            search.expect_digest(None);
+            searched = search.first_failure(FURTHER_SEEDS, searched.sum, &add);
             extent = Extent::Seeds;
         }
 
+        let Searched { failed, sum: sums } = searched;
         if let Some(failed) = failed {
             return Err(self.describe_failed_seed(file, &failed, extent));
         }
-        sums.into_inner().judge(file, &plan, extent)?;
-        match silent_witnesses.borrow().first() {
+        sums.judge(file, &plan, extent)?;
+        match sums.silent_witnesses.first() {
             Some(witness) if extent == Extent::Seeds => {
                 Err(format!("INCONCLUSIVE {file}: its bug needs a run in which {witness}, but there was none"))
             }
@@ -103,12 +109,17 @@ impl Test {
         }
 
         let verdict = if failed.cause == Cause::Vacuous { "INCONCLUSIVE" } else { "FAIL" };
-        let mut text = format!("{verdict} {title}: {}\n\nrepeat:  {}", failed.why, self.command(failed, false));
-        if failed.is_repeatable() {
-            for command in ["replay", "shrink", "explain"] {
-                let label = format!("{command}:");
-                text += &format!("\n{label:9}cargo dst {command} {arguments}");
-            }
+        let mut text = format!("{verdict} {title}: {}\n{}", failed.why, self.repeat_line(failed, false));
+        if failed.cause == Cause::Nondeterminism {
+            return text;
+        }
+        if failed.cause == Cause::FailureOfThisExecutable {
+            text += "`dst` is another executable, and needs a seed of its own:\n";
+            return text + &format!("sweep:   cargo dst sweep {}", quoted(file));
+        }
+        for command in ["replay", "shrink", "explain"] {
+            let label = format!("{command}:");
+            text += &format!("{label:9}cargo dst {command} {arguments}\n");
         }
         text
     }
@@ -131,22 +142,20 @@ fn find_system<'a>(systems: &[&'a dyn DynSystem], name: &str, file: &str) -> Res
 }
 
 /// The sums over the runs of a test.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Sums {
     runs: u64,
-    last_seed: Option<u64>,
     last_digest: String,
     counters: Counters,
     obligations: Obligations,
+    /// The witnesses of a saved run's bug that have had no evidence in any run.
+    silent_witnesses: Vec<Witness>,
 }
 
 impl Sums {
-    fn add(&mut self, plan: &Plan, report: &Report) {
-        // `DST_VERIFY` makes each run twice.
-        if self.last_seed == Some(report.seed) {
-            return;
-        }
-        self.last_seed = Some(report.seed);
+    fn add(&mut self, plan: &Plan, result: &RunResult) {
+        let Some(report) = &result.report else { return };
+        self.silent_witnesses.retain(|witness| !report.has_evidence_from(witness));
         self.last_digest.clone_from(&report.digest);
         self.runs += 1;
         self.obligations.add(&report.obligations);

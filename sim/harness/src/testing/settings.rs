@@ -35,6 +35,11 @@ impl Settings {
         Ok(Settings { seed, seeds, verify: verify == Some(1) })
     }
 
+    /// Whether the variables ask for one particular run, as the command does that a failure prints.
+    pub(super) fn names_one_seed(&self) -> bool {
+        self.seed.is_some() && self.seeds.is_none()
+    }
+
     /// The seeds of a test that asks for `own` seeds.
     pub(super) fn seeds(&self, own: NonZeroU64) -> RangeInclusive<u64> {
         let first = self.seed.unwrap_or(0);

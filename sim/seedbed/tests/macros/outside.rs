@@ -34,7 +34,7 @@ fn variables_choose_the_seeds() {
         ("DST_SEED=18446744073709551615", &[u64::MAX]),
         ("DST_SEEDS=2 DST_VERIFY=0", &[0, 1]),
         ("DST_SEED=17 DST_SEEDS=2", &[17, 18]),
-        ("DST_SEEDS=2 DST_VERIFY=1", &[0, 0, 1, 1]),
+        ("DST_SEEDS=2 DST_VERIFY=1", &[0, 1]),
     ] {
         assert_eq!(seeds(&run(&format!("{variables} cargo test subjects::counts --nocapture"), 0)), expected);
     }
@@ -76,14 +76,50 @@ fn the_name_of_a_test_is_not_its_expected_panic() {
 }
 
 #[test]
-fn state_that_outlives_a_run_fails_the_check_of_determinism() {
+fn state_that_outlives_a_run_is_named_and_isolated() {
     for test in ["subjects::naps", "subjects::expects_a_panic", "subjects::scenario::calm"] {
-        run(&format!("DST_VERIFY=1 cargo test {test}"), 0);
-        run(&format!("MISBEHAVE=leak cargo test {test}"), 0);
-        let printed = run(&format!("MISBEHAVE=leak DST_VERIFY=1 cargo test {test}"), 101);
-        assert!(printed.contains("seed 0: not deterministic") && !printed.contains("cargo dst"), "{printed}");
-        run(&format!("MISBEHAVE=leak {}", after("repeat:", &printed)), 101);
+        assert!(!run(&format!("DST_VERIFY=1 cargo test {test} --nocapture"), 0).contains("isolated"));
     }
+    for test in ["subjects::naps", "subjects::scenario::calm"] {
+        let printed = run(&format!("MISBEHAVE=leak DST_SEEDS=3 cargo test {test} --nocapture"), 0);
+        assert_eq!(printed.matches("isolated").count(), 1, "{printed}");
+        if cfg!(all(target_os = "linux", target_arch = "x86_64")) {
+            assert!(printed.contains("subjects::nap::{{closure}}::RUNS\n"), "{printed}");
+        }
+    }
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn a_failure_that_depends_on_the_process_repeats() {
+    for how in ["counter", "addresses"] {
+        for test in ["subjects::gambles", "subjects::scenario::calm"] {
+            let printed = run(&format!("MISBEHAVE={how} DST_SEEDS=100 cargo test {test}"), 101);
+            let again = run(&format!("MISBEHAVE={how} {}", after("repeat:", &printed)), 101);
+            assert_eq!(after("FAIL", &again), after("FAIL", &printed));
+            // `dst` is another executable, with other addresses.
+            assert_eq!(
+                printed.contains("cargo dst replay"),
+                how == "counter" && test.contains("scenario"),
+                "{printed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_failure_that_isolation_does_not_repeat_has_no_command() {
+    for test in ["subjects::gambles", "subjects::scenario::calm"] {
+        let printed = run(&format!("MISBEHAVE=heap DST_SEEDS=100 cargo test {test}"), 101);
+        assert!(printed.contains(": not deterministic") && printed.contains("heap addresses"), "{printed}");
+        assert!(!printed.contains("repeat:") && !printed.contains("cargo dst"), "{printed}");
+    }
+}
+
+#[test]
+fn a_failure_is_confirmed_with_its_own_system() {
+    let printed = run("MISBEHAVE=second cargo test subjects::two_systems", 101);
+    assert!(printed.contains("repeat:") && !printed.contains("warning"), "{printed}");
 }
 
 #[test]
