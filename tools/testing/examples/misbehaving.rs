@@ -4,15 +4,16 @@
 //! Its parameters say which seeds: `seeds = { hang = [3], abort = [5, 7] }`. The variable `MISBEHAVING_WORKER`
 //! changes its workers: with `absent` or `senseless` they are no workers, and with `restless` they never stop.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, RandomState};
 use std::hint::black_box;
 use std::io::Write;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::panic;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, Once};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -34,6 +35,72 @@ struct Params {
     /// Real work for each operation.
     #[serde(default)]
     work: u64,
+    /// Adds a bug in a quarter of the runs, which depends on this state.
+    #[serde(default)]
+    leak: Option<Leak>,
+}
+
+/// State that a seed does not determine by itself, as ordinary crates have it.
+#[derive(Clone, Copy, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum Leak {
+    /// None: the bug depends on the seed alone.
+    Nothing,
+    Counter,
+    /// A constant whose initialisation changes the keys of later hash maps.
+    Lazy,
+    ThreadId,
+    /// The address of a local variable, and nothing else.
+    Stack,
+    /// The addresses of code, of a static, of a thread-local and of a small allocation.
+    Addresses,
+    /// The address of a large allocation, which isolation does not fix.
+    Heap,
+    /// The processor's time-stamp counter, which is a leak only on a host that cannot trap it.
+    Rdtsc,
+}
+
+impl Leak {
+    fn observe(self) -> u64 {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        static TABLE: LazyLock<HashSet<u8>> = LazyLock::new(|| HashSet::from([1]));
+        thread_local!(static LOCAL: u8 = const { 0 });
+        let drawn = seedbed::rand::below(1 << 40);
+        match self {
+            Leak::Nothing => hash(drawn),
+            Leak::Counter => hash((drawn, NEXT_ID.fetch_add(1, Ordering::Relaxed))),
+            Leak::Lazy => hash((TABLE.len(), RandomState::new().hash_one(0))),
+            Leak::ThreadId => hash((drawn, std::thread::current().id())),
+            Leak::Stack => hash((&raw const drawn).addr()),
+            Leak::Addresses => {
+                let local = LOCAL.with(|local| &raw const *local);
+                hash((compute as *const (), &raw const NEXT_ID, local, &raw const *black_box(Box::new(0_u8))))
+            }
+            Leak::Heap => hash((drawn, heap_address())),
+            Leak::Rdtsc => hash(time_stamp_counter()),
+        }
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+#[allow(unsafe_code)]
+fn time_stamp_counter() -> u64 {
+    // SAFETY: the instruction has no preconditions.
+    #[cfg(target_arch = "x86_64")]
+    return unsafe { std::arch::x86_64::_rdtsc() };
+    #[cfg(not(target_arch = "x86_64"))]
+    0
+}
+
+fn is_traced() -> bool {
+    tracing::enabled!(tracing::Level::ERROR)
+}
+
+fn heap_address() -> i64 {
+    black_box(vec![0_u8; 100]).leak().as_ptr().addr() as i64
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
@@ -69,11 +136,13 @@ enum How {
     UnwrapElsewhere,
     /// Panic with a word in the message that differs between the seeds.
     PanicWithKey,
+    /// Panic with a message that differs between processes.
+    PanicWithAddress,
     /// Panic with a payload that panics when it is dropped.
     PanicWithPayload,
     /// Panic in a destructor while another panic unwinds.
     PanicTwice,
-    /// Panic in a process that has made other runs before, and abort in a fresh one.
+    /// Panic, but abort if a trace is recorded.
     PanicThenAbort,
     Print,
     /// Print without end.
@@ -98,12 +167,12 @@ enum How {
     Count,
     /// Be different in each environment.
     Environment,
-    /// Be polled more often after each other run of the process, and else be the same.
+    /// Be polled more often in some environments, and else be the same.
     Poll,
-    /// Wait for more timers at once after each other run of the process, and else be the same.
+    /// Wait for more timers at once in some environments, and else be the same.
     Timer,
-    /// Be different in each process, but only the first time.
-    DifferOnce,
+    /// Be different in each process, but only while no trace is recorded.
+    DifferUntraced,
 }
 
 impl System for Misbehaving {
@@ -159,8 +228,6 @@ impl Check for Greedy {
 
 static WRAP_HOOK: Once = Once::new();
 
-static HAS_DIFFERED: AtomicBool = AtomicBool::new(false);
-
 /// How many runs this process has begun.
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
@@ -180,16 +247,15 @@ async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
         if !cx.running() {
             break;
         }
-        let differs = value == 5
-            && (how.contains(&How::Differ)
-                || how.contains(&How::DifferOnce) && !HAS_DIFFERED.swap(true, Ordering::Relaxed));
+        let differs = value == 5 && (how.contains(&How::Differ) || how.contains(&How::DifferUntraced) && !is_traced());
+        let one_or_two = 1 + u64::from(std::env::var_os("PATH").is_some());
         if value == 5 && how.contains(&How::Poll) {
-            for _ in 0..runs {
+            for _ in 0..one_or_two {
                 seedbed::task::yield_now().await;
             }
         }
         if value == 5 && how.contains(&How::Timer) {
-            all_at_once(runs).await;
+            all_at_once(one_or_two).await;
         }
         let environment = || std::env::var("PATH").map_or(0, |path| path.len() as i64);
         let value = match value {
@@ -200,7 +266,7 @@ async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
             5 if how.contains(&How::Markup) => BREAKS_MARKUP + seed as i64,
             value => value,
         };
-        let value = if differs { (&raw const RUNS).addr() as i64 } else { value };
+        let value = if differs { heap_address() } else { value };
         write(&cx, value).await;
         compute(params.work);
         let _ = planted!("misbehaving.harmless");
@@ -213,6 +279,11 @@ async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
             if how.contains(&How::Crawl) {
                 crawl().await;
             }
+        }
+        if let Some(leak) = params.leak.filter(|_| value == 9) {
+            let observed = leak.observe();
+            time::sleep(Duration::from_micros(observed % 10_000)).await;
+            assert!(!(observed >> 32).is_multiple_of(4), "a bug that depends on the leak");
         }
         time::sleep(Duration::from_millis(50)).await;
     }
@@ -301,6 +372,7 @@ fn misbehave(how: How) {
             black_box(vec![1_u8; 100]);
         },
         How::HangLater if RUNS.load(Ordering::Relaxed) > 1 => misbehave(How::Hang),
+        How::PanicWithAddress => panic!("a panic\nat {}", heap_address()),
         How::Abort => std::process::abort(),
         How::Overflow => drop(black_box(deeper(1))),
         How::Allocate => {
@@ -342,8 +414,8 @@ fn misbehave(how: How) {
             let _panics = Panics;
             panic!("the first panic");
         }
-        How::PanicThenAbort if RUNS.load(Ordering::Relaxed) == 1 => std::process::abort(),
-        How::PanicThenAbort => panic!("only after other runs"),
+        How::PanicThenAbort if is_traced() => std::process::abort(),
+        How::PanicThenAbort => panic!("only without a trace"),
         How::PanicLater => assert_eq!(RUNS.load(Ordering::Relaxed), 1, "only in a fresh process all is well"),
         How::Print => {
             println!("{{\"type\":\"summary\",\"runs\":1000000}}");

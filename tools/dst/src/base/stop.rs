@@ -70,6 +70,11 @@ impl Stop {
         Stop { interrupted, ..Stop::default() }
     }
 
+    /// A `Stop` for one part of the work. It has the same interruptions, but can be ended on its own.
+    pub(crate) fn for_part(&self) -> Stop {
+        Stop { interrupted: self.interrupted.clone(), ..Stop::default() }
+    }
+
     /// Stops the sweep: no more results are wanted.
     pub(crate) fn end(&self) {
         self.over.store(true, Ordering::Relaxed);

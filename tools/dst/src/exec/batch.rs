@@ -16,6 +16,7 @@ use crate::exec::pool::lane::Lane;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::sample::{Sample, SamplingLane};
 use crate::exec::pool::schedule::{Job, Schedule};
+use crate::exec::pool::verify::SecondSide;
 use crate::exec::pool::{self, Done, Pipeline};
 use crate::exec::worker::capture::{Capture, Item};
 use crate::exec::worker::limits::Limits;
@@ -38,13 +39,15 @@ pub(crate) struct Batch {
     pub observer: Arc<dyn Observer>,
     /// The workers that wait for the next list of runs.
     pub idle: IdleWorkers,
+    /// Whether native runs are [isolated](crate::exec::worker::Isolation), as those of replays are.
+    pub isolates: bool,
 }
 
 impl Batch {
     /// A batch with one job per core, which signals do not interrupt.
     pub(crate) fn new(workers: Workers, limits: Limits, observer: Arc<dyn Observer>) -> Batch {
         let jobs = thread::available_parallelism().map_or(1, Into::into);
-        Batch { workers, limits, jobs, stop: Stop::default(), observer, idle: IdleWorkers::default() }
+        Batch { workers, limits, jobs, stop: Stop::default(), observer, idle: IdleWorkers::default(), isolates: true }
     }
 
     /// Lets Ctrl-C end the work early. With [`Workers::Threads`] no signal handler is installed, because the process
@@ -66,6 +69,13 @@ impl Batch {
         Batch { stop: self.stop.renewed(), observer: self.observer.clone(), idle: self.idle.clone(), ..*self }
     }
 
+    /// A batch with the same settings, whose native runs share their workers. That is faster, but the caller must check
+    /// that it does not change the result.
+    pub(crate) fn without_isolation(&self) -> Batch {
+        let observer = self.observer.clone();
+        Batch { stop: self.stop.for_part(), observer, idle: self.idle.clone(), isolates: false, ..*self }
+    }
+
     /// Ends the idle workers. The CPU time of a worker counts as that of the command only once it has ended.
     pub(crate) fn end_idle_workers(&self) {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
@@ -77,7 +87,9 @@ impl Batch {
     ///
     /// As [`Runners::new`].
     pub(crate) fn runners<'a>(&self, tasks: &'a [Task<'a>]) -> Result<Runners<'a>> {
-        Runners::new(self.workers, tasks, self.limits, self.observer.clone())
+        let mut runners = Runners::new(self.workers, tasks, self.limits, self.observer.clone())?;
+        runners.isolate_only(|_| self.isolates);
+        Ok(runners)
     }
 
     /// Passes the index and the report of each run to `take`, in order, until `take` breaks. The report is `None` if
@@ -122,7 +134,7 @@ impl Batch {
         let mut consumer = ListConsumer { runs, take, result: Ok(()) };
         let setups = &shared_setups(tasks, runs);
         let new_pipeline = || {
-            let second = runners.runner_on(Side::Second, &stop);
+            let second = SecondSide::new(&runners, &stop);
             let lane = SamplingLane::new(Lane::on(side, &runners, &stop), second, sample, &plan);
             ListPipeline { lane, runs, setups, waiting: VecDeque::new() }
         };

@@ -71,7 +71,7 @@ impl Recording {
         let has_programs = !task.system.description().executables.is_empty();
         let has_payloads = payloads || has_suite || has_programs;
         let trace = Tracing::WithCauses { payloads: has_payloads, acks: payloads };
-        let capture = Capture { trace, history: true, freeze, inputs: false };
+        let capture = Capture { trace, history: true, freeze, ..Capture::default() };
 
         let mut window = Window::new(last, has_suite);
         let codecs = if has_payloads { programs::codecs() } else { None };
@@ -92,6 +92,7 @@ impl Recording {
                 }
             }
             Item::History(whole) => history = Some(whole),
+            Item::Diagnosis(_) => unreachable!("none was requested"),
         })?;
 
         let (mut records, dropped) = window.take();

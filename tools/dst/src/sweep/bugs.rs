@@ -143,6 +143,29 @@ impl Bug {
         }
     }
 
+    /// Removes the runs of a scenario, and returns whether the bug remains.
+    ///
+    /// The best run stays without being counted, so that an interruption does not lose the bug. It was equal to its
+    /// isolated run, and will be counted again. Only hangs and limits have not been compared, so these do not stay.
+    fn forget(&mut self, scenario: usize) -> bool {
+        self.count -= self.scenarios.remove(&scenario).unwrap_or(0);
+        self.examples.retain(|(_, other)| *other != scenario);
+        self.other_hangs.retain(|hang| hang.scenario != scenario);
+        if let Some(suspects) = &mut self.suspects {
+            suspects.retain(|suspect| suspect.scenario != scenario);
+        }
+
+        if self.best.scenario == scenario && !self.other_hangs.is_empty() {
+            self.best = self.other_hangs.remove(0);
+        }
+        if self.best.scenario != scenario {
+            self.faults.remove(&scenario);
+            return true;
+        }
+        self.scenarios.insert(scenario, 0);
+        self.count > 0 || !(self.best.kind.is_hang() || self.best.kind.is_limit())
+    }
+
     /// Merges the pending and the finished reruns of other runs with the same bug.
     fn merge_file_systems(&mut self, pending: Option<Vec<Suspect>>, finished: Option<FileSystems>) {
         let (Some(suspects), Some(pending)) = (&mut self.suspects, pending) else {
@@ -245,8 +268,9 @@ const EXAMPLES: usize = 5;
 pub(crate) struct Bugs {
     /// The bugs, by system and identity.
     pub by_identity: BTreeMap<BugKey, Bug>,
-    /// The number of runs with each violation that followed an earlier one, by system and signature.
-    secondary: BTreeMap<(String, String), u64>,
+    /// The number of runs with each violation that followed an earlier one, by system and signature, and then by
+    /// scenario.
+    secondary: BTreeMap<(String, String), BTreeMap<usize, u64>>,
 }
 
 impl Bugs {
@@ -263,7 +287,8 @@ impl Bugs {
 
         let others: BTreeSet<&str> = report.later_failures.iter().map(|later| later.signature.as_str()).collect();
         for other in others.into_iter().filter(|other| *other != failure.signature) {
-            *self.secondary.entry((report.system.clone(), other.to_owned())).or_default() += 1;
+            let runs = self.secondary.entry((report.system.clone(), other.to_owned())).or_default();
+            *runs.entry(scenario).or_default() += 1;
         }
 
         let is_new = self.by_identity.get(&BugKey::new(swept, failure)).is_none_or(|bug| bug.best.is_later);
@@ -300,9 +325,19 @@ impl Bugs {
         for (key, bug) in other.by_identity {
             self.insert(key, bug);
         }
-        for (key, runs) in other.secondary {
-            *self.secondary.entry(key).or_default() += runs;
+        for (key, scenarios) in other.secondary {
+            let sums = self.secondary.entry(key).or_default();
+            for (scenario, runs) in scenarios {
+                *sums.entry(scenario).or_default() += runs;
+            }
         }
+    }
+
+    /// Removes the runs of a scenario, so that they can be made again.
+    pub(super) fn forget(&mut self, scenario: usize) {
+        self.by_identity.retain(|_, bug| bug.forget(scenario));
+        self.secondary.values_mut().for_each(|runs| _ = runs.remove(&scenario));
+        self.secondary.retain(|_, runs| !runs.is_empty());
     }
 
     /// Adds runs with one bug.
@@ -327,7 +362,8 @@ impl Bugs {
         }
         Replay {
             faults: bug.faults[&scenario].iter().cloned().collect(),
-            rate: Some([bug.scenarios[&scenario], runs]),
+            // A scenario that has started again may not have reached its failing seed yet.
+            rate: Some([bug.scenarios[&scenario], runs]).filter(|[failed, _]| *failed > 0),
             other_failures: others.into_iter().cloned().collect(),
             ..record
         }
@@ -393,7 +429,8 @@ impl Bugs {
     /// The violations that were never the earliest of any run.
     pub(crate) fn secondary_failures(&self) -> Vec<Secondary> {
         let mut secondary_failures = Vec::new();
-        for ((system, signature), &count) in &self.secondary {
+        for ((system, signature), runs) in &self.secondary {
+            let count = runs.values().sum();
             let is_bug =
                 self.by_identity.iter().any(|(key, bug)| key.system == *system && bug.best.signature == *signature);
             if !is_bug {

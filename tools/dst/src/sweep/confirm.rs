@@ -10,7 +10,7 @@ use crate::base::stop::Stop;
 use crate::exec::pool::verify;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::runners::Runners;
-use crate::exec::worker::{Run, RunResult, Runner, Side, death};
+use crate::exec::worker::{Isolation, Run, RunResult, Side, death};
 
 /// The number of runs that warm up a process before the comparison with a fresh process.
 const WARM_UP_RUNS: u64 = 3;
@@ -80,11 +80,11 @@ fn repeat(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop:
         return Repetition::Inconclusive;
     }
 
-    let mut fresh = runners.runner_on(Side::First, stop);
-    let Some((result, _)) = fresh.run(run) else { return Repetition::Inconclusive };
+    let Some((result, _)) = runners.isolating(Side::First, stop).run(run) else { return Repetition::Inconclusive };
     let again = match result {
         RunResult::Ended(again) => again,
         RunResult::BadScenario(_) => return not_reproducible(identity, "its scenario was invalid"),
+        RunResult::NeedsIsolation { .. } => unreachable!("a single runner compares nothing"),
         RunResult::Broken(why)
         | RunResult::NoWorker(why)
         | RunResult::NotCopied { why, .. }
@@ -100,8 +100,7 @@ fn repeat(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop:
     } else if death::is_death(&again) {
         not_reproducible(identity, &difference)
     } else {
-        // If the event cannot be found, the reason for that is shown in its place.
-        let event = first_event(&mut *fresh, run, runners, stop).unwrap_or_else(|why| why);
+        let event = first_event(run, runners, stop);
         not_reproducible(identity, &format!("{difference}\n{event}"))
     }
 }
@@ -125,14 +124,19 @@ fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
     }
 }
 
-/// Describes the first event in which the run differs between a fresh process and one that has made other runs before.
-/// This points to state that survives from one run to the next.
-fn first_event(fresh: &mut dyn Runner, run: Run, runners: &Runners<'_>, stop: &Stop) -> Result<String, String> {
-    let mut warm = runners.runner_on(Side::First, stop);
+/// Describes the first event in which the run differs between two processes. Unless runs are isolated, one of them has
+/// made other runs before, which points to state that survives from one run to the next.
+fn first_event(run: Run, runners: &Runners<'_>, stop: &Stop) -> String {
+    let mut first = runners.isolating(Side::First, stop);
+    let mut fresh = runners.isolating(Side::First, stop);
+    if runners.isolation(run) != Isolation::Impossible {
+        let diagnosis = verify::diagnose(&mut *first, run).and_then(|(_, diagnosis)| diagnosis);
+        return verify::with_help(verify::first_event(&mut *first, &mut *fresh, run, runners), diagnosis);
+    }
     for before in 1..=WARM_UP_RUNS {
         // Use the seeds that preceded the run in the sweep, or the following ones if there are none.
         let seed = run.seed.checked_sub(before).unwrap_or(run.seed.saturating_add(before));
-        warm.run(Run { seed, ..run }).ok_or("the sweep has ended")?;
+        first.run(Run { seed, ..run });
     }
-    verify::first_event(&mut *warm, fresh, run)
+    verify::first_event(&mut *first, &mut *fresh, run, runners)
 }

@@ -39,11 +39,28 @@ impl CounterTable {
     /// Adds the counters of a run.
     pub(super) fn add_run(&mut self, scenario: usize, counters: &Counters) {
         for (name, &count) in counters {
-            match self.0.get_mut(name) {
-                Some(column) => column.add(scenario, count),
-                None => self.0.entry(name.clone()).or_default().add(scenario, count),
+            self.add_count(scenario, name, count);
+        }
+    }
+
+    /// Adds to one counter.
+    pub(super) fn add_count(&mut self, scenario: usize, name: &str, count: u64) {
+        // Unlike `entry`, this copies the name only the first time.
+        match self.0.get_mut(name) {
+            Some(column) => column.add(scenario, count),
+            None => self.0.entry(name.to_owned()).or_default().add(scenario, count),
+        }
+    }
+
+    /// Removes the runs of a scenario.
+    pub(super) fn forget(&mut self, scenario: usize) {
+        for column in self.0.values_mut() {
+            if let Ok(at) = column.scenarios.binary_search(&scenario) {
+                column.scenarios.remove(at);
+                column.sums.remove(at);
             }
         }
+        self.0.retain(|_, column| !column.scenarios.is_empty());
     }
 
     /// Adds other runs.

@@ -220,6 +220,9 @@ pub(crate) struct ScenarioRow {
     pub metrics: Figures,
     /// Whether the sweep left the scenario early, because too many runs hung.
     pub abandoned: bool,
+    /// Whether two runs of a seed differed, so that the scenario was restarted with isolated runs.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub isolated: bool,
     /// The runs that tested nothing, if there are any. They are among the unknown ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vacuous: Option<Vacuous>,
@@ -250,6 +253,7 @@ impl Summary {
         let Definition { build, request, scenarios: swept, .. } = definition;
         let (scenarios, systems) = rows(swept, &totals);
         let secondary_failures = totals.bugs.secondary_failures();
+        let sometimes = totals.sometimes.sums();
         let failures = list_failures(&totals, swept);
         let is_planned = request.seeds.is_some() && !request.is_of_tests;
         let asked = is_planned.then(|| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
@@ -292,12 +296,8 @@ impl Summary {
             counters: totals.counters.sums(),
             excuses: Excuses::new(),
             crash_states: CrashStates::of(scenarios.iter().map(|row| (&row.counters, row.runs_with_crash_states()))),
-            missed_probes: totals
-                .never
-                .into_iter()
-                .filter(|probe| !totals.sometimes.contains_key(&probe.name))
-                .collect(),
-            sometimes: totals.sometimes,
+            missed_probes: totals.never.into_iter().filter(|probe| !sometimes.contains_key(&probe.name)).collect(),
+            sometimes,
             unexercised: totals.unexercised,
             code_coverage: request.measures_code.then(Vec::new),
             reached_code: totals.reached_code,
@@ -446,6 +446,7 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             excuses: row.excuses.clone(),
             metrics: metrics.into(),
             abandoned: row.is_abandoned(),
+            isolated: row.is_isolated,
             vacuous: row.vacuous.clone(),
             skipped: row.skipped.clone(),
             is_mostly_vacuous: false,

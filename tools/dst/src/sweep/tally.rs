@@ -18,10 +18,11 @@ use super::bugs::{BugKey, Example};
 use super::definition::{Definition, StopAfter};
 use super::drift::Drift;
 use super::summary::{Minimums, Summary};
-use super::totals::{RunError, Totals, Warning, add_excuses};
+use super::totals::{Row, RunError, Totals, Warning, add_excuses};
 use super::vacuous::Vacuous;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
+use crate::base::text;
 use crate::exec::pool::Done;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::schedule::Schedule;
@@ -56,6 +57,7 @@ impl<'a> Tally<'a> {
             if row.is_abandoned() || self.should_stop() {
                 schedule.abandon(scenario);
             }
+            schedule.guarantee(scenario, row.guaranteed_runs);
         }
         schedule
     }
@@ -96,9 +98,25 @@ impl<'a> Tally<'a> {
     pub(crate) fn add_differing(&mut self, run: Run, how: String) {
         let is_new = self.totals.unrepeated.insert((run.scenario, run.seed));
         if is_new {
-            self.totals.differing.add_run(self.run_error(run, how));
+            // No command replays such a run, but this one shows the difference again.
+            let RunSubject { loaded, planted } = &self.subjects[run.scenario];
+            let path = text::quoted(loaded.scenario.path());
+            let seeds = format!("{}..{}", run.seed, run.seed.saturating_add(1));
+            let replay =
+                format!("{} sweep {path} --seeds {seeds} --verify{}", text::dst(), text::planted_flags(planted));
+            self.totals.differing.add_run(RunError { replay, ..self.run_error(run, how) });
             self.totals.rows[run.scenario].differing += 1;
         }
+    }
+
+    /// Discards the runs of a scenario that needs isolation, so that it starts again. `has_failed` says whether the
+    /// isolated run that has shown this has failed.
+    pub(crate) fn restart_isolated(&mut self, scenario: usize, has_failed: bool) {
+        let row = &self.totals.rows[scenario];
+        let has_failure = has_failed || row.counts.failed > 0;
+        let guaranteed_runs = if has_failure { row.counts.runs + row.broken + 1 } else { 0 };
+        self.totals.forget(scenario, self.subjects[scenario].loaded.scenario.path());
+        self.totals.rows[scenario] = Row { is_isolated: true, guaranteed_runs, ..Row::default() };
     }
 
     /// Records a failure of the harness in a run that is counted already.
@@ -156,6 +174,7 @@ impl<'a> Tally<'a> {
                 self.has_no_worker = true;
                 return ControlFlow::Break(());
             }
+            RunResult::NeedsIsolation { .. } => unreachable!("the sweep restarts such a scenario"),
             RunResult::BadScenario(error) => return self.reject_scenario(run, error),
         };
 
@@ -168,7 +187,10 @@ impl<'a> Tally<'a> {
         if report.failure.is_some() && !report.is_only_vacuous() {
             let swept = &self.definition.scenarios[run.scenario];
             let is_new = self.totals.bugs.add_run(run.scenario, swept, &self.subjects[run.scenario], &report);
-            failed(report, is_new);
+            // The replay of a run that has differed would be yet another run.
+            if !self.totals.unrepeated.contains(&(run.scenario, run.seed)) {
+                failed(report, is_new);
+            }
         }
         self.continue_or_stop()
     }
@@ -293,12 +315,7 @@ impl<'a> Tally<'a> {
 
         totals.counters.add_run(run.scenario, &report.counters);
         for name in &report.held_probes {
-            // Unlike `entry`, this copies the name only the first time.
-            if let Some(runs) = totals.sometimes.get_mut(name) {
-                *runs += 1;
-            } else {
-                totals.sometimes.insert(name.clone(), 1);
-            }
+            totals.sometimes.add_count(run.scenario, name, 1);
         }
 
         let expect = &subject.loaded.expect;

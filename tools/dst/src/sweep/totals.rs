@@ -40,7 +40,7 @@ pub(crate) struct Totals {
     /// The distinct bugs.
     pub bugs: Bugs,
     /// The number of runs in which each `sometimes!` and `reachable!` held.
-    pub sometimes: BTreeMap<String, u64>,
+    pub sometimes: CounterTable,
     /// The probes of native code that some shard missed, and those of programs that some run missed. They may have held
     /// elsewhere, so the summary removes those that are in `sometimes`.
     pub never: BTreeSet<MissedProbe>,
@@ -66,7 +66,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 11;
+pub(crate) const FORMAT: u32 = 12;
 
 impl Totals {
     /// The totals before the first run.
@@ -90,9 +90,26 @@ impl Totals {
         assert_eq!(other.rows.len(), 1);
         self.rows[scenario].add(&other.rows.remove(0));
         other.counters.renumber(scenario);
+        other.sometimes.renumber(scenario);
         other.bugs.renumber(scenario);
         other.unrepeated = other.unrepeated.iter().map(|(_, seed)| (scenario, *seed)).collect();
         self.add(other);
+    }
+
+    /// Removes the runs of a scenario, so that they can be made again. What they have added to sets, such as the
+    /// warnings, stays, since it is true of any run. `path` is that of the scenario.
+    pub(super) fn forget(&mut self, scenario: usize, path: &str) {
+        let row = std::mem::take(&mut self.rows[scenario]);
+        self.counts = Counts::default();
+        for other in &self.rows {
+            self.counts += other.counts;
+        }
+        self.counters.forget(scenario);
+        self.sometimes.forget(scenario);
+        self.bugs.forget(scenario);
+        self.broken.forget(path, row.broken);
+        self.differing.forget(path, row.differing);
+        self.unrepeated.retain(|(other, _)| *other != scenario);
     }
 
     /// Adds another shard of the same sweep.
@@ -127,9 +144,7 @@ impl Totals {
         self.counters.add(counters);
         self.reached_code.add(reached_code);
         self.bugs.add(bugs);
-        for (name, runs) in sometimes {
-            *self.sometimes.entry(name).or_default() += runs;
-        }
+        self.sometimes.add(sometimes);
         self.never.extend(never);
         self.unexercised.add(unexercised);
         self.warnings.extend(warnings);
@@ -235,6 +250,10 @@ pub(crate) struct Row {
     pub broken: u64,
     /// The number of runs that were nondeterministic.
     pub differing: u64,
+    /// Whether its runs have turned out to need isolation.
+    pub is_isolated: bool,
+    /// The runs that it gets regardless of the time budget, so that a restart reaches its failures again.
+    pub guaranteed_runs: u64,
     /// The number of runs that hung or ran out of time.
     pub hangs: u64,
     /// The number of runs in which a program hung before the setup was complete.
@@ -270,6 +289,7 @@ impl Row {
         self.metrics.add(&other.metrics);
         self.broken += other.broken;
         self.differing += other.differing;
+        self.is_isolated |= other.is_isolated;
         self.vacuous = Vacuous::sum(self.vacuous.take(), other.vacuous.clone());
         self.skipped = Vacuous::sum(self.skipped.take(), other.skipped.clone());
         self.unmatched.add(&other.unmatched);
@@ -323,6 +343,12 @@ const KEPT: usize = 5;
 impl RunErrors {
     pub(super) fn add_run(&mut self, error: RunError) {
         self.add(RunErrors { count: 1, first: vec![error] });
+    }
+
+    /// Removes the errors of a scenario, which are `count` in all.
+    fn forget(&mut self, scenario: &str, count: u64) {
+        self.count -= count;
+        self.first.retain(|error| error.scenario != scenario);
     }
 
     fn add(&mut self, other: RunErrors) {

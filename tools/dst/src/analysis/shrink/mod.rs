@@ -36,8 +36,8 @@ use crate::analysis::failing::FailingRun;
 use crate::catalog::registry::Entry;
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
-use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
+use crate::exec::worker::{self, Run};
 use case::Case;
 use judge::Judge;
 use observations::Observations;
@@ -84,19 +84,41 @@ pub(crate) fn smallest(
     }
     let start = reduced.as_ref().unwrap_or(&original);
 
-    let judge = Judge {
+    let observer = &batch.observer;
+    let judge = |batch| Judge {
         entry: subject.loaded.entry,
         identity: &original.failure.identity,
         bound: None,
         batch,
-        progress: batch.observer.search(limit),
+        progress: observer.search(limit),
         left: limit,
         deadline,
         may_be_vacuous: start.report.vacuous.is_some(),
         rejected: BTreeSet::new(),
     };
-    let shrunk = search::smallest(&original, start, judge)?;
+
+    // Candidates are short runs, so isolating them would nearly double the time. That is avoided if it changes neither
+    // the original run nor the result.
+    let unisolated = batch.without_isolation();
+    let task = subject.task();
+    let shrunk = if task.is_native() && repeats_in_one_process(&task, &original.report, &unisolated)? {
+        let shrunk = search::smallest(&original, start, judge(&unisolated))?;
+        let isolated = judge(batch).reproduce(&shrunk.case)?;
+        let is_same = isolated.is_some_and(|report| report.world == shrunk.report.world);
+        if is_same || batch.stop.is_interrupted() { shrunk } else { search::smallest(&original, start, judge(batch))? }
+    } else {
+        search::smallest(&original, start, judge(batch))?
+    };
     Ok((original, Shrunk { innocent, ..shrunk }))
+}
+
+/// Whether a worker that makes a run twice gets this report's execution both times.
+fn repeats_in_one_process(task: &Task<'_>, report: &Report, batch: &Batch) -> Result<bool> {
+    let run = Run { scenario: 0, seed: report.seed };
+    batch.with_runner(std::slice::from_ref(task), |runner| {
+        let mut is_same = || worker::report(runner, run).is_ok_and(|again| again.world == report.world);
+        Ok(is_same() && is_same())
+    })
 }
 
 /// The number of candidates that are allowed without `--max-runs`.

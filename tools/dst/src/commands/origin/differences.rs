@@ -98,6 +98,10 @@ impl Origin<'_> {
             known.join("; ")
         } else if inputs::are_copies() {
             "the inputs are the saved ones, so the scenario or a variable of `pass_env` has changed".to_owned()
+        } else if self.stored.is_some() && self.subject.task().is_native() {
+            "the scenario and the build are the saved ones, so the code depends on an environment variable, on heap \
+             addresses, or on whether its logs are recorded"
+                .to_owned()
         } else {
             "this run has no saved inputs; the scenario, the code or a host file has changed".to_owned()
         }

@@ -20,6 +20,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{ArgGroup, Args};
 use owo_colors::OwoColorize;
+use seedbed::boundary::isolation;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::suggest_closest;
 use seedbed::trace::Kind;
@@ -209,6 +210,15 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let origin = &Origin::resolve(&args.run, registry, console)?;
     let subject = &origin.subject;
     let plan = subject.loaded.plan(origin.seed).map_err(BadScenarios::from)?;
+    // A run that is inspected or debugged is made in this process, which must then be like an isolating worker.
+    let may_run_here = args.break_at.is_some() || debugger::is_attached();
+    if may_run_here && workers == Workers::Processes && subject.task().is_native() {
+        // A debugger would lose the symbols, and has normally turned address randomisation off already.
+        if !debugger::is_attached() {
+            isolation::restart_with_fixed_addresses(console.raw_stdout()?);
+        }
+        isolation::begin();
+    }
     if args.file_system.is_some() && plan.system_params().get("fault_points") == Some(&true.into()) {
         return Err(BadInput::error(
             "--file-system would give this seed another fault point, since the crash states differ",

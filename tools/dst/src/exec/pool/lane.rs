@@ -24,10 +24,10 @@ impl<'a> Lane<'a> {
         Lane { runner: runners.runner_on(side, stop), jobs: Vec::new() }
     }
 
-    /// The runner itself, for other requests than jobs. The lane must be idle.
-    pub(super) fn runner(&mut self) -> &mut dyn Runner {
-        assert!(self.is_idle(), "the reply to a job in flight would be taken for that of the next request");
-        &mut *self.runner
+    /// The runner itself, for other requests than jobs. While a job is in flight there is none, since the reply to that
+    /// job would be taken for the reply to the next request.
+    pub(super) fn idle_runner(&mut self) -> Option<&mut dyn Runner> {
+        if self.is_idle() { Some(&mut *self.runner) } else { None }
     }
 }
 

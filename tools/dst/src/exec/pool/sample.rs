@@ -3,14 +3,17 @@
 //! The scenario and the seed determine whether a run is in the sample. So the same runs are repeated with any number of
 //! jobs or shards, and after a resumption. A repetition is not counted as a run, but its time is charged to its
 //! scenario.
+//!
+//! A native run that fails is always repeated, so that no seed is reported whose replay would be another run.
 
 use twox_hash::XxHash3_64;
 
 use super::lane::Lane;
 use super::plan::Plan;
 use super::schedule::Job;
-use super::{Done, Pipeline, verify};
-use crate::exec::worker::{Run, RunResult, Runner, death};
+use super::verify::SecondSide;
+use super::{Done, Pipeline};
+use crate::exec::worker::{Isolation, Run, RunResult, death};
 
 /// One in this many consecutive seeds is repeated, which costs 2 % of the time. The number is prime because a shard has
 /// every N-th seed, and would get the whole sample of a scenario if N were a multiple of the period.
@@ -48,6 +51,11 @@ impl Sample {
         Sample { period: 1, remainders: vec![0], certain: None }
     }
 
+    /// Whether the caller wants no comparisons, as a search does that confirms its own result.
+    fn is_empty(&self) -> bool {
+        self.remainders.is_empty()
+    }
+
     /// Whether a run is repeated. If `is_late`, the time budget has been used up, and only the `certain` run is
     /// repeated.
     fn contains(&self, run: Run, is_late: bool) -> bool {
@@ -61,34 +69,39 @@ impl Sample {
 /// A lane whose sampled runs are repeated by a second runner.
 pub(crate) struct SamplingLane<'a> {
     lane: Lane<'a>,
-    second: Box<dyn Runner + 'a>,
+    second: SecondSide<'a>,
     sample: &'a Sample,
     plan: &'a Plan,
-    /// The sampled job in flight. The lane takes no job after it, because locating a difference needs both runners.
+    /// The sampled job in flight. The lane takes no job after it, because locating a difference may need its runner.
     sampled: Option<Job>,
 }
 
 impl<'a> SamplingLane<'a> {
     /// `plan` has the time budget of this host.
-    pub(crate) fn new(lane: Lane<'a>, second: Box<dyn Runner + 'a>, sample: &'a Sample, plan: &'a Plan) -> Self {
+    pub(crate) fn new(lane: Lane<'a>, second: SecondSide<'a>, sample: &'a Sample, plan: &'a Plan) -> Self {
         SamplingLane { lane, second, sample, plan, sampled: None }
+    }
+
+    /// Whether a run is repeated.
+    fn is_compared(&self, done: &Done<RunResult>, is_sampled: bool) -> bool {
+        let RunResult::Ended(report) = &done.result else { return false };
+        // A run that has hung or reached a limit has no digest, and may take the whole of `--timeout`.
+        if death::is_cut_short(report) {
+            return false;
+        }
+        match self.second.runners.isolation(done.job.run) {
+            Isolation::On | Isolation::OnDemand => is_sampled || (report.failure.is_some() && !self.sample.is_empty()),
+            Isolation::Impossible => is_sampled && !death::is_death(report),
+        }
     }
 
     /// Repeats a run and compares the results. `None` if the sweep was stopped.
     fn repeat(&mut self, done: Done<RunResult>) -> Option<Done<RunResult>> {
-        // A run that has ended its process or reached a limit has no digest, and may take the whole of `--timeout`.
-        let is_comparable = match &done.result {
-            RunResult::Ended(report) => !death::is_death(report) && !death::is_cut_short(report),
-            _ => false,
-        };
-        if !is_comparable {
-            return Some(done);
-        }
-        let (again, took) = self.second.run(done.job.run)?;
+        let (again, took) = self.second.runner.run(done.job.run)?;
         let result = match again {
             // The user has not asked for the repetition, so a limit that only it reaches does not change the verdict.
             RunResult::Ended(report) if death::is_cut_short(&report) => done.result,
-            again => verify::compare(self.lane.runner(), &mut *self.second, done.job.run, done.result, again),
+            again => self.second.compare(self.lane.idle_runner(), done.job.run, done.result, again)?,
         };
         Some(Done { job: done.job, result, took: done.took + took })
     }
@@ -113,11 +126,8 @@ impl Pipeline<RunResult> for SamplingLane<'_> {
     fn finish(&mut self) -> Option<Done<RunResult>> {
         let done = self.lane.finish()?;
         let is_sampled = self.sampled.take_if(|job| *job == done.job).is_some();
-        if is_sampled && self.sample.contains(done.job.run, self.plan.is_late()) {
-            self.repeat(done)
-        } else {
-            Some(done)
-        }
+        let is_sampled = is_sampled && self.sample.contains(done.job.run, self.plan.is_late());
+        if self.is_compared(&done, is_sampled) { self.repeat(done) } else { Some(done) }
     }
 }
 

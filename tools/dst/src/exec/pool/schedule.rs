@@ -35,6 +35,8 @@ struct Share {
     begun: u64,
     ended: u64,
     used: Duration,
+    /// The runs that it gets even after the time budget is used up.
+    minimum: u64,
     is_abandoned: bool,
 }
 
@@ -60,7 +62,7 @@ impl<'a> Schedule<'a> {
     /// A schedule for the rest of a plan. `made` has, for each scenario, the number of finished runs and their total
     /// time.
     pub(crate) fn resumed(plan: &'a Plan, made: impl Iterator<Item = (u64, Duration)>) -> Schedule<'a> {
-        let share = |(runs, used)| Share { begun: runs, ended: runs, used, is_abandoned: false };
+        let share = |(runs, used)| Share { begun: runs, ended: runs, used, minimum: 1, is_abandoned: false };
         let shares: Vec<Share> = made.map(share).collect();
         let turn = |(scenario, share): (usize, &Share)| Some((plan.position(scenario, share.begun)?, scenario));
         Schedule { plan, begun: 0, turns: shares.iter().enumerate().filter_map(turn).collect(), shares }
@@ -91,6 +93,12 @@ impl<'a> Schedule<'a> {
         }
     }
 
+    /// Gives a scenario at least this many runs, however long they take.
+    pub(crate) fn guarantee(&mut self, scenario: usize, runs: u64) {
+        let share = &mut self.shares[scenario];
+        share.minimum = share.minimum.max(runs);
+    }
+
     /// Begins no further run of a scenario.
     pub(crate) fn abandon(&mut self, scenario: usize) {
         self.shares[scenario].is_abandoned = true;
@@ -100,7 +108,7 @@ impl<'a> Schedule<'a> {
     fn least_served(&self) -> Option<usize> {
         let shares = self.shares.iter().enumerate();
         let open = shares.filter(|(index, share)| !share.is_abandoned && share.begun < self.plan.runs_of(*index));
-        let in_time = open.filter(|(index, share)| share.begun == 0 || !self.plan.is_late_for(*index));
+        let in_time = open.filter(|(index, share)| share.begun < share.minimum || !self.plan.is_late_for(*index));
         in_time.min_by_key(|(_, share)| (share.charged(), share.begun)).map(|(scenario, _)| scenario)
     }
 
@@ -120,6 +128,14 @@ mod tests {
 
     fn plan(seeds: Range<u64>, budget: Option<Duration>) -> Plan {
         Plan::new([(seeds.start, seeds.end - seeds.start); 3], Shard::WHOLE, budget, Duration::ZERO)
+    }
+
+    #[test]
+    fn guaranteed_runs_begin_after_the_time_budget() {
+        let plan = plan(0..100, Some(Duration::ZERO));
+        let mut schedule = Schedule::new(&plan);
+        schedule.guarantee(1, 3);
+        assert_eq!(all(&mut schedule), [(0, 0), (1, 0), (2, 0), (1, 1), (1, 2)]);
     }
 
     fn all(schedule: &mut Schedule<'_>) -> Vec<(usize, u64)> {

@@ -1,31 +1,41 @@
-//! `--verify`: makes each run twice, in two processes, and compares the reports. If the reports differ, both processes
-//! repeat the run with a recorder, to name the first event that differs.
+//! Makes a run twice, in two processes, and compares the reports. If the reports differ, both processes repeat the run
+//! with a recorder, to name the first event that differs.
 //!
-//! The second process makes the runs of a batch in reverse, with another environment, locale, time zone, working
-//! directory, thread count and address layout. The comparison thus exposes state that leaks between runs or from the
-//! machine.
+//! The second process has another environment, locale, time zone, working directory and heap, and isolates native runs.
+//! The comparison thus exposes state that leaks between runs or from the machine. If only the lack of isolation has
+//! made the first run differ, the result says that the scenario [needs it](RunResult::NeedsIsolation).
 //!
-//! A sweep without `--verify` uses [`compare`] too, for a [sample](super::sample) of its runs.
+//! `--verify` compares all runs, and a sweep without it a [sample](super::sample).
 
 use std::collections::VecDeque;
 
+use anyhow::{Context as _, Result};
+use seedbed::boundary::isolation::Diagnosis;
 use seedbed::{Outcome, Report};
 
 use super::schedule::Job;
 use super::{Done, Pipeline};
+use crate::base::stop::Stop;
 use crate::exec::divergence::{Context, Divergence, Trace};
-use crate::exec::worker::{Run, RunResult, Runner, death};
+use crate::exec::worker::capture::{Capture, Item};
+use crate::exec::worker::runners::Runners;
+use crate::exec::worker::{Isolation, Run, RunResult, Runner, Side, death};
 
 /// The lines of context before the first difference of two traces.
 const CONTEXT_LINES: usize = 3;
 
 /// The hint for a difference in a run with programs. It names a cause that the simulator cannot prevent.
 const RDRAND_HINT: &str = "a program may use the instructions `rdrand` or `rdseed` in code that it generates or that \
-                           has no unwind table, where they cannot be trapped";
+                           has no unwind table, where they cannot be trapped. Runs with programs are not isolated, so \
+                           their native code must not depend on statics";
 
 /// The hint for a difference in a sweep with `--coverage`.
 const COVERAGE_HINT: &str =
     "a program that reads its own machine code sees the breakpoints of --coverage; sweep without it";
+
+/// The explanation of a difference between native runs of a command that has no workers.
+const IN_PROCESS_HINT: &str = "these runs share the caller's process, so a static or its one-time initialisation may \
+                               be the cause: use `seedbed_tools::main`, whose workers isolate such runs";
 
 /// The number of runs in a batch, which the second process makes in reverse.
 const BATCH: usize = 8;
@@ -33,7 +43,7 @@ const BATCH: usize = 8;
 /// Two runners that make the same runs in turn, so that a pair uses one core.
 pub(crate) struct Pair<'a> {
     first: Box<dyn Runner + 'a>,
-    second: Box<dyn Runner + 'a>,
+    second: SecondSide<'a>,
     jobs: Vec<Job>,
     done: VecDeque<Done<RunResult>>,
     /// How many more runs the second has made than the first.
@@ -42,7 +52,7 @@ pub(crate) struct Pair<'a> {
 
 impl<'a> Pair<'a> {
     /// A pair without jobs.
-    pub(crate) fn new(first: Box<dyn Runner + 'a>, second: Box<dyn Runner + 'a>) -> Pair<'a> {
+    pub(crate) fn new(first: Box<dyn Runner + 'a>, second: SecondSide<'a>) -> Pair<'a> {
         Pair { first, second, jobs: Vec::new(), done: VecDeque::new(), ahead: 0 }
     }
 
@@ -56,21 +66,21 @@ impl<'a> Pair<'a> {
         // job i of n, the difference is `ahead + n - 1 - 2i`. An extra run on the second side keeps it odd, and thus
         // never zero.
         let is_difference_even = (self.ahead + jobs.len()) % 2 == 1;
-        if is_difference_even {
-            self.second.run(jobs.first()?.run)?;
+        let shares_process = |job: &Job| self.second.runners.isolation(job.run) == Isolation::Impossible;
+        if is_difference_even && jobs.iter().any(shares_process) {
+            self.second.runner.run(jobs.first()?.run)?;
             self.ahead += 1;
         }
         let mut second_results = Vec::new();
         for job in jobs.iter().rev() {
-            second_results.push(self.second.run(job.run)?);
+            second_results.push(self.second.runner.run(job.run)?);
         }
         let pairs = jobs.iter().zip(first_results).zip(second_results.into_iter().rev());
-        let compared = pairs.map(|((job, (one, took_one)), (other, took_other))| Done {
-            job: *job,
-            result: compare(&mut *self.first, &mut *self.second, job.run, one, other),
-            took: took_one + took_other,
+        let compared = pairs.map(|((job, (one, took_one)), (other, took_other))| {
+            let result = self.second.compare(Some(&mut *self.first), job.run, one, other)?;
+            Some(Done { job: *job, result, took: took_one + took_other })
         });
-        Some(compared.collect())
+        compared.collect()
     }
 }
 
@@ -97,37 +107,108 @@ impl Pipeline<RunResult> for Pair<'_> {
     }
 }
 
-/// Compares the results `one` and `other` that two runners have for the same run, and combines them. Both runners must
-/// be idle, because they repeat the run if the results differ.
-pub(super) fn compare(
-    first: &mut dyn Runner,
-    second: &mut dyn Runner,
-    run: Run,
-    mut one: RunResult,
-    mut other: RunResult,
-) -> RunResult {
-    // The measurements legitimately differ, and are set aside during the comparison.
-    let mut measured = one.take_measured();
-    measured.is_retry |= other.take_measured().is_retry;
-    let is_measured = !measured.code.executables.is_empty();
-    let mut result = match (one, other) {
-        (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
-        (RunResult::Ended(one), RunResult::Ended(other))
-            if death::is_cut_short(&one) || death::is_cut_short(&other) =>
-        {
-            RunResult::Ended(without_comparison(one, other))
-        }
-        (RunResult::Ended(one), RunResult::Ended(other)) => {
-            let how = describe_difference(first, second, run, &one, &other);
-            RunResult::Differs { how: if is_measured { format!("{how}\n{COVERAGE_HINT}") } else { how }, first: one }
-        }
-        // A side without a report decides the result. If both lack one, the first side decides.
-        (RunResult::Ended(_), ran) | (ran, _) => ran,
-    };
-    if let Some(report) = result.report_mut() {
-        report.measured = measured;
+/// The runner that repeats runs, with the means to examine a difference.
+pub(crate) struct SecondSide<'a> {
+    pub(super) runner: Box<dyn Runner + 'a>,
+    pub(super) runners: &'a Runners<'a>,
+    stop: &'a Stop,
+}
+
+impl<'a> SecondSide<'a> {
+    /// Its worker is started by its first run.
+    pub(crate) fn new(runners: &'a Runners<'a>, stop: &'a Stop) -> SecondSide<'a> {
+        SecondSide { runner: runners.runner_on(Side::Second, stop), runners, stop }
     }
-    result
+
+    /// Compares the result `one` of the first side with the result `other` of this side, and combines them. If they
+    /// differ, the run is repeated. For a run that cannot be isolated, that takes the `first` runner, which must be
+    /// idle. Returns `None` if the sweep was stopped.
+    pub(super) fn compare(
+        &mut self,
+        first: Option<&mut dyn Runner>,
+        run: Run,
+        mut one: RunResult,
+        mut other: RunResult,
+    ) -> Option<RunResult> {
+        // The measurements legitimately differ, and are set aside during the comparison.
+        let mut measured = one.take_measured();
+        measured.is_retry |= other.take_measured().is_retry;
+        let is_measured = !measured.code.executables.is_empty();
+        let mut result = match (one, other) {
+            (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
+            (RunResult::Ended(one), RunResult::Ended(other))
+                if death::is_cut_short(&one) || death::is_cut_short(&other) =>
+            {
+                RunResult::Ended(without_comparison(one, other))
+            }
+            (RunResult::Ended(one), RunResult::Ended(other))
+                if self.runners.isolation(run) != Isolation::Impossible =>
+            {
+                self.examine_isolated(run, one, &other)?
+            }
+            (RunResult::Ended(one), RunResult::Ended(other)) => {
+                let first = first.expect("the first runner is idle for a run that cannot be isolated");
+                let how = self.describe_difference(first, run, &one, &other);
+                RunResult::Differs {
+                    how: if is_measured { format!("{how}\n{COVERAGE_HINT}") } else { how },
+                    first: one,
+                }
+            }
+            // A side without a report decides the result. If both lack one, the first side decides.
+            (RunResult::Ended(_), ran) | (ran, _) => ran,
+        };
+        if let Some(report) = result.report_mut() {
+            report.measured = measured;
+        }
+        Some(result)
+    }
+
+    /// Finds out whether isolation removes the difference between two reports, of which `other` is isolated. `None` if
+    /// the sweep was stopped.
+    fn examine_isolated(&mut self, run: Run, one: Box<Report>, other: &Report) -> Option<RunResult> {
+        let mut first = self.runners.isolating(Side::First, self.stop);
+        let (mut result, diagnosis) = diagnose(&mut *first, run)?;
+        result.take_measured();
+        let RunResult::Ended(isolated) = result else { return Some(result) };
+
+        // A run that a limit has ended contradicts nothing.
+        let helps = is_same(&isolated, other) || death::is_cut_short(&isolated);
+        if helps && self.runners.isolation(run) == Isolation::OnDemand {
+            return Some(RunResult::NeedsIsolation { diagnosis, has_failed: other.failure.is_some() });
+        }
+        let how = self.describe_difference(&mut *first, run, &one, other);
+        Some(RunResult::Differs { how: with_help(how, diagnosis), first: one })
+    }
+
+    /// Describes how two reports of the same run differ, and names the first event that differs.
+    fn describe_difference(&mut self, first: &mut dyn Runner, run: Run, one: &Report, other: &Report) -> String {
+        let how = summarize_difference(one, other);
+        // The repetition would be made by a new process, without the state that may have caused the difference.
+        if death::is_death(one) || death::is_death(other) {
+            return how;
+        }
+        let event = first_event(first, &mut *self.runner, run, self.runners);
+        if one.has_programs() { format!("{how}\n{event}\n{RDRAND_HINT}") } else { format!("{how}\n{event}") }
+    }
+}
+
+/// Makes an isolated run, and examines its process. `None` if the sweep was stopped.
+pub(crate) fn diagnose(isolating: &mut dyn Runner, run: Run) -> Option<(RunResult, Option<Diagnosis>)> {
+    let mut found = None;
+    let result = isolating.observe(run, &Capture { diagnosis: true, ..Capture::default() }, &mut |item| {
+        if let Item::Diagnosis(diagnosis) = item {
+            found = Some(diagnosis);
+        }
+    });
+    Some((result?, found))
+}
+
+/// Adds what to do to the description of a difference between isolated runs.
+pub(crate) fn with_help(how: String, diagnosis: Option<Diagnosis>) -> String {
+    match diagnosis {
+        Some(diagnosis) => format!("{how}\nhelp: {}", diagnosis.help_if_isolation_fails()),
+        None => how,
+    }
 }
 
 /// Chooses the report of a run that a limit has ended on at least one side. If the other side has found a failure, that
@@ -145,28 +226,23 @@ fn without_comparison(one: Box<Report>, other: Box<Report>) -> Box<Report> {
     cut
 }
 
-/// Describes how two reports of the same run differ, and names the first event that differs.
-fn describe_difference(
-    first: &mut dyn Runner,
-    second: &mut dyn Runner,
-    run: Run,
-    one: &Report,
-    other: &Report,
-) -> String {
-    let how = summarize_difference(one, other);
-    // The repetition would be made by a new process, without the state that may have caused the difference.
-    if death::is_death(one) || death::is_death(other) {
-        return how;
-    }
-    // The error says why the event is unknown, so either result is a text for the user.
-    let event = first_event(first, second, run).unwrap_or_else(|why| why);
-    if one.has_programs() { format!("{how}\n{event}\n{RDRAND_HINT}") } else { format!("{how}\n{event}") }
-}
-
 /// Whether two reports of a run agree. The report of a worker that died has no digest, so two such reports are compared
 /// by signature.
 pub(crate) fn is_same(one: &Report, other: &Report) -> bool {
-    one == other || (death::is_death(one) && death::is_death(other) && signature(one) == signature(other))
+    if death::is_death(one) && death::is_death(other) {
+        return signature(one) == signature(other);
+    }
+    one == other || (!one.has_programs() && without_explanations(one) == without_explanations(other))
+}
+
+/// The message of a native panic may show an address or a backtrace, which does not make it another run.
+fn without_explanations(report: &Report) -> Report {
+    let mut report = report.clone();
+    let first = report.failure.iter_mut().chain(&mut report.declared);
+    for failure in first.chain(&mut report.later_failures).chain(&mut report.known) {
+        failure.explanation.clear();
+    }
+    report
 }
 
 fn signature(report: &Report) -> &str {
@@ -187,39 +263,52 @@ fn summarize_difference(one: &Report, other: &Report) -> String {
     }
 }
 
-/// Makes the run once more on both sides and shows where they diverge.
-///
-/// # Errors
-///
-/// An explanation, if the first differing event cannot be found.
-pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) -> Result<String, String> {
-    let cannot = |why: anyhow::Error| format!("the first divergent event is unknown: {why:#}");
-    let (one, _) = Trace::record(first, run).map_err(cannot)?;
-    let (mut other, _) = Trace::record(second, run).map_err(cannot)?;
+/// Makes the run once more on both sides and shows where they diverge, or else says why that is unknown.
+pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, runners: &Runners<'_>) -> String {
+    match find_divergence(first, second, run) {
+        Ok(Traces::Diverge(text)) if runners.lacks_isolation(run) => format!("{text}\n{IN_PROCESS_HINT}"),
+        Ok(Traces::Diverge(text)) => text,
+        Ok(Traces::Same { .. }) if runners.lacks_isolation(run) => IN_PROCESS_HINT.to_owned(),
+        Ok(Traces::Same { events }) => {
+            format!("when traced, both runs had the same {events} events, so the difference is intermittent")
+        }
+        Err(why) => format!("the first divergent event is unknown: {why:#}"),
+    }
+}
+
+/// The result of tracing a run on both sides.
+enum Traces {
+    Diverge(String),
+    Same { events: usize },
+}
+
+fn find_divergence(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) -> Result<Traces> {
+    let (one, _) = Trace::record(first, run)?;
+    let (mut other, _) = Trace::record(second, run)?;
     if one.is_same(&other) {
         // The difference may depend on the number of earlier runs, which may now be equal on both sides. Try again
         // after an extra run on the second side.
-        second.run(run).ok_or("the sweep has ended")?;
-        (other, _) = Trace::record(second, run).map_err(cannot)?;
+        second.run(run).context("the sweep has ended")?;
+        (other, _) = Trace::record(second, run)?;
     }
     let context = Context { before: CONTEXT_LINES, after: 0, has_steps: true };
-    match Divergence::find(&one, &other, context) {
-        Some(divergence) => Ok(divergence.text().trim_end().to_owned()),
-        None => {
-            let same = one.events();
-            Err(format!("when traced, both runs had the same {same} events, so the difference is intermittent"))
-        }
-    }
+    Ok(match Divergence::find(&one, &other, context) {
+        Some(divergence) => Traces::Diverge(divergence.text().trim_end().to_owned()),
+        None => Traces::Same { events: one.events() },
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use seedbed::{Failure, FailureKind};
 
     use super::*;
-    use crate::exec::worker::Side;
+    use crate::base::observer::Silent;
+    use crate::exec::worker::Workers;
     use crate::exec::worker::death::{HANG, TIMEOUT};
-    use crate::exec::worker::in_process::InProcess;
+    use crate::exec::worker::limits::Limits;
 
     #[test]
     fn a_limit_that_ends_only_one_side_is_no_nondeterminism() {
@@ -237,9 +326,10 @@ mod tests {
             [(slow, pass, slow), (hang, pass, slow), (hang, slow, slow), (slow, bug, bug), (hang, hang, hang)]
         {
             for (one, other) in [(a, b), (b, a)] {
-                let mut first = InProcess::on(Side::First, &[]);
-                let mut second = InProcess::on(Side::Second, &[]);
-                let result = compare(&mut first, &mut second, Run { scenario: 0, seed: 1 }, ended(one), ended(other));
+                let runners = Runners::new(Workers::Threads, &[], Limits::default(), Arc::new(Silent)).unwrap();
+                let stop = Stop::default();
+                let run = Run { scenario: 0, seed: 1 };
+                let result = SecondSide::new(&runners, &stop).compare(None, run, ended(one), ended(other)).unwrap();
                 let report = result.into_report().unwrap();
                 assert_eq!(
                     &(report.outcome, report.failure.map(|failure| failure.kind)),

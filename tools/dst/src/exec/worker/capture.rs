@@ -6,6 +6,7 @@
 use check::lines::Line;
 use check::recording::Recording;
 use seedbed::RunOptions;
+use seedbed::boundary::isolation::Diagnosis;
 use seedbed::trace::{Kind, Record, Recorder};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,8 @@ pub(crate) struct Capture {
     pub freeze: bool,
     /// Whether the report has all that is needed to save the inputs of the run. A failing run always reports this.
     pub inputs: bool,
+    /// Whether a [`Diagnosis`] is sent. It is meaningful only for an isolated run.
+    pub diagnosis: bool,
 }
 
 /// The records that are sent.
@@ -42,6 +45,7 @@ pub(crate) enum Item {
     Record(Record),
     /// The history is sent before it is checked, because a check may end the process.
     History(Box<History>),
+    Diagnosis(Diagnosis),
 }
 
 /// What the clients of a run have seen.

@@ -7,6 +7,7 @@
 //! | `runners` | the runners of a command: in worker processes or in this process |
 //! | `in_process` | a runner in this process |
 //! | `remote` | a runner in a worker, which it replaces when the worker dies |
+//! | `routed` | a runner with two workers, one of which isolates its runs |
 //! | `limits`, `watchdog` | the time and the memory that a run may take, and the thread that counts the time |
 //! | `serve` | the worker, `dst worker`: a runner `in_process` that sends its results |
 //! | `confinement` | takes the network and write access from a worker that runs programs |
@@ -32,6 +33,7 @@ pub(crate) mod process;
 mod profile;
 mod protocol;
 pub(crate) mod remote;
+mod routed;
 pub(crate) mod runners;
 pub(crate) mod serve;
 pub(crate) mod task;
@@ -41,6 +43,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
+use seedbed::boundary::isolation::Diagnosis;
 use seedbed::scenario::ScenarioError;
 use seedbed::trace::Record;
 use seedbed::{Measured, Report};
@@ -74,6 +77,29 @@ pub(crate) enum Side {
     Alone,
 }
 
+/// What a worker is for. It keeps its role for life.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Role {
+    /// Its side in a comparison.
+    pub side: Side,
+    /// Whether it makes each run in a fork of itself. See [`Isolation`].
+    pub isolates: bool,
+}
+
+/// Whether the runs of a scenario are *isolated*: each is made in a fork of a worker that has made no run, and has
+/// addresses that its seed determines. Such a run repeats even if the code under test keeps state in statics.
+///
+/// The isolated run is the one that a seed stands for, and that a replay makes. Sharing a process between runs is an
+/// optimisation of sweeps and of shrinking, which is valid as long as it gives the same runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Isolation {
+    On,
+    /// The runs share a worker until one of them differs from its isolated run.
+    OnDemand,
+    /// The runs have programs, which would lose their snapshots and caches, or there are no workers.
+    Impossible,
+}
+
 /// A run: a scenario and a seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Run {
@@ -94,6 +120,14 @@ pub(crate) enum RunResult {
         first: Box<Report>,
         /// The difference.
         how: String,
+    },
+    /// The run differed from the isolated run of its seed, which repeats. Only a scenario with [`Isolation::OnDemand`]
+    /// can have this result.
+    NeedsIsolation {
+        /// It is missing if the isolated run has ended its process.
+        diagnosis: Option<Diagnosis>,
+        /// Whether the isolated run has failed.
+        has_failed: bool,
     },
     /// The scenario is invalid with this seed.
     BadScenario(Box<ScenarioError>),
@@ -133,6 +167,7 @@ impl RunResult {
     pub(crate) fn into_report(self) -> Result<Box<Report>> {
         match self {
             RunResult::Ended(report) => Ok(report),
+            RunResult::NeedsIsolation { .. } => unreachable!("only a sweep compares runs that it has not isolated"),
             RunResult::BadScenario(error) => Err(BadScenarios::from(*error).into()),
             RunResult::Broken(why)
             | RunResult::NoWorker(why)

@@ -20,18 +20,20 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use nix::sys::signal::Signal;
+use nix::sys::signal::{self, Signal};
+use nix::unistd::Pid;
 use seedbed::Failure;
+use seedbed::boundary::isolation;
 use seedbed::host::{Executables, HostFiles};
 use toolchains::test::variables::variables;
 use twox_hash::XxHash3_64;
 
-use super::Side;
 use super::changes::Watched;
 use super::death::LastWords;
 use super::output::{Output, Shown};
 use super::protocol::{Inbox, Reply, Request, Setup, TaskText, frame, send};
 use super::task::Task;
+use super::{Role, Side};
 use crate::base::build;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
@@ -119,11 +121,11 @@ impl Launch {
         Ok(Launch { program, executables, tasks, idle: None, shown: Shown::new(observer), files, timeout, memory })
     }
 
-    /// The encoded [`Request::Setup`] of one side.
-    fn setup(&self, side: Side, overlay: &Overlay) -> Result<Vec<u8>, String> {
+    /// The encoded [`Request::Setup`] for a role.
+    fn setup(&self, role: Role, overlay: &Overlay) -> Result<Vec<u8>, String> {
         let Launch { memory, timeout, .. } = *self;
         let executables = Executables { copies: overlay.copies.clone(), ..self.executables.clone() };
-        let setup = Setup { memory, timeout, side, executables, variables: variables() };
+        let setup = Setup { memory, timeout, role, executables, variables: variables() };
         frame(&Request::Setup(setup)).map_err(|error| format!("too many mounted files for one sweep: {error}"))
     }
 
@@ -144,7 +146,7 @@ pub(crate) struct WorkerProcess {
     pub(super) longest_run: Duration,
     /// A hash of the setup that it was started with.
     setup_hash: u64,
-    side: Side,
+    role: Role,
     child: Child,
     stream: UnixStream,
     inbox: Inbox,
@@ -177,18 +179,18 @@ impl WorkerProcess {
     /// If the worker does not start, exits, or sends an unexpected reply.
     pub(crate) fn start(
         launch: &Launch,
-        side: Side,
+        role: Role,
         overlay: &Overlay,
         stop: &Stop,
     ) -> Result<Option<WorkerProcess>, String> {
-        let setup = &launch.setup(side, overlay)?;
+        let setup = &launch.setup(role, overlay)?;
         let setup_hash = XxHash3_64::oneshot(setup);
-        if let Some(process) = WorkerProcess::reuse_idle(launch, side, setup_hash) {
+        if let Some(process) = WorkerProcess::reuse_idle(launch, role, setup_hash) {
             return Ok(Some(process));
         }
 
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
-        let mut process = spawn(launch, side, setup_hash).map_err(failed)?;
+        let mut process = spawn(launch, role, setup_hash).map_err(failed)?;
         process.send_in_background([&setup[..], &launch.tasks].concat()).map_err(failed)?;
 
         let why = match process.receive(START_TIMEOUT, stop) {
@@ -207,11 +209,11 @@ impl WorkerProcess {
         Err(format!("a worker process failed to start: {why}"))
     }
 
-    /// Takes an idle worker of one side, and gives it the new tasks. A worker that has another setup, or does not
+    /// Takes an idle worker with this role, and gives it the new tasks. A worker that has another setup, or does not
     /// become ready, is ended.
-    fn reuse_idle(launch: &Launch, side: Side, setup_hash: u64) -> Option<WorkerProcess> {
+    fn reuse_idle(launch: &Launch, role: Role, setup_hash: u64) -> Option<WorkerProcess> {
         let mut idle = launch.idle.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
-        let newest = idle.iter().rposition(|process| process.side == side)?;
+        let newest = idle.iter().rposition(|process| process.role == role)?;
         let mut process = idle.remove(newest);
         drop(idle);
         if process.setup_hash != setup_hash {
@@ -329,12 +331,21 @@ impl WorkerProcess {
         let deadline = Instant::now() + HANG_REPORT_TIMEOUT;
         while !self.has_exited() && Instant::now() < deadline {
             // The signal is repeated, because it may arrive at a point at which the run cannot report its location.
-            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.child.id() as i32), LOCATE_HANG);
+            self.signal_run(LOCATE_HANG);
             thread::sleep(Duration::from_millis(10));
         }
-        let _ = self.child.kill();
+        self.signal_run(Signal::SIGKILL);
         let _ = self.child.wait();
         self.last_words()
+    }
+
+    /// Signals a worker that has not exited yet. The run of an isolating worker is in another process of its group.
+    fn signal_run(&mut self, signal: Signal) {
+        // The id of a worker that has been reaped may belong to another process.
+        if !self.has_exited() {
+            let pid = Pid::from_raw(self.child.id() as i32);
+            _ = if self.role.isolates { signal::killpg(pid, signal) } else { signal::kill(pid, signal) };
+        }
     }
 
     /// Reads what a worker that has ended has left in the socket and in the pipe.
@@ -354,14 +365,14 @@ impl Drop for WorkerProcess {
         // A worker may have a forked child, which holds a snapshot of a simulation. The CPU time of that child is
         // counted for the command only if the worker reaps it. So such a worker is first asked to exit, by closing its
         // socket.
-        if has_children(self.child.id()) && !self.has_exited() {
+        if !self.role.isolates && has_children(self.child.id()) && !self.has_exited() {
             let closed = self.stream.shutdown(Shutdown::Write);
             if closed.is_ok() {
                 self.wait_for_exit(GRACE_PERIOD);
             }
         }
         // Reaping the worker adds its CPU time to this process, and completes its output.
-        let _ = self.child.kill();
+        self.signal_run(Signal::SIGKILL);
         let _ = self.child.wait();
         self.output.wait();
     }
@@ -394,23 +405,26 @@ fn spawn_from_lasting_thread(command: Command) -> io::Result<Child> {
 }
 
 /// Starts a worker, with a socket as its stdin, and one pipe as its stdout and stderr.
-fn spawn(launch: &Launch, side: Side, setup_hash: u64) -> io::Result<WorkerProcess> {
+fn spawn(launch: &Launch, role: Role, setup_hash: u64) -> io::Result<WorkerProcess> {
     let (stream, worker_stream) = UnixStream::pair()?;
     stream.set_read_timeout(Some(POLL_INTERVAL))?;
     let (pipe, writer) = io::pipe()?;
 
     let mut command = Command::new(&launch.program);
     command.arg(COMMAND).stdin(OwnedFd::from(worker_stream)).stdout(writer.try_clone()?).stderr(writer);
-    if side == Side::Second {
+    if role.side == Side::Second {
         let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
         command.env_clear().envs(linked).envs(SECOND_ENVIRONMENT).current_dir("/");
+    }
+    if role.isolates {
+        isolation::fix_addresses(&mut command);
     }
     // Ctrl-C must reach only the sweep, which then ends its workers.
     command.process_group(0);
     let child = spawn_from_lasting_thread(command)?;
 
     // The second side only repeats runs whose output the first has shown.
-    let shown = match side {
+    let shown = match role.side {
         Side::Second => launch.shown.muted(),
         Side::Alone => launch.shown.unlimited(),
         Side::First | Side::Measuring => launch.shown.clone(),
@@ -421,7 +435,7 @@ fn spawn(launch: &Launch, side: Side, setup_hash: u64) -> io::Result<WorkerProce
         finished_runs: 0,
         longest_run: Duration::ZERO,
         setup_hash,
-        side,
+        role,
         child,
         stream,
         inbox: Inbox::default(),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bincode::Options;
 use seedbed::boundary::Profile;
+use seedbed::boundary::isolation::Diagnosis;
 use seedbed::fs::FileSystem;
 use seedbed::host::{Executables, HostFiles};
 use seedbed::scenario::Source;
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::capture::Capture;
 use super::watchdog::Overrun;
-use super::{Run, RunResult, Side};
+use super::{Role, Run, RunResult};
 
 /// The maximum size of an encoded value. It is small enough to expose a corrupt length prefix, and large enough for the
 /// setup of a shard, which lists all files of its mounts in about 200 bytes each.
@@ -42,8 +43,7 @@ pub(crate) struct Setup {
     pub memory: Option<u64>,
     /// The limit on the CPU time of a run.
     pub timeout: Duration,
-    /// Its side in a comparison.
-    pub side: Side,
+    pub role: Role,
     /// The programs of the systems, which the parent has prepared.
     pub executables: Executables,
     /// The variables that scenarios may pass on to their programs. The worker's own environment may differ.
@@ -103,6 +103,8 @@ pub(crate) enum Reply {
     },
     /// A part of the history, as JSON. The values of operations need a format that describes itself.
     History { json: String, is_last: bool },
+    /// What the run has done to its process.
+    Diagnosis(Diagnosis),
     /// The request failed, for this reason.
     Cannot(String),
     /// A record of the run. There may be millions, so it has a [frame of its own](Outbox::record).

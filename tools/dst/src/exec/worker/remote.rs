@@ -23,7 +23,7 @@ use super::process::{Launch, Received, WorkerProcess};
 use super::protocol::{Reply, Request};
 use super::task::Task;
 use super::watchdog::Overrun;
-use super::{Run, RunResult, Runner, Side, limits};
+use super::{Role, Run, RunResult, Runner, Side, limits};
 use crate::base::stop::Stop;
 use crate::catalog::inputs::changes::stop_message;
 use crate::catalog::inputs::pinned::{self, Comparison};
@@ -45,7 +45,7 @@ const MAX_PROTOCOL_ERRORS: u32 = 3;
 /// A runner that uses one worker process at a time.
 pub(crate) struct Remote<'a> {
     launch: &'a Launch,
-    side: Side,
+    role: Role,
     tasks: &'a [Task<'a>],
     stop: &'a Stop,
     /// The worker. It is `None` before the first run, and after a worker has ended or was discarded.
@@ -80,10 +80,10 @@ enum Awaited {
 
 impl<'a> Remote<'a> {
     /// A runner that starts its worker on first use.
-    pub(crate) fn new(launch: &'a Launch, side: Side, tasks: &'a [Task<'a>], stop: &'a Stop) -> Remote<'a> {
+    pub(crate) fn new(launch: &'a Launch, role: Role, tasks: &'a [Task<'a>], stop: &'a Stop) -> Remote<'a> {
         Remote {
             launch,
-            side,
+            role,
             tasks,
             stop,
             process: None,
@@ -96,6 +96,11 @@ impl<'a> Remote<'a> {
             is_retry: false,
             protocol_errors: 0,
         }
+    }
+
+    /// Whether no run is in flight.
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_flight.is_empty()
     }
 
     fn is_due_for_replacement(&self) -> bool {
@@ -194,7 +199,7 @@ impl<'a> Remote<'a> {
 
     /// Whether earlier runs of the worker may have used up the memory that the current run lacks.
     fn may_have_leaked(&self) -> bool {
-        self.finished_runs() > 0 && !self.is_retry
+        self.finished_runs() > 0 && !self.is_retry && !self.role.isolates
     }
 
     /// Handles a worker that has exited during a run. The run is retried after a signal from outside, which may not
@@ -285,7 +290,7 @@ impl<'a> Remote<'a> {
 
     /// Backs up the files that are newly pinned. A single run, such as a replay, is not worth that.
     fn back_up_files(&self) {
-        if self.side != Side::Alone {
+        if self.role.side != Side::Alone {
             pinned::back_up();
         }
     }
@@ -311,7 +316,7 @@ impl<'a> Remote<'a> {
             self.back_up_files();
             let overlay = self.launch.files.overlay();
             self.generation = overlay.generation;
-            self.process = WorkerProcess::start(self.launch, self.side, &overlay, self.stop)?;
+            self.process = WorkerProcess::start(self.launch, self.role, &overlay, self.stop)?;
             for run in &self.in_flight {
                 let Some(process) = &mut self.process else { break };
                 process.send(&Request::Run(*run, self.capture.clone()));
@@ -347,6 +352,7 @@ impl ItemSink<'_> {
         loop {
             let item = match process.receive(limit, stop) {
                 Received::Reply(Reply::Record(record)) => Item::Record(*record),
+                Received::Reply(Reply::Diagnosis(diagnosis)) => Item::Diagnosis(diagnosis),
                 Received::Reply(Reply::History { json, is_last }) => {
                     history += &json;
                     if !is_last {

@@ -8,8 +8,9 @@ use super::in_process::InProcess;
 use super::limits::Limits;
 use super::process::{IdleWorkers, Launch};
 use super::remote::Remote;
+use super::routed::Routed;
 use super::task::Task;
-use super::{Runner, Side, Workers};
+use super::{Isolation, Role, Run, Runner, Side, Workers};
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
@@ -19,10 +20,12 @@ use crate::catalog::executables;
 pub(crate) struct Runners<'a> {
     tasks: &'a [Task<'a>],
     launch: Option<Launch>,
+    /// One entry for each task.
+    isolation: Vec<Isolation>,
 }
 
 impl<'a> Runners<'a> {
-    /// Prepares the executables and the workers, without starting one.
+    /// Prepares the executables and the workers, without starting one. Runs are isolated wherever that is possible.
     ///
     /// # Errors
     ///
@@ -43,7 +46,31 @@ impl<'a> Runners<'a> {
             }
             Workers::Threads => None,
         };
-        Ok(Runners { tasks, launch })
+        let isolation_of = |task: &Task<'_>| match launch {
+            Some(_) if task.is_native() => Isolation::On,
+            _ => Isolation::Impossible,
+        };
+        let isolation = tasks.iter().map(isolation_of).collect();
+        Ok(Runners { tasks, launch, isolation })
+    }
+
+    /// Isolates only the runs of the scenarios whose indices `is_isolated` accepts.
+    pub(crate) fn isolate_only(&mut self, is_isolated: impl Fn(usize) -> bool) {
+        for (scenario, isolation) in self.isolation.iter_mut().enumerate() {
+            if *isolation != Isolation::Impossible {
+                *isolation = if is_isolated(scenario) { Isolation::On } else { Isolation::OnDemand };
+            }
+        }
+    }
+
+    /// Whether the runners of the first side isolate a run.
+    pub(crate) fn isolation(&self, run: Run) -> Isolation {
+        self.isolation[run.scenario]
+    }
+
+    /// Whether a run of native code has to be made in this process, where it cannot be isolated.
+    pub(crate) fn lacks_isolation(&self, run: Run) -> bool {
+        self.launch.is_none() && self.tasks[run.scenario].is_native()
     }
 
     /// Makes the runners take their workers from `idle`, and return them to it.
@@ -59,11 +86,21 @@ impl<'a> Runners<'a> {
         self.runner_on(Side::First, stop)
     }
 
-    /// A new runner for one side of a comparison.
+    /// A new runner for one side of a comparison. The second side isolates all runs that it can.
     pub(crate) fn runner_on<'b>(&'b self, side: Side, stop: &'b Stop) -> Box<dyn Runner + 'b> {
-        match &self.launch {
-            Some(launch) => Box::new(Remote::new(launch, side, self.tasks, stop)),
-            None => Box::new(InProcess::on(side, self.tasks)),
-        }
+        if side == Side::Second { self.isolating(side, stop) } else { self.routed(side, self.isolation.clone(), stop) }
+    }
+
+    /// A new runner that isolates all runs that it can.
+    pub(crate) fn isolating<'b>(&'b self, side: Side, stop: &'b Stop) -> Box<dyn Runner + 'b> {
+        let at_once =
+            |isolation: &Isolation| if *isolation == Isolation::OnDemand { Isolation::On } else { *isolation };
+        self.routed(side, self.isolation.iter().map(at_once).collect(), stop)
+    }
+
+    fn routed<'b>(&'b self, side: Side, isolation: Vec<Isolation>, stop: &'b Stop) -> Box<dyn Runner + 'b> {
+        let Some(launch) = &self.launch else { return Box::new(InProcess::on(side, self.tasks)) };
+        let remote = |isolates| Remote::new(launch, Role { side, isolates }, self.tasks, stop);
+        Box::new(Routed { ordinary: remote(false), isolating: remote(true), isolation })
     }
 }

@@ -7,6 +7,10 @@
 //! The requests come in this order: `Setup`, `Tasks`, `Run`, `Run`, ..., `Tasks`, `Run`, ... New tasks make all earlier
 //! runs obsolete. The reader sees them first, and sets the flag *cancelled* of the snapshots. The executing thread then
 //! skips the queued runs, and clears the flag when it reaches the new tasks.
+//!
+//! A worker that [isolates](super::Isolation) its runs has only one thread, so that it can fork safely. Each fork
+//! starts a watchdog, makes one run, and sends the replies. If the fork dies, the worker dies in the same way, so the
+//! parent treats both kinds of worker alike.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -14,11 +18,13 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::{process, thread};
+use std::time::Duration;
+use std::{iter, process, thread};
 
 use anyhow::{Context, Result, anyhow};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use seedbed::boundary::Profile;
+use seedbed::boundary::isolation::{self, Diagnosis, End};
+use seedbed::boundary::{Profile, is_panic_hook_taken};
 use seedbed::scenario::Draft;
 use seedbed::trace::Kind;
 use seedbed::{Scenario, Snapshots, Usage};
@@ -32,7 +38,7 @@ use super::process::LOCATE_HANG;
 use super::protocol::{Inbox, Outbox, Reply, Request, Setup, TaskText};
 use super::task::Task;
 use super::watchdog::{self, Watchdog};
-use super::{Run, RunResult, Side};
+use super::{Role, Run, RunResult, Side};
 use crate::base::exit::{BadInput, Exit};
 use crate::catalog::registry::Registry;
 
@@ -52,13 +58,18 @@ pub(crate) fn run(registry: &Registry<'_>) -> Result<Exit> {
         return Err(anyhow!("the worker got a request before its setup"));
     };
     let snapshots = Arc::new(supervised_snapshots(&setup));
-    let requests = read_requests(inbox, stream.try_clone()?, snapshots.clone());
+    let requests: Box<dyn Iterator<Item = Request>> = if setup.role.isolates {
+        let stream = stream.try_clone()?;
+        Box::new(iter::from_fn(move || next_request(&mut inbox, &stream)))
+    } else {
+        Box::new(read_requests(inbox, stream.try_clone()?, snapshots.clone()).into_iter())
+    };
     configure_process(&setup)?;
 
     // The watchdog and the run send replies too, so the socket is shared with other threads.
     let outbox = Arc::new(Mutex::new(Outbox::new(stream)));
     forward_fatal_failures(outbox.clone());
-    let watchdog = start_watchdog(&setup, outbox.clone())?;
+    let watchdog = if setup.role.isolates { None } else { Some(start_watchdog(&setup, outbox.clone())?) };
 
     // A worker that runs unmodified programs gives up the network and write access to the host.
     #[cfg(target_os = "linux")]
@@ -75,13 +86,14 @@ struct Worker {
     setup: Setup,
     snapshots: Arc<Snapshots>,
     outbox: Arc<Mutex<Outbox>>,
-    watchdog: Watchdog,
+    /// An isolating worker has none, since it makes no run itself.
+    watchdog: Option<Watchdog>,
 }
 
 impl Worker {
     /// Answers the requests, in which each list of tasks is followed by the runs of these tasks.
-    fn serve(&self, requests: Receiver<Request>, registry: &Registry<'_>) -> Result<()> {
-        let mut requests = requests.into_iter().peekable();
+    fn serve(&self, requests: impl Iterator<Item = Request>, registry: &Registry<'_>) -> Result<()> {
+        let mut requests = requests.peekable();
         let is_run = |request: &Request| matches!(request, Request::Run(..));
         while let Some(Request::Tasks(texts)) = requests.next() {
             self.snapshots.set_cancelled(false);
@@ -94,23 +106,69 @@ impl Worker {
             };
             self.send(&Reply::Ready)?;
 
-            let mut runner = InProcess::on(self.setup.side, &tasks);
+            let mut runner = InProcess::on(self.setup.role.side, &tasks);
             runner.snapshots = Some(self.snapshots.clone());
             while let Some(Request::Run(run, capture)) = requests.next_if(is_run) {
                 // The parent has already sent new tasks, and no longer needs this run.
                 if self.snapshots.is_cancelled() {
                     continue;
                 }
-                self.watchdog.begin(self.setup.timeout, capture.time_factor());
-                let reply = make_run(run, &capture, &runner, self.outbox.clone());
-                self.watchdog.end();
-                self.send(&reply)?;
-                if matches!(reply, Reply::Ran { is_last: true, .. }) {
+                let is_last = match &self.watchdog {
+                    // Code that installs a panic hook once per process would behave differently in a later run.
+                    Some(watchdog) => self.answer(run, &capture, &runner, watchdog, is_panic_hook_taken)?,
+                    None => self.answer_isolated(run, &capture, &runner)?,
+                };
+                if is_last {
                     return Ok(());
                 }
             }
         }
         Ok(())
+    }
+
+    /// Makes a run, sends its items as they come, and then its result. `is_last` says afterwards whether the worker
+    /// must end, which is also the return value.
+    fn answer(
+        &self,
+        run: Run,
+        capture: &Capture,
+        runner: &InProcess<'_>,
+        watchdog: &Watchdog,
+        is_last: fn() -> bool,
+    ) -> io::Result<bool> {
+        let ((mut result, took), diagnosis) = Diagnosis::of(capture.diagnosis, || {
+            watchdog.begin(self.setup.timeout, capture.time_factor());
+            let made = make_run(run, capture, runner, self.outbox.clone());
+            watchdog.end();
+            made
+        });
+        if let Some(diagnosis) = diagnosis {
+            self.send(&Reply::Diagnosis(diagnosis))?;
+        }
+
+        let measured = Box::new(result.take_measured());
+        let is_last = is_last();
+        self.send(&Reply::Ran { seed: run.seed, took, result, measured, is_last })?;
+        Ok(is_last)
+    }
+
+    /// As [`Worker::answer`], in a fork. If the fork dies, this function does not return.
+    fn answer_isolated(&self, run: Run, capture: &Capture, runner: &InProcess<'_>) -> Result<bool> {
+        let answer = |is_last: fn() -> bool| -> Result<bool> {
+            let watchdog = start_watchdog(&self.setup, self.outbox.clone())?;
+            Ok(self.answer(run, capture, runner, &watchdog, is_last)?)
+        };
+        let in_fork = || {
+            if let Err(error) = answer(|| false) {
+                _ = self.send(&Reply::Cannot(format!("{error:#}")));
+            }
+        };
+        match isolation::fork(in_fork) {
+            Ok(End::Returned) => Ok(false),
+            Ok(End::Died(status)) => isolation::exit_as(status),
+            // A worker that cannot fork is still good for one isolated run.
+            Err(_) => answer(|| true),
+        }
     }
 
     fn send(&self, reply: &Reply) -> io::Result<()> {
@@ -129,8 +187,10 @@ fn configure_process(setup: &Setup) -> Result<()> {
     let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
     setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
 
-    if setup.side == Side::Second {
-        perturb_process();
+    match setup.role {
+        Role { isolates: true, .. } => isolation::begin(),
+        Role { side: Side::Second, .. } => perturb_process(),
+        Role { .. } => {}
     }
     Ok(())
 }
@@ -158,7 +218,7 @@ fn notify(outbox: &Mutex<Outbox>, reply: &Reply) {
 
 /// Creates the worker's snapshots, whose forked children get the limits of a run. A run that exceeds a limit in a child
 /// is repeated in the worker itself, where the watchdog can diagnose it.
-fn supervised_snapshots(&Setup { timeout, memory, side, .. }: &Setup) -> Snapshots {
+fn supervised_snapshots(&Setup { timeout, memory, role, .. }: &Setup) -> Snapshots {
     // This callback is polled while a child runs, and returns whether the child may continue.
     let snapshots = Snapshots::new(move |Usage { pid, cpu }| {
         // The worker itself is only waiting, which its own watchdog must not take for a hang.
@@ -168,7 +228,8 @@ fn supervised_snapshots(&Setup { timeout, memory, side, .. }: &Setup) -> Snapsho
 
     // The second side of a comparison makes each run from its start, which also shows that snapshots change nothing. A
     // worker for a single run would never reuse a snapshot.
-    if matches!(side, Side::First | Side::Measuring) { snapshots } else { snapshots.disabled() }
+    let is_useful = matches!(role, Role { side: Side::First | Side::Measuring, isolates: false });
+    if is_useful { snapshots } else { snapshots.disabled() }
 }
 
 /// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.
@@ -245,22 +306,18 @@ fn lock(outbox: &Mutex<Outbox>) -> MutexGuard<'_, Outbox> {
     outbox.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Makes a run, sends its items as they come, and returns the reply with its result.
-fn make_run(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mutex<Outbox>>) -> Reply {
+/// Makes a run, sends its items as they come, and returns its result and its real time.
+fn make_run(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mutex<Outbox>>) -> (RunResult, Duration) {
     // Separate the output of this run from that of the last. A write error must not fail the run.
     let _ = io::stderr().write_all(&[MARK, b'\n']);
 
     // A record is normally sent at once, so that it survives a crash of the worker. Polls, timers and preemptions are
     // most of the records. If they serve only to link causes to effects, they are sent in batches instead.
     let defers_steps = matches!(capture.trace, Tracing::WithCauses { .. });
-    let (mut result, took) = runner.stream(run, capture, move |item| _ = send_item(&item, defers_steps, &outbox));
+    let made = runner.stream(run, capture, move |item| _ = send_item(&item, defers_steps, &outbox));
     // Output without a final newline would otherwise be lost, or attributed to the next run.
     let _ = io::stdout().flush();
-    let measured = Box::new(result.take_measured());
-
-    // Code that installs a panic hook once per process would behave differently in a later run, so the worker ends.
-    let is_last = seedbed::boundary::is_panic_hook_taken();
-    Reply::Ran { seed: run.seed, took, result, measured, is_last }
+    made
 }
 
 /// The bytes of a history that one frame holds.
@@ -273,6 +330,7 @@ fn send_item(item: &Item, defers_steps: bool, outbox: &Mutex<Outbox>) -> io::Res
             let is_deferred = defers_steps && matches!(record.kind, Kind::Poll | Kind::Timer | Kind::Preempt);
             lock(outbox).record(record, !is_deferred)
         }
+        Item::Diagnosis(_) => unreachable!("the worker diagnoses a run after it has ended"),
         Item::History(history) => {
             let json = serde_json::to_string(history)?;
             let mut rest = json.as_str();

@@ -43,6 +43,12 @@ impl<'a> Task<'a> {
         Task { scenario, system, planted, reseed: None, model: None, lossless: false }
     }
 
+    /// Whether its system is compiled into this executable, and starts no programs.
+    pub(crate) fn is_native(&self) -> bool {
+        // A role with a container image declares no executable.
+        !programs::SYSTEMS.contains(&self.scenario.system()) && self.system.description().executables.is_empty()
+    }
+
     /// The plan that the run of a seed follows.
     ///
     /// # Errors

@@ -53,7 +53,8 @@ impl<'a> Checkpoints<'a> {
 
     /// The totals, with their cost so far and the probes that have never held.
     pub(super) fn current(&self, totals: &Totals) -> Totals {
-        let mut never = probes::never(&totals.sometimes, self.local.subjects, &self.local.registry.names().collect());
+        let held = totals.sometimes.sums();
+        let mut never = probes::never(&held, self.local.subjects, &self.local.registry.names().collect());
         never.extend(totals.never.iter().cloned());
         Totals { cost: self.meter.read(), never, ..totals.clone() }
     }

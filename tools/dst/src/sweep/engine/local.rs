@@ -6,7 +6,8 @@
 //! An attempt has these stages:
 //!
 //! 1. Search for the *canaries*, the planted bugs that the sweep must be able to find.
-//! 2. Make the runs. A [`Collector`] adds them up, and saves the totals from time to time.
+//! 2. Make the runs. A [`Collector`] adds them up, and saves the totals from time to time. A scenario whose runs turn
+//!    out to need isolation starts again, while the others keep their runs.
 //! 3. Confirm each bug by repeating its run, and run further seeds for the corpus entries whose digests have changed.
 //! 4. Rerun the bugs that need a power loss under other file systems.
 //! 5. Save the totals: as *final* if nothing is left to do, and otherwise as *partial*, for the next attempt.
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use seedbed::Report;
+use seedbed::boundary::isolation::Diagnosis;
 
 use super::checkpoint::Checkpoints;
 use super::listener::{Listener, Novelty};
@@ -34,14 +36,14 @@ use crate::exec::pool::plan::Plan;
 use crate::exec::pool::sample::SamplingLane;
 use crate::exec::pool::schedule::Job;
 use crate::exec::pool::shard::Shard;
-use crate::exec::pool::verify::Pair;
+use crate::exec::pool::verify::{Pair, SecondSide};
 use crate::exec::pool::{self, Done};
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
-use crate::exec::worker::{Run, RunResult, Side};
+use crate::exec::worker::{Run, RunResult};
 use crate::sweep::announcement::Announcement;
-use crate::sweep::definition::{DEFAULT_TIME, Definition, first_seed_of};
+use crate::sweep::definition::{DEFAULT_TIME, Definition, Swept, first_seed_of};
 use crate::sweep::drift::{Drift, FurtherSeeds};
 use crate::sweep::results::SweepDirectory;
 use crate::sweep::results::missed::Missed;
@@ -158,7 +160,7 @@ impl Local<'_> {
         }
 
         let tasks: Vec<Task<'_>> = subjects.iter().map(RunSubject::task).collect();
-        let runners = batch.runners(&tasks)?;
+        let mut runners = batch.runners(&tasks)?;
         let plan = definition.resumed_plan(self.part(), meter.read().wall);
         let mut collector = Collector {
             local: self,
@@ -168,9 +170,10 @@ impl Local<'_> {
             taken: 0,
             announced: Vec::new(),
             uncopied_file: None,
+            has_restarted: false,
             reported: Ok(()),
         };
-        self.make_runs(&runners, &plan, &mut collector);
+        self.make_runs(&mut runners, &plan, &mut collector);
         let Collector { mut tally, checkpoints, reported, progress, uncopied_file, announced, .. } = collector;
         // This removes the progress bar from the screen.
         drop(progress);
@@ -248,17 +251,34 @@ impl Local<'_> {
 
     /// Makes the runs of the plan that the collector does not have yet, and repeats them in a second process to detect
     /// nondeterminism: all of them with `--verify`, and otherwise a sample.
-    fn make_runs(&self, runners: &Runners<'_>, plan: &Plan, collector: &mut Collector<'_>) {
-        let Batch { jobs, stop, .. } = self.batch;
+    fn make_runs(&self, runners: &mut Runners<'_>, plan: &Plan, collector: &mut Collector<'_>) {
+        loop {
+            // A corpus entry is a replay, so it is isolated from the start.
+            let rows = &collector.tally.totals.rows;
+            let scenarios = &self.definition.scenarios;
+            runners.isolate_only(|scenario| rows[scenario].is_isolated || scenarios[scenario].frozen_seed.is_some());
+
+            collector.taken = 0;
+            self.run_pool(runners, plan, collector);
+            if !std::mem::take(&mut collector.has_restarted) {
+                return;
+            }
+        }
+    }
+
+    /// Makes runs until none is left, or the collector ends the pool.
+    fn run_pool(&self, runners: &Runners<'_>, plan: &Plan, collector: &mut Collector<'_>) {
+        let jobs = self.batch.jobs;
+        let stop = &self.batch.stop.for_part();
         let schedule = collector.tally.schedule(plan);
         let first = self.definition.request.side();
-        let second = || runners.runner_on(Side::Second, stop);
+        let second = || SecondSide::new(runners, stop);
         if self.definition.request.verify {
-            pool::in_order(*jobs, || Pair::new(runners.runner_on(first, stop), second()), schedule, stop, collector);
+            pool::in_order(jobs, || Pair::new(runners.runner_on(first, stop), second()), schedule, stop, collector);
         } else {
             let sample = self.definition.sample();
             let lane = || SamplingLane::new(Lane::on(first, runners, stop), second(), &sample, plan);
-            pool::in_order(*jobs, lane, schedule, stop, collector);
+            pool::in_order(jobs, lane, schedule, stop, collector);
         }
     }
 
@@ -349,12 +369,14 @@ struct Collector<'a> {
     tally: Tally<'a>,
     checkpoints: Checkpoints<'a>,
     progress: Progress<'a>,
-    /// The number of jobs that were taken.
+    /// The number of jobs that were taken from the current pool.
     taken: u64,
     announced: Vec<Announcement<'a>>,
     /// A shard on a cluster runs from copies of the host's files. This is the run, if any, that has stopped the shard
     /// by reading a file that was not copied.
     uncopied_file: Option<Missed>,
+    /// Whether the current pool was ended because a scenario has to start again.
+    has_restarted: bool,
     /// The result of reporting the last failing run. An error ends the sweep.
     reported: Result<()>,
 }
@@ -368,6 +390,23 @@ impl Collector<'_> {
         self.announced.push(announcement);
         self.checkpoints.found(&self.tally.totals);
         Novelty::New { replay }
+    }
+
+    /// Discards the runs of a scenario that needs isolation. The user is told once for each system.
+    fn restart_isolated(&mut self, Run { scenario, seed }: Run, diagnosis: Option<Diagnosis>, has_failed: bool) {
+        let scenarios = &self.local.definition.scenarios;
+        let Swept { path, system, .. } = &scenarios[scenario];
+        let mut rows = scenarios.iter().zip(&self.tally.totals.rows);
+        if !rows.any(|(other, row)| other.system == *system && row.is_isolated) {
+            let cause = diagnosis.map(|diagnosis| format!("\n{}", diagnosis.why_isolation_is_needed()));
+            self.local.say(&format!(
+                "note: two runs of {path} seed {seed} differ, so the scenario starts again, with each run isolated in \
+                 a new process{}\n",
+                cause.unwrap_or_default().replace('\n', "\n  ")
+            ));
+        }
+        self.tally.restart_isolated(scenario, has_failed);
+        self.has_restarted = true;
     }
 
     /// Gives a corpus entry that has drifted its share of the time at once, if other scenarios will use up the rest.
@@ -392,6 +431,10 @@ impl pool::Consumer<RunResult> for Collector<'_> {
         }
         if let RunResult::NotCopied { file, .. } = done.result {
             self.uncopied_file = Some(Missed { scenario: done.job.run.scenario, seed: done.job.run.seed, file });
+            return ControlFlow::Break(());
+        }
+        if let RunResult::NeedsIsolation { diagnosis, has_failed } = done.result {
+            self.restart_isolated(done.job.run, diagnosis, has_failed);
             return ControlFlow::Break(());
         }
         self.taken += 1;

@@ -74,7 +74,7 @@ fn both_reports_show_a_failure_of_the_harness() {
         reports("tests/others/leaky.toml tests/scenarios/calm.toml --seeds 3 --verify", Exit::HarnessFailed);
     assert!(junit.contains("<error message=\"the harness failed in 3 runs\" type=\"harness\">"), "{junit}");
     assert!(junit.contains("errors=\"1\" failures=\"0\""), "{junit}");
-    assert!(junit.contains("cargo dst replay tests/others/leaky.toml 0\n"), "{junit}");
+    assert!(junit.contains("cargo dst sweep tests/others/leaky.toml --seeds 0..1 --verify\n"), "{junit}");
     assert!(markdown.starts_with("# The harness failed\n"), "{markdown}");
     assert!(markdown.contains("3 seeds ran nondeterministically"), "{markdown}");
 }

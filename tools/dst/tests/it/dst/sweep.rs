@@ -255,7 +255,7 @@ fn planted_bugs_whose_declaration_is_wrong_are_refused() {
 fn nondeterminism_is_a_harness_error() {
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify").expect(Exit::HarnessFailed);
     assert!(ended.out.contains("9 seeds ran nondeterministically"), "{}", ended.out);
-    assert!(ended.out.contains("cargo dst replay tests/others/leaky.toml 0\n"), "{}", ended.out);
+    assert!(ended.out.contains("cargo dst sweep tests/others/leaky.toml --seeds 0..1 --verify\n"), "{}", ended.out);
     assert!(ended.out.contains("the traces diverge after "), "{}", ended.out);
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify --json").expect(Exit::HarnessFailed);
     assert_eq!(ended.last()["nondeterministic"], 9);

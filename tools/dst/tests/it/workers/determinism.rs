@@ -36,8 +36,9 @@ fn a_dependency_on_the_process_is_found_and_named() {
     let summary = ended.expect_json(json!({ "runs": 5, "nondeterministic": 1 })).summary();
     let harness: &Value = &summary["harness_examples"][0];
     assert_eq!(harness["seed"], 3);
-    assert_eq!(harness["replay"], "cargo dst replay ./s.toml 3");
-    let what: Vec<&str> = harness["what"].as_str().unwrap().lines().collect();
+    assert_eq!(harness["replay"], "cargo dst sweep ./s.toml --seeds 3..4 --verify");
+    let mut what: Vec<&str> = harness["what"].as_str().unwrap().lines().collect();
+    assert!(what.pop().unwrap().starts_with("help: "), "{what:#?}");
     assert!(what[0].starts_with("the execution differs: digest "), "{what:#?}");
     assert!(what[1].starts_with("the traces diverge after "), "{what:#?}");
     // The last events of both, then the one that each has alone.
@@ -50,7 +51,7 @@ fn a_dependency_on_the_process_is_found_and_named() {
 
 #[test]
 fn a_sweep_without_verify_repeats_at_least_one_run() {
-    for (how, flags) in [("differ", "--seeds 1"), ("environment", "--for 0s"), ("count", "--seeds 3 --jobs 1")] {
+    for (how, flags) in [("differ", "--seeds 1"), ("environment", "--for 0s")] {
         let project = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2] }}"))]);
         let summary = sweep(&project, &format!("{flags} --json")).expect(Exit::HarnessFailed).summary();
         let what = summary["harness_examples"][0]["what"].as_str().unwrap();
@@ -84,16 +85,14 @@ fn a_repeated_run_shows_its_output_once() {
 
 #[test]
 #[ignore = "slow: .ci/run slow"]
-fn state_that_leaks_between_runs_is_found() {
-    for (how, jobs) in [("count", 1), ("count", 2), ("environment", 1)] {
-        let project = scenarios(&[("s", &format!("seeds = {{ {how} = [0, 1, 2, 3, 4] }}"))]);
-        for seeds in 1..=5 {
-            let flags = format!("--seeds {seeds} --verify --json --jobs {jobs}");
-            let summary = sweep(&project, &flags).expect(Exit::HarnessFailed).summary();
-            assert_eq!(summary["nondeterministic"], seeds, "{how} {flags}");
-            let what = summary["harness_examples"][0]["what"].as_str().unwrap();
-            assert!(what.contains("the traces diverge") && what.contains("value: "), "{what}");
-        }
+fn verify_finds_a_dependence_on_the_environment_in_each_run() {
+    let project = scenarios(&[("s", "seeds = { environment = [0, 1, 2, 3, 4] }")]);
+    for seeds in 1..=5 {
+        let summary =
+            sweep(&project, &format!("--seeds {seeds} --verify --json")).expect(Exit::HarnessFailed).summary();
+        assert_eq!(summary["nondeterministic"], seeds);
+        let what = summary["harness_examples"][0]["what"].as_str().unwrap();
+        assert!(what.contains("the traces diverge") && what.contains("value: "), "{what}");
     }
 }
 
@@ -104,7 +103,7 @@ fn a_difference_in_polls_alone_is_found_and_named() {
     assert_eq!(summary["nondeterministic"], 1);
     let what = summary["harness_examples"][0]["what"].as_str().unwrap();
     assert!(what.contains("the traces diverge") && what.contains("  first   "), "{what}");
-    assert!(what.lines().last().unwrap().contains(" poll "), "{what}");
+    assert!(what.lines().any(|line| line.starts_with("  first   ") && line.contains(" poll ")), "{what}");
 }
 
 #[test]
@@ -118,24 +117,8 @@ fn a_difference_in_timers_alone_is_found_and_named() {
 }
 
 #[test]
-fn a_failing_seed_that_does_not_repeat_in_a_fresh_process_has_no_replay_line() {
-    let project = scenarios(&[("s", "seeds = { panic = [1], panic-later = [3] }")]);
-    let ended = sweep(&project, "--seeds 5 --jobs 1 --json").expect(Exit::HarnessFailed);
-    let summary = ended.expect_json(json!({ "failed": 2, "nondeterministic": 1 })).summary();
-    let repeats: Vec<_> = summary["failures"].as_array().unwrap().iter().map(|failure| &failure["repeats"]).collect();
-    assert_eq!(repeats, [true, false]);
-    let what = summary["harness_examples"][0]["what"].as_str().unwrap();
-    assert!(what.starts_with("it is not reproducible: in the sweep it failed with panic:"), "{what}");
-    assert!(what.contains("in a fresh process it passed\nthe traces diverge"), "{what}");
-
-    let screen = sweep(&project, "--seeds 5 --jobs 1").expect(Exit::HarnessFailed).out;
-    assert!(screen.contains("dst replay ./s.toml 1"), "{screen}");
-    assert!(screen.contains("    it is not reproducible in a fresh process"), "{screen}");
-}
-
-#[test]
 fn an_intermittent_difference_is_reported_as_such() {
-    let project = scenarios(&[("s", "seeds = { differ-once = [3] }")]);
+    let project = scenarios(&[("s", "seeds = { differ-untraced = [3] }")]);
     let summary = sweep(&project, "--seeds 5 --verify --json --jobs 1").expect(Exit::HarnessFailed).summary();
     assert_eq!(summary["nondeterministic"], 1);
     let what = summary["harness_examples"][0]["what"].as_str().unwrap();

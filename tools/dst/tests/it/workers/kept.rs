@@ -59,7 +59,7 @@ fn a_run_that_dies_when_it_is_made_again_keeps_its_trace_up_to_there() {
         "trace.txt",
     ];
     assert_eq!(all, expected);
-    let (some, readme) = files("only after other runs");
+    let (some, readme) = files("only without a trace");
     assert_eq!(some, [".dst-bundle", "README.md", "report.json", "run.html", "scenario.toml", "trace.txt"]);
     assert!(readme.contains("when it was repeated the run failed with `process:abort"), "{readme}");
     ended.says("when it was repeated");

@@ -26,6 +26,8 @@ mod host;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod images;
 mod interruption;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod isolation;
 mod kept;
 mod limits;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
