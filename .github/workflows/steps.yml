@@ -87,6 +87,7 @@ jobs:
           - msrv
           - archive
           - installed
+          - crates
           - adapters
           - adapters_programs
           - adapters_clusters
