@@ -142,7 +142,8 @@ fn a_harmless_fault_leaves_the_figures_that_the_messages_add_up_to() {
         let metrics = row.run("4s", "{ at = '2s', do.clock = { nodes = 'client-0', offset = '1ns' } }").metrics;
         row.assert_within(consistency_ms(&metrics, 50), row.consistency..=row.consistency);
         row.assert_within(balance(&metrics), row.balance.clone());
-        row.assert_within(recovery_ms(&metrics), 0.0..=0.0);
+        // The longest wait is that of one operation, whose request and reply alone take 20 ms.
+        row.assert_within(recovery_ms(&metrics), 20.0..=100.0);
     }
 }
 

@@ -174,7 +174,8 @@ impl Window {
         self.check("latency", json!({ "max": limit.to_json() }));
     }
 
-    /// Bounds the longest streak of failed or very slow operations of one node, key or function.
+    /// Bounds the longest time in which an operation, or those of one node, key or function, waited or failed without
+    /// an answer.
     #[track_caller]
     pub fn assert_outage_at_most(&self, limit: Duration) {
         self.check("outage", json!({ "max": limit.to_json() }));

@@ -3,10 +3,10 @@
 //! - *Consistency latency* is the time from the invocation of an operation until its effect is durable and visible on
 //!   all required nodes. Each operation has one value, in virtual nanoseconds. The system declares it with
 //!   [`Manifest::consistency`](crate::system::manifest::Manifest::consistency).
-//! - *Recovery time* is the length of the longest outage of a run, in virtual nanoseconds. An *outage* is a streak of
-//!   operations that fail or take more than ten times as long as usual, even if only one client, one
-//!   [key](seedbed_core::api::history::Op::object) or one kind of operation suffers. Idle time and
-//!   [refusals](seedbed_core::api::history::Call::refuse) are no outage. Each run with a fault has one value, which is
+//! - *Recovery time* is the length of the longest outage of a run, in virtual nanoseconds. An *outage* is a time
+//!   without an answer while an operation is waiting or has just failed, even if only one client, one
+//!   [key](seedbed_core::api::history::Op::object) or one kind of operation suffers. Idle time is no outage, and a
+//!   [refusal](seedbed_core::api::history::Call::refuse) is an answer. Each run with a fault has one value, which is
 //!   computed from the history for every system. Periods that only the system can see, such as the move of a shard,
 //!   are declared with [`Manifest::recovery`](crate::system::manifest::Manifest::recovery).
 //! - *Load balance* consists of two ratios for each run: the work of the busiest node divided by the mean over nodes,
@@ -57,7 +57,8 @@
 //! |---|---|
 //! | `consistency` | spans, and the folds that begin and end them |
 //! | `visibility` | the usual definitions of "visible everywhere" |
-//! | `samples`, `outage`, `recovery` | the latencies of operations, their streaks, and the recovery time |
+//! | `samples`, `contention` | the latencies of operations, and the part of them that is spent on locks and queues |
+//! | `outage`, `recovery` | the times without answers, and the recovery time |
 //! | `window` | latency, throughput and outages within a window of time |
 //! | `balance`, `members` | load balance, and the nodes that count for it |
 //! | `histogram` | mergeable distributions |
@@ -65,6 +66,7 @@
 
 mod balance;
 mod consistency;
+mod contention;
 mod histogram;
 mod measures;
 mod members;
@@ -100,7 +102,8 @@ pub const SCALE: f64 = 1e6;
 pub struct Metrics {
     /// Consistency latency; `None` if the system does not declare it.
     pub consistency: Option<Durations>,
-    /// Recovery time: the longest outage of each run that had a fault, or zero if it had no outage.
+    /// Recovery time: the longest outage of each run that had a fault. After a harmless fault, that is the latency of
+    /// the slowest operation.
     pub outage: Durations,
     /// The same by kind of fault, for the outages that began while such a fault was active.
     pub recovery: BTreeMap<String, Durations>,

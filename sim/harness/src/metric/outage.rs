@@ -1,32 +1,34 @@
 //! Finds the outages in a history.
 //!
-//! An operation is *bad* if it fails or is slow. A *lane* is a part of the history that can suffer alone: the reads or
-//! the writes of one client or of one key, or all operations of one kind. An *outage* is a streak of bad operations in
-//! a lane, from the first beginning to the last end.
+//! An *outage* is a time without an answer in which a client wants one. It is measured for each [`Part`] of the history
+//! separately, so that the successes of one key or client cannot hide the outage of another. A client wants an answer:
 //!
-//! A pause in which the lane has no operation counts, since clients think and back off. But a pause that makes up more
-//! than a third of a streak is idle time, and splits it. Otherwise two unrelated failures on a seldom used key would
-//! look like one long outage. Several failures in a row without a new fault are no coincidence, however, so their
-//! pauses always count. That covers exponential backoff, whose last pause is half of the streak.
+//! - while its operation waits, except for [a held lock or an empty queue](super::contention);
+//! - after its operation has failed, until it begins another one.
+//!
+//! All other time is idle. For example, a key whose read fails at 1 s, and which is next read at 9 s with success, has
+//! no outage of eight seconds, provided that its client has gone on with other operations. But if a part fails on three
+//! separate occasions without an answer in between, it has been down all that time.
 
 use std::fmt::{self, Display};
 use std::ops::Range;
 
+use check::sort;
 use seedbed_core::api::history::OpClass;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 
 use super::samples::{Sample, Status};
 
-/// A pause splits a streak that is less than this many times as long.
-const IDLE_RATIO: u64 = 3;
+/// A part that fails on this many occasions in a row is down in between too. Two are often a coincidence, for example
+/// if a key is seldom used, and a client sometimes picks a server that is down.
+const RELATED_OUTAGES: usize = 3;
 
-/// This many failures in a row are no coincidence.
-const RELATED_FAILURES: usize = 4;
-
-/// A part of the history that can suffer alone.
+/// A part of the history that can suffer alone. Of two parts with the same outage, the greater one describes it better.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Lane {
+pub(crate) enum Part {
+    /// A single operation of this client.
+    Operation(NodeId),
     Key(OpClass, String),
     Client(OpClass, NodeId),
     Kind(&'static str),
@@ -34,7 +36,7 @@ pub(crate) enum Lane {
     All,
 }
 
-impl Display for Lane {
+impl Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let noun = |class: &OpClass| match class {
             OpClass::Read => "reads",
@@ -42,30 +44,31 @@ impl Display for Lane {
             OpClass::Other => "other operations",
         };
         match self {
-            Lane::Key(class, key) => write!(f, "the {} of the key {key}", noun(class)),
-            Lane::Client(class, client) => write!(f, "the {} of {}", noun(class), client.name()),
-            Lane::Kind(kind) => write!(f, "all `{kind}` operations"),
-            Lane::All => f.write_str("all operations"),
+            Part::Operation(client) => write!(f, "an operation of {}", client.name()),
+            Part::Key(class, key) => write!(f, "the {} of the key {key}", noun(class)),
+            Part::Client(class, client) => write!(f, "the {} of {}", noun(class), client.name()),
+            Part::Kind(kind) => write!(f, "all `{kind}` operations"),
+            Part::All => f.write_str("all operations"),
         }
     }
 }
 
-/// A streak of bad operations. The outages of different lanes may overlap.
+/// An outage of one part. Those of different parts may overlap.
 #[derive(Clone, Debug)]
 pub(crate) struct Outage<'h> {
-    pub lane: Lane,
-    /// The operation that began it.
+    pub part: Part,
+    /// In virtual nanoseconds.
+    pub time: Range<u64>,
+    /// The earliest operation that wanted an answer in it.
     pub first: Sample<'h>,
-    /// The last end of its operations, in virtual nanoseconds.
-    pub end: u64,
     pub ending: Ending,
 }
 
-/// What is known about the end of an outage. Several lanes often see the same outage, and the greatest value is then
+/// What is known about the end of an outage. Several parts often have the same outage, and the greatest value is then
 /// the best evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Ending {
-    /// The last operation of the lane has failed, so nothing shows that the system has recovered.
+    /// The part has had no answer since, so nothing shows that the system has recovered.
     Unconfirmed,
     Recovered,
     /// One of its operations is still waiting.
@@ -80,73 +83,131 @@ impl Outage<'_> {
 
     /// The time in which its cause must have been active: until the first operation failed or became slow.
     pub(super) fn onset(&self) -> Range<u64> {
-        let Sample { began, ended, slow_ns, .. } = self.first;
-        began..ended.min(began.saturating_add(slow_ns))
+        let start = self.time.start;
+        start..self.first.ended.clamp(start, start.saturating_add(self.first.slow_ns))
     }
 }
 
-/// Returns the outages of all lanes. The samples are in the order of their beginnings.
+/// Returns the wait of each operation, and the outages of the larger parts. Only a failure can make one of those longer
+/// than the wait of a single operation, so parts without a failure are left out.
 pub(crate) fn find<'h>(samples: &[Sample<'h>]) -> Vec<Outage<'h>> {
-    let mut outages = Vec::new();
-    let mut streaks = Map::<Lane, Vec<Sample<'h>>>::new();
-    for sample in samples {
-        if sample.is_bad() {
-            for lane in lanes_of(sample) {
-                streaks.entry(lane).or_default().push(*sample);
-            }
-        } else if sample.status != Status::Pending && !streaks.is_empty() {
-            for lane in lanes_of(sample) {
-                if let Some(streak) = streaks.remove(&lane) {
-                    split_at_idle_time(&lane, &streak, &mut outages);
+    let mut parts = Map::<Part, Vec<&Sample<'h>>>::new();
+    for sample in samples.iter().filter(|sample| sample.has_failed_unexcused()) {
+        parts.extend(parts_of(sample).map(|part| (part, Vec::new())));
+    }
+    if !parts.is_empty() {
+        for sample in samples {
+            for part in parts_of(sample) {
+                if let Some(members) = parts.get_mut(&part) {
+                    members.push(sample);
                 }
             }
         }
     }
 
-    for (lane, streak) in streaks {
-        split_at_idle_time(&lane, &streak, &mut outages);
-        let last = outages.last_mut().expect("each streak has an outage");
-        if last.ending == Ending::Recovered && streak.last().is_some_and(|sample| !sample.is_answered()) {
-            last.ending = Ending::Unconfirmed;
-        }
+    let mut outages = Vec::from_iter(samples.iter().filter_map(of_operation));
+    for (part, mut members) in parts {
+        // Of two operations that end together, the failure counts as the last one.
+        sort::by_key(&mut members, |sample| (sample.ended, !sample.is_answered()));
+        add_outages(&part, &members, &mut outages);
     }
     outages
 }
 
-pub(super) fn lanes_of(sample: &Sample<'_>) -> impl Iterator<Item = Lane> {
-    let of_key = sample.entry.and_then(|entry| Some(Lane::Key(entry.class(), entry.object()?)));
-    let of_client = sample.entry.map(|entry| Lane::Client(entry.class(), entry.node));
-    [of_key, of_client, sample.kind().map(Lane::Kind), Some(Lane::All)].into_iter().flatten()
+fn of_operation<'h>(sample: &Sample<'h>) -> Option<Outage<'h>> {
+    let ending = match sample.status {
+        _ if !sample.waits_to_its_end() => Ending::Recovered,
+        Status::Succeeded | Status::Refused => Ending::Recovered,
+        Status::Failed => Ending::Unconfirmed,
+        Status::Pending => Ending::Pending,
+    };
+    let outage = Outage { part: Part::Operation(sample.client), time: sample.wait(), first: *sample, ending };
+    (!outage.time.is_empty()).then_some(outage)
 }
 
-/// Appends the outages of one streak, in order.
-fn split_at_idle_time<'h>(lane: &Lane, streak: &[Sample<'h>], outages: &mut Vec<Outage<'h>>) {
-    let first = streak[0];
-    let mut end = first.ended;
-    let mut longest_pause = 0;
-    let mut after_pause = 0;
-    let mut index = 0;
-    let have_one_cause = |one: &Sample<'_>, next: &Sample<'_>| {
-        one.status == Status::Failed && next.status == Status::Failed && one.faults_before == next.faults_before
-    };
-    for series in streak.chunk_by(have_one_cause) {
-        for (position, sample) in series.iter().enumerate() {
-            let pause = sample.began.saturating_sub(end);
-            if pause > longest_pause && (position == 0 || series.len() < RELATED_FAILURES) {
-                longest_pause = pause;
-                after_pause = index + position;
-            }
-            end = end.max(sample.ended);
-        }
-        index += series.len();
+/// The parts to which an operation belongs, besides its own.
+pub(super) fn parts_of(sample: &Sample<'_>) -> impl Iterator<Item = Part> {
+    let of_key = sample.entry.and_then(|entry| Some(Part::Key(entry.class(), entry.object()?)));
+    let of_client = sample.entry.map(|entry| Part::Client(entry.class(), entry.node));
+    [of_key, of_client, sample.kind().map(Part::Kind), Some(Part::All)].into_iter().flatten()
+}
+
+/// Appends the outages of a part that contain a failure. The members are in the order of their ends.
+fn add_outages<'h>(part: &Part, members: &[&Sample<'h>], outages: &mut Vec<Outage<'h>>) {
+    // For each position, the member from there on that has waited for the longest time when it ends.
+    let mut oldest: Vec<Option<&Sample<'h>>> = vec![None; members.len() + 1];
+    for (index, &sample) in members.iter().enumerate().rev() {
+        let candidates = [Some(sample).filter(|sample| sample.waits_to_its_end()), oldest[index + 1]];
+        oldest[index] = candidates.into_iter().flatten().min_by_key(|sample| sample.wait().start);
     }
 
-    if longest_pause > (end - first.began) / IDLE_RATIO {
-        split_at_idle_time(lane, &streak[..after_pause], outages);
-        split_at_idle_time(lane, &streak[after_pause..], outages);
-    } else {
-        let is_pending = streak.iter().any(|sample| sample.status == Status::Pending);
-        let ending = if is_pending { Ending::Pending } else { Ending::Recovered };
-        outages.push(Outage { lane: lane.clone(), first, end, ending });
+    // No outage spans an answer, so each stretch up to an answer is examined alone.
+    let mut since = 0;
+    let mut ended = 0;
+    for stretch in members.split_inclusive(|sample| sample.is_answered()) {
+        let answer = stretch.last().filter(|sample| sample.is_answered()).map(|sample| sample.ended);
+        let between = since..answer.unwrap_or(u64::MAX);
+        ended += stretch.len();
+        let failures = Vec::from_iter(stretch.iter().copied().filter(|sample| sample.has_failed_unexcused()));
+        if !failures.is_empty() {
+            let mut found = join(part, demands(stretch, oldest[ended], &between), answer.is_some());
+            found.retain(|outage| contains_end_of_any(&outage.time, &failures));
+            if found.len() >= RELATED_OUTAGES {
+                let last = found.pop().expect("there are several");
+                found.truncate(1);
+                found[0].time.end = last.time.end;
+                found[0].ending = last.ending;
+            }
+            outages.extend(found);
+        }
+        since = between.end;
     }
+}
+
+/// Whether one of the samples, which are in the order of their ends, ends within a time or at its bounds.
+fn contains_end_of_any(time: &Range<u64>, samples: &[&Sample<'_>]) -> bool {
+    let first = samples.partition_point(|sample| sample.ended < time.start);
+    samples.get(first).is_some_and(|sample| sample.ended <= time.end)
+}
+
+/// The times within `between` at which clients want an answer, each with its operation. `stretch` has the operations
+/// that end in that time, and `oldest` is the first to wait of those that end later.
+fn demands<'s, 'h>(
+    stretch: &[&'s Sample<'h>],
+    oldest: Option<&'s Sample<'h>>,
+    between: &Range<u64>,
+) -> Vec<(Range<u64>, &'s Sample<'h>)> {
+    let waiting = stretch.iter().copied().chain(oldest).filter(|sample| sample.waits_to_its_end());
+    let mut demands = Vec::from_iter(waiting.map(|sample| (sample.wait(), sample)));
+
+    for &failure in stretch.iter().filter(|sample| sample.has_failed_unexcused()) {
+        demands.push((failure.ended..failure.next_began.unwrap_or(failure.ended), failure));
+    }
+
+    for (time, _) in &mut demands {
+        *time = time.start.max(between.start)..time.end.min(between.end);
+    }
+    demands.retain(|(time, _)| !time.is_empty());
+    demands
+}
+
+/// Joins the demands that overlap or touch. `is_answered` says whether an answer follows them.
+fn join<'h>(part: &Part, mut demands: Vec<(Range<u64>, &Sample<'h>)>, is_answered: bool) -> Vec<Outage<'h>> {
+    sort::by_key(&mut demands, |(time, sample)| (time.start, sample.began));
+    let mut outages: Vec<Outage<'h>> = Vec::new();
+    for (time, sample) in demands {
+        let ending = match sample.status {
+            _ if is_answered => Ending::Recovered,
+            Status::Pending if time.end == sample.ended => Ending::Pending,
+            _ => Ending::Unconfirmed,
+        };
+        match outages.last_mut().filter(|last| time.start <= last.time.end) {
+            Some(last) => {
+                last.time.end = last.time.end.max(time.end);
+                last.ending = last.ending.max(ending);
+            }
+            None => outages.push(Outage { part: part.clone(), time, first: *sample, ending }),
+        }
+    }
+    outages
 }

@@ -1,12 +1,16 @@
 //! The operations of a history, reduced to what outages and windows need: who waited for how long, and for what result.
 
+use std::ops::Range;
+
 use seedbed_core::api::history::{Ended, Entry};
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 
 use super::FaultSpan;
+use super::contention::Contention;
 
-/// An operation is slow if it takes more than this many times the median of its kind.
+/// An operation is slow if it takes more than this many times the median of its kind. That decides which fault or
+/// window an operation in progress belongs to, but not the length of an outage.
 const SLOW_FACTOR: u64 = 10;
 
 /// No shorter operation is slow. Otherwise each miss of a cache would be, since a hit takes almost no time.
@@ -39,8 +43,10 @@ pub(crate) struct Sample<'h> {
     pub status: Status,
     /// The latency above which it is slow.
     pub slow_ns: u64,
-    /// The number of faults that were injected before it ended.
-    pub faults_before: usize,
+    /// The start and the end of its [wait](Sample::wait), unless it has waited only for a lock or a queue.
+    waited: Option<(u64, u64)>,
+    /// For a failed operation, the time at which its client invoked the next one, if it has.
+    pub next_began: Option<u64>,
 }
 
 impl Sample<'_> {
@@ -56,6 +62,32 @@ impl Sample<'_> {
         matches!(self.status, Status::Succeeded | Status::Refused)
     }
 
+    /// The longest time for which the system has kept it waiting. That leaves out the wait for a held lock or an empty
+    /// queue, and in an open loop the time in which its client got answers to earlier requests.
+    pub(crate) fn wait(&self) -> Range<u64> {
+        self.waited.map_or(self.began..self.began, |(start, end)| start..end)
+    }
+
+    /// Whether its [wait](Sample::wait) lasts until it ends, as it does unless a lock or a queue has held it up.
+    pub(crate) fn waits_to_its_end(&self) -> bool {
+        self.waited.is_some_and(|(_, end)| end == self.ended)
+    }
+
+    /// Whether it has failed, and not by giving up on a held lock or an empty queue.
+    pub(crate) fn has_failed_unexcused(&self) -> bool {
+        self.status == Status::Failed && self.waits_to_its_end()
+    }
+
+    /// Forgets all that has happened to it from a time on.
+    pub(crate) fn cut_off(&mut self, at_ns: u64) {
+        if self.ended >= at_ns {
+            self.ended = at_ns;
+            self.status = Status::Pending;
+        }
+        self.waited = self.waited.map(|(start, end)| (start.min(at_ns), end.min(at_ns)));
+        self.next_began = self.next_began.map(|began| began.min(at_ns));
+    }
+
     /// Whether it failed or was slow.
     pub(crate) fn is_bad(&self) -> bool {
         self.status == Status::Failed || self.latency() > self.slow_ns
@@ -63,11 +95,13 @@ impl Sample<'_> {
 }
 
 /// Returns a sample for each entry, and for each arrival in `backlog`, which is a client and a time. They are in the
-/// order of their beginnings.
+/// order of their beginnings. The entries are in the order of their invocations, and those from `final_began` on belong
+/// to the final workloads.
 pub(crate) fn collect<'h>(
     entries: impl Iterator<Item = &'h Entry>,
     backlog: &[(NodeId, u64)],
     faults: &[FaultSpan],
+    final_began: Option<u64>,
     now: u64,
 ) -> Vec<Sample<'h>> {
     let mut samples = Vec::new();
@@ -79,7 +113,6 @@ pub(crate) fn collect<'h>(
             None => (now, Status::Pending),
         };
         let began = entry.began();
-        let faults_before = faults.partition_point(|fault| fault.active.start <= ended);
         samples.push(Sample {
             entry: Some(entry),
             client: entry.node,
@@ -87,7 +120,8 @@ pub(crate) fn collect<'h>(
             ended,
             status,
             slow_ns: u64::MAX,
-            faults_before,
+            waited: None,
+            next_began: None,
         });
     }
 
@@ -108,13 +142,58 @@ pub(crate) fn collect<'h>(
             ended,
             status: Status::Pending,
             slow_ns,
-            faults_before: faults.len(),
+            waited: None,
+            next_began: None,
         });
     }
+    add_waits(&mut samples);
+    add_next_operations(&mut samples, final_began.unwrap_or(u64::MAX));
     if !samples.is_sorted_by_key(|sample| sample.began) {
         check::sort::by_key(&mut samples, |sample| sample.began);
     }
     samples
+}
+
+/// Sets the time for which each sample has waited.
+fn add_waits(samples: &mut [Sample<'_>]) {
+    let mut answers = Map::<NodeId, Vec<u64>>::new();
+    let is_open_loop = |sample: &Sample<'_>| sample.entry.is_none_or(|entry| entry.arrived.is_some());
+    if samples.iter().any(is_open_loop) {
+        for sample in samples.iter().filter(|sample| sample.is_answered()) {
+            answers.entry(sample.client).or_default().push(sample.ended);
+        }
+        answers.values_mut().for_each(|times| check::sort::ascending(times));
+    }
+
+    let contention = Contention::of(samples);
+    for sample in samples {
+        let invoked = sample.entry.map_or(sample.ended, |entry| entry.invoked);
+        let times = answers.get(&sample.client).map_or(&[][..], Vec::as_slice);
+        let last_answer = times[..times.partition_point(|at| *at <= invoked)].last();
+        let start = last_answer.map_or(sample.began, |at| sample.began.max(*at));
+        sample.waited = contention.longest_free_part(sample, start..sample.ended).map(|wait| (wait.start, wait.end));
+    }
+}
+
+/// Sets the time at which the client of each failed sample has gone on. A final workload begins when the harness says
+/// so, and thus does not show that its client was waiting.
+fn add_next_operations(samples: &mut [Sample<'_>], final_began: u64) {
+    let mut failed = Map::<NodeId, Vec<usize>>::new();
+    for index in 0..samples.len() {
+        let Sample { entry: Some(entry), client, status, .. } = samples[index] else { continue };
+        if let Some(waiting) = failed.get_mut(&client) {
+            waiting.retain(|&earlier| {
+                let earlier = &mut samples[earlier];
+                let has_ended = earlier.ended <= entry.invoked;
+                let is_same_phase = (earlier.began < final_began) == (entry.invoked < final_began);
+                earlier.next_began = (has_ended && is_same_phase).then_some(entry.invoked);
+                !has_ended
+            });
+        }
+        if status == Status::Failed {
+            failed.entry(client).or_default().push(index);
+        }
+    }
 }
 
 /// The latency above which each kind of operation is slow.

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::outage::{self, Outage};
+use super::outage::{self, Ending, Outage, Part};
 use super::samples::{Sample, Status};
 
 /// The latency of an operation that failed.
@@ -120,7 +120,7 @@ impl<'h> Window<'h> {
                 (all - failed) as f64 / all as f64
             }
             Figure::Throughput => per_second(self.completions().count() as u64, &self.spans),
-            Figure::Outage => self.longest_outage().map_or(0.0, |(start, outage)| (outage.end - start) as f64),
+            Figure::Outage => self.longest_outage().map_or(0.0, |(start, outage)| (outage.time.end - start) as f64),
         }
     }
 
@@ -141,14 +141,21 @@ impl<'h> Window<'h> {
     /// a short fault could otherwise never break a bound.
     pub(crate) fn longest_outage(&self) -> Option<(u64, Outage<'h>)> {
         let outages = outage::find(&self.samples).into_iter();
-        let within = outages.filter_map(|it| Some((self.first_overlap(self.time_of(&it.first), it.end)?, it)));
-        within.max_by_key(|(start, outage)| (outage.end - start, outage.lane.clone()))
+        let within = outages.filter_map(|it| Some((self.first_overlap(it.time.start, it.time.end)?, it)));
+        within.max_by_key(|(start, outage)| (outage.time.end - start, outage.part.clone()))
+    }
+
+    /// The time from which no operation has had an answer, if the last of them has failed and no client has tried
+    /// again.
+    pub(crate) fn silent_since(&self) -> Option<u64> {
+        let last = outage::find(&self.samples).into_iter().rfind(|outage| outage.part == Part::All)?;
+        (last.ending == Ending::Unconfirmed).then(|| self.first_overlap(last.time.start, u64::MAX))?
     }
 
     /// Whether an outage lasts until the window ends, or has not been seen to end.
     pub(crate) fn ends_in_outage(&self) -> bool {
         let end = self.spans.last().map_or(0, |span| span.end);
-        self.longest_outage().is_some_and(|(_, outage)| outage.is_open() || outage.end >= end)
+        self.longest_outage().is_some_and(|(_, outage)| outage.is_open() || outage.time.end >= end)
     }
 
     /// The longest part of the window in which no operation succeeded, whether or not any was tried.
@@ -180,7 +187,7 @@ impl<'h> Window<'h> {
             p90_ns: self.percentile(90, 0),
             p99_ns: self.percentile(99, 0),
             max_ns: self.percentile(100, 0),
-            outage_ns: outage.as_ref().map_or(0, |(start, outage)| outage.end - start),
+            outage_ns: outage.as_ref().map_or(0, |(start, outage)| outage.time.end - start),
             is_outage_open: outage.is_some_and(|(_, outage)| outage.is_open()),
         }
     }

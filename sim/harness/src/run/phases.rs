@@ -244,6 +244,7 @@ impl<'a> Prepared<'a> {
         }
         if has_final && !world::has_failed() {
             record_phase("final", Payload::Phase(Phase::Final));
+            self.final_began.set(Some(world::now()));
             let running = clients.start(Phase::Final, self)?;
             await_workloads(self, deadline, &running, Phase::Final);
         }

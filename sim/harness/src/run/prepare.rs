@@ -1,7 +1,7 @@
 //! The first stage of a run: from scenario and seed to a world whose nodes are ready to boot.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -51,6 +51,8 @@ pub(super) struct Prepared<'a> {
     pub open_loops: RefCell<Vec<OpenLoop>>,
     /// The figures of the windows that have been checked so far.
     pub windows: RefCell<Vec<WindowFigures>>,
+    /// The time at which the final workloads were started, once they have been.
+    pub final_began: Cell<Option<u64>>,
     /// Present if the run takes crash states.
     pub points: Option<Rc<Points>>,
     /// See [`Measured::setup_cpu`](super::report::Measured::setup_cpu).
@@ -216,6 +218,7 @@ impl<'a> Run<'a> {
             interim,
             open_loops: RefCell::default(),
             windows: RefCell::default(),
+            final_began: Cell::default(),
             points,
             setup_cpu,
             attempt: None,

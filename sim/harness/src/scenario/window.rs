@@ -235,7 +235,7 @@ impl Bound {
             Threshold::Duration(_) if !figure.is_duration() => ("a number", "write it without a unit"),
             Threshold::Number(share) if figure == Figure::Ok && share > 1.0 => ("a share from 0 to 1", "99% is 0.99"),
             Threshold::Multiple(_) if figure == Figure::Outage => {
-                ("a duration", "a healthy system has no outage to multiply")
+                ("a duration", "the outage of a healthy system is too short to multiply")
             }
             Threshold::Multiple(_) if !has_baseline => {
                 ("an absolute value", "a multiple refers to the time before a fault, so it needs `during` or `after`")

@@ -198,7 +198,7 @@ fn a_refused_write_is_not_expected_to_become_visible() {
 }
 
 #[test]
-fn recovery_lasts_from_the_first_failed_write_to_the_end_of_the_last() {
+fn recovery_lasts_from_the_first_failed_write_to_the_next_success() {
     let crash = |lasts: &str| {
         let rules = format!("[[fault]]\nat = \"205ms\"\nfor = \"{lasts}\"\ndo = {{ crash = \"server-0\" }}");
         let recovery = passed("", &rules).recovery;
@@ -206,11 +206,11 @@ fn recovery_lasts_from_the_first_failed_write_to_the_end_of_the_last() {
         (recovery["crash"].time_ns.clone(), recovery["crash"].open)
     };
     // The server is back at 310ms. A write is given up after 20ms, so they begin at 210, 240, 270, 300 (a millisecond
-    // in progress, too early), which is given up at 320.
+    // in progress, too early), which is given up at 320. The next one succeeds at 332.
     let (times, unrecovered) = crash("105ms");
-    assert_eq!((times.count(), times.max(), unrecovered), (1, Some(110_000_000), 0));
+    assert_eq!((times.count(), times.max(), unrecovered), (1, Some(122_000_000), 0));
     let (longer, _) = crash("405ms");
-    assert_eq!(longer.max(), Some(410_000_000));
+    assert_eq!(longer.max(), Some(422_000_000));
 }
 
 #[test]
@@ -219,8 +219,9 @@ fn each_fault_counts_under_its_kind() {
                  [[fault]]\nname = \"gc\"\nevery = \"400ms\"\nfor = \"1ms\"\ndo = { pause = \"server-1\" }";
     let recovery = passed("", rules).recovery;
     let found: Vec<_> = recovery.iter().map(|(kind, of)| (kind.as_str(), ms(&of.time_ns), of.open)).collect();
-    // The writes at 210ms and 240ms time out. Nobody waits for server-1.
-    assert_eq!(found, [("partition", (1, 50, 50), 0), ("pause", (1, 0, 0), 0)]);
+    // The writes at 210ms and 240ms time out, and the next succeeds at 272ms. Nobody waits for server-1, so the
+    // pause has only the latency of a write.
+    assert_eq!(found, [("partition", (1, 62, 62), 0), ("pause", (1, 2, 2), 0)]);
 }
 
 #[test]

@@ -28,6 +28,7 @@ impl System for Echo {
         m.name("echo", "A server that answers at once.").role("server", serve).client_role("client").ops::<KvOp>();
         m.workload("plain", async |cx, _: NoArgs| work(cx, u64::MAX).await);
         m.workload("conflicts", async |cx, _: NoArgs| work(cx, 3).await);
+        m.workload("gives-up", gives_up);
         m.workload("closed", async |cx, _: NoArgs| cx.invoke(KvOp::Get { key: "k".into() }).ok(KvRet::Done));
     }
 
@@ -56,6 +57,17 @@ async fn work(cx: Client<NoArgs>, refuse_every: u64) {
         if !cx.await_arrival().await {
             time::sleep(Duration::from_millis(8)).await;
         }
+    }
+}
+
+/// Ends at its first timeout.
+async fn gives_up(cx: Client<NoArgs>, _: NoArgs) {
+    while cx.running() {
+        let call = cx.invoke(KvOp::Get { key: "k".to_owned() });
+        if rpc::call::<Echo>(node::of_role("server")[0].port(1), &0, Duration::from_millis(92)).await.is_err() {
+            return call.unknown();
+        }
+        call.ok(KvRet::Done);
     }
 }
 
@@ -107,8 +119,9 @@ fn each_bound_holds_at_the_true_value_and_is_broken_just_beyond_it() {
         (SLOW, "before = 'it'", "latency.max", "'2ms'", "'1ms'"),
         (SLOW, "after = 'it'", "latency.max", "'1x'", "'0.9x'"),
         // Each client has ten timeouts from 1010 to 2002 ms, and then 10 successes in each 100 ms.
-        (CRASH, "during = 'it'", "outage.max", "'992ms'", "'991ms'"),
-        (CRASH, "during = 'it', skip = '500ms', for = '50ms'", "outage.max", "'497ms'", "'496ms'"),
+        // Their first success is that of a put at 2012 ms.
+        (CRASH, "during = 'it'", "outage.max", "'1002ms'", "'1001ms'"),
+        (CRASH, "during = 'it', skip = '500ms', for = '50ms'", "outage.max", "'507ms'", "'506ms'"),
         (CRASH, "skip = '1005ms', for = '1300ms'", "ok.min", "0.75", "0.76"),
     ] {
         assert_eq!(signature(fault, &format!("{window}, {key} = {exact}")), "", "{window}, {key}");
@@ -121,7 +134,7 @@ fn each_bound_holds_at_the_true_value_and_is_broken_just_beyond_it() {
 fn an_operation_that_the_fault_interrupts_belongs_to_the_fault() {
     let pause = "at = '1000500us', for = '50ms', do.pause = 'server'";
     assert_eq!(figures(PLAIN, pause, "before = 'it'").max_ns, Some(2 * MS));
-    assert_eq!(figures(PLAIN, pause, "before = 'it'").outage_ns, 0);
+    assert_eq!(figures(PLAIN, pause, "before = 'it'").outage_ns, 2 * MS);
     assert_eq!(figures(PLAIN, pause, "during = 'it'").max_ns, Some(51_500_000));
 }
 
@@ -149,6 +162,28 @@ fn an_outage_that_only_the_heal_ends_is_inconclusive() {
 }
 
 #[test]
+fn a_client_that_gives_up_leaves_its_outage_undecided() {
+    let window = "during = 'it', outage.max = '500ms'";
+    let signature = |fault| run("name = 'gives-up'", fault, window).failure.map(|failure| failure.signature);
+    assert_eq!(signature(CRASH).as_deref(), Some("unknown:outage"));
+    assert_eq!(signature(SLOW), None);
+}
+
+#[test]
+fn a_multiple_of_a_degraded_baseline_is_inconclusive() {
+    let after = |earlier: &str| {
+        let faults = format!("at = '2505ms', for = '300ms', do.pause = 'client-1' }}, {{ {earlier}");
+        signature(&faults, "during = 'it', on = 'client-0', p50.max = '2x'")
+    };
+    let slow_link =
+        |at| format!("at = '{at}', do.link = {{ from = 'client-0', to = 'server', set.latency.constant = '11ms' }}");
+    assert_eq!(after("at = '505ms', do.clock = { nodes = 'server', offset = '1s' }"), "");
+    assert_eq!(after(&slow_link("305ms")), "unknown:p50");
+    assert_eq!(after(&slow_link("0s")), "unknown:p50");
+    assert_eq!(after("at = '305ms', for = '1700ms', do.crash = 'server'"), "unknown:p50");
+}
+
+#[test]
 fn a_known_broken_bound_hides_no_other() {
     let both = text(PLAIN, CRASH, "during = 'it', outage.max = '300ms', throughput.min = 1");
     let report = run_text(&(both + "expect.known = ['expect:outage']"));
@@ -171,7 +206,7 @@ fn an_early_stall_does_not_become_the_norm() {
 
 #[test]
 fn a_refusal_lowers_only_the_throughput() {
-    let window = "skip = '5ms', ok.min = 1, outage.max = '0s', latency.max = '2ms'";
+    let window = "skip = '5ms', ok.min = 1, outage.max = '2ms', latency.max = '2ms'";
     let report = run("name = 'conflicts'", "at = '1s', do.clock = { nodes = 'server', offset = '1s' }", window);
     assert_eq!((report.outcome, report.windows[0].completions), (Outcome::Pass, 400));
 }
@@ -236,7 +271,8 @@ fn requests_that_never_get_a_client_count_against_the_bounds() {
     let report =
         run("name = 'plain', rate = 100", "at = '1005ms', for = '1s', do.load = 40", "after = 'it', ok.min = 0.5");
     assert_eq!(report.failure.unwrap().signature, "expect:ok");
-    assert_eq!((report.windows[1].succeeded, report.metrics.outage.open), (0, 1));
+    assert_eq!(report.windows[1].succeeded, 0);
+    assert!(report.windows[1].outage_ns < 10 * MS, "the clients keep getting answers to earlier requests");
 }
 
 #[test]

@@ -12,12 +12,22 @@ use crate::system::{Witness, with_evidence};
 /// The number of successes below which a throughput is too uncertain to be multiplied.
 const MIN_BASELINE_SUCCESSES: usize = 20;
 
+/// The share of successes below which the system was not healthy before the fault.
+const MIN_BASELINE_OK: f64 = 0.9;
+
+/// The time before a fault, to which a multiple refers.
+pub(super) struct Baseline<'h> {
+    pub window: Window<'h>,
+    /// If another fault was active in that window, the time before the other fault.
+    pub before_earlier_fault: Option<Window<'h>>,
+}
+
 /// Returns a failure if the bound is broken or cannot be decided. A multiple needs the `baseline`.
 pub(super) fn check(
     table: &WindowTable,
     bound: Bound,
     window: &Window<'_>,
-    baseline: Option<&Window<'_>>,
+    baseline: Option<&Baseline<'_>>,
     main_ends: u64,
 ) -> Option<Failure> {
     let Bound { figure, side, threshold } = bound;
@@ -35,13 +45,15 @@ pub(super) fn check(
     let limit = match threshold {
         Threshold::Duration(time) => time.nanos() as f64,
         Threshold::Number(number) => number,
-        Threshold::Multiple(factor) => match value_before(figure, baseline.expect("the scenario was validated")) {
-            Ok(before) => {
-                origin = format!(" ({factor} times the {} before the fault)", format_value(figure, before));
-                factor * before
+        Threshold::Multiple(factor) => {
+            match healthy_value(bound, factor, baseline.expect("the scenario was validated")) {
+                Ok(before) => {
+                    origin = format!(" ({factor} times the {} before the fault)", format_value(figure, before));
+                    factor * before
+                }
+                Err(why) => return undecided(why),
             }
-            Err(why) => return undecided(why),
-        },
+        }
     };
 
     // An outage leaves few operations, and must not become inconclusive by that. So a bound is also broken if the
@@ -65,6 +77,14 @@ pub(super) fn check(
         return undecided("the window ended before the system had recovered; let the run go on for longer".to_owned());
     }
 
+    // Clients that give up look like idle ones, so their outage may have been any length.
+    let end = window.spans.last().map_or(0, |span| span.end);
+    let may_be_too_long = |since: u64| (end - since) as f64 > limit;
+    if !is_broken && (figure, side) == (Figure::Outage, Side::Max) && window.silent_since().is_some_and(may_be_too_long)
+    {
+        return undecided("the last operation failed, and no client tried again; let the clients retry".to_owned());
+    }
+
     with_evidence(|evidence| evidence.given.insert(Witness::Check(name.clone())));
     if !is_broken {
         return None;
@@ -85,7 +105,26 @@ pub(super) fn check(
     })
 }
 
-/// The value to which a multiple refers, or the reason why there is none.
+/// The value to which a multiple refers, or the reason why the baseline is missing or already degraded.
+fn healthy_value(bound: Bound, factor: f64, baseline: &Baseline<'_>) -> Result<f64, String> {
+    let value = value_before(bound.figure, &baseline.window)?;
+    let Some(earlier) = &baseline.before_earlier_fault else { return Ok(value) };
+
+    // After another fault, the baseline must itself meet the bound.
+    let help = "use an absolute bound, or move that fault";
+    let Ok(healthy) = value_before(bound.figure, earlier) else {
+        return Err(format!("another fault came first, and too few operations succeeded before that one; {help}"));
+    };
+    let is_degraded =
+        if bound.figure.is_duration() { value > factor.max(1.0) * healthy } else { value < factor.min(1.0) * healthy };
+    if is_degraded {
+        let [healthy, value] = [healthy, value].map(|value| format_value(bound.figure, value));
+        return Err(format!("an earlier fault had already changed the figure from {healthy} to {value}; {help}"));
+    }
+    Ok(value)
+}
+
+/// The figure of a time before a fault, or the reason why it says too little.
 fn value_before(figure: Figure, baseline: &Window<'_>) -> Result<f64, String> {
     let (needed, found) = match figure {
         Figure::Throughput => (MIN_BASELINE_SUCCESSES, baseline.completions().count()),
@@ -97,7 +136,7 @@ fn value_before(figure: Figure, baseline: &Window<'_>) -> Result<f64, String> {
         ));
     }
     let value = baseline.value(figure, found);
-    if value.is_infinite() || (figure == Figure::Ok && value == 0.0) {
+    if value.is_infinite() || baseline.value(Figure::Ok, 1) < MIN_BASELINE_OK {
         return Err("too many operations failed before the fault; use an absolute bound".to_owned());
     }
     Ok(value)
@@ -112,13 +151,10 @@ fn locate(failure: &mut Failure, bound: Bound, limit: f64, window: &Window<'_>) 
     if bound.figure == Figure::Outage {
         let Some((since, outage)) = window.longest_outage() else { return };
         let until = if outage.is_open() { "at least " } else { "" };
-        failure.explanation += &format!(
-            "\n{} failed or were slow from {} until {until}{}",
-            outage.lane,
-            rounded(since),
-            rounded(outage.end)
-        );
-        failure.at_ns = outage.end.min(since.saturating_add(limit as u64));
+        let end = outage.time.end;
+        failure.explanation +=
+            &format!("\n{} got no answer from {} until {until}{}", outage.part, rounded(since), rounded(end));
+        failure.at_ns = end.min(since.saturating_add(limit as u64));
         mention(failure, &outage.first);
         return;
     }

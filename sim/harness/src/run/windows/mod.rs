@@ -5,12 +5,14 @@
 mod bounds;
 
 use std::ops::Range;
+use std::slice;
 
 use seedbed_core::api::history::History;
 use seedbed_core::base::failure::Requirement;
 use seedbed_core::base::{Counters, Failure, FailureKind, NodeId, OPERATOR, glob_matches, of_role};
 use seedbed_core::world;
 
+use self::bounds::Baseline;
 use super::prepare::Prepared;
 use crate::metric::Window;
 use crate::metric::samples::{self, Sample, Status};
@@ -25,7 +27,7 @@ impl Prepared<'_> {
     pub(super) fn samples<'h>(&self, history: &'h History, backlog: &[(NodeId, u64)]) -> Vec<Sample<'h>> {
         let operators = of_role(&self.nodes, Some(OPERATOR));
         let entries = history.after_setup().map(|(_, entry)| entry).filter(|entry| !operators.contains(&entry.node));
-        samples::collect(entries, backlog, &self.injector.injections(), world::now())
+        samples::collect(entries, backlog, &self.injector.injections(), self.final_began.get(), world::now())
     }
 
     /// Checks the windows of the scenario. Returns the broken bounds, and those that cannot be decided.
@@ -66,10 +68,23 @@ impl Prepared<'_> {
             }
             window
         };
-        let baseline = table.baseline().map(|baseline| measure(&baseline));
+        let baseline = table.baseline().map(|table| {
+            let window = measure(&table);
+            let earlier_fault = self.first_fault_in(&window);
+            let before_earlier_fault =
+                earlier_fault.map(|start| self.place(&table, slice::from_ref(&(start..start)), samples));
+            Baseline { window, before_earlier_fault }
+        });
         let window = measure(table);
         let main_ends = self.injector.main_phase().end;
         table.bounds().filter_map(|bound| bounds::check(table, bound, &window, baseline.as_ref(), main_ends)).collect()
+    }
+
+    /// The beginning of the first fault that was active in a window.
+    fn first_fault_in(&self, window: &Window<'_>) -> Option<u64> {
+        let span = window.spans.first()?;
+        let faults = self.injector.injections().into_iter().map(|fault| fault.active);
+        faults.filter(|active| active.start < span.end && active.end >= span.start).map(|active| active.start).min()
     }
 
     /// Selects the times and the operations of a window, whose fault was active at the times `faults`.
@@ -160,9 +175,6 @@ impl Prepared<'_> {
 /// Reduces the samples to what was known at a time, so that a fault cannot affect its own baseline.
 fn cut_off(samples: &mut Vec<Sample<'_>>, at_ns: u64) {
     samples.retain(|sample| sample.began < at_ns);
-    for sample in samples.iter_mut().filter(|sample| sample.ended >= at_ns) {
-        sample.ended = at_ns;
-        sample.status = Status::Pending;
-    }
+    samples.iter_mut().for_each(|sample| sample.cut_off(at_ns));
     samples.retain(|sample| sample.status != Status::Pending || sample.is_bad());
 }
