@@ -95,7 +95,8 @@ impl<O: Op> Call<O> {
     }
 
     /// Like [`Call::fail`], for an answer that a healthy system may give, such as the abort of a transaction or "the
-    /// lock is taken". Checkers see a failure, but metrics and bounds see no outage.
+    /// lock is taken". Checkers see a failure, but metrics and bounds see no outage. After the heal, a key that is
+    /// only ever refused still counts as stuck: see [`Op::may_be_refused`].
     pub fn refuse(self) {
         if let Some(index) = self.index {
             world::try_with(|world| world.history.note_refusal(index));

@@ -42,6 +42,12 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     fn object(&self) -> Option<String> {
         self.export().field("key").map(Data::to_string)
     }
+    /// Returns whether a healthy system may [refuse](crate::api::history::Call::refuse) this operation for as long as
+    /// its data stays the same, like the creation of a file that exists. By default, a key whose operations are refused
+    /// for good is stuck, unless a held lock, an empty queue or a failed comparison explains that.
+    fn may_be_refused(&self) -> bool {
+        false
+    }
     /// Returns the [model](check::jepsen::Model::names) against which `dst check-history` checks this operation in an
     /// exported history. [`Op::export`] and [`Op::export_result`] must then produce the format that the model expects.
     /// Without a model, the verdict on an exported history is unknown.
@@ -144,7 +150,13 @@ impl Entry {
         Some(key.as_str().map_or_else(|| key.to_string(), str::to_owned))
     }
 
-    fn line(&self, node: String) -> Line {
+    #[doc(hidden)]
+    pub fn may_be_refused(&self) -> bool {
+        self.op.op_may_be_refused()
+    }
+
+    #[doc(hidden)]
+    pub fn line(&self, node: String) -> Line {
         let (model, level) = self.op.checked_as();
         let (key, mut argument) = export::split_key(self.op.exported(), self.kind);
         if model.is_some() {
@@ -182,6 +194,8 @@ pub trait AnyOp: Value {
     fn op_class(&self) -> OpClass;
     /// [`Op::object`].
     fn op_object(&self) -> Option<String>;
+    /// [`Op::may_be_refused`].
+    fn op_may_be_refused(&self) -> bool;
     /// [`Op::export`].
     fn exported(&self) -> Data;
     /// [`Op::export_result`] of a result of this operation.
@@ -199,6 +213,10 @@ impl<O: Op> AnyOp for O {
 
     fn op_object(&self) -> Option<String> {
         self.object()
+    }
+
+    fn op_may_be_refused(&self) -> bool {
+        self.may_be_refused()
     }
 
     fn exported(&self) -> Data {

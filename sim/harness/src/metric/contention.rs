@@ -92,7 +92,7 @@ fn change_by(sample: &Sample<'_>) -> Option<(Resource, u64, Change)> {
     let may_have_succeeded = has_succeeded || matches!(entry.ended, Some((_, Ended::Unknown)));
     // A waiting operation may end before the one that has woken it, so the latter counts from its beginning.
     Some(match entry.kind {
-        "acquire" | "try_acquire" if has_succeeded => {
+        "acquire" | "try-acquire" | "try_acquire" if has_succeeded => {
             (Resource::Lock(entry.object()), sample.ended, Change::Acquire(entry.node))
         }
         "release" if !entry.is_refused => (Resource::Lock(entry.object()), entry.invoked, Change::Release),

@@ -178,14 +178,6 @@ impl Control<'_> {
         self.prepared.injector.why_not_fired(rules.0.clone())
     }
 
-    /// Returns when the last fault before `at_ns` ended, or 0 without one. Both times are virtual nanoseconds.
-    ///
-    /// Returns `None` if a fault was active at `at_ns`, or had destroyed durable data, which no heal restores. A
-    /// restart by a supervisor is not a fault.
-    pub fn healthy_since(&self, at_ns: u64) -> Option<u64> {
-        self.prepared.injector.healthy_since(at_ns)
-    }
-
     /// Checks the bounds of a window around the faults of `rules`, on the operations of these `kinds` so far. A bound
     /// that is broken or cannot be decided ends the run.
     ///

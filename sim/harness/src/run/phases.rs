@@ -5,7 +5,8 @@
 //! 3. *heal*: every fault is undone, every failpoint is off, every node is up, and links and disks stop failing. Only
 //!    the faults that last forever remain, on a minority of each group.
 //! 4. *quiet*: the system must make progress. `main` workloads end and `final` ones follow; without `final` ones, each
-//!    client must complete an operation that it invoked after the heal, and a write must succeed if they write.
+//!    client must complete an operation that it invoked after the heal, and a write must succeed if they write. A key,
+//!    a client or a kind of operation that keeps failing prolongs the `main` workloads, until it succeeds again.
 //!
 //! The first failure ends the run early.
 //!
@@ -13,13 +14,15 @@
 //! phases after the setup. A run that restarts a node on a [crash state](super::crash_states) ends its main phase with
 //! a power loss, and boots the node again at the heal; `points` and `loss` belong to that.
 
+use std::time::Duration;
+
 use seedbed_core::base::{NodeId, Phase};
 use seedbed_core::trace::{Kind, Payload};
 use seedbed_core::world;
 
 use super::clients::{Clients, Running};
 use super::ended::Ended;
-use super::liveness::{await_progress, await_workloads, await_write};
+use super::liveness::{await_parts, await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
 use super::{Scope, fault_points, snapshots};
 use crate::scenario::when::{Trigger, prefix_in};
@@ -237,6 +240,13 @@ impl<'a> Prepared<'a> {
                 deadline += plan.run.quiet.nanos();
             }
         }
+
+        // The wait for a single part must not use up the time of the final workloads.
+        let began = world::now();
+        await_parts(self, healed, main);
+        let waited = world::now() - began;
+        deadline += waited;
+        system::extend_quiet(Duration::from_nanos(waited));
 
         main.stop.set(true);
         if !world::has_failed() {

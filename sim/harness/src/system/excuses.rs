@@ -53,6 +53,11 @@ excuses! {
         "The scenario has `panics = \"allow\"`, a cluster test calls `allow_panics_on`, or a fault point has failed a \
          call on a file.";
 
+    // Liveness.
+    UnconfirmedRecovery = "unconfirmed-recovery",
+        "A key, a client or a kind of operation that has not succeeded again by the end of its run.",
+        "After the heal, it was tried too seldom or too briefly to tell whether it is stuck.";
+
     // Clients and steps of programs.
     UnrecognizedReply = "unrecognized-reply",
         "A reply that no pattern matches, or the exit of a client program. The outcome of its operation is unknown.",

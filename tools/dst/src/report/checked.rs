@@ -78,6 +78,14 @@ pub(crate) fn hidden_anomalies(excuses: &Excuses) -> Option<String> {
     Some(format!("the unknown outcomes could hide up to {}", counts.join(" and ")))
 }
 
+/// How many runs have ended before they showed that every part of the system recovers, if any.
+pub(crate) fn unconfirmed_recoveries(excuses: &Excuses) -> Option<String> {
+    let runs = count(*excuses.get(&Excuse::UnconfirmedRecovery)?, "run");
+    Some(format!(
+        "in {runs}, a failing key, client or kind of operation was tried too little after the heal to judge it"
+    ))
+}
+
 /// Counts the excuses, as in `tolerated: 2 known-failure, 1 vacuous-run`. Returns `None` if none was used.
 pub(crate) fn excuses(excuses: &Excuses) -> Option<String> {
     let counts = Vec::from_iter(excuses.iter().map(|(excuse, uses)| format!("{uses} {}", excuse.name())));

@@ -56,7 +56,7 @@ pub enum FailureKind {
         /// The clients that were still running.
         clients: Vec<String>,
     },
-    /// `liveness:no-progress`: clients completed no operation after the heal, or no write.
+    /// `liveness:no-progress`: after the heal, a client, a key or a kind of operation did not succeed again.
     NoProgress {
         /// The names of these clients.
         clients: Vec<String>,

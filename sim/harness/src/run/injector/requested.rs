@@ -22,6 +22,7 @@ use super::rule::MatchListener;
 use super::targets::Involved;
 use super::{Injector, Origin, Rule, watch_of};
 use crate::document::from_toml;
+use crate::scenario::plan::FOREVER_NS;
 use crate::scenario::roster::Roster;
 use crate::scenario::target::Targets;
 use crate::scenario::{FaultRule, Plan};
@@ -195,17 +196,22 @@ impl Injector {
         }
     }
 
-    /// See [`Control::healthy_since`](crate::run::control::Control::healthy_since).
+    /// Returns when the last fault before `at_ns` ended, or 0 without one, and `None` if a fault was active at `at_ns`.
+    /// Both times are virtual nanoseconds. A permanent failure counts only when it begins, and a restart by a
+    /// supervisor does not count.
     pub(crate) fn healthy_since(&self, at_ns: u64) -> Option<u64> {
         let mut since = 0;
         for injected in self.state.borrow().injected.iter().filter(|injected| injected.at_ns <= at_ns) {
-            if !injected.fault.damages().is_empty() {
-                return None;
-            }
-            let lasts = if injected.fault.is_momentary() { 0 } else { injected.lasts? };
+            let is_instant = injected.fault.is_momentary() || injected.lasts == Some(FOREVER_NS);
+            let lasts = if is_instant { 0 } else { injected.lasts? };
             since = since.max(injected.at_ns.saturating_add(lasts));
         }
         (since <= at_ns).then_some(since)
+    }
+
+    /// Whether a fault has destroyed durable data, which no heal restores.
+    pub(crate) fn has_destroyed_data(&self) -> bool {
+        self.state.borrow().injected.iter().any(|injected| !injected.fault.damages().is_empty())
     }
 
     /// The virtual time at which the last fault was injected, in nanoseconds.

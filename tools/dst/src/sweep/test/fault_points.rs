@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use seedbed::fault_points::SEEDS_PER_BASELINE;
+use seedbed::system::Excuse;
 use serde::Serialize;
 
 use super::driver::{Test, TestDriver};
@@ -88,6 +89,15 @@ impl<'a> TestDriver<'a> {
     }
 }
 
+/// The note on the runs that have ended before their history showed whether the system recovers.
+fn unconfirmed_recoveries(runs: u64) -> String {
+    format!(
+        "{} tried too little after the last fault to show that all operations succeed again; heal the faults, and keep \
+         the clients working for 30 virtual seconds",
+        count(runs, "run")
+    )
+}
+
 impl TestResult {
     /// Adds how many faults the runs of a cluster test have met, with a note if a pass covers little.
     pub(super) fn add_fault_counts(&mut self, case: Case<'_>, runs: &Runs<'_>) {
@@ -101,6 +111,9 @@ impl TestResult {
         }
         if case.suite.is_plain_build && runs.baselines.iter().any(|points| *points > SAMPLE) {
             self.caveats.push("these are a fixed sample; `dst test` tries all fault points".to_owned());
+        }
+        if let Some(&unconfirmed) = self.excuses.get(&Excuse::UnconfirmedRecovery) {
+            self.caveats.push(unconfirmed_recoveries(unconfirmed));
         }
         if runs.with_swarm > 0 && runs.disturbed * RUNS_PER_DISTURBANCE <= runs.with_swarm {
             self.caveats.push(format!(

@@ -61,7 +61,10 @@ fn a_run_that_dies_when_it_is_made_again_keeps_its_trace_up_to_there() {
     assert_eq!(all, expected);
     let (some, readme) = files("only without a trace");
     // Shrinking records no logs, so it does not meet the abort.
-    assert_eq!(some, [".dst-bundle", "README.md", "minimal.toml", "report.json", "run.html", "scenario.toml", "trace.txt"]);
+    assert_eq!(
+        some,
+        [".dst-bundle", "README.md", "minimal.toml", "report.json", "run.html", "scenario.toml", "trace.txt"]
+    );
     assert!(readme.contains("when it was repeated the run failed with `process:abort"), "{readme}");
     ended.says("when it was repeated");
     assert_eq!(fs::read_dir(project.path("bugs")).unwrap().count(), 3, "nothing is left beside the bundles");

@@ -201,6 +201,7 @@ fn verdict(summary: &Summary, is_verbose: bool) -> String {
         text.extend(checked::lines(summary).into_iter().map(|line| line + "\n"));
     }
     text.extend(checked::hidden_anomalies(&summary.excuses).map(|line| line + "\n"));
+    text.extend(checked::unconfirmed_recoveries(&summary.excuses).map(|line| line + "\n"));
     if is_verbose {
         text.extend(checked::excuses(&summary.excuses).map(|line| line + "\n"));
     }

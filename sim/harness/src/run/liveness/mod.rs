@@ -2,14 +2,25 @@
 //!
 //! The explanation of such a failure lists the operations that each client has tried, the nodes that have answered it,
 //! and what the programs are doing.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `attempts` | which operations count as answered |
+//! | `streaks` | when a key, a client or a kind of operation is stuck |
+//! | `parts` | applies that rule to scenarios and to cluster tests |
 
+mod attempts;
+mod parts;
+mod streaks;
+
+pub(super) use parts::await_parts;
 use seedbed_core::api::history::{self, Entry, OpClass};
 use seedbed_core::base::{Failure, FailureKind, NodeId, Phase, Time};
 use seedbed_core::world;
 
 use super::clients::Running;
 use super::prepare::Prepared;
-use crate::system::faults::quiet_ends_ns;
+use crate::system::faults::{has_failed_permanently, quiet_ends_ns};
 
 /// The number of programs that an explanation describes.
 const MAX_PROGRAMS: usize = 5;
@@ -47,7 +58,7 @@ pub(super) fn await_workloads(run: &Prepared<'_>, mut deadline: u64, running: &R
     fail(FailureKind::Unfinished { phase, clients }, text);
 }
 
-/// After the heal each client that is still running must complete an operation.
+/// After the heal each client that is still running must complete an operation, unless its servers have failed forever.
 pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
     let healed = world::now();
     let waiting = || -> Vec<NodeId> {
@@ -56,7 +67,10 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
     };
     let watch = Watch::begin();
     let is_live = run_watching_progress(run, healed + quiet.nanos(), &|| waiting().is_empty());
-    let stuck = waiting();
+    let mut stuck = waiting();
+    if stuck.len() < main.clients.borrow().len() {
+        stuck.retain(|&client| !watch.has_only_lost_servers(client));
+    }
     if stuck.is_empty() || world::has_failed() {
         return;
     }
@@ -155,6 +169,14 @@ impl Watch {
     /// Starts now.
     fn begin() -> Watch {
         world::with(|world| Watch { since: world.kernel.now, sent: world.net.sent() })
+    }
+
+    /// Whether a client has sent something since the watch began, and all of it to nodes that have failed forever.
+    fn has_only_lost_servers(&self, client: NodeId) -> bool {
+        let sent_now = world::with(|world| world.net.sent());
+        let is_used = |to: &usize| sent_now[client.index()][*to] > self.sent[client.index()][*to];
+        let servers = Vec::from_iter((0..sent_now.len()).filter(is_used).map(|to| NodeId::new(to as u16)));
+        !servers.is_empty() && servers.into_iter().all(has_failed_permanently)
     }
 
     /// One line for each client: its operations since the watch began.
