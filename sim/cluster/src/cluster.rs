@@ -247,6 +247,23 @@ impl Cluster {
         call(json!({ "is_up": node.name() })) == true
     }
 
+    /// Returns whether a [swarm](crate::Swarm::permanent_failures) or a scenario file has disabled a node forever. No
+    /// heal brings such a node back, so the last assertions of a test must skip it.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn has_caught_up(node: Node) -> bool { true }
+    /// # fn test(cluster: Cluster, nodes: Vec<Node>) {
+    /// for node in nodes {
+    ///     assert!(cluster.has_failed_permanently(node) || has_caught_up(node));
+    /// }
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn has_failed_permanently(&self, node: Node) -> bool {
+        call(json!({ "has_failed_permanently": node.name() })) == true
+    }
+
     /// Waits until a node listens on a TCP port, or has bound a UDP port.
     ///
     /// # Panics

@@ -26,7 +26,8 @@ impl Fault {
         Fault(call(json!({ "inject": faults })).as_u64().expect("the reply is a number"))
     }
 
-    /// Undoes the faults, and waits for the nodes that this boots. It has no effect on faults that are over.
+    /// Undoes the faults, and waits for the nodes that this boots. It has no effect on faults that are over, or on
+    /// [permanent failures](crate::Swarm::permanent_failures).
     ///
     /// ```
     /// # use seedbed_test::*;

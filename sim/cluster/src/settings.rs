@@ -175,6 +175,9 @@ settings! {
         corruption: impl Into<Affected> => affected,
         /// The loss of a whole disk.
         wipes: impl Into<Affected> => affected,
+        /// In a tenth of the seeds, a minority of the nodes loses power, is isolated or is paused, and stays so after
+        /// the heal. The others must make progress. See [`has_failed_permanently`](crate::Cluster::has_failed_permanently).
+        permanent_failures: impl Into<Affected> => affected,
         /// The largest drift of a clock, in parts per million.
         drift_ppm: u32 => Value::from,
         /// The largest offset of a wall clock.

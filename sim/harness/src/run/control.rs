@@ -201,7 +201,7 @@ impl Control<'_> {
         Ok(())
     }
 
-    /// Ends these rules, and undoes their faults.
+    /// Ends these rules, and undoes their faults, except for those with `for = "forever"`.
     pub fn heal(&self, rules: &Rules) {
         self.prepared.injector.heal_rules(rules.0.clone());
     }

@@ -24,7 +24,7 @@ pub const TIMED_OUT: &str = "timeout";
 pub const LEAKED: &str = "leak";
 
 /// The version of the protocol between `dst` and the crate `seedbed-test`.
-pub const CLUSTER_PROTOCOL: u32 = 3;
+pub const CLUSTER_PROTOCOL: u32 = 4;
 
 /// The event with which a cluster test begins.
 pub const CLUSTER_BEGAN: &str = "test.cluster";

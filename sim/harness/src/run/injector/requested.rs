@@ -180,7 +180,7 @@ impl Injector {
         rules.first().map(summarize)
     }
 
-    /// Keeps these rules from firing again, and undoes their faults.
+    /// Keeps these rules from firing again, and undoes their faults, except for the permanent ones.
     pub(crate) fn heal_rules(&self, rules: Range<usize>) {
         let mut state = self.state.borrow_mut();
         for rule in &mut state.rules[rules.clone()] {
@@ -188,7 +188,7 @@ impl Injector {
         }
         state.nemeses.retain(|_, nemesis| !rules.contains(&nemesis.alternative.rule));
         state.prune_endings();
-        let ids = state.active_ids(|active| rules.contains(&active.alternative.rule));
+        let ids = state.active_ids(|active| rules.contains(&active.alternative.rule) && !active.is_permanent());
         drop(state);
 
         for id in ids {

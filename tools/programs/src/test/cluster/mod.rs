@@ -32,7 +32,8 @@ use seedbed::fs::FileSystem;
 use seedbed::history::Op;
 use seedbed::sync::Notify;
 use seedbed::system::{
-    INVARIANT, ObligationKind, Witness, note_attempts, note_effects, note_required, with_evidence, with_recording,
+    INVARIANT, ObligationKind, Witness, has_failed_permanently, note_attempts, note_effects, note_required,
+    with_evidence, with_recording,
 };
 use seedbed::{Time, event, node, task};
 use seedbed_linux::program::{Replies, handle_requests};
@@ -229,6 +230,7 @@ impl TestCluster {
 
             // These calls return a value.
             Call::IsUp(name) => return Ok(self.server(&name)?.is_up().into()),
+            Call::HasFailedPermanently(name) => return Ok(has_failed_permanently(self.server(&name)?.id).into()),
             Call::Inject(faults) => return Ok(self.inject(faults).await?.into()),
             Call::FaultPoints(settings) => return Ok(self.begin_marked_part(settings).await?.into()),
             Call::Invoke(invocation) => return Ok(self.invoke(invocation).await?.into()),

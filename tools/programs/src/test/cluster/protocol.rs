@@ -55,6 +55,7 @@ pub(super) enum Call {
     Supervise(String),
     AllowPanics(String),
     IsUp(String),
+    HasFailedPermanently(String),
     AwaitPort {
         name: String,
         port: u16,
