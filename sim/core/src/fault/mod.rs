@@ -128,7 +128,8 @@ pub enum Fault<N> {
         answer: DnsAnswer,
     },
     /// Fails the one system call that has triggered the rule, whose `when` must have `syscall_entry`. The value is the
-    /// name of an error that Linux could return there, such as `ENOSPC`.
+    /// name of an error that Linux could return there, such as `ENOSPC`. As on Linux, a sync that fails with `EIO` drops
+    /// dirty pages, so a second sync succeeds without saving them.
     Errno(String),
     /// In a cluster test, drops the cancellable future whose event `test.await` has triggered the rule, if it is on one
     /// of these nodes.

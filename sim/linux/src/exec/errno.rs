@@ -8,7 +8,7 @@ use seedbed_core::api::node;
 use seedbed_core::base::Errno;
 use seedbed_core::observation::errnos::{Circumstance, EnteredCall};
 
-use crate::abi::errno::{self, ECONNRESET, EPIPE, ETIMEDOUT};
+use crate::abi::errno::{self, ECONNRESET, EIO, EPIPE, ETIMEDOUT};
 use crate::abi::{Fd, Result, Sysno};
 use crate::fd::socket::inet::InetSocket;
 use crate::fd::{Object, OpenFile};
@@ -80,6 +80,13 @@ fn circumstances_of(file: &OpenFile) -> Vec<Circumstance> {
 #[cold]
 pub(super) async fn fail(thread: &Thread, call: Sysno, args: [usize; 6], name: &str) -> Result {
     let error = errno::named(name).expect("the injector has checked the name");
+    // A sync reports `EIO` because the writeback has failed, after which Linux counts the pages as clean.
+    if error == EIO
+        && matches!(call, Sysno::fsync | Sysno::fdatasync)
+        && let Object::Regular(regular) = &thread.open_file(Fd(args[0] as i32))?.object
+    {
+        regular.file.fail_sync().await?;
+    }
     let must_perform_call = match call {
         // close(2) releases the descriptor whatever it returns.
         Sysno::close => true,

@@ -9,6 +9,7 @@ use super::open::{Access, OpenOptions};
 use super::{on_disk, request};
 use crate::api::time::wall_clock;
 use crate::base::NodeId;
+use crate::base::seed::Purpose;
 use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::devices::disk::{
     Attributes, Content, Entry, Handle, Inode, Metadata, SyncKind, Synced, WriteStamp, os_error,
@@ -412,6 +413,25 @@ impl File {
                 world.effects.sync_errors += 1;
                 world.record_disk_fault("sync reported the failure of another handle", &self.path);
             }
+            Err(os_error(libc::EIO))
+        })
+        .await
+    }
+
+    /// A sync that fails at once with `EIO`, for the fault `errno`. Some dirty pages are dropped, and the next sync of
+    /// each other handle reports the failure too.
+    #[doc(hidden)]
+    pub async fn fail_sync(&self) -> io::Result<()> {
+        let _turn = self.inode.syncs.lock().await;
+        self.with(|world, inode| {
+            let draw = world.seed.key(Purpose::Nemesis, "failed sync").draw(world.faults.injected.into(), inode.number);
+            let since = world.disk().written();
+            inode.content.borrow_mut().begin_sync(since, None);
+            let what = self.end_sync(world, Synced::Failed(draw));
+            inode.content.borrow_mut().evicts_without_damage = true;
+            world.record_disk_op("sync", inode.number, what, || self.path.to_string());
+            world.record_disk_fault("sync failed", &self.path);
+            self.handle.reports_failure(true);
             Err(os_error(libc::EIO))
         })
         .await

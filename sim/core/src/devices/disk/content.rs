@@ -75,6 +75,8 @@ pub struct Content {
     pub(super) syncing: Option<RunningSync>,
     /// When the cache evicts the pages that a failed sync dropped, in nanoseconds of true time.
     pub evict_at: Option<u64>,
+    /// Whether that eviction leaves all blocks readable. The fault `errno` stands for one error, and causes no other.
+    pub evicts_without_damage: bool,
     /// The first sectors of the evicted pages that cannot be read.
     pub(super) unreadable: BTreeSet<u64>,
     pub(super) extents: Extents,
@@ -92,6 +94,7 @@ impl Content {
             flipped: BTreeMap::new(),
             syncing: None,
             evict_at: None,
+            evicts_without_damage: false,
             unreadable: BTreeSet::new(),
             extents: Extents::new(space),
         }

@@ -225,6 +225,7 @@ impl Content {
         self.lengths.clear();
         self.syncing = None;
         self.evict_at = None;
+        self.evicts_without_damage = false;
     }
 }
 

@@ -202,7 +202,8 @@ impl Content {
     pub(crate) fn evict(&mut self) -> u64 {
         let due = self.evict_at.take();
         let model = self.extents.space.model;
-        let loses_blocks = due.is_some_and(|at| model.does(Behaviour::DroppedBlockUnreadable, Draw(at)));
+        let may_damage = !std::mem::take(&mut self.evicts_without_damage);
+        let loses_blocks = may_damage && due.is_some_and(|at| model.does(Behaviour::DroppedBlockUnreadable, Draw(at)));
         let dropped = self.shadows.iter().filter(|(_, shadow)| shadow.is_dropped());
         let dropped: Vec<u64> = dropped.map(|(&sector, _)| sector).collect();
         for &sector in &dropped {
