@@ -44,17 +44,21 @@ impl List {
             Site::Sent(message) => {
                 self.seen.clear();
                 faults.extend(self.power_losses(message.from, part));
+                faults.extend(part.kill(message.from));
             }
             Site::Delivered(message) => {
                 self.seen.clear();
                 faults.extend(self.message_faults(position, message, part));
                 faults.extend(self.power_losses(message.to, part));
             }
-            Site::CallExit(call) => faults.extend(self.power_losses(call.node, part)),
+            Site::CallExit(call) => {
+                faults.extend(self.power_losses(call.node, part));
+                faults.extend(part.kill(call.node));
+            }
             Site::CallEntry(call) if settings.disk_errors && !part.spares(call.node) => {
                 faults.push(PointFault::Errno(call.node));
                 // A failed `open` leaves nothing to write to, and so cannot be ignored.
-                if call.name != "open" && part.can_lose_power(call.node) {
+                if call.name != "open" && part.can_crash(call.node) {
                     faults.push(PointFault::ErrnoAndPowerLoss(call.node));
                 }
             }
@@ -77,12 +81,13 @@ impl List {
         let long = part.settings.delay;
         let halvings = self.key.draw(position, 0).between(1, MAX_HALVINGS);
         let short = Time::from_nanos(long.nanos() >> halvings);
-        let loss = if message.is_on_tcp { PointFault::Reset } else { PointFault::Drop };
-        vec![loss, PointFault::Delay(short), PointFault::Delay(long)]
+        let losses: &[PointFault] =
+            if message.is_on_tcp { &[PointFault::Reset, PointFault::Close] } else { &[PointFault::Drop] };
+        [losses, &[PointFault::Delay(short), PointFault::Delay(long)]].concat()
     }
 
     fn power_losses(&mut self, node: NodeId, part: &Part) -> Vec<PointFault> {
-        if !part.can_lose_power(node) || !world::with(|world| world.kernel.is_up(node)) {
+        if !part.can_crash(node) {
             return Vec::new();
         }
         let states = match world::with(|world| distinct_states(world.disk_of(node))) {
@@ -131,9 +136,13 @@ fn distinct_states(disk: &Disk) -> Option<BTreeMap<u64, usize>> {
 }
 
 impl Part {
-    fn can_lose_power(&self, node: NodeId) -> bool {
+    fn can_crash(&self, node: NodeId) -> bool {
         let is_client = world::with(|world| world.nodes[node.index()].role == world.nodes[self.client.index()].role);
-        self.settings.crashes && !is_client && !self.spares(node)
+        self.settings.crashes && !is_client && !self.spares(node) && world::with(|world| world.kernel.is_up(node))
+    }
+
+    fn kill(&self, node: NodeId) -> Option<PointFault> {
+        self.can_crash(node).then_some(PointFault::Kill(node))
     }
 
     fn spares(&self, node: NodeId) -> bool {

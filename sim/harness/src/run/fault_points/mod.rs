@@ -100,7 +100,7 @@ pub struct Listed {
 /// A marked part that has not ended yet.
 struct Part {
     settings: Settings,
-    /// The node of the test itself. Neither it nor another node with its role can lose power.
+    /// The node of the test itself. Neither it nor another node with its role can lose power or be killed.
     client: NodeId,
     name_message: fn(&[u8]) -> String,
     injector: Weak<Injector>,

@@ -15,7 +15,7 @@ use super::site::{ERRNO, Site};
 use crate::run::injector::Injector;
 use crate::system::{Excuse, note_excuse};
 
-/// How long a node stays without power.
+/// How long a node stays down.
 const DOWNTIME: Duration = Duration::from_millis(100);
 
 /// The time from a power loss until the peers of the node find its connections reset.
@@ -32,9 +32,13 @@ pub(super) struct Point {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) enum PointFault {
     Reset,
+    /// The receiver sees the end of the stream in place of the message, as when a proxy closes the connection.
+    Close,
     Drop,
     Delay(Time),
     PowerLoss(NodeId, CrashState),
+    /// Unlike a power loss, it keeps the unsynced data, and closes the connections of the node in an orderly way.
+    Kill(NodeId),
     Errno(NodeId),
     /// A node that ignores the error still has the data in memory, so only a restart shows what it has acknowledged.
     ErrnoAndPowerLoss(NodeId),
@@ -60,6 +64,8 @@ impl Point {
         injector.leave_marked_setup();
         let (fault, lasts) = match self.fault {
             PointFault::Reset => (Fault::Message(MessageFault::Reset), Duration::ZERO),
+            PointFault::Close => (Fault::Message(MessageFault::Close), Duration::ZERO),
+            PointFault::Kill(node) => (Fault::Kill(vec![node.name()]), DOWNTIME),
             PointFault::Drop => (Fault::Message(MessageFault::Drop), Duration::ZERO),
             PointFault::Delay(delay) => (Fault::Message(MessageFault::Delay), delay.duration()),
             PointFault::Cancel(node) => (Fault::Cancel(vec![node.name()]), Duration::ZERO),
@@ -120,20 +126,22 @@ fn reset_connections_later(node: NodeId, client: NodeId) {
 impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let site = &self.site;
+        let moment = match site {
+            Site::Sent(_) => "after sending",
+            Site::Delivered(_) => "before reading",
+            _ => "after",
+        };
         match self.fault {
             PointFault::Reset => write!(f, "{site} was lost in a connection reset"),
+            PointFault::Close => write!(f, "{site} was lost in an orderly close of its connection"),
             PointFault::Drop => write!(f, "{site} was lost"),
             PointFault::Delay(delay) => write!(f, "{site} was delayed by up to {}", delay.rounded()),
             PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node) => {
                 write!(f, "{site} on {} failed with {ERRNO}", node.name())
             }
             PointFault::Cancel(node) => write!(f, "{} dropped {site}", node.name()),
+            PointFault::Kill(node) => write!(f, "{} was killed {moment} {site}", node.name()),
             PointFault::PowerLoss(node, state) => {
-                let moment = match site {
-                    Site::Sent(_) => "after sending",
-                    Site::Delivered(_) => "before reading",
-                    _ => "after",
-                };
                 let outcome = match state {
                     CrashState::Only => "",
                     CrashState::AllLost => ", and kept none of its unsynced changes",
