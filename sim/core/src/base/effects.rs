@@ -132,6 +132,8 @@ effects! {
     idle_faults => "fault.idle",
     /// Panics after which a supervisor restarted the node.
     panics_restarted => "panic.restarted",
+    /// Panics with which a node has reacted to the disk error of a fault point.
+    panics_at_disk_error => "panic.at_disk_error",
     /// Exits of programs after which a supervisor restarted the node.
     exits_restarted => "exit.restarted",
     /// Panics in the destructors of crashed nodes. A real computer would not run these destructors.

@@ -41,6 +41,7 @@
 mod addresses;
 pub(crate) mod caller;
 mod context;
+mod disk_error;
 mod disks;
 mod drive;
 mod events;
@@ -80,7 +81,7 @@ pub(crate) use interception::{announce_sends, announce_write};
 pub use invariants::{assert_in_poll, assert_invariants};
 pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
-pub use nodes::{RoleMain, RunningProgram, programs, server_processes};
+pub use nodes::{Awaits, RoleMain, RunningProgram, ThreadState, programs, server_processes};
 pub use occurrences::{announce_occurrence, listen_to_occurrences, stop_watching_messages, watch};
 pub use outputs::Outputs;
 pub use panics::guarded;
@@ -217,8 +218,10 @@ pub struct Faults {
     pub cancellable: Option<(NodeId, String)>,
     /// The state that the next fault `crash` leaves, in place of a drawn one.
     pub crash_state: Option<ChosenState>,
-    /// A node, and the one incarnation of it that may panic, and is restarted after an exit even without a supervisor.
-    pub may_exit: Option<(NodeId, u32)>,
+    /// The disk error of a fault point, at which a node may stop.
+    pub disk_error: Option<disk_error::DiskError>,
+    /// The panics of programs that have not failed the run: the first description for each place in the source.
+    pub excused_panics: crate::base::collections::Map<String, String>,
     /// The factor of the fault `load`.
     pub(crate) load: load::Load,
     /// Whether the current poll has had an event or an invocation.

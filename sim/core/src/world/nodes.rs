@@ -8,7 +8,7 @@ use super::{DnsAnswer, World};
 use crate::base::collections::Map;
 use crate::base::seed::{Key, Purpose};
 use crate::base::wait_queue::{ANY, WaitQueue};
-use crate::base::{GroupId, HostNumber, NodeId};
+use crate::base::{Addr, GroupId, HostNumber, NodeId};
 use crate::devices::disk::Disk;
 use crate::devices::net::Sockets;
 use crate::kernel::BoxFuture;
@@ -34,11 +34,38 @@ pub trait RunningProgram {
     /// What its threads are doing, unless it has ended.
     fn describe(&self, node: NodeId) -> Option<String>;
 
+    /// The threads of all its processes.
+    fn threads(&self) -> Vec<ThreadState>;
+
     /// The whole stack of each thread of each of its processes.
     fn stacks(&self) -> String;
 
     /// Panics unless the invariants hold for all processes of its node, which is the running one.
     fn assert_invariants_of_node(&self);
+}
+
+/// A thread of a program at one moment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct ThreadState {
+    /// Its id on its node.
+    pub id: i32,
+    /// The simulated work that it has done. It stays the same while the thread waits.
+    pub steps: u64,
+    /// Whether it continues without an outside event: it is running, or its wait has a timeout.
+    pub continues_alone: bool,
+    /// What it waits for.
+    pub awaits: Awaits,
+}
+
+/// What would end the wait of a thread.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Awaits {
+    /// The other end of a connection, which sends something or makes room.
+    Peer(Addr),
+    /// A new connection, a datagram, or an event on any of several descriptors.
+    Input,
+    /// Anything else, such as a lock or the end of a sleep.
+    Other,
 }
 
 /// The programs that run on a node.

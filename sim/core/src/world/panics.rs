@@ -167,16 +167,10 @@ pub(super) fn in_task(panic: &Panic) {
     });
 }
 
-/// Whether the running incarnation of a node has had the disk error of a fault point, to which it may react by
-/// stopping.
-pub fn may_exit(world: &World, node: NodeId) -> bool {
-    world.faults.may_exit == Some((node, world.kernel.incarnation(node)))
-}
-
 /// A node panicked. That fails the run, unless the node has a supervisor: the driver kills it and starts it again.
 pub fn end(world: &mut World, node: NodeId, failure: Failure) {
     world.record(node, Kind::Panic, |_| failure.explanation.clone());
-    if world.node(node).is_supervised || may_exit(world, node) {
+    if world.node(node).is_supervised || world.has_had_disk_error(node) {
         world.effects.panics_restarted += 1;
         return world.restart_later(node, failure.explanation);
     }

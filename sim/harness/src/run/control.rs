@@ -12,6 +12,7 @@ use seedbed_core::base::{Diagnostic, NodeId};
 use seedbed_core::devices::disk::FileSystem;
 pub use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::world::{self, Crash, Passthrough, RoleMain};
+pub use seedbed_core::world::{Awaits, ThreadState};
 
 use super::injector::Origin;
 use super::prepare::Prepared;
@@ -56,6 +57,11 @@ pub async fn between_steps<T: 'static>(work: impl FnOnce(&Control<'_>) -> T + 's
 /// The ports of a node on which a TCP socket listens, or to which a UDP socket is bound.
 pub fn open_ports(node: NodeId) -> Vec<u16> {
     world::with(|world| world.open_ports(node))
+}
+
+/// The threads of all programs on a node.
+pub fn threads(node: NodeId) -> Vec<ThreadState> {
+    world::programs(node).iter().flat_map(|program| program.threads()).collect()
 }
 
 /// The incarnation of a node, if it is up.

@@ -134,6 +134,7 @@ impl Judged<'_> {
 
         let uses = [
             (Excuse::RestartedPanic, ended.count("panic.restarted")),
+            (Excuse::PanicAtDiskError, ended.count("panic.at_disk_error")),
             (Excuse::RestartedExit, ended.count("exit.restarted")),
             (Excuse::AllowedPanics, u64::from(run.plan.run.panics == Panics::Allow)),
         ];

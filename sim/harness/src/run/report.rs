@@ -157,6 +157,8 @@ pub struct ProgramsReport {
     /// The number of [replies that matched no pattern](seedbed_core::api::history::note_unmatched_reply) after the
     /// setup phase, by shape.
     pub unmatched_replies: BTreeMap<String, u64>,
+    /// The panics of Rust programs that have not failed the run: the first description for each `FILE:LINE`.
+    pub excused_panics: BTreeMap<String, String>,
     /// The assertions that programs declared as required in at least one run, and that this run did not hit.
     pub missed_probes: Vec<MissedProbe>,
     /// The preemptions of programs at breakpoints and system calls, if the run has failed. The list is empty if there
@@ -338,6 +340,7 @@ impl Judged<'_> {
             programs.breakpoint_hits = world.host.breakpoint_hits;
             programs.choices = world.host.choices;
             programs.hints = std::mem::take(&mut world.host.hints);
+            programs.excused_panics = std::mem::take(&mut world.faults.excused_panics).into_iter().collect();
             programs.declined = world.host.declined.drain(..).collect();
             programs.probed = std::mem::take(&mut world.host.probed);
             if has_failed {

@@ -49,9 +49,11 @@ excuses! {
         "The exit of a server.",
         "Its role has `restart_on_exit`, and its output names no known cause.";
     AllowedPanics = "allowed-panics",
-        "The panics of programs in a run. They are not detected, so each such run counts once.",
-        "The scenario has `panics = \"allow\"`, a cluster test calls `allow_panics_on`, or a fault point has failed a \
-         call on a file.";
+        "The panics of programs in a run. Not all can be detected, so each such run counts once.",
+        "The scenario has `panics = \"allow\"`, or a cluster test calls `allow_panics_on`.";
+    PanicAtDiskError = "panic-at-disk-error",
+        "A panic of a node after a fault point has failed its call on a file.",
+        "Its message quotes the error, or the node has not carried on. An assertion must precede its next message.";
 
     // Liveness.
     UnconfirmedRecovery = "unconfirmed-recovery",

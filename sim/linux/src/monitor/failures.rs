@@ -59,7 +59,7 @@ pub(super) fn allows_panics(process: &Process) -> bool {
     // A restart at the panic of one thread would hide what the others do next, such as waiting for its poisoned lock.
     let is_allowed_on_node = |world: &mut World| {
         let node = world.kernel.here();
-        world.node(node).allows_panics || world::panics::may_exit(world, node)
+        world.node(node).allows_panics || world.has_had_disk_error(node)
     };
     process.program().allows_panics || world::with(is_allowed_on_node)
 }
@@ -164,7 +164,7 @@ pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
     let process = &thread.process;
     if signal.is_crash && signal.signal != libc::SIGABRT {
         // An abort is a way to stop at a disk error, but a bad access is not.
-        world::with(|world| world.faults.may_exit = None);
+        world::with(|world| world.faults.disk_error = None);
     }
     let is_allowed = if process.is_main() { process.program().allows_crashes } else { allows_panics(process) };
     if signal.is_crash && !is_allowed {

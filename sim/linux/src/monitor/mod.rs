@@ -23,13 +23,14 @@ pub(crate) mod leaks;
 mod panics;
 pub(crate) mod runtimes;
 mod sanitizers;
+mod waits;
 
 use std::fmt::Write;
 use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed_core::base::{NodeId, Time};
-use seedbed_core::world::{self, RunningProgram};
+use seedbed_core::world::{self, RunningProgram, ThreadState};
 
 use crate::abi::signal::{SigInfo, set_of};
 use crate::abi::socket::Address;
@@ -101,6 +102,10 @@ impl RunningProgram for ProcessTree {
         let processes = self.processes();
         let texts = Vec::from_iter(processes.iter().take(MAX_LISTED).map(|process| describe(process, node)));
         Some(texts.join("\n") + &failures::last_lines(processes.first()?))
+    }
+
+    fn threads(&self) -> Vec<ThreadState> {
+        self.processes().iter().flat_map(|process| process.threads()).map(|thread| waits::state_of(&thread)).collect()
     }
 
     fn stacks(&self) -> String {

@@ -7,10 +7,12 @@
 //! words has no such pointer.
 
 use loader::Frame;
+use seedbed_core::api::node;
 use seedbed_core::base::failure::{ProgramFailure, short};
+use seedbed_core::world;
 
 use super::backtraces::{self, is_file_of_std, is_own, show};
-use super::failures::{allows_panics, fail_node};
+use super::failures::{fail_node, shown_line};
 use crate::fd::console::printable;
 use crate::process::{ExitStatus, Thread};
 
@@ -30,6 +32,10 @@ const PANIC_FRAME: &str = "__rust_end_short_backtrace";
 
 /// The exit code of a Rust program whose main thread has panicked.
 const PANIC_EXIT_CODE: u8 = 101;
+
+/// Why a panic after the disk error of a fault point is not excused.
+const NO_REACTION: &str = "\n  the node had carried on after its disk error; to stop because of that error, exit, or quote \
+                           the error in the panic message";
 
 /// A panic as it was printed.
 #[derive(Debug, PartialEq)]
@@ -62,7 +68,7 @@ impl<'a> Panic<'a> {
 /// std writes a long report in several pieces, and older releases do so for every report. Other threads may print in
 /// between, so each thread collects its own pieces.
 pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
-    if allows_panics(&thread.process) {
+    if thread.process.program().allows_panics {
         return print();
     }
     let mut text = thread.unfinished.output.take();
@@ -79,7 +85,7 @@ pub(super) fn print(thread: &Thread, bytes: &[u8], print: &dyn Fn()) {
                 is_finished = false;
             } else if let Some(frames) = frames_of(thread, &panic) {
                 print();
-                return fail_panicked(thread, &panic, &frames);
+                return handle_panic(thread, &panic, &frames);
             }
         }
     }
@@ -122,10 +128,30 @@ fn is_location(thread: &Thread, address: usize, panic: &Panic<'_>) -> bool {
     file.is_ok_and(|file| file == panic.file.as_bytes())
 }
 
+/// Fails the node, unless the panic is excused. An excused panic takes its course: a restart of the whole process would
+/// hide what the other threads do next, such as waiting for a poisoned lock.
+#[cold]
+fn handle_panic(thread: &Thread, panic: &Panic<'_>, frames: &[Frame]) {
+    let node = node::this();
+    let has_had_disk_error = world::with(|world| world.has_had_disk_error(node));
+    let is_allowed = world::with(|world| world.node(node).allows_panics);
+    let is_excused = is_allowed || world::with(|world| world.excuses_panic_after_disk_error(node, panic.message));
+
+    if is_excused || world::with(|world| world.node(node).is_supervised) {
+        let place = format!("{}:{}", short(panic.file), panic.line);
+        let message = shown_line(panic.message.lines().next().unwrap_or_default());
+        let text = format!("{} panicked at {place}: {message}", node.name());
+        world::with(|world| _ = world.faults.excused_panics.entry(place).or_insert(text));
+    }
+    if !is_excused {
+        fail_panicked(thread, panic, frames, if has_had_disk_error { NO_REACTION } else { "" });
+    }
+}
+
 /// Fails the node because of a panic. As for a native panic, the signature has the file, and the identity adds the
 /// line. If the panic is located in std, these are taken from the program's innermost frame.
 #[cold]
-fn fail_panicked(thread: &Thread, Panic { file, line, column, message }: &Panic<'_>, frames: &[Frame]) {
+fn fail_panicked(thread: &Thread, Panic { file, line, column, message }: &Panic<'_>, frames: &[Frame], remark: &str) {
     let caller = frames.iter().filter(|frame| is_own(frame)).find_map(|frame| frame.site.as_ref());
     let (blamed_file, blamed_line) = match caller {
         Some((caller_file, caller_line)) if is_file_of_std(file) => (caller_file.as_str(), caller_line),
@@ -133,7 +159,8 @@ fn fail_panicked(thread: &Thread, Panic { file, line, column, message }: &Panic<
     };
 
     let message = message.trim_end().lines().map(printable).collect::<Vec<_>>().join("\n  ");
-    let text = format!("panicked at {file}:{line}:{column}: {message}\n  in {}{}", thread.title(), show(frames));
+    let text =
+        format!("panicked at {file}:{line}:{column}: {message}\n  in {}{}{remark}", thread.title(), show(frames));
     let how = ProgramFailure::Panicked(Some(short(blamed_file).to_owned()));
     fail_node(&thread.process, how, Some(&blamed_line.to_string()), &text);
     thread.process.end(ExitStatus::Exited(PANIC_EXIT_CODE));

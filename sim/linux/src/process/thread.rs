@@ -256,6 +256,11 @@ impl Thread {
         self.context.borrow_mut()
     }
 
+    /// Whether it is in [`Thread::wait`].
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.call.is_blocked.get()
+    }
+
     /// The open file of a descriptor.
     #[inline]
     pub(crate) fn file(&self, fd: Fd) -> Result<Rc<OpenFile>> {

@@ -159,15 +159,17 @@ impl Control<'_> {
         let rule = injector.reserve_rule(RULE);
         let part = Part { settings, client, name_message, injector: Rc::downgrade(injector), rule };
         STATE.with_borrow_mut(|state| state.part = Some(Rc::new(part)));
-        let observer = |node: NodeId, occurrence: Occurrence<'_>| visit(|part| Site::of(node, occurrence, part));
-        injector.set_observer(Some((site::watch(), Rc::new(observer))));
+        injector.set_observer(Some((site::watch(), Rc::new(observe))));
         Ok(Rules(rule..rule + 1))
     }
 
     /// Ends the marked part. Its fault must still be [healed](Control::heal).
     pub fn end_fault_points(&self) {
         STATE.with_borrow_mut(|state| state.part = None);
-        self.prepared.injector.set_observer(None);
+        // After a disk error, the messages of a node still show whether it carries on.
+        if world::with(|world| world.faults.disk_error.is_none()) {
+            self.prepared.injector.set_observer(None);
+        }
     }
 }
 
@@ -211,9 +213,19 @@ pub fn announce_await(at: Await, report: impl FnOnce()) -> bool {
     world::with(|world| world.faults.cancellable.take()).is_none()
 }
 
-/// From now on, an exit of the node whose call has failed is a failure again.
-pub fn forbid_exit() {
-    world::with(|world| world.faults.may_exit = None);
+/// Whether the running incarnation of a node has had the disk error of a fault point, and so may be about to stop.
+pub fn has_had_disk_error(node: NodeId) -> bool {
+    world::with(|world| world.has_had_disk_error(node))
+}
+
+/// Follows what a node does after its disk error, and passes the sites on.
+fn observe(node: NodeId, occurrence: Occurrence<'_>) {
+    match occurrence {
+        Occurrence::Sent(seen) if seen.peer != node => world::with(|world| world.note_answer_after_disk_error(node)),
+        Occurrence::Delivered(seen) if seen.peer != node => world::with(|world| world.note_work_after_disk_error(node)),
+        _ => {}
+    }
+    visit(|part| Site::of(node, occurrence, part));
 }
 
 /// Lists the points of a site, or injects the fault of the run there.
@@ -240,7 +252,7 @@ impl State {
         let (&Stage::AwaitingMessage(node, ref sentence), Site::Sent(message)) = (&self.stage, site) else {
             return None;
         };
-        if message.from != node || !world::with(|world| world::panics::may_exit(world, node)) {
+        if message.from != node || !has_had_disk_error(node) {
             return None;
         }
         self.stage = Stage::Injected(format!("{sentence}, and {} lost power after sending {site}", node.name()));

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use super::Part;
 use super::site::{ERRNO, Site};
 use crate::run::injector::Injector;
-use crate::system::{Excuse, note_excuse};
 
 /// How long a node stays down.
 const DOWNTIME: Duration = Duration::from_millis(100);
@@ -70,9 +69,7 @@ impl Point {
             PointFault::Delay(delay) => (Fault::Message(MessageFault::Delay), delay.duration()),
             PointFault::Cancel(node) => (Fault::Cancel(vec![node.name()]), Duration::ZERO),
             PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node) => {
-                // To stop is a correct reaction to a disk error. To fail again after the restart is not.
-                world::with(|world| world.faults.may_exit = Some((node, world.kernel.incarnation(node))));
-                note_excuse(Excuse::AllowedPanics);
+                world::with(|world| world.note_disk_error(node));
                 (Fault::Errno(ERRNO.to_owned()), Duration::ZERO)
             }
             PointFault::PowerLoss(node, state) => return part.cut_power(node, state),

@@ -112,6 +112,9 @@ impl TestResult {
         if case.suite.is_plain_build && runs.baselines.iter().any(|points| *points > SAMPLE) {
             self.caveats.push("these are a fixed sample; `dst test` tries all fault points".to_owned());
         }
+        for (text, runs) in runs.excused_panics.values() {
+            self.caveats.push(format!("excused in {}: {text}", count(*runs, "run")));
+        }
         if let Some(&unconfirmed) = self.excuses.get(&Excuse::UnconfirmedRecovery) {
             self.caveats.push(unconfirmed_recoveries(unconfirmed));
         }

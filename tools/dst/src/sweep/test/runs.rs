@@ -8,6 +8,8 @@
 //! - A *presumed deadlock* is a test that has stayed blocked for long while other threads ran, and may only be waiting
 //!   for a long job. The run is in `failed` until a repetition with a higher limit refutes it.
 
+use std::collections::BTreeMap;
+
 use seedbed::system::Excuse;
 use seedbed::{Failure, FailureKind, Outcome, Report};
 use toolchains::test::{CLUSTER_BEGAN, is_test_leak, is_test_timeout};
@@ -63,6 +65,8 @@ pub(super) struct Runs<'a> {
     /// The number of runs in which a cluster test had a swarm, and of those in which that disturbed it.
     pub with_swarm: u64,
     pub disturbed: u64,
+    /// For each place of an excused panic, its first description and the number of runs that had it.
+    pub excused_panics: BTreeMap<String, (String, u64)>,
     /// Whether a presumed deadlock has remained with a higher limit.
     pub is_deadlock_confirmed: bool,
     /// The reports of the seeds that failed.
@@ -98,6 +102,7 @@ impl<'a> Runs<'a> {
             tried_points: 0,
             with_swarm: 0,
             disturbed: 0,
+            excused_panics: BTreeMap::new(),
             is_deadlock_confirmed: false,
             failed: Vec::new(),
             leaked: None,
@@ -125,6 +130,10 @@ impl<'a> Runs<'a> {
         if let Some(is_disturbed) = report.programs.is_disturbed {
             self.with_swarm += 1;
             self.disturbed += u64::from(is_disturbed);
+        }
+        for (place, text) in &report.programs.excused_panics {
+            let (_, runs) = self.excused_panics.entry(place.clone()).or_insert_with(|| (text.clone(), 0));
+            *runs += 1;
         }
         self.record(report);
     }

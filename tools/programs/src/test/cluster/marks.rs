@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::attempt::fail_as_vacuous;
-use seedbed::control::{self, Rules, between_steps};
+use seedbed::control::{self, Awaits, Rules, between_steps};
 use seedbed::fault_points::{self, Await, Settings};
 use seedbed::{NodeId, event, node, time};
 use toml::Table;
@@ -20,6 +20,9 @@ const SETTLING_TIME: Duration = Duration::from_secs(1);
 
 /// How long a node that had no port at the mark may take to open one. It may have been starting, or may never have one.
 const FIRST_PORT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long the heal waits for a node that is stopping after its disk error. Kubernetes grants 30 seconds by default.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A part with fault points that has not ended yet.
 pub(super) struct MarkedPart {
@@ -41,8 +44,19 @@ impl NodeAtMark {
         NodeAtMark { incarnation: control::incarnation(id), ports: control::open_ports(id).len() }
     }
 
-    /// If the node has booted since the mark, waits until it is ready.
+    /// Whether the node has had a disk error, and has stopped taking requests, so that it will probably exit.
+    fn is_draining(self, id: NodeId) -> bool {
+        let awaits_input = || control::threads(id).iter().any(|thread| thread.awaits == Awaits::Input);
+        let is_serving = || control::open_ports(id).len() >= self.ports && awaits_input();
+        fault_points::has_had_disk_error(id) && self.ports > 0 && !is_serving()
+    }
+
+    /// If the node has stopped since the mark, or is about to stop, waits until it is ready again.
     async fn await_restart(self, id: NodeId) {
+        if self.is_draining(id) {
+            let is_over = || control::incarnation(id).is_some() && !self.is_draining(id);
+            await_condition(DRAIN_TIMEOUT, is_over).await;
+        }
         if control::incarnation(id).is_none_or(|running| Some(running) == self.incarnation) {
             return;
         }
@@ -95,7 +109,6 @@ impl TestCluster {
         .await;
         // The baseline waits too, so that a test which cannot bear the wait fails without a fault.
         time::sleep(SETTLING_TIME).await;
-        fault_points::forbid_exit();
 
         for id in self.server_ids() {
             part.nodes.get(&id).copied().unwrap_or_default().await_restart(id).await;
