@@ -86,7 +86,7 @@ pub use occurrences::{announce_occurrence, listen_to_occurrences, stop_watching_
 pub use outputs::Outputs;
 pub use panics::guarded;
 pub use platform::snapshot;
-pub use runaway::Traffic;
+pub use runaway::{EventBudget, Traffic};
 
 use crate::base::seed::Seed;
 use crate::base::{Date, Effects, NodeId, content};

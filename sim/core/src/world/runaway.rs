@@ -15,9 +15,20 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// The number of links that a failure names.
 const BUSIEST: usize = 4;
 
-/// A part of the run with as many events as the budget allows in one virtual second.
+/// The most events that a run may have within some virtual time.
+#[derive(Clone, Copy)]
+pub struct EventBudget {
+    /// The number of events.
+    pub events: u64,
+    /// The time, in nanoseconds.
+    pub within_ns: u64,
+    /// The last line of the failure, which says why this is too much, or what to do.
+    pub remark: &'static str,
+}
+
+/// A part of the run with as many events as the budget allows.
 pub(super) struct Window {
-    budget: u64,
+    budget: EventBudget,
     began_ns: u64,
     /// The number of events at which the window ends.
     pub ends: u64,
@@ -26,8 +37,15 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) fn first(budget: u64) -> Window {
-        Window { budget, began_ns: 0, ends: budget, sent: Vec::new() }
+    /// `events` is the budget for one virtual second.
+    pub(super) fn first(events: u64) -> Window {
+        let remark = "if this load is intended, raise `event_budget` in [run]";
+        Window {
+            budget: EventBudget { events, within_ns: SECOND_NS, remark },
+            began_ns: 0,
+            ends: events,
+            sent: Vec::new(),
+        }
     }
 }
 
@@ -35,10 +53,17 @@ impl World {
     /// Grants a whole budget from now on.
     pub fn renew_event_budget(&mut self) {
         self.window.began_ns = self.kernel.now;
-        self.window.ends = self.kernel.digest.events().saturating_add(self.window.budget);
+        self.window.ends = self.kernel.digest.events().saturating_add(self.window.budget.events);
     }
 
-    /// Begins the next window, and fails the run if the last window was shorter than a second.
+    /// Replaces the budget from now on.
+    pub fn set_event_budget(&mut self, budget: EventBudget) {
+        self.window.budget = budget;
+        self.window.sent = self.net.sent();
+        self.renew_event_budget();
+    }
+
+    /// Begins the next window, and fails the run if the last window was too short.
     #[cold]
     pub(super) fn next_window(&mut self) {
         let now = self.kernel.now;
@@ -46,15 +71,17 @@ impl World {
         let next = Window {
             budget,
             began_ns: now,
-            ends: self.kernel.digest.events().saturating_add(budget),
+            ends: self.kernel.digest.events().saturating_add(budget.events),
             sent: self.net.sent(),
         };
         let last = std::mem::replace(&mut self.window, next);
-        if now - last.began_ns < SECOND_NS {
+        if now - last.began_ns < budget.within_ns {
             let text = format!(
-                "{budget} events in {:#} of virtual time; {}\nif this load is intended, raise `event_budget` in [run]",
+                "{} events in {:#} of virtual time; {}\n{}",
+                budget.events,
                 Time::from_nanos(now - last.began_ns),
-                self.busiest_since(&last)
+                self.busiest_since(&last),
+                budget.remark
             );
             self.fail(Failure::new(FailureKind::Runaway, now, text));
         }

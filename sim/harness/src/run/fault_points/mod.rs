@@ -31,7 +31,7 @@ use std::rc::{Rc, Weak};
 use seedbed_core::api::node;
 use seedbed_core::base::{NodeId, Time};
 use seedbed_core::observation::occurrence::Occurrence;
-use seedbed_core::world;
+use seedbed_core::world::{self, EventBudget};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::{fail_as_vacuous, fail_for_lost_lookahead};
@@ -47,6 +47,17 @@ use site::Site;
 
 /// The value of `seeds_per_setup` in the scenario of a test with fault points.
 pub const SEEDS_PER_BASELINE: u64 = 100_000;
+
+/// After its fault, a run is in a runaway loop if it keeps having this many times the events of its whole baseline in
+/// each second. A baseline lasts for at least a second, so steady traffic stays far below that.
+const RUNAWAY_FACTOR: u64 = 4;
+
+/// The bounds of the time for which it must do so. A loop of round trips has about 30,000 events per second.
+const MIN_RUNAWAY_SECONDS: u64 = 10;
+const MAX_RUNAWAY_SECONDS: u64 = 30;
+
+/// A recovery may do much more than a small baseline. This many events take about a CPU second.
+const MIN_RUNAWAY_EVENTS: u64 = 500_000;
 
 /// The name of the fault in reports.
 const RULE: &str = "fault-point";
@@ -108,6 +119,14 @@ struct Part {
     rule: usize,
 }
 
+/// The result of the lookahead.
+#[derive(Serialize, Deserialize)]
+struct Baseline {
+    points: Vec<Point>,
+    /// The number of events of the whole run.
+    events: u64,
+}
+
 #[derive(Default)]
 struct State {
     stage: Stage,
@@ -115,6 +134,7 @@ struct State {
     /// The number of sites so far, in all parts.
     sites: u64,
     listed: Option<Listed>,
+    baseline_events: u64,
 }
 
 #[derive(Default)]
@@ -176,15 +196,15 @@ impl Control<'_> {
 impl Prepared<'_> {
     /// Lists the points, and chooses one by the seed. The call also returns in the lookahead and in each continuation.
     fn choose_point(&self) -> Stage {
-        let mut points: Vec<Point> = match self.fork_lookahead() {
+        let Baseline { mut points, events } = match self.fork_lookahead() {
             Lookahead::InChild => {
                 // A later reseeding must not give the seed another point.
                 self.injector.cancel_reseeding();
                 return Stage::Listing(List::new());
             }
-            Lookahead::Ended(points, files) => {
+            Lookahead::Ended(baseline, files) => {
                 world::with(|world| world.host.files.include(&files));
-                points
+                baseline
             }
             Lookahead::Failed => return Stage::Unlisted,
         };
@@ -192,6 +212,7 @@ impl Prepared<'_> {
 
         let total = points.len();
         STATE.with_borrow_mut(|state| state.listed = Some(Listed { total, tried: None }));
+        STATE.with_borrow_mut(|state| state.baseline_events = events);
         let position = self.pass_mark().unwrap_or(self.run.seed) % SEEDS_PER_BASELINE;
         if position == 0 || total == 0 {
             return Stage::WithoutFault;
@@ -234,10 +255,21 @@ fn visit(find_site: impl FnOnce(&Part) -> Option<Site>) {
     let Some(site) = find_site(&part) else { return };
     // The fault may cause further occurrences, so the state is released first.
     if let Some(point) = STATE.with_borrow_mut(|state| state.count(&site, &part)) {
+        limit_events();
         point.inject(&part);
     } else if let Some(node) = STATE.with_borrow_mut(|state| state.take_due_power_loss(&site)) {
         part.cut_power(node, CrashState::AllLost);
     }
+}
+
+/// Lets a loop that the fault sets off fail the run quickly, and not only at the limit of CPU time.
+fn limit_events() {
+    let rate = RUNAWAY_FACTOR * STATE.with_borrow(|state| state.baseline_events).max(1);
+    let seconds = (MIN_RUNAWAY_EVENTS / rate).clamp(MIN_RUNAWAY_SECONDS, MAX_RUNAWAY_SECONDS);
+    let events = (rate * seconds).max(MIN_RUNAWAY_EVENTS);
+    let within_ns = Time::from_secs(seconds).nanos();
+    let remark = "the test does far less without a fault, so this is a runaway loop, such as a retry without a delay";
+    world::with(|world| world.set_event_budget(EventBudget { events, within_ns, remark }));
 }
 
 impl State {
@@ -285,7 +317,10 @@ impl State {
 /// Called after the last phase. It does not return in the lookahead.
 pub(super) fn finish() {
     STATE.with_borrow_mut(|state| match &mut state.stage {
-        Stage::Listing(list) => snapshots::end_lookahead((!world::has_failed()).then(|| list.take_shuffled())),
+        Stage::Listing(list) => {
+            let events = world::with(|world| world.kernel.digest.events());
+            snapshots::end_lookahead((!world::has_failed()).then(|| Baseline { points: list.take_shuffled(), events }))
+        }
         Stage::Unlisted => fail_for_lost_lookahead(),
         Stage::Waiting(..) => fail_as_vacuous("the run did not reach its fault point"),
         Stage::WithoutFault if state.listed.is_some_and(|listed| listed.total == 0) => fail_as_vacuous(
