@@ -87,7 +87,9 @@ pub use outputs::Outputs;
 pub use panics::guarded;
 pub use platform::snapshot;
 pub use runaway::{EventBudget, Traffic};
+pub use transport::Connection;
 
+use crate::base::collections::Map;
 use crate::base::seed::Seed;
 use crate::base::{Date, Effects, NodeId, content};
 use crate::devices::disk::{ChosenState, DiskConfig};
@@ -221,7 +223,7 @@ pub struct Faults {
     /// The disk error of a fault point, at which a node may stop.
     pub disk_error: Option<disk_error::DiskError>,
     /// The panics of programs that have not failed the run: the first description for each place in the source.
-    pub excused_panics: crate::base::collections::Map<String, String>,
+    pub excused_panics: Map<String, String>,
     /// The factor of the fault `load`.
     pub(crate) load: load::Load,
     /// Whether the current poll has had an event or an invocation.

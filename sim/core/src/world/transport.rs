@@ -101,6 +101,17 @@ impl NetStack {
     }
 }
 
+/// A TCP connection, as one of its ends has it.
+#[derive(Clone, Copy)]
+pub struct Connection {
+    /// The other end.
+    pub peer: Addr,
+    /// Whether no process holds the other end, as after a power loss.
+    pub is_lost: bool,
+    /// The virtual time of the next retransmission or keepalive probe, in nanoseconds, or `u64::MAX` without one.
+    pub next_probe_ns: u64,
+}
+
 impl World {
     /// Calls `act` with the stack of a node, and then does what the stack asks for.
     #[inline]
@@ -232,6 +243,20 @@ impl World {
             connections.extend(other.map(|other| (node.port(port), other.port(peer.port()))));
         }
         connections
+    }
+
+    /// The connections from a node to other nodes that a process holds, including those that it is still opening.
+    pub fn held_connections(&self, node: NodeId) -> Vec<Connection> {
+        let Some(tcp) = &self.nodes[node.index()].net_stack.tcp else { return Vec::new() };
+        let held = self.connections_of(node).into_iter().filter(|&(local, peer)| self.is_connected(local, peer));
+        let describe = |(local, peer): (Addr, Addr)| Connection {
+            peer,
+            is_lost: !self.is_connected(peer, local),
+            next_probe_ns: tcp.stack.next_probe(local.port, peer.port),
+        };
+        let ends =
+            |(port, peer): (u16, SocketAddr)| Some((node.port(port), self.node_at(peer.ip())?.port(peer.port())));
+        held.chain(tcp.stack.connecting().filter_map(ends)).map(describe).collect()
     }
 
     /// The ports of a node on which a TCP socket listens, or to which a UDP socket is bound.

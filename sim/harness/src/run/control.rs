@@ -12,7 +12,7 @@ use seedbed_core::base::{Diagnostic, NodeId};
 use seedbed_core::devices::disk::FileSystem;
 pub use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::world::{self, Crash, Passthrough, RoleMain};
-pub use seedbed_core::world::{Awaits, ThreadState};
+pub use seedbed_core::world::{Awaits, Connection, ThreadState};
 
 use super::injector::Origin;
 use super::prepare::Prepared;
@@ -62,6 +62,27 @@ pub fn open_ports(node: NodeId) -> Vec<u16> {
 /// The threads of all programs on a node.
 pub fn threads(node: NodeId) -> Vec<ThreadState> {
     world::programs(node).iter().flat_map(|program| program.threads()).collect()
+}
+
+/// What the programs on a node are doing, with their stacks.
+pub fn describe_programs(node: NodeId) -> Vec<String> {
+    world::programs(node).iter().filter_map(|program| program.describe(node)).collect()
+}
+
+/// The TCP connections to other nodes that the processes of a node hold.
+pub fn connections(node: NodeId) -> Vec<Connection> {
+    world::with(|world| world.held_connections(node))
+}
+
+/// The number of packets that a node has sent to other nodes.
+pub fn packets_sent(node: NodeId) -> u64 {
+    let sent = world::with(|world| world.net.sent()).swap_remove(node.index());
+    sent.iter().sum::<u64>() - sent[node.index()]
+}
+
+/// A measure of the CPU time that the run has used, which is the same on every host.
+pub fn work() -> u64 {
+    world::with(|world| world.work())
 }
 
 /// The incarnation of a node, if it is up.
@@ -182,6 +203,17 @@ impl Control<'_> {
     /// If none of these rules has fired, says why.
     pub fn why_not_fired(&self, rules: &Rules) -> Option<String> {
         self.prepared.injector.why_not_fired(rules.0.clone())
+    }
+
+    /// Returns when a fault last began or ended, in virtual nanoseconds, or 0 without one. Returns `None` if one is
+    /// still scheduled to begin or to end.
+    pub fn faults_unchanged_since(&self) -> Option<u64> {
+        self.prepared.injector.unchanged_since()
+    }
+
+    /// The description of each fault so far, with its virtual time in nanoseconds.
+    pub fn injected_faults(&self) -> Vec<(u64, String)> {
+        self.prepared.injector.descriptions()
     }
 
     /// Checks the bounds of a window around the faults of `rules`, on the operations of these `kinds` so far. A bound

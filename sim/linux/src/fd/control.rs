@@ -16,15 +16,15 @@ use crate::abi::{Result, require};
 /// The path of the device, without its leading `/`. No listing shows it.
 pub(crate) const PATH: &str = "dev/seedbed";
 
-type Handler = Rc<dyn Fn(&str, &Replies)>;
+type Handler = Rc<dyn Fn(&str, i32, &Replies)>;
 
 seedbed_core::node_local! {
     static HANDLER: RefCell<Option<Handler>> = RefCell::new(None);
 }
 
 /// Creates the device on the running node, where it exists until the node goes down. `handler` is called with each
-/// request, within the system call that has written it.
-pub fn handle_requests(handler: impl Fn(&str, &Replies) + 'static) {
+/// request and the id of the thread that has written it, within that system call.
+pub fn handle_requests(handler: impl Fn(&str, i32, &Replies) + 'static) {
     HANDLER.with(|slot| slot.replace(Some(Rc::new(handler))));
 }
 
@@ -82,12 +82,12 @@ impl Stream for Control {
         Ok(())
     }
 
-    fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
+    fn write(&self, thread: &dyn CallingThread, bytes: &[u8]) -> Result {
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
             self.unfinished.borrow_mut().extend(part);
             if part.ends_with(b"\n") {
                 let line = self.unfinished.take();
-                (self.handler)(&String::from_utf8_lossy(&line), &self.replies);
+                (self.handler)(&String::from_utf8_lossy(&line), thread.id(), &self.replies);
             }
         }
         Ok(bytes.len())

@@ -11,6 +11,9 @@ use crate::abi::errno::{EINVAL, ENOTTY};
 
 /// What some devices need from the thread that reads or writes them.
 pub(crate) trait CallingThread {
+    /// The thread's id on its node.
+    fn id(&self) -> i32;
+
     /// Appends bytes of the thread's random stream.
     fn append_random(&self, len: usize, into: &mut Vec<u8>);
 

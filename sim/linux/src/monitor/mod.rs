@@ -50,6 +50,10 @@ fn rounded(duration: Duration) -> String {
 }
 
 impl CallingThread for Thread {
+    fn id(&self) -> i32 {
+        self.id
+    }
+
     fn append_random(&self, len: usize, into: &mut Vec<u8>) {
         into.extend(self.random_bytes().take(len));
     }

@@ -20,6 +20,9 @@ pub const FAILED: &str = "failed";
 pub const PANICKED: &str = "panic";
 /// The last part of the signature `test:timeout`.
 pub const TIMED_OUT: &str = "timeout";
+
+/// The last part of the signature `test:hang`, which only a cluster test can have.
+pub const HUNG: &str = "hang";
 /// The last part of the signature `test:leak`.
 pub const LEAKED: &str = "leak";
 
@@ -55,7 +58,7 @@ pub fn is_test_failure(kind: &FailureKind) -> bool {
 
 /// Whether the runner of a test has ended it at its own time limit.
 pub fn is_test_timeout(kind: &FailureKind) -> bool {
-    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == TIMED_OUT)
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && (about == TIMED_OUT || about == HUNG))
 }
 
 /// Whether a test has passed, but has left goroutines blocked.

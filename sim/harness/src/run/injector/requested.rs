@@ -15,7 +15,7 @@ use seedbed_core::fault::{Fault, SystemHooks};
 use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::world::{self, Crash, Passthrough};
 
-use super::agenda::{Due, State};
+use super::agenda::{Due, InjectedFault, State};
 use super::fire::FiringPoint;
 use super::log::summarize;
 use super::rule::MatchListener;
@@ -207,6 +207,25 @@ impl Injector {
             since = since.max(injected.at_ns.saturating_add(lasts));
         }
         (since <= at_ns).then_some(since)
+    }
+
+    /// See [`Control::faults_unchanged_since`](crate::run::control::Control::faults_unchanged_since).
+    pub(crate) fn unchanged_since(&self) -> Option<u64> {
+        let state = self.state.borrow();
+        // The agenda keeps the entries of healed rules, and these will do nothing.
+        let is_scheduled = |Reverse((_, due)): &Reverse<(u64, Due)>| match due {
+            Due::Undo { id } => state.active.contains_key(id),
+            Due::Fire { rule, .. } => state.rules[*rule].may_fire(),
+            Due::Step { nemesis } | Due::EndNemesis { nemesis } => state.nemeses.contains_key(nemesis),
+            Due::Restart { .. } => false,
+        };
+        let changed = |it: &InjectedFault| it.at_ns + it.lasts.filter(|lasts| *lasts != FOREVER_NS).unwrap_or(0);
+        (!state.agenda.iter().any(is_scheduled)).then(|| state.injected.iter().map(changed).max().unwrap_or(0))
+    }
+
+    /// The time and the description of each fault so far.
+    pub(crate) fn descriptions(&self) -> Vec<(u64, String)> {
+        self.state.borrow().injected.iter().map(|injected| (injected.at_ns, injected.text.clone())).collect()
     }
 
     /// Whether a fault has destroyed durable data, which no heal restores.

@@ -9,10 +9,11 @@
 //! | `nodes`, `calls` | adds and boots nodes, and calls functions on them |
 //! | `faults`, `watches`, `leader` | turns requests into rules for the injector |
 //! | `marks`, `message_names` | the shared setup, and the parts with fault points |
-//! | `liveness` | fails a test whose operations never succeed again |
+//! | `liveness`, `hangs` | fail a test whose operations never succeed again, or that waits forever |
 
 mod calls;
 mod faults;
+mod hangs;
 mod leader;
 mod liveness;
 mod marks;
@@ -29,7 +30,7 @@ use std::rc::{Rc, Weak};
 use seedbed::check::{Check, Finished, Verdict};
 use seedbed::control::{Rules, between_steps};
 use seedbed::fs::FileSystem;
-use seedbed::history::Op;
+use seedbed::history::{self, Op};
 use seedbed::sync::Notify;
 use seedbed::system::{
     INVARIANT, ObligationKind, Witness, has_failed_permanently, note_attempts, note_effects, note_required,
@@ -86,6 +87,8 @@ pub(super) struct TestCluster {
     /// number of their boot, which it calls a session.
     sessions: Cell<i64>,
     recovery_timeout: Cell<Time>,
+    /// For each call in progress, the virtual time in nanoseconds until which the simulator itself may delay the reply.
+    call_deadlines: RefCell<Vec<u64>>,
 }
 
 impl TestCluster {
@@ -106,6 +109,7 @@ impl TestCluster {
             invariants: RefCell::default(),
             sessions: Cell::new(0),
             recovery_timeout: Cell::new(liveness::DEFAULT_RECOVERY_TIMEOUT),
+            call_deadlines: RefCell::default(),
         })
     }
 
@@ -118,7 +122,7 @@ impl TestCluster {
     fn serve_node(self: Rc<Self>, mailbox: Weak<Mailbox>) {
         self.sessions.update(|sessions| sessions + 1);
         let history = RefCell::new(PrintedHistory::new(self.sessions.get()));
-        handle_requests(move |line, replies| match serde_json::from_str(line) {
+        handle_requests(move |line, thread, replies| match serde_json::from_str(line) {
             Ok(Request::Notice(notice)) => self.handle_notice(notice, &history, &mailbox),
             Ok(Request::Expose(exposed)) => {
                 if let Some(mailbox) = mailbox.upgrade() {
@@ -127,6 +131,9 @@ impl TestCluster {
             }
             Ok(Request::Await(at)) => replies.send(&json!({ "Ok": marks::is_cancelled(at) }).to_string()),
             Ok(Request::Call(call)) => {
+                if matches!(call, Call::Hello { .. }) {
+                    _ = task::spawn(self.clone().watch_for_hang(thread));
+                }
                 // A call may have to wait, so it gets a task of its own.
                 _ = task::spawn(self.clone().perform_and_reply(call, replies.clone()));
             }
@@ -182,7 +189,15 @@ impl TestCluster {
     }
 
     async fn perform_and_reply(self: Rc<Self>, call: Call, replies: Replies) {
+        let deadline = match call {
+            Call::Events { .. } => 0,
+            Call::Result(_) => history::now_ns() + Time::new(calls::WAIT_TIMEOUT).nanos(),
+            _ => u64::MAX,
+        };
+        self.call_deadlines.borrow_mut().push(deadline);
         let result = self.perform(call).await;
+        let position = self.call_deadlines.borrow().iter().position(|it| *it == deadline);
+        self.call_deadlines.borrow_mut().swap_remove(position.expect("the call has added its deadline"));
         replies.send(&json!(result).to_string());
     }
 

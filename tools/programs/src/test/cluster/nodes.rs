@@ -122,6 +122,10 @@ impl TestCluster {
         self.servers.borrow().iter().filter(|server| server.role == SERVER).map(|server| server.id).collect()
     }
 
+    pub(super) fn client_ids(&self) -> Vec<NodeId> {
+        self.servers.borrow().iter().filter(|server| server.role != SERVER).map(|server| server.id).collect()
+    }
+
     /// Adds nodes and then boots them together, so that all their names resolve before the first one starts.
     pub(super) async fn add_nodes(self: &Rc<Self>, nodes: Vec<(String, Code)>) -> Result<(), String> {
         let mut added: Vec<(Rc<Server>, Code)> = Vec::new();

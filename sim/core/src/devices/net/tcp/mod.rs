@@ -204,10 +204,24 @@ impl Stack {
         self.sockets.iter().filter_map(|(id, socket)| Some((id, socket.local.port(), socket.peer().ok()?)))
     }
 
+    /// The sockets that wait for the answer to their SYN, each with its own port and the address that it has dialled.
+    pub(crate) fn connecting(&self) -> impl Iterator<Item = (u16, SocketAddr)> {
+        let sockets = self.sockets.iter().map(|(_, socket)| socket);
+        let connecting = sockets.filter(|socket| matches!(socket.state, State::SynSent));
+        connecting.map(|socket| (socket.local.port(), socket.remote))
+    }
+
     /// Whether a process holds a connected socket with these ports.
     pub(crate) fn has_open_socket(&self, local: u16, remote: u16) -> bool {
         let mut held = self.sockets.iter().map(|(_, socket)| socket).filter(|socket| !socket.is_orphan());
         held.any(|socket| socket.local.port() == local && socket.peer().is_ok_and(|peer| peer.port() == remote))
+    }
+
+    /// When the socket with these ports next retransmits or probes its peer, or [`NEVER`].
+    pub(crate) fn next_probe(&self, local: u16, remote: u16) -> u64 {
+        let has_ports = |socket: &&Socket| socket.local.port() == local && socket.remote.port() == remote;
+        let sockets = self.sockets.iter().map(|(_, socket)| socket).filter(has_ports);
+        sockets.map(|socket| socket.timers.next_probe()).min().unwrap_or(NEVER)
     }
 
     /// The alarm of a socket is due.

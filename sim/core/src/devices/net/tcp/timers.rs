@@ -78,6 +78,10 @@ impl Default for Timers {
 }
 
 impl Timers {
+    pub(super) fn next_probe(&self) -> u64 {
+        self.retry_at.min(self.idle_at)
+    }
+
     #[inline]
     pub(super) fn hear(&mut self, now: u64) {
         self.heard_at = now;
