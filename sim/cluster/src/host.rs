@@ -1,9 +1,10 @@
 //! What a cluster test does under `cargo test`: it asks `dst` to run this executable in the simulator.
 
 use std::env;
-use std::io::{self, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::ops::Range;
-use std::process::Command;
+use std::process::{Child, Command, Output, Stdio};
+use std::thread;
 
 use serde_json::{Value, json};
 
@@ -20,6 +21,10 @@ const EXIT_INCONCLUSIVE: i32 = 4;
 /// The command that installs `dst` from a clone of Seedbed.
 const INSTALL: &str = "cargo install --locked --debug --path tools/cli";
 
+/// The variables that stand for flags of `dst test`, since `cargo test` passes no flags on.
+const VARIABLES: [(&str, &str); 3] =
+    [("DST_TIMEOUT", "--timeout"), ("DST_VIRTUAL_TIMEOUT", "--virtual-timeout"), ("DST_JOBS", "--jobs")];
+
 /// A simulated process writes its counters to its simulated disk, where a coverage tool does not find them.
 const NO_COVERAGE: &str = "note: LLVM_PROFILE_FILE gets no counts from the simulator; use `dst test --coverage=FILE`\n";
 
@@ -27,18 +32,20 @@ const NO_COVERAGE: &str = "note: LLVM_PROFILE_FILE gets no counts from the simul
 pub(crate) fn run(test: &Test) {
     match simulate(test) {
         Ok(output) if shows_output() => print!("{output}"),
-        // These few lines say what the pass covers. libtest would hide them if they were printed by a macro.
-        Ok(notes) => {
-            let (_, name) = test.crate_and_name();
-            let lines = String::from_iter(notes.lines().map(|line| format!("{name}: {line}\n")));
-            _ = io::stderr().write_all(lines.as_bytes());
-        }
+        // These few lines say what the pass covers.
+        Ok(notes) => notes.lines().for_each(|line| show(test, line)),
         Err(report) => {
             println!("{report}");
             // A panic would add its own place and backtrace, which say nothing about the failure.
             std::panic::resume_unwind(Box::new(report));
         }
     }
+}
+
+/// Prints a line at once. libtest would hide it if it were printed by a macro.
+fn show(test: &Test, line: &str) {
+    let (_, name) = test.crate_and_name();
+    _ = io::stderr().write_all(format!("{name}: {line}\n").as_bytes());
 }
 
 /// Whether the user has asked for the output of a passing test, which takes another run. Under nextest the flags mean
@@ -80,14 +87,21 @@ fn simulate(test: &Test) -> Result<String, String> {
     for name in env::var("DST_ENV").unwrap_or_default().split(',').filter(|name| !name.is_empty()) {
         command.arg(format!("--env={name}"));
     }
+    for (variable, flag) in VARIABLES {
+        if let Some(value) = env::var_os(variable).filter(|value| !value.is_empty()) {
+            command.arg(format!("{flag}={}", value.display()));
+        }
+    }
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
     let help = format!(
         "to install it, run this in the clone of Seedbed that provides `seedbed-test`:\n  {INSTALL}\n\
          if it is installed outside PATH, set the variable DST to its path"
     );
-    let output = command.output().map_err(|error| {
+    let child = command.spawn().map_err(|error| {
         format!("a cluster test needs `dst`, but `{}` does not start: {error}\n{help}", dst.display())
     })?;
+    let output = follow(test, child).map_err(|error| format!("cannot read the output of `dst`: {error}"))?;
 
     let report = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -99,8 +113,24 @@ fn simulate(test: &Test) -> Result<String, String> {
         Some(EXIT_BAD_INPUT) if errors.contains(FLAG) => {
             Err(format!("the test needs another version of `dst`; {help}"))
         }
-        _ => Err(format!("`dst` ended with {}\n{report}{errors}", output.status)),
+        _ => match VARIABLES.iter().find(|(_, flag)| errors.contains(&format!("for '{flag} "))) {
+            Some((variable, _)) => Err(format!("the variable {variable} is invalid:\n{errors}")),
+            None => Err(format!("`dst` ended with {}\n{report}{errors}", output.status)),
+        },
     }
+}
+
+/// Waits for `dst`, and meanwhile shows its standard error, which has its progress and each new failure.
+fn follow(test: &Test, mut child: Child) -> io::Result<Output> {
+    // `dst` ends when this pipe is closed, and so does not outlive a test that is killed.
+    let _input = child.stdin.take();
+    let errors = BufReader::new(child.stderr.take().expect("it is a pipe"));
+    thread::scope(|scope| {
+        let lines = errors.lines().map_while(Result::ok).inspect(|line| show(test, line));
+        let shown = scope.spawn(|| String::from_iter(lines.map(|line| line + "\n")));
+        let output = child.wait_with_output()?;
+        Ok(Output { stderr: shown.join().expect("printing does not panic").into_bytes(), ..output })
+    })
 }
 
 /// The seeds to run. The variables `DST_SEED` and `DST_SEEDS` override the number in the attribute of the test.

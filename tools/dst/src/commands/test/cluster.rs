@@ -2,11 +2,13 @@
 //!
 //! The test's process starts `dst test` with this flag, which then runs the same executable in the simulator.
 
-use std::env;
 use std::ffi::OsStr;
 use std::path::PathBuf;
+use std::time::Duration;
+use std::{env, io, thread};
 
 use anyhow::Result;
+use nix::sys::signal::{Signal, raise};
 use serde::Deserialize;
 use toolchains::build::TestTarget;
 use toolchains::test::{CLUSTER_PROTOCOL, protocol_mismatch};
@@ -29,6 +31,14 @@ pub(super) struct ClusterTest {
     shows_output: bool,
 }
 
+/// Ends this process as soon as the test's process has ended, which closes standard input. Nobody would read a report.
+pub(super) fn end_with_test() {
+    thread::spawn(|| {
+        _ = io::copy(&mut io::stdin(), &mut io::sink());
+        _ = raise(Signal::SIGKILL);
+    });
+}
+
 impl ClusterTest {
     /// Parses `VERSION:JSON`.
     pub(super) fn parse(text: &str) -> Result<ClusterTest, String> {
@@ -42,7 +52,7 @@ impl ClusterTest {
 
     /// The plan that runs only this test. Also changes the working directory to the root of the workspace, where the
     /// user will enter the printed commands.
-    pub(super) fn plan(&self) -> Result<Plan> {
+    pub(super) fn plan(&self, time_limit: Option<Duration>) -> Result<Plan> {
         let target = TestTarget::of_parent(&self.executable, &self.package, &self.kind, &self.crate_name);
         let target =
             target.map_err(|error| BadInput::error(error.to_string(), "run the test where its sources are"))?;
@@ -59,7 +69,7 @@ impl ClusterTest {
         Ok(Plan {
             framework: Box::new(cargo),
             style: Box::new(NestedStyle),
-            time_limit: DEFAULT_TIME_LIMIT,
+            time_limit: time_limit.unwrap_or(DEFAULT_TIME_LIMIT),
             only_lists: false,
             shows_output: self.shows_output,
             stop: Stop::AfterTest,

@@ -162,9 +162,6 @@ impl TestArgs {
         if self.no_fail_fast {
             plan.stop = Stop::Never;
         }
-        if self.json {
-            plan.style = Box::new(JsonStyle);
-        }
         Ok(plan)
     }
 
@@ -261,10 +258,17 @@ fn parse_variable(argument: &str) -> Result<(String, String)> {
 /// Runs the command.
 pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let programs = programs::require("`dst test`")?;
-    let plan = &match &args.cluster_test {
-        Some(test) => test.plan()?,
+    let mut plan = match &args.cluster_test {
+        Some(test) => {
+            cluster::end_with_test();
+            test.plan(args.virtual_timeout)?
+        }
         None => args.plan(&std::env::current_dir()?)?,
     };
+    if args.json {
+        plan.style = Box::new(JsonStyle);
+    }
+    let plan = &plan;
     // The plan of a cluster test has changed the working directory.
     let settings = &args.settings(std::env::current_dir()?, plan.time_limit, programs)?;
     provide_variables(settings.secret_env.clone());

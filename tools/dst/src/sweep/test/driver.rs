@@ -295,7 +295,10 @@ impl<'a> TestDriver<'a> {
         let list = Vec::from_iter(seeds.map(|seed| Run { scenario: 0, seed }));
         self.batch.sweep(&[self.task(case)?], &list, self.request.side(), &test.sample, |done| {
             if let Some(report) = runs.tally.receive(done)? {
-                self.listener.ran(&report);
+                // A run that discovers the marks of a cluster test does not count, and would show as unknown.
+                if Sharing::asked_for_by(&report) <= case.sharing {
+                    self.listener.ran(&report);
+                }
                 runs.add(report);
             }
             Ok(if should_continue(runs)? { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })

@@ -93,7 +93,7 @@ impl<'a> TestDriver<'a> {
 fn unconfirmed_recoveries(runs: u64) -> String {
     format!(
         "{} tried too little after the last fault to show that all operations succeed again; heal the faults, and keep \
-         the clients working for 30 virtual seconds",
+         the clients working for the recovery timeout (30s by default)",
         count(runs, "run")
     )
 }
