@@ -46,9 +46,6 @@ pub(crate) const RELEASE: &str = "6.1.0";
 pub(crate) const MEMORY: u64 = 4 << 30;
 pub(crate) const FREE_MEMORY: u64 = MEMORY / 8 * 7;
 
-/// The resident set size that is reported for every process, in bytes. The real value would depend on the host.
-pub(crate) const RESIDENT: usize = 16 << 20;
-
 /// The number of a file descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fd(pub i32);

@@ -1,18 +1,19 @@
 //! The memory of a process: its address space, and the [mappings](super::mappings) of files in it.
 
-use std::cell::{Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 
 use libc::PROT_WRITE;
-use loader::{self, AddressSpace, LoadError, MapRequest, Memory, PAGE, Source};
+use loader::{self, AddressSpace, Area, Backing, LoadError, MapRequest, Memory, PAGE, Source};
+use rangemap::RangeSet;
 use seedbed_core::base::Errno;
 use seedbed_core::world::{self, Passthrough};
 
 use super::mappings::{Mapping, Mappings, pages};
 use crate::abi::errno::*;
-use crate::abi::{Result, require};
+use crate::abi::{MEMORY, Result, require};
 use crate::fd::{Object, OpenFile};
 use crate::host::files::memory_file;
 
@@ -21,6 +22,10 @@ use crate::host::files::memory_file;
 pub(crate) struct VirtualMemory {
     space: RefCell<Option<AddressSpace>>,
     pub mappings: Mappings,
+    /// The ranges that were mapped with `MAP_STACK`.
+    thread_stacks: RefCell<RangeSet<usize>>,
+    /// The greatest [resident size](VirtualMemory::resident) that has been reported, in bytes.
+    peak: Cell<usize>,
 }
 
 /// A dirty page of a shared mapping could not be written to the page cache, for example because the disk is full.
@@ -31,7 +36,7 @@ pub(crate) struct FailedStore {
 
 impl VirtualMemory {
     pub(super) fn new(space: AddressSpace) -> Rc<VirtualMemory> {
-        Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings: Mappings::default() })
+        Rc::new(VirtualMemory { space: RefCell::new(Some(space)), ..VirtualMemory::default() })
     }
 
     /// Copies the memory for a child. If the host cannot do that, the run ends with an error of the harness.
@@ -54,7 +59,30 @@ impl VirtualMemory {
                 mappings.remove(range);
             }
         }
-        Ok(Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings }))
+        let thread_stacks = self.thread_stacks.clone();
+        Ok(Rc::new(VirtualMemory { space: RefCell::new(Some(space)), mappings, thread_stacks, peak: Cell::new(0) }))
+    }
+
+    /// The resident set size that the process reports, in bytes: all that it has allocated, up to the node's memory.
+    ///
+    /// Which pages are really resident depends on the host. So each private, writable page counts, except for those of
+    /// stacks, which are mostly untouched.
+    pub(crate) fn resident(&self) -> usize {
+        let Some(space) = self.space() else { return 0 };
+        let allocated: usize = space.areas().map(|(range, area)| self.resident_in(range, area)).sum();
+        let resident = allocated.min(MEMORY as usize);
+        self.peak.update(|peak| peak.max(resident));
+        resident
+    }
+
+    /// The bytes of one area that count as [resident](VirtualMemory::resident).
+    pub(crate) fn resident_in(&self, range: &Range<usize>, area: &Area) -> usize {
+        if is_data(area) { self.thread_stacks.borrow().gaps(range).map(|part| part.len()).sum() } else { 0 }
+    }
+
+    /// The greatest resident set size that the process has reported, including the present one.
+    pub(crate) fn peak_resident(&self) -> usize {
+        self.resident().max(self.peak.get())
     }
 
     /// The address space, unless the process has ended.
@@ -97,8 +125,23 @@ impl VirtualMemory {
             Source::Host(file, _) => self.try_change(map, |errno| file.cannot_map(errno))?,
             Source::Zeros | Source::Memory(..) => self.change("mmap", map)?,
         };
-        self.mappings.remove(&pages(address, request.len));
+        self.forget(pages(address, request.len));
+        if request.flags & libc::MAP_STACK != 0 {
+            self.thread_stacks.borrow_mut().insert(pages(address, request.len));
+        }
         Ok(address)
+    }
+
+    /// munmap(2).
+    pub(crate) fn unmap(&self, address: usize, len: usize) -> Result<()> {
+        self.change("munmap", |space| space.munmap(address, len))?;
+        self.forget(pages(address, len));
+        Ok(())
+    }
+
+    fn forget(&self, range: Range<usize>) {
+        self.mappings.remove(&range);
+        self.thread_stacks.borrow_mut().remove(range);
     }
 
     /// Maps a file of the disk or in memory, and returns the address.
@@ -205,6 +248,11 @@ impl VirtualMemory {
         }
         result
     }
+}
+
+/// Whether an area is private and writable, and is not the main thread's stack: Linux's `is_data_mapping`.
+pub(crate) fn is_data(area: &Area) -> bool {
+    area.protection & PROT_WRITE != 0 && !area.is_shared && area.backing != Backing::Stack
 }
 
 /// The errors of an address space are Linux's numbers.

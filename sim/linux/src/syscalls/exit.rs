@@ -133,7 +133,7 @@ async fn wait(
             child.reap();
         }
     }
-    thread.write_optional(usage, Usage::of(cpu_time(steps)))?;
+    thread.write_optional(usage, Usage::of_children(cpu_time(steps)))?;
     Ok(Some((child, change)))
 }
 

@@ -15,8 +15,8 @@ use crate::fd::regular::{Contents, ReadOnly};
 use crate::fd::tmpfs::Tmpfs;
 use crate::fd::{Object, OpenFile};
 use crate::host::declined::decline;
-use crate::process::Thread;
 use crate::process::mappings::pages;
+use crate::process::{Thread, memory};
 
 const PROTECTIONS: i32 = PROT_READ | PROT_WRITE | libc::PROT_EXEC;
 
@@ -39,13 +39,10 @@ fn check_limits(thread: &Thread, len: usize, is_data: bool) -> Result<()> {
             used.saturating_add(len) as u64 <= limit
         }
     };
-    // Linux's `is_data_mapping`.
-    let is_data_area =
-        |area: &Area| area.protection & PROT_WRITE != 0 && !area.is_shared && area.backing != Backing::Stack;
 
     require(fits(libc::RLIMIT_AS, |_| true), ENOMEM)?;
     if is_data {
-        require(fits(libc::RLIMIT_DATA, is_data_area), ENOMEM)?;
+        require(fits(libc::RLIMIT_DATA, memory::is_data), ENOMEM)?;
     }
     Ok(())
 }
@@ -121,9 +118,7 @@ fn map_zeros(thread: &Thread, request: MapRequest) -> Result {
 }
 
 pub(super) fn munmap(thread: &Thread, address: usize, len: usize) -> Result<()> {
-    thread.process.memory().change("munmap", |space| space.munmap(address, len))?;
-    thread.process.memory().mappings.remove(&pages(address, len));
-    Ok(())
+    thread.process.memory().unmap(address, len)
 }
 
 pub(super) fn mprotect(thread: &Thread, address: usize, len: usize, protection: i32) -> Result<()> {

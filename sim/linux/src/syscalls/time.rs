@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::abi::errno::*;
 use crate::abi::time::{Timespec, Timeval, ticks};
-use crate::abi::{Ptr, RESIDENT, Result, require, structures};
+use crate::abi::{Ptr, Result, require, structures};
 use crate::process::Thread;
 use crate::process::clocks::STEP_IN_PROBE;
 use crate::time::{Clock, cpu_time};
@@ -14,6 +14,9 @@ pub(super) const TIMER_SLACK: usize = 50_000;
 
 /// The longest time to which a series of short sleeps grows.
 const MAX_SHORT_SLEEP: Duration = Duration::from_millis(1);
+
+/// The peak resident set size that a parent sees for its children, in bytes. Their memory is gone by then.
+const RESIDENT_OF_CHILDREN: usize = 16 << 20;
 
 structures! {
     /// `struct rusage`.
@@ -28,9 +31,13 @@ structures! {
 }
 
 impl Usage {
-    /// All processor time is user time.
-    pub(super) fn of(time: Duration) -> Usage {
-        Usage { user: time.into(), max_resident: RESIDENT >> 10, ..Usage::default() }
+    /// All processor time is user time. `peak_resident` is in bytes.
+    fn new(time: Duration, peak_resident: usize) -> Usage {
+        Usage { user: time.into(), max_resident: peak_resident >> 10, ..Usage::default() }
+    }
+
+    pub(super) fn of_children(time: Duration) -> Usage {
+        Usage::new(time, RESIDENT_OF_CHILDREN)
     }
 }
 
@@ -119,11 +126,12 @@ fn extend_sleep(thread: &Thread, time: Duration) -> Duration {
 }
 
 pub(super) fn getrusage(thread: &Thread, who: i32, into: Ptr<Usage>) -> Result<()> {
+    let own = |time| Usage::new(time, thread.process.memory().peak_resident());
     let usage = match (who, thread.process.relations.steps_of_children.get()) {
-        (libc::RUSAGE_SELF, _) => Usage::of(thread.process.clocks.cpu_time()),
-        (libc::RUSAGE_THREAD, _) => Usage::of(cpu_time(thread.cpu.steps.get())),
+        (libc::RUSAGE_SELF, _) => own(thread.process.clocks.cpu_time()),
+        (libc::RUSAGE_THREAD, _) => own(cpu_time(thread.cpu.steps.get())),
         (libc::RUSAGE_CHILDREN, 0) => Usage::default(),
-        (libc::RUSAGE_CHILDREN, steps) => Usage::of(cpu_time(steps)),
+        (libc::RUSAGE_CHILDREN, steps) => Usage::of_children(cpu_time(steps)),
         _ => return Err(EINVAL),
     };
     thread.write(into, usage)

@@ -108,6 +108,27 @@ CASE(init_and_zombies_hide_their_memory) {
     OK(sched_getscheduler(1));
 }
 
+/* The growth of the resident set since a reading, rounded to units of 16 MiB. */
+static long resident_growth(long since_kib) {
+    return (number_after(proc_text("/proc/self/status", 0), "VmRSS:", 10) - since_kib + 8192) / 16384;
+}
+
+CASE(the_resident_set_follows_allocations_but_not_idle_stacks) {
+    long start = number_after(proc_text("/proc/self/status", 0), "VmRSS:", 10);
+    for (int i = 0; i < 3; i++)
+        spawn(sleep_long, 0);
+    P("%ld", resident_growth(start));
+    char *block = malloc(32 << 20);
+    for (int offset = 0; offset < 32 << 20; offset += 4096)
+        ((volatile char *)block)[offset] = 1;
+    P("%ld", resident_growth(start));
+    free(block);
+    P("%ld", resident_growth(start));
+    struct rusage usage;
+    getrusage(RUSAGE_SELF, &usage);
+    P("%d", usage.ru_maxrss > 32 << 10);
+}
+
 CASE(meminfo_agrees_with_sysinfo) {
     struct sysinfo machine;
     sysinfo(&machine);

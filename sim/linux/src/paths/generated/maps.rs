@@ -7,7 +7,6 @@ use std::path::Path;
 use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
 use loader::{AddressSpace, Area, Backing, PAGE};
 
-use crate::abi::RESIDENT;
 use crate::paths::linker::PRELOADED;
 use crate::paths::mounts;
 use crate::process::{Process, Thread};
@@ -49,7 +48,7 @@ impl Sizes {
 /// The columns are the size, the resident, the shared, the code and the data pages, and two that are always 0.
 pub(super) fn statm(thread: &Thread) -> String {
     let Sizes { total, executable, .. } = Sizes::of(&thread.process);
-    let resident = RESIDENT / PAGE;
+    let resident = thread.process.memory().resident() / PAGE;
     format!("{} {resident} 0 {} 0 {resident} 0\n", total / PAGE, executable / PAGE)
 }
 
@@ -59,20 +58,15 @@ pub(super) fn maps(thread: &Thread) -> String {
     space.visible_areas().map(|(range, area)| describe_mapping(&thread.process, &space, range, area)).collect()
 }
 
-/// Every process reports the same resident size, which is attributed to its lowest mappings.
 pub(super) fn smaps(thread: &Thread) -> String {
     let memory = thread.process.memory();
     let Some(space) = memory.space() else { return String::new() };
 
     let mut text = String::new();
-    let mut unattributed = RESIDENT;
     for (range, area) in space.visible_areas() {
-        let resident = range.len().min(unattributed);
-        unattributed -= resident;
-
         text += &describe_mapping(&thread.process, &space, range, area);
         text += &format!("Size: {} kB\n", range.len() / 1024);
-        text += &describe_usage(resident);
+        text += &describe_usage(memory.resident_in(range, area));
     }
     text
 }
@@ -84,8 +78,7 @@ pub(super) fn smaps_rollup(thread: &Thread) -> String {
 
     let ranges = Vec::from_iter(space.visible_areas().map(|(range, _)| range));
     let [first, .., last] = ranges[..] else { return String::new() };
-    let resident = RESIDENT.min(ranges.iter().map(|range| range.len()).sum());
-    format!("{:x}-{:x} ---p 00000000 00:00 0 [rollup]\n{}", first.start, last.end, describe_usage(resident))
+    format!("{:x}-{:x} ---p 00000000 00:00 0 [rollup]\n{}", first.start, last.end, describe_usage(memory.resident()))
 }
 
 /// The lines of `smaps` for this many resident bytes, all of which are private and dirty.

@@ -1,6 +1,6 @@
 //! The memory of a node, in the formats of proc_meminfo(5), proc_vmstat(5) and Linux's `cgroup-v2.rst`.
 //!
-//! The amounts are constant, because the real ones would depend on the host. All memory in use is anonymous and active.
+//! Unlike those of a process, these amounts are constant, because the real ones would depend on the host. All memory in use is anonymous and active.
 //! There is no swap space, and there are no huge pages.
 
 use loader::PAGE;

@@ -9,7 +9,7 @@ use super::cpu::CpuSet;
 use super::maps::Sizes;
 use crate::abi::signal::{SIGNALS, SignalSet, set_of};
 use crate::abi::time::ticks;
-use crate::abi::{Fd, INIT, RESIDENT};
+use crate::abi::{Fd, INIT};
 use crate::process::credentials::{Credentials, Ids};
 use crate::process::{Process, Thread};
 use crate::time::cpu_time;
@@ -154,7 +154,7 @@ pub(super) fn stat(thread: &Thread) -> String {
     fields[field::NICE] = nice;
     fields[field::NUM_THREADS] = process.thread_count() as i64;
     fields[field::VSIZE] = Sizes::of(process).total as i64;
-    fields[field::RSS] = (RESIDENT / PAGE) as i64;
+    fields[field::RSS] = (process.memory().resident() / PAGE) as i64;
     fields[field::STARTSTACK] = stack_top(process).map_or(0, |top| top - PAGE) as i64;
     fields[field::EXIT_SIGNAL] = if thread.id == process.id { process.relations.exit_signal.get().into() } else { -1 };
     fields[field::PROCESSOR] = thread.affinity().trailing_zeros().into();
@@ -169,6 +169,7 @@ pub(super) fn status(thread: &Thread) -> String {
     let caught = signals_where(|signal| process.signals.is_handled(signal));
     let Credentials { user, group, groups, capabilities } = &*thread.credentials();
     let sizes = Sizes::of(process);
+    let resident = process.memory().resident();
     let kib = |bytes: usize| format!("{:>8} kB", bytes >> 10);
 
     let fields = [
@@ -192,12 +193,12 @@ pub(super) fn status(thread: &Thread) -> String {
         ("VmSize", kib(sizes.total)),
         ("VmLck", kib(0)),
         ("VmPin", kib(0)),
-        ("VmHWM", kib(RESIDENT)),
-        ("VmRSS", kib(RESIDENT)),
-        ("RssAnon", kib(RESIDENT)),
+        ("VmHWM", kib(process.memory().peak_resident())),
+        ("VmRSS", kib(resident)),
+        ("RssAnon", kib(resident)),
         ("RssFile", kib(0)),
         ("RssShmem", kib(0)),
-        ("VmData", kib(RESIDENT)),
+        ("VmData", kib(resident)),
         ("VmStk", kib(sizes.stack)),
         ("VmExe", kib(sizes.executable)),
         ("VmLib", kib(sizes.libraries)),
