@@ -20,7 +20,7 @@ from collections import namedtuple
 import pytest
 
 # How much of the body of a response, and of the message of a failure, is sent to Seedbed.
-MAX_BODY_BYTES = 4096
+MAX_BODY_BYTES = 65536
 MAX_FAILURE_LINES = 12
 
 # The connection is opened before any test can replace the module `socket`.
@@ -64,10 +64,12 @@ class Request:
             mark("return")
         elif isinstance(self.response, tuple):
             # Werkzeug returns a stream for the body, a status such as "200 OK", and the headers.
-            status_line = self.response[1]
-            mark("response", status=int(status_line[:3]), body="")
+            _, status_line, headers = self.response
+            mark("response", status=int(status_line[:3]), location=headers.get("Location"), body="")
         else:
-            mark("response", status=self.response.status_code, body=body_prefix(self.response))
+            # Before version 3.2, a Django response is itself the map of its headers.
+            location = getattr(self.response, "headers", self.response).get("Location")
+            mark("response", status=self.response.status_code, location=location, body=body_prefix(self.response))
 
 
 def body_prefix(response):

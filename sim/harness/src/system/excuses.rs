@@ -118,6 +118,12 @@ excuses! {
     PartialEffect = "partial-effect",
         "The partial effect of a failed request. It is a warning, unless the suite has `atomic`.",
         "The caller was killed, or each single server has the usual effect or none.";
+    ErrorInRace = "error-in-race",
+        "A server error or a missing reply for a request that races with another one. It is a warning.",
+        "The data is that of a serial order, and a request without a reply gets one when it is sent again.";
+    MergedJobs = "merged-jobs",
+        "Rows or outgoing calls of two racing requests that no serial order has.",
+        "Both jobs report the state after both requests, or only some outgoing calls of the jobs are missing.";
 
     // Sweeps.
     VacuousRun = "vacuous-run",

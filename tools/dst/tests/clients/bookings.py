@@ -6,6 +6,7 @@ on with these words:
     in-process      the API listens on loopback in the process of the test
     one-thread      the API takes one connection at a time
     dispatcher      the worker notes each job in the key `unacked`, and then runs it in a thread
+    forms           each reply is a redirect, whose target shows the result, and a cookie names the user
     shared          all requests use one connection to Redis, without waiting for each other's replies
 
 The test sends the requests in the variable REQUESTS. Each is a method and the argument of the handler, as in `POST 1`.
@@ -21,6 +22,7 @@ import threading
 import time
 
 CASE = os.environ["CASE"].split()
+USER_HEADER = "Cookie: session=" if "forms" in CASE else "Authorization: "
 
 
 class Connection:
@@ -253,9 +255,10 @@ def answer(connection):
         head = list(iter(lambda: lines.readline().strip(), ""))
         if head:
             method, path, _ = head[0].split()
-            user = head[1].removeprefix("Authorization:").strip()
+            user = head[1].removeprefix(USER_HEADER.strip()).strip()
             status = globals()[CASE[0]](method, user or path.split("/")[-1]) or 200
-            connection.sendall(f"HTTP/1.0 {status} Status\r\n\r\n".encode())
+            redirect = f"303 See Other\r\nLocation: {'/thanks' if status == 200 else '/sorry'}"
+            connection.sendall(f"HTTP/1.0 {redirect if 'forms' in CASE else f'{status} Status'}\r\n\r\n".encode())
 
 
 def serve(listener):
@@ -279,7 +282,7 @@ def work():
 def send(host, method, argument):
     path, _, user = argument.partition("@")
     # The padding makes the request longer than the part that is kept for decoding.
-    head = f"{method} /book/{path or 0} HTTP/1.0\r\nAuthorization: {user}\r\nPadding: {'x' * 5000}\r\n\r\n"
+    head = f"{method} /book/{path or 0} HTTP/1.0\r\n{USER_HEADER}{user}\r\nPadding: {'x' * 5000}\r\n\r\n"
     with socket.create_connection((host, 80), timeout=5) as connection:
         connection.sendall(head.encode())
         connection.makefile("r").read()

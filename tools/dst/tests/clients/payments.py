@@ -9,6 +9,8 @@ handler of `POST /pay/ID`, and may go on with these words:
     cron            the API adds a payment of its own every ten seconds
     registers       the API notes each of its starts in the database
     one-thread      the API takes one connection at a time
+    forms           a success redirects to /thanks, and an OSError back to the form
+    always-200      the body of a reply says whether it is a success, and has a random word
     once            the tests fail if they have run before
 """
 
@@ -41,7 +43,8 @@ def redis(command):
 
 def http(host, request, headers="", body=""):
     message = f"{request} HTTP/1.1\r\n{headers}Content-Length: {len(body)}\r\n\r\n{body}"
-    return int(exchange(host, 80, message).split()[1])
+    # The 503 of an injected fault has an ordinary reason phrase.
+    return int([word for word in exchange(host, 80, message).split() if word.isdigit()][-1])
 
 
 def charge(headers="", cents=10):
@@ -171,6 +174,30 @@ def stays_unavailable(payment):
         return 202
 
 
+def confirms_before_storing(payment):
+    """A repetition finds the key that the first try has stored, although the payment is missing."""
+    if redis(f"SET seen:{payment} 1 NX EX 9999") != "+OK":
+        return 200
+    appends(payment)
+    return 201
+
+
+def reports_creation(payment):
+    return 201 if twice(lambda: redis(f"SADD payments {payment}")) == ":1" else 200
+
+
+def accepts_for_later(payment):
+    try:
+        appends(payment)
+    except OSError:
+        return 202
+
+
+def hides_failure(payment):
+    with contextlib.suppress(OSError):
+        appends(payment)
+
+
 def calls_nobody(_):
     pass
 
@@ -214,9 +241,22 @@ def http_server(handle):
             status = handle(request[0], request[1].split("/")[-1]) or 200
         except OSError:
             status = 500
-        connection.sendall(f"HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n".encode())
+        for part in reply(request[0], status):
+            connection.sendall(part.encode())
 
     return serve(80, talk)
+
+
+def reply(method, status):
+    """The writes of a reply. The reason phrase, which Seedbed ignores, tells the tests what the handler has returned."""
+    if method == "POST" and "forms" in CASE:
+        location = f"/thanks/{time.time_ns()}" if status == 200 else "/form"
+        return [f"HTTP/1.1 303 {status}\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n"]
+    if method == "POST" and "always-200" in CASE:
+        word = bytes(ord("a") + byte % 26 for byte in os.urandom(8)).decode()
+        body = f'{{"saved": {str(status == 200).lower()}, "word": "{word}", "at": {time.time()}}}'
+        return [f"HTTP/1.1 200 {status}\r\nContent-Length: {len(body)}\r\n\r\n", body]
+    return [f"HTTP/1.1 {status} {status}\r\nContent-Length: 0\r\n\r\n"]
 
 
 def talk_smtp(connection, lines):
@@ -236,7 +276,7 @@ def api():
 def test(host):
     path = f"/pay/{time.time_ns()}"
     tries = 3 if "client-retries" in CASE else 1
-    return any(http(host, f"POST {path}") == 200 for _ in range(tries)) and http(host, f"GET {path}") == 200
+    return any(http(host, f"POST {path}") in (200, 201) for _ in range(tries)) and http(host, f"GET {path}") == 200
 
 
 def test_with_timeout():

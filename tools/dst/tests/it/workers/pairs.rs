@@ -113,9 +113,20 @@ fn the_first_tier_has_a_write_again_if_it_follows_another_statement() {
 #[ignore = "needs Redis and Python: .ci/run applications"]
 fn a_hold_ends_before_a_lease_and_a_loser_may_fail_without_an_effect() {
     assert_eq!(warnings_of_pass(&bookings("waits_for_lease", "POST 1", ""), "4"), "[]");
-    let warnings = warnings_of_pass(&bookings("fails_on_conflict", "POST 1", "client.tests.atomic = true"), "6");
-    assert_eq!(warnings.matches("`POST /book/*` can get 500").count(), 1, "{warnings}");
+    let summary = sweep(&bookings("fails_on_conflict", "POST 1", "client.tests.atomic = true"), "6", Exit::Passed);
+    assert_eq!(points(&summary)["tried"], points(&summary)["total"], "{summary}");
+    assert_eq!(summary["warnings"].as_array().unwrap().len(), 1, "{summary}");
+    assert!(summary["excuses"]["error-in-race"].as_u64() > Some(0), "{summary}");
     assert_has(&first_bug(&bookings("charges_loser", "POST 1", "")), &["race:POST /book/*:total"]);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn users_with_cookies_are_rivals_and_a_redirect_shows_who_has_won() {
+    let bug = first_bug(&bookings("has_two_winners forms", "POST @1,POST @2", ""));
+    assert_has(&bug, &["race:POST /book/*:status"]);
+    warnings_of_pass(&bookings("has_one_winner forms", "POST @1,POST @2", ""), "4");
+    warnings_of_pass(&bookings("fails_on_conflict forms", "POST @1", ""), "6");
 }
 
 #[test]
@@ -147,7 +158,9 @@ fn a_queue_may_merge_two_jobs() {
         hooks.args = ['-S', '/app.py', 'api']
         hooks.env.CASE = 'accepts'
         hooks.files.'/app.py'.include = 'bookings.py'";
-    warnings_of_pass(&bookings("debounces_job", "POST 1", hooks), "7");
+    let summary = sweep(&bookings("debounces_job", "POST 1", hooks), "7", Exit::Passed);
+    assert_eq!(points(&summary)["tried"], points(&summary)["total"], "{summary}");
+    assert!(summary["excuses"]["merged-jobs"].as_u64() > Some(0), "{summary}");
 }
 
 #[test]

@@ -110,6 +110,24 @@ fn a_request_that_is_refused_must_not_have_its_effect() {
 
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
+fn another_redirect_or_body_leaves_the_outcome_open_but_the_usual_one_does_not() {
+    for style in ["forms", "always-200"] {
+        sweep(&payments(&format!("appends {style}"), ""), "2", Exit::Passed);
+        assert_has(&bug_of(&format!("hides_failure {style}"), "2"), &["program:wrong-effect:POST /pay/*:payments"]);
+    }
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
+fn a_200_in_place_of_a_201_promises_the_effect_and_a_202_does_not() {
+    let bug = bug_of("confirms_before_storing client-retries", "4");
+    assert_has(&bug, &["program:wrong-effect:POST /pay/*:payments"]);
+    sweep(&payments("reports_creation", ""), "2", Exit::Passed);
+    sweep(&payments("accepts_for_later", ""), "2", Exit::Passed);
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
 fn the_retries_of_the_suite_are_one_request() {
     assert_has(&bug_of("appends client-retries", "2"), &["200 as usual after 2 tries", "gains 2 rows instead of 1"]);
     assert_passes("fails_on_unknown_payment client-retries", "");

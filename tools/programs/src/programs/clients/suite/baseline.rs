@@ -12,6 +12,7 @@ use seedbed::scenario::Diagnostic;
 use seedbed::system::{Witness, refuse, with_evidence};
 use serde::{Deserialize, Serialize};
 
+use super::content::Response;
 use super::effects::{Dump, DumpError};
 use super::execution::{Executed, execute};
 use super::experiment::{client, on_client};
@@ -67,6 +68,8 @@ pub(super) struct Target {
 pub(super) struct UsualRequest {
     pub identity: SuiteRequest,
     pub status: Status,
+    /// Whether it is an HTTP request that succeeds, and is a write or gets a redirect.
+    pub is_compared_by_content: bool,
     /// Whether another request is in progress at the same time.
     pub is_concurrent: bool,
     /// Whether the suite sends an equal request later.
@@ -224,9 +227,13 @@ impl Point {
 impl UsualRequest {
     fn new(traffic: &Traffic, index: usize, fingerprints: &[u64]) -> UsualRequest {
         let request = &traffic.requests[index];
+        let Response { status, content } = traffic.response(index);
+        let is_http = traffic.call_of(index).is_none_or(|call| call.decoded.is_http());
+        let may_have_content = traffic.is_write(index) || !content.is_empty();
         UsualRequest {
             identity: SuiteRequest { name: traffic.name(index), test: request.test.clone() },
-            status: traffic.status(index),
+            is_compared_by_content: is_http && status.is_success() && may_have_content && !traffic.is_concurrent(index),
+            status,
             is_concurrent: traffic.is_concurrent(index),
             is_repeated: fingerprints[index + 1..].contains(&fingerprints[index]),
             is_write: traffic.is_write(index),

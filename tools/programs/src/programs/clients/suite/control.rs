@@ -4,6 +4,7 @@
 
 use seedbed::attempt::{Attempt, RunOver};
 
+use super::content::{Content, UsualContent};
 use super::effects::{self, Baselines, Dump, DumpError, Expectation};
 use super::experiment::{Dumped, Experiment};
 use super::resend::Recorded;
@@ -13,6 +14,8 @@ use super::{reads, suite, traffic};
 /// What a request with a fault is compared with.
 pub(super) struct Control {
     pub effect: ExpectedEffect,
+    /// What its reply says, unless there is nothing to compare.
+    pub content: Option<UsualContent>,
     /// The pace of the waits, which the attempt must keep.
     pub pace: Pace,
     /// The reads that follow the request in the baseline, and get no server error even if it is never made.
@@ -30,7 +33,8 @@ pub(super) enum ExpectedEffect {
 
 impl Control {
     pub(super) fn measure(run: &mut Attempt<'_, '_>, experiment: &Experiment<'_>) -> Result<Control, RunOver> {
-        let unknown = |effect, reads| Control { effect, pace: Pace::Skipping, reads };
+        let content = usual_content(run, experiment)?;
+        let unknown = |effect, reads| Control { effect, content: content.clone(), pace: Pace::Skipping, reads };
         if experiment.usual().is_concurrent && experiment.baseline.has_effects {
             return Ok(unknown(ExpectedEffect::Overlapped, Vec::new()));
         }
@@ -67,8 +71,22 @@ impl Control {
             }
         }
         let expectation = Expectation::new(Baselines { before, usual, second, later }, exempt);
-        Ok(Control { effect: ExpectedEffect::Known(Box::new(expectation)), pace, reads })
+        Ok(Control { effect: ExpectedEffect::Known(Box::new(expectation)), content, pace, reads })
     }
+}
+
+/// What the reply says without a fault. That of the baseline would not do, since it may quote other random names.
+fn usual_content(run: &mut Attempt<'_, '_>, experiment: &Experiment<'_>) -> Result<Option<UsualContent>, RunOver> {
+    if !experiment.usual().is_compared_by_content {
+        return Ok(None);
+    }
+    let content = |run: &Attempt<'_, '_>| experiment.await_reply(run, None).ok().map(|reply| reply.content);
+    let first: Content = run.look_ahead(content)?;
+    let second: Content = run.look_ahead(|run| {
+        run.reseed_shared();
+        content(run)
+    })?;
+    Ok(Some(UsualContent::new(&first, &second)))
 }
 
 /// Lets the suite go on to the last read after the request. Those of the baseline would not do, since the suite may
@@ -104,7 +122,7 @@ fn without_request(
 
 /// The data after the undisturbed request.
 fn without_fault(run: &Attempt<'_, '_>, experiment: &Experiment<'_>, pace: Pace) -> Result<Dumped, RunOver> {
-    let reply = experiment.await_reply(run)?;
+    let reply = experiment.await_reply(run, None)?;
     experiment.hold_suite(run, reply.tries);
     experiment.settle(run, pace)?;
     experiment.dump(run)

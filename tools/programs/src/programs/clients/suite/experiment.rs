@@ -14,6 +14,7 @@ use seedbed::NodeId;
 use seedbed::attempt::{self, Attempt, RunOver};
 
 use super::baseline::{Baseline, UsualRequest};
+use super::content::{Content, Response, UsualContent};
 use super::effects::{Dump, DumpError};
 use super::execution::Executed;
 use super::points::FaultPoint;
@@ -48,6 +49,8 @@ pub(super) struct Experiment<'a> {
 pub(super) struct Reply {
     /// The status at the moment when the suite went on. It has not seen a later one.
     pub status: Status,
+    pub content: Content,
+    pub likeness: Likeness,
     /// How often the suite has sent the request. The tries have consecutive indices in the traffic.
     pub tries: usize,
     /// How long the last try has taken.
@@ -55,6 +58,25 @@ pub(super) struct Reply {
     /// Whether the suite has gone on while the application in its own process was still serving the request. Holding
     /// the suite would then interrupt the application too.
     pub is_unfinished: bool,
+}
+
+/// How a reply compares with the one without a fault.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Likeness {
+    /// It differs at most in identifiers and times.
+    Usual,
+    /// It has 200 in place of 201, or the reverse. That promises the usual effect, but a test may reject it.
+    OtherSuccess,
+    /// It has the usual status, and another redirect or body. It may report a success or a failure.
+    OtherContent,
+    OtherStatus,
+}
+
+impl Reply {
+    /// Whether the request must have had its usual effect.
+    pub(super) fn promises_effect(&self) -> bool {
+        matches!(self.likeness, Likeness::Usual | Likeness::OtherSuccess)
+    }
 }
 
 pub(super) fn client(params: &Params) -> NodeId {
@@ -106,31 +128,45 @@ impl Experiment<'_> {
         traffic::with(|traffic| traffic.trigger = trigger);
     }
 
-    /// Runs the suite until it no longer waits for the request, or for a retry of it.
-    pub(super) fn await_reply(&self, run: &Attempt<'_, '_>) -> Result<Reply, RunOver> {
+    /// Runs the suite until it no longer waits for the request, or for a retry of it. Without `usual`, the content of
+    /// the reply is not compared.
+    pub(super) fn await_reply(&self, run: &Attempt<'_, '_>, usual: Option<&UsualContent>) -> Result<Reply, RunOver> {
         let mut last = self.request;
         loop {
             self.run_suite_until(run, &|traffic| !traffic.is_open(last) || traffic.requests.len() > last + 1)?;
-            let status = self.await_status(run, last)?;
+            let Response { status, content } = self.await_response(run, last)?;
+            let likeness = self.compare(&status, usual.is_none_or(|usual| usual.matches(&content)));
             let took = wait::now(run) - traffic::with(|traffic| traffic.requests[last].began);
             // If the baseline has an equal request later on, the next one may just as well belong to another test.
-            let may_be_retried = !self.usual().has_status(&status) && !self.usual().is_repeated;
+            let may_be_retried =
+                matches!(likeness, Likeness::OtherContent | Likeness::OtherStatus) && !self.usual().is_repeated;
             if !may_be_retried || !self.is_retried(run, last)? {
                 let is_unfinished = traffic::with(|traffic| traffic.is_served_in_process(last));
-                return Ok(Reply { status, tries: last - self.request + 1, took, is_unfinished });
+                return Ok(Reply { status, content, likeness, tries: last - self.request + 1, took, is_unfinished });
             }
             last += 1;
         }
     }
 
-    /// The status of a request whose reply has begun. That of GraphQL is in the body, which may follow the headers.
-    fn await_status(&self, run: &Attempt<'_, '_>, request: usize) -> Result<Status, RunOver> {
-        let is_known =
-            |traffic: &mut Traffic| traffic.status(request) != Status::Unknown || traffic.requests.len() > request + 1;
-        if self.usual().status != Status::Unknown {
-            wait::run_until(run, SENDING, &|| traffic::with(is_known))?;
+    fn compare(&self, status: &Status, has_usual_content: bool) -> Likeness {
+        match self.usual().has_status(status) {
+            // The text of a refusal does not change what it means.
+            true if has_usual_content || !status.is_success() => Likeness::Usual,
+            true => Likeness::OtherContent,
+            false if status.is_other_success_than(&self.usual().status) => Likeness::OtherSuccess,
+            false => Likeness::OtherStatus,
         }
-        Ok(traffic::with(|traffic| traffic.status(request)))
+    }
+
+    /// The response to a request whose reply has begun. The body may follow the headers, and has the status of GraphQL.
+    fn await_response(&self, run: &Attempt<'_, '_>, request: usize) -> Result<Response, RunOver> {
+        let is_complete =
+            |traffic: &Traffic| traffic.status(request) != Status::Unknown && !traffic.lacks_body(request);
+        let is_over = |traffic: &mut Traffic| is_complete(traffic) || traffic.requests.len() > request + 1;
+        if self.usual().status != Status::Unknown {
+            wait::run_until(run, SENDING, &|| traffic::with(is_over))?;
+        }
+        Ok(traffic::with(|traffic| traffic.response(request)))
     }
 
     /// Runs the suite up to the request after a failed one, and returns whether the two are equal. No server sees that
@@ -190,7 +226,7 @@ impl Experiment<'_> {
 
     /// Sends a request of the suite again, and returns its status.
     pub(super) fn resend(&self, run: &Attempt<'_, '_>, request: &Recorded) -> Result<Status, RunOver> {
-        on_client(run, self.params, request.clone().send())
+        on_client(run, self.params, request.clone().send()).map(|response| response.status)
     }
 
     /// Waits until both the request and the fault, if one fires, have been over for `recovery`.

@@ -13,6 +13,7 @@ use seedbed_linux::program::Program;
 use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
+use super::content::{Content, Response};
 use super::junit::Test;
 use super::status::Status;
 use super::traffic::{self, Kind, Traffic};
@@ -34,7 +35,7 @@ enum Mark {
     Test { name: String },
     TestEnd { name: String, failure: Option<String> },
     Request { method: String, path: String },
-    Response { status: u16, body: String },
+    Response { status: u16, location: Option<String>, body: String },
     Return,
     Exception { name: String },
 }
@@ -90,22 +91,23 @@ impl Mark {
                 traffic.ended_tests.push(Test { name, failure });
             }
             Mark::Request { method, path } => {
-                traffic.begin_request(Kind::Marked { name: protocols::route(&method, &path), status: None })
+                traffic.begin_request(Kind::Marked { name: protocols::route(&method, &path), response: None })
             }
-            Mark::Response { status, body } => {
-                end_request(traffic, |name| Status::from_http(name, status, body.as_bytes()))
-            }
-            Mark::Return => end_request(traffic, |_| Status::Answer("a result".to_owned())),
-            Mark::Exception { name } => end_request(traffic, |_| Status::Error(name)),
+            Mark::Response { status, location, body } => end_request(traffic, |name| Response {
+                status: Status::from_http(name, status, body.as_bytes()),
+                content: Content::new(traffic::is_marked_write(name), location.as_deref(), [], body.as_bytes()),
+            }),
+            Mark::Return => end_request(traffic, |_| Response::without_content(Status::Answer("a result".to_owned()))),
+            Mark::Exception { name } => end_request(traffic, |_| Response::without_content(Status::Error(name))),
         }
     }
 }
 
-/// Ends the latest marked request that is in progress. `end` computes its status from its name.
-fn end_request(traffic: &mut Traffic, end: impl FnOnce(&str) -> Status) {
+/// Ends the latest marked request that is in progress. `end` computes its response from its name.
+fn end_request(traffic: &mut Traffic, end: impl FnOnce(&str) -> Response) {
     for request in traffic.requests.iter_mut().rev() {
-        if let Kind::Marked { status: status @ None, name } = &mut request.kind {
-            *status = Some(end(name));
+        if let Kind::Marked { response: response @ None, name } = &mut request.kind {
+            *response = Some(end(name));
             return;
         }
     }

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `execution`, `junit` | one execution of the suite, and the parser of its report |
 //! | `traffic` | the requests of the suite, and the calls between services that they cause |
-//! | `status` | the part of a reply that an attempt compares with the baseline |
+//! | `status`, `content`, `http` | the parts of a reply that an attempt compares; their syntax |
 //! | `marks` | the pytest plugin, which reports tests and requests within the suite's process |
 //! | `verdict` | the failures of tests and of the application |
 //! | `workloads` | the runs with ordinary faults |
@@ -22,10 +22,12 @@
 
 mod attempt;
 mod baseline;
+mod content;
 mod control;
 mod effects;
 mod execution;
 mod experiment;
+mod http;
 mod judge;
 mod junit;
 mod marks;

@@ -11,6 +11,7 @@ use seedbed::NodeId;
 use serde_json::{Map, Value, json};
 
 use super::effects::{Dump, Kind, Table};
+use super::http::MAX_HEADERS;
 use super::{suite, traffic};
 use crate::programs::config::params::Params;
 
@@ -19,8 +20,6 @@ const IDEMPOTENCY: &str = "idempoten";
 
 /// The methods that have the same effect however often they are repeated: see section 9.2.2 of RFC 9110.
 const IDEMPOTENT_METHODS: [&str; 2] = ["PUT", "DELETE"];
-
-const MAX_HEADERS: usize = 100;
 
 /// A call that its service has accepted.
 struct Accepted {

@@ -10,6 +10,8 @@ use seedbed::{Addr, time};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::content::Response;
+use super::http;
 use super::status::Status;
 use super::traffic::{self, Call, Traffic};
 use crate::codecs::Libraries;
@@ -44,19 +46,20 @@ impl Recorded {
         Some(Recorded { name: traffic.name(index), server: call.callee, handshake, bytes: call.sent.clone() })
     }
 
-    /// Sends the request from the calling node, and returns its status. It does not become part of the [`Traffic`].
-    pub(super) async fn send(self) -> Status {
-        let Ok(Ok(mut stream)) = time::timeout(REPLY_TIMEOUT, self.connect()).await else { return Status::no_reply() };
+    /// Sends the request from the calling node, and returns its response. It does not become part of the [`Traffic`].
+    pub(super) async fn send(self) -> Response {
+        self.try_send().await.unwrap_or_else(|| Response::without_content(Status::no_reply()))
+    }
+
+    async fn try_send(&self) -> Option<Response> {
+        let mut stream = time::timeout(REPLY_TIMEOUT, self.connect()).await.ok()?.ok()?;
         let ends = (stream.local_addr(), self.server);
         traffic::with(|traffic| traffic.unrecorded.insert(ends));
 
         for command in &self.handshake {
             _ = exchange(&mut stream, command).await;
         }
-        match exchange(&mut stream, &self.bytes).await {
-            Some(call) => Status::of(&call),
-            None => Status::no_reply(),
-        }
+        exchange(&mut stream, &self.bytes).await
     }
 
     async fn connect(&self) -> io::Result<TcpStream> {
@@ -71,11 +74,15 @@ impl Recorded {
 }
 
 /// Makes one call, or returns `None` if it gets no reply.
-async fn exchange(stream: &mut TcpStream, request: &[u8]) -> Option<protocols::Call> {
+async fn exchange(stream: &mut TcpStream, request: &[u8]) -> Option<Response> {
     let mut connection = Connection::new(Some(&Libraries));
     let mut call = protocols::Call::new(&Libraries);
+    let mut received = Vec::new();
     let mut add = |call: &mut protocols::Call, side, bytes: &[u8]| {
-        connection.read(side, bytes).iter().for_each(|part| call.add(part));
+        for part in connection.read(side, bytes) {
+            call.add(&part);
+            http::keep_reply(&mut received, &part);
+        }
     };
     add(&mut call, Side::Caller, request);
     time::timeout(REPLY_TIMEOUT, stream.write_all(request)).await.ok()?.ok()?;
@@ -90,7 +97,7 @@ async fn exchange(stream: &mut TcpStream, request: &[u8]) -> Option<protocols::C
     {
         add(&mut call, Side::Callee, &bytes);
     }
-    Some(call)
+    Some(Response::of(&call, &received))
 }
 
 /// Returns `None` at the end of the stream, after an error, or if nothing arrives in time.

@@ -1,4 +1,4 @@
-//! The status of a request of the suite: the part of its reply that an attempt compares with the baseline.
+//! The status of a request of the suite: the code or the first word of its reply.
 
 use std::fmt;
 
@@ -47,6 +47,12 @@ impl Status {
     /// Whether the service says that it has done what was asked.
     pub(super) fn is_success(&self) -> bool {
         matches!(self, Status::Answer(text) if !text.parse().is_ok_and(|code| AMBIGUOUS.contains(&code)))
+    }
+
+    /// Whether one status is 200 and the other 201, as when a repeated request finds that its work is done.
+    pub(super) fn is_other_success_than(&self, usual: &Status) -> bool {
+        let [ok, created] = [200, 201].map(Status::from_code);
+        [self, usual] == [&ok, &created] || [self, usual] == [&created, &ok]
     }
 
     /// GraphQL reports its errors in the body, which may be compressed or too long.

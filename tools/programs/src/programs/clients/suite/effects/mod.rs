@@ -29,6 +29,7 @@ pub(super) use dump::{Dump, DumpError, Kind, Table};
 pub(super) use effect::{Comparison, Effect};
 use mask::Mask;
 pub(super) use report::{exemptions, note_as_witnesses};
+pub(super) use rows::parse as parse_row;
 
 use crate::programs::config::events::Pattern;
 

@@ -9,7 +9,7 @@ pub(super) type Row = BTreeMap<String, String>;
 
 /// Splits a line of a dump into columns. Those of a JSON object are its fields, and a nested field has a name such as
 /// `items.0.price`. Any other line is split at tabs, or else at spaces, and its columns are named `1`, `2` and so on.
-pub(super) fn parse(line: &str) -> Row {
+pub(in super::super) fn parse(line: &str) -> Row {
     let mut row = Row::new();
     if let Ok(Value::Object(fields)) = serde_json::from_str(line) {
         for (name, value) in fields {

@@ -31,7 +31,7 @@ impl Judge<'_> {
         let differences = &damage.differences;
         let conjunction = if damage.is_despite_refusal {
             "but has the effect of a request that succeeds:"
-        } else if self.is_usual(reply) {
+        } else if reply.promises_effect() {
             "but"
         } else {
             "and has neither its usual effect nor none:"

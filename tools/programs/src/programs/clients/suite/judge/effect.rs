@@ -1,4 +1,4 @@
-//! The first rule of an attempt: a request that gets its usual status must have its usual effect, a request that is
+//! The first rule of an attempt: a request that gets its usual reply must have its usual effect, a request that is
 //! refused must not have that effect, and any other request must have that effect or none.
 
 use std::collections::BTreeSet;
@@ -161,7 +161,7 @@ impl Judge<'_> {
         let wrong = |differences, is_despite_refusal| {
             Finding::Wrong(Damage { differences, is_despite_refusal, waited, is_wait_interrupted: false, tables })
         };
-        let has_failed = !self.is_usual(reply);
+        let has_failed = !reply.promises_effect();
         // A refused request rightly makes some of its calls, such as that for an access token.
         let is_substantial =
             found.compare(&usual) == Comparison::Usual || found.tables().any(|table| table.kind == Kind::Stored);

@@ -1,7 +1,7 @@
 //! Injects the fault of an attempt, and checks four rules.
 //!
 //! 1. The disturbed request has an allowed [effect](super::effects).
-//! 2. If it gets its usual status, no test fails.
+//! 2. If it gets its usual reply, no test fails.
 //! 3. The application works again afterwards.
 //! 4. If it fails, the [reads](super::reads) that follow it in the baseline get no lasting server error.
 //!
@@ -28,7 +28,7 @@ use std::rc::Rc;
 use seedbed::attempt::{Attempt, RunOver};
 
 use super::control::Control;
-use super::experiment::{Experiment, Reply, on_client};
+use super::experiment::{Experiment, Likeness, Reply, on_client};
 use super::points::FaultPoint;
 use super::suite;
 use super::wait::Pace;
@@ -52,7 +52,7 @@ enum Hold {
 impl Judge<'_> {
     pub(super) fn try_point(&self, run: &mut Attempt<'_, '_>) -> Result<(), RunOver> {
         self.experiment.arm(run, self.point);
-        let reply = self.experiment.await_reply(run)?;
+        let reply = self.experiment.await_reply(run, self.control.content.as_ref())?;
 
         let must_tests_pass = !self.excuses_tests(&reply) || suite(self.params).tolerant.is_some();
         if must_tests_pass || reply.is_unfinished || self.experiment.usual().is_concurrent {
@@ -87,10 +87,6 @@ impl Judge<'_> {
         &self.experiment.usual().identity.name
     }
 
-    fn is_usual(&self, reply: &Reply) -> bool {
-        self.experiment.usual().has_status(&reply.status)
-    }
-
     /// A pause would slow a restart down, and would let a timeout and a late reply coincide.
     fn pace(&self) -> Pace {
         if self.point.fault.is_lasting() { Pace::Steady } else { self.control.pace }
@@ -104,7 +100,12 @@ impl Judge<'_> {
 
     /// The request, its status and the fault, as the beginning of a sentence.
     fn describe(&self, reply: &Reply) -> String {
-        let usual = if self.is_usual(reply) { " as usual" } else { "" };
+        let usual = match reply.likeness {
+            Likeness::Usual => " as usual".to_owned(),
+            Likeness::OtherSuccess => format!(" in place of {}", self.experiment.usual().status),
+            Likeness::OtherContent => " with an unusual reply".to_owned(),
+            Likeness::OtherStatus => String::new(),
+        };
         let tries = if reply.tries > 1 { format!(" after {} tries of the suite", reply.tries) } else { String::new() };
         format!("`{}` gets {}{usual}{tries} when {}", self.request_name(), reply.status, self.point.describe())
     }

@@ -164,7 +164,7 @@ impl Judge<'_> {
         reply: &Reply,
         hold: Hold,
     ) -> Result<Option<Unreadable>, RunOver> {
-        if self.is_usual(reply) || self.control.reads.is_empty() {
+        if reply.promises_effect() || self.control.reads.is_empty() {
             return Ok(None);
         }
         let unreadable = run.look_ahead(|run| {

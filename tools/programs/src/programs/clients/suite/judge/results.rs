@@ -1,11 +1,11 @@
-//! The second rule of an attempt: no test fails if the disturbed request gets its usual status.
+//! The second rule of an attempt: no test fails if the disturbed request gets its usual reply.
 
 use seedbed::attempt::{Attempt, RunOver};
 use seedbed::system::{Excuse, note_excuse};
 
 use super::Judge;
 use crate::programs::clients::suite::control::ExpectedEffect;
-use crate::programs::clients::suite::experiment::Reply;
+use crate::programs::clients::suite::experiment::{Likeness, Reply};
 use crate::programs::clients::suite::points::{Fault, FaultPoint};
 use crate::programs::clients::suite::traffic::{self, Firing, Traffic};
 use crate::programs::clients::suite::verdict::{self, Failed};
@@ -84,7 +84,7 @@ impl Judge<'_> {
             ExpectedEffect::Known(expectation) => !expectation.usual_tables().is_empty(),
             _ => false,
         };
-        is_delayed || (is_background && has_effect) || !self.is_usual(reply)
+        is_delayed || (is_background && has_effect) || reply.likeness != Likeness::Usual
     }
 
     /// Whether the suite may have given up on a slow reply without any sign. Jest, for example, leaves the connection

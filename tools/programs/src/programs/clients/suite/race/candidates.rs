@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocols::contains;
 use seedbed::attempt::Nodes;
 
+use super::users::Users;
 use super::writes::{self, Write};
 use crate::programs::clients::suite::JOB_DELAY;
 use crate::programs::clients::suite::resend::Recorded;
@@ -18,9 +19,6 @@ const DENIALS: [&str; 3] = ["401", "403", "405"];
 /// A shorter token may occur in a reply and in a later request by chance.
 const IDENTIFIER_LENGTH: usize = 12;
 
-/// The headers that tell users apart. Cookies would not do, since many servers change them with each reply.
-const USER_HEADERS: [&str; 2] = ["authorization:", "x-api-key:"];
-
 /// A request that changes data, or might do so at another time.
 pub(super) struct Candidate {
     pub index: usize,
@@ -33,9 +31,8 @@ pub(super) struct Candidate {
     pub depends_on: Option<usize>,
     pub is_sendable: bool,
     pub writes: Vec<Write>,
-    /// Its [content](Traffic::content), and its lines with one of the [`USER_HEADERS`].
+    /// Its [content](Traffic::content).
     content: Vec<u8>,
-    user: Vec<String>,
 }
 
 pub(super) fn list(traffic: &Traffic, suite: &Suite, nodes: &Nodes, polls: &BTreeSet<Key>) -> Vec<Candidate> {
@@ -60,7 +57,6 @@ pub(super) fn list(traffic: &Traffic, suite: &Suite, nodes: &Nodes, polls: &BTre
                 depends_on,
                 is_sendable: !traffic.is_concurrent(index) && Recorded::of(traffic, index).is_some(),
                 content: traffic.content(index),
-                user: traffic.call_of(index).map(|call| user(&call.sent)).unwrap_or_default(),
                 name,
                 status,
                 writes,
@@ -115,13 +111,6 @@ fn subject(name: &str, request: &[u8]) -> Option<String> {
     path.split('/').nth(position).map(str::to_owned)
 }
 
-fn user(request: &[u8]) -> Vec<String> {
-    let request = String::from_utf8_lossy(request);
-    let headers = request.lines().take_while(|line| !line.is_empty());
-    let names_user = |line: &&str| USER_HEADERS.iter().any(|header| line.to_lowercase().starts_with(header));
-    headers.filter(names_user).map(str::to_owned).collect()
-}
-
 /// The value of [`Candidate::depends_on`] for each request.
 fn dependencies(traffic: &Traffic) -> Vec<Option<usize>> {
     fn identifiers(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -154,8 +143,8 @@ impl Candidate {
     }
 
     /// Whether the same user asks for the same, if perhaps in another test.
-    pub(super) fn is_copy_of(&self, other: &Candidate) -> bool {
-        self.content == other.content && self.user == other.user
+    pub(super) fn is_copy_of(&self, earlier: &Candidate, users: &Users) -> bool {
+        self.content == earlier.content && users.are_same(earlier.index, self.index)
     }
 
     pub(super) fn has_job(&self) -> bool {

@@ -7,17 +7,17 @@ use std::time::Duration;
 use seedbed::attempt::{self, Attempt, RunOver};
 
 use super::pairs::Pair;
+use crate::programs::clients::suite::content::Response;
 use crate::programs::clients::suite::experiment::{Dumped, Experiment, client};
 use crate::programs::clients::suite::resend::Recorded;
-use crate::programs::clients::suite::status::Status;
 use crate::programs::clients::suite::wait::{self, Pace, Wait};
 use crate::programs::clients::suite::{JOB_DELAY, traffic};
 
 /// How long a server may still work on a request without a job after its reply.
 const CLEANUP: Duration = Duration::from_millis(50);
 
-/// Receives the status of a request that has been sent.
-pub(super) type Pending = Rc<RefCell<Option<Status>>>;
+/// Receives the response to a request that has been sent.
+pub(super) type Pending = Rc<RefCell<Option<Response>>>;
 
 pub(super) struct Driver<'a> {
     pub experiment: &'a Experiment<'a>,
@@ -69,7 +69,7 @@ impl Driver<'_> {
         run.spawn(client(self.experiment.params), self.requests[request].clone().send())
     }
 
-    pub(super) fn await_status(&self, run: &Attempt<'_, '_>, pending: &Pending) -> Result<Status, RunOver> {
+    pub(super) fn await_response(&self, run: &Attempt<'_, '_>, pending: &Pending) -> Result<Response, RunOver> {
         wait::run_until(run, Duration::MAX, &|| pending.borrow().is_some())?;
         wait::run_until(run, CLEANUP, &|| false)?;
         pending.take().ok_or(RunOver)

@@ -92,7 +92,10 @@ impl Interleaving {
             return untried("a call times out while it is held");
         }
 
-        let statuses = pending.values().map(|pending| driver.await_status(run, pending)).collect::<Result<_, _>>()?;
+        let mut statuses = Vec::new();
+        for (&request, pending) in &pending {
+            statuses.push(serial.replies.status(request, &driver.await_response(run, pending)?));
+        }
         if driver.has_suite_gone_on() {
             return untried("its test times out meanwhile");
         }

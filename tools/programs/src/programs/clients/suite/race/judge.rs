@@ -85,6 +85,7 @@ impl Judge<'_> {
         self.serial.expectation.note_comparison(run);
         let pair = &self.driver.pair.identity.name;
         match self.ruling(found, &|_| true) {
+            Ruling::Allowed if self.needs_merged_jobs(found) => note_excuse(Excuse::MergedJobs),
             Ruling::Allowed => {}
             Ruling::Partial(_) if !suite(self.driver.experiment.params).atomic => {
                 note_excuse(Excuse::PartialEffect);
@@ -118,6 +119,7 @@ impl Judge<'_> {
                     format!("`{name}` gets no reply, even when it is sent again"),
                 );
             }
+            note_excuse(Excuse::ErrorInRace);
             run.warn(format!("`{name}` can get {status} when it races with another request"));
         }
         self.warn_if_single_threaded(run);
@@ -129,15 +131,25 @@ impl Judge<'_> {
     }
 
     fn ruling(&self, found: &Dump, is_compared: &dyn Fn(&Table) -> bool) -> Ruling {
-        let Driver { experiment, pair, .. } = self.driver;
-        let is_write = |index: usize| experiment.baseline.requests[index].is_write;
-        let are_different_writes =
-            matches!(pair.rival, Rival::Neighbour(neighbour) if is_write(pair.request) && is_write(neighbour));
-        rule::apply(&self.serial.outcomes, &self.interleaving.statuses, are_different_writes, |serial| {
+        self.apply_rule(|serial| {
             let mut differences = self.serial.differences(serial, found);
             differences.retain(|difference| is_compared(&difference.table));
             differences
         })
+    }
+
+    /// Whether the data is allowed only because jobs may be merged.
+    fn needs_merged_jobs(&self, found: &Dump) -> bool {
+        let compare_exactly = |serial: &Dump| self.serial.expectation.differences_from_serial(serial, found);
+        self.serial.expects_job && !matches!(self.apply_rule(compare_exactly), Ruling::Allowed)
+    }
+
+    fn apply_rule(&self, compare: impl Fn(&Dump) -> Vec<Difference>) -> Ruling {
+        let Driver { experiment, pair, .. } = self.driver;
+        let is_write = |index: usize| experiment.baseline.requests[index].is_write;
+        let are_different_writes =
+            matches!(pair.rival, Rival::Neighbour(neighbour) if is_write(pair.request) && is_write(neighbour));
+        rule::apply(&self.serial.outcomes, &self.interleaving.statuses, are_different_writes, compare)
     }
 
     /// Waits longer in a fork, and applies the rules again.

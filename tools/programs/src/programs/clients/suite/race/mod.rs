@@ -12,9 +12,10 @@
 //! |---|---|
 //! | `writes` | the calls before which a request can be held |
 //! | `candidates`, `pairs` | the requests of a baseline that change data; their pairs, and the points of these |
+//! | `users` | whether two requests come from the same user |
 //! | `driver` | sends the requests of a pair in place of the suite |
 //! | `serial` | the control experiments: each request alone, and both serial orders |
-//! | `rule` | which data and statuses are allowed |
+//! | `rule`, `replies` | which data and statuses are allowed; the status for which a whole reply stands |
 //! | `interleaving` | the execution with the hold |
 //! | `judge` | the verdict, and its report |
 
@@ -23,8 +24,10 @@ mod driver;
 mod interleaving;
 mod judge;
 mod pairs;
+mod replies;
 mod rule;
 mod serial;
+mod users;
 mod writes;
 
 pub(super) use judge::try_race;

@@ -7,6 +7,7 @@ use seedbed::attempt::{Nodes, SuiteRequest};
 use serde::{Deserialize, Serialize};
 
 use super::candidates::{self, Candidate};
+use super::users::Users;
 use super::writes::Write;
 use crate::programs::clients::suite::JOB_DELAY;
 use crate::programs::clients::suite::traffic::{Key, Traffic};
@@ -88,6 +89,7 @@ impl Pairs {
         polls: &BTreeSet<Key>,
     ) -> (Pairs, Vec<RacePoint>) {
         let candidates = candidates::list(traffic, suite, nodes, polls);
+        let users = Users::of(traffic);
         let mut pairs = Pairs::default();
         let mut points = Vec::new();
         let mut seen = BTreeSet::new();
@@ -95,7 +97,7 @@ impl Pairs {
             let began = |candidate: &Candidate| traffic.requests[candidate.index].began;
             let latest_with_job = candidates[..position].iter().rfind(|earlier| earlier.has_job());
             let follows_job = latest_with_job.is_some_and(|earlier| began(first) < began(earlier) + JOB_DELAY);
-            for (rival, second, rank) in rivals(first, &candidates[position + 1..]) {
+            for (rival, second, rank) in rivals(first, &candidates[position + 1..], &users) {
                 let pair = Pair::new(first, rival, second, follows_job);
                 if !first.is_sendable || !second.is_sendable {
                     pairs.unsendable.insert(pair.identity.name);
@@ -132,7 +134,7 @@ impl Pair {
 }
 
 /// The rivals of a request, each with the request that provides it.
-fn rivals<'c>(first: &'c Candidate, later: &'c [Candidate]) -> Vec<(Rival, &'c Candidate, Rank)> {
+fn rivals<'c>(first: &'c Candidate, later: &'c [Candidate], users: &Users) -> Vec<(Rival, &'c Candidate, Rank)> {
     let mut rivals = Vec::new();
     if first.has_job() && !holds(first, Rival::OwnJob, first).is_empty() {
         rivals.push((Rival::OwnJob, first, Rank::Related));
@@ -142,7 +144,7 @@ fn rivals<'c>(first: &'c Candidate, later: &'c [Candidate]) -> Vec<(Rival, &'c C
     for (distance, second) in later.iter().take(NEIGHBOURS).enumerate() {
         // No client could send a request before it has got the identifiers that it uses.
         let must_follow = second.depends_on >= Some(first.index);
-        if must_follow || second.is_copy_of(first) {
+        if must_follow || second.is_copy_of(first, users) {
             continue;
         }
         if first.is_related_to(second) {

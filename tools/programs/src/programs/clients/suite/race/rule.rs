@@ -8,13 +8,10 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use crate::programs::clients::suite::effects::{Difference, Dump, Kind};
 use crate::programs::clients::suite::status::Status;
 
-/// The result of sending none, one or both requests of a pair serially.
-#[derive(Clone, Serialize, Deserialize)]
+/// The statuses and the data after none, one or both requests of a pair were sent serially.
 pub(super) struct Outcome {
     /// The requests in the order in which they were sent, by their positions in the pair.
     pub statuses: Vec<(usize, Status)>,

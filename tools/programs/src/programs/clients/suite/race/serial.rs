@@ -12,8 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use super::driver::Driver;
 use super::pairs::{Pair, Rival};
+use super::replies::Replies;
 use super::rule::Outcome;
 use super::writes::{self, Write};
+use crate::programs::clients::suite::content::Response;
 use crate::programs::clients::suite::effects::{self, Baselines, Difference, Dump, DumpError, Expectation};
 use crate::programs::clients::suite::experiment::{Experiment, client};
 use crate::programs::clients::suite::resend::Recorded;
@@ -34,9 +36,29 @@ pub(in super::super) struct Serial {
     /// What each request does alone.
     pub(super) work: Vec<Work>,
     pub(super) outcomes: Vec<Outcome>,
+    pub(super) replies: Replies,
     pub(super) expectation: Expectation,
     pub(super) pace: Pace,
     pub(super) expects_job: bool,
+}
+
+/// The result of sending none, one or both requests of a pair serially.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Execution {
+    /// The requests in the order in which they were sent, by their positions in the pair.
+    pub responses: Vec<(usize, Response)>,
+    dump: Dump,
+}
+
+impl Execution {
+    fn order(&self) -> Vec<usize> {
+        self.responses.iter().map(|(request, _)| *request).collect()
+    }
+
+    fn into_outcome(self, replies: &Replies) -> Outcome {
+        let statuses = self.responses.iter().map(|(request, response)| (*request, replies.status(*request, response)));
+        Outcome { statuses: statuses.collect(), dump: self.dump }
+    }
 }
 
 /// The calls that a request causes.
@@ -112,22 +134,31 @@ impl Serial {
         if let Rival::Neighbour(_) = pair.rival {
             outcomes.push(in_fork(run, |run| driver.in_order(run, &[1, 0], Duration::ZERO))?);
         }
-        let mut statuses = outcomes.iter().flat_map(|outcome| &outcome.statuses);
-        if let Some((request, status)) = statuses.find(|(_, status)| status.is_error()) {
+        let mut responses = outcomes.iter().flat_map(|outcome| &outcome.responses);
+        if let Some((request, Response { status, .. })) = responses.find(|(_, response)| response.status.is_error()) {
             let name = &requests[*request].name;
             return Err(Untried::Because(format!("`{name}` gets {status} even in a serial order")));
         }
 
         let mut expectation = Expectation::new(baselines, exempt);
         expectation.compare_references(outcomes.iter().map(|outcome| &outcome.dump));
-        for outcome in outcomes.iter().filter(|outcome| outcome.statuses.len() == requests.len()) {
-            let repeated = in_fork(run, |run| driver.with_other_draws(run, &outcome.order()))?;
-            expectation.learn_chance(&outcome.dump, &repeated);
+        let mut replies = Replies::default();
+        for outcome in outcomes.iter().filter(|outcome| outcome.responses.len() == requests.len()) {
+            let order = outcome.order();
+            let repeated = in_fork(run, |run| driver.with_other_draws(run, &order))?;
+            expectation.learn_chance(&outcome.dump, &repeated.dump);
+
+            // The outcome without a request precedes those of each request alone.
+            let [first, both] = [&outcomes[1 + order[0]], outcome].map(|it| it.dump.clone().without_expiring());
+            let has_second_effect = !effects::changed_tables(&first, &both, exempt).is_empty();
+            replies.learn([outcome, &repeated], has_second_effect, pair.rival == Rival::Copy);
         }
-        Ok(Serial { pace: driver.pace, expects_job: driver.expects_job, requests, work, outcomes, expectation })
+        let outcomes = outcomes.into_iter().map(|outcome| outcome.into_outcome(&replies)).collect();
+        let Driver { pace, expects_job, .. } = driver;
+        Ok(Serial { pace, expects_job, requests, work, outcomes, replies, expectation })
     }
 
-    /// How the data after an interleaving differs from that of one of the outcomes.
+    /// How the data after an interleaving differs from that of one of the outcomes, apart from what merged jobs explain.
     pub(super) fn differences(&self, serial: &Dump, found: &Dump) -> Vec<Difference> {
         let mut differences = self.expectation.differences_from_serial(serial, found);
         // Even with a sequential client, both jobs may run after both requests. Each then reports the final state, as
@@ -190,14 +221,14 @@ fn other_instance(params: &Params, server: Addr) -> Addr {
 
 impl Driver<'_> {
     /// The outcome without any request, followed by that of each request alone.
-    fn each_alone(&self, run: &mut Attempt<'_, '_>) -> Result<(Vec<Outcome>, Vec<Work>), Untried> {
+    fn each_alone(&self, run: &mut Attempt<'_, '_>) -> Result<(Vec<Execution>, Vec<Work>), Untried> {
         let exempt = &suite(self.experiment.params).exempt;
         let mut outcomes = vec![in_fork(run, |run| self.in_order(run, &[], Duration::ZERO))?];
         let mut works = Vec::new();
         let different_requests = if self.pair.rival == Rival::Copy { 1 } else { self.requests.len() };
         for request in 0..different_requests {
             let (outcome, work) = in_fork(run, |run| self.alone(run, request))?;
-            let (_, status) = &outcome.statuses[0];
+            let (_, Response { status, .. }) = &outcome.responses[0];
             let name = &self.requests[request].name;
             if request == 0 && !self.experiment.usual().has_status(status) {
                 return Err(Untried::Because(format!("`{name}` gets {status} on another connection")));
@@ -216,7 +247,7 @@ impl Driver<'_> {
 
         if self.pair.rival == Rival::Copy {
             let mut of_copy = outcomes[1].clone();
-            of_copy.statuses[0].0 = 1;
+            of_copy.responses[0].0 = 1;
             outcomes.push(of_copy);
             works.push(works[0].clone());
         }
@@ -231,13 +262,13 @@ impl Driver<'_> {
         limit.min(2 * longest + POLL_OF_WORKER)
     }
 
-    fn alone(&self, run: &Attempt<'_, '_>, request: usize) -> Result<(Outcome, Work), Untried> {
+    fn alone(&self, run: &Attempt<'_, '_>, request: usize) -> Result<(Execution, Work), Untried> {
         self.take_over(run)?;
         let began = wait::now(run);
         let first_message = traffic::with(|traffic| traffic.messages.len());
-        let statuses = self.send_in_order(run, &[request])?;
+        let responses = self.send_in_order(run, &[request])?;
         let replied = wait::now(run);
-        let outcome = Outcome { statuses, dump: self.settle_and_dump(run)?? };
+        let outcome = Execution { responses, dump: self.settle_and_dump(run)?? };
 
         let work = traffic::with(|traffic| {
             let polls = &traffic.known.polls;
@@ -254,36 +285,36 @@ impl Driver<'_> {
     }
 
     /// Sends some of the requests one after the other, beginning after a delay.
-    fn in_order(&self, run: &Attempt<'_, '_>, order: &[usize], delay: Duration) -> Result<Outcome, Untried> {
+    fn in_order(&self, run: &Attempt<'_, '_>, order: &[usize], delay: Duration) -> Result<Execution, Untried> {
         self.take_over(run)?;
         self.wait(run, delay)?;
-        let statuses = self.send_in_order(run, order)?;
-        Ok(Outcome { statuses, dump: self.settle_and_dump(run)?? })
+        let responses = self.send_in_order(run, order)?;
+        Ok(Execution { responses, dump: self.settle_and_dump(run)?? })
     }
 
-    fn send_in_order(&self, run: &Attempt<'_, '_>, order: &[usize]) -> Result<Vec<(usize, Status)>, Untried> {
-        let mut statuses = Vec::new();
+    fn send_in_order(&self, run: &Attempt<'_, '_>, order: &[usize]) -> Result<Vec<(usize, Response)>, Untried> {
+        let mut responses = Vec::new();
         for &request in order {
-            if !statuses.is_empty() {
+            if !responses.is_empty() {
                 self.wait(run, self.gap)?;
             }
             let pending = self.send(run, request);
-            statuses.push((request, self.await_status(run, &pending)?));
+            responses.push((request, self.await_response(run, &pending)?));
         }
         if self.has_suite_gone_on() {
             return Err(Untried::Because("its test times out meanwhile".to_owned()));
         }
-        Ok(statuses)
+        Ok(responses)
     }
 
-    fn with_other_draws(&self, run: &Attempt<'_, '_>, order: &[usize]) -> Result<Dump, Untried> {
+    fn with_other_draws(&self, run: &Attempt<'_, '_>, order: &[usize]) -> Result<Execution, Untried> {
         run.reseed_shared();
         let delay = if self.is_in_process() { Duration::ZERO } else { CLOCK_SHIFT };
-        Ok(self.in_order(run, order, delay)?.dump)
+        self.in_order(run, order, delay)
     }
 
     /// A serial order, followed by a later dump that shows what changes by itself.
-    fn in_order_and_later(&self, run: &Attempt<'_, '_>, order: &[usize]) -> Result<(Outcome, Dump), Untried> {
+    fn in_order_and_later(&self, run: &Attempt<'_, '_>, order: &[usize]) -> Result<(Execution, Dump), Untried> {
         let outcome = self.in_order(run, order, Duration::ZERO)?;
         // A job that sleeps many times advances by only one sleep in each pause. This wait would reveal that.
         let pace = if self.has_job() { Pace::Steady } else { self.pace };

@@ -23,6 +23,8 @@ use seedbed::{Addr, NodeId, history};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
+use super::content::Response;
+use super::http;
 use super::junit::Test;
 use super::status::Status;
 use super::suite;
@@ -93,8 +95,8 @@ pub(super) struct Request {
 pub(super) enum Kind {
     /// The call with this index.
     Sent(usize),
-    /// A request that the plugin has marked. It has no status while it is in progress.
-    Marked { name: String, status: Option<Status> },
+    /// A request that the plugin has marked. It has no response while it is in progress.
+    Marked { name: String, response: Option<Response> },
 }
 
 pub(super) struct Call {
@@ -105,6 +107,8 @@ pub(super) struct Call {
     pub decoded: protocols::Call,
     /// All bytes of the caller, if that is the suite. `decoded` shortens them.
     pub sent: Vec<u8>,
+    /// The reply to the suite, as far as [`http::keep_reply`] keeps it.
+    pub received: Vec<u8>,
     /// The latest statement on its connection that changes rows, since the previous commit.
     pub statement: Option<String>,
     /// Whether the call is a [`Request`] of the suite, as opposed to a call between services.
@@ -191,6 +195,11 @@ fn tap(write: &SeenWrite<'_>) {
     }
 }
 
+/// Whether a marked request with a name such as `POST /orders` may change data.
+pub(super) fn is_marked_write(name: &str) -> bool {
+    !matches!(name.to_uppercase().split_once(' '), Some(("GET" | "HEAD", _)))
+}
+
 fn now() -> Duration {
     Duration::from_nanos(history::now_ns())
 }
@@ -251,6 +260,7 @@ impl Traffic {
             if let (Side::Caller, Content::Bytes(bytes)) = (part.side, &part.content) {
                 call.sent.extend(bytes);
             }
+            http::keep_reply(&mut call.received, part);
             if is_beginning && part.side == Side::Callee && call.is_loopback() {
                 self.linger(index);
             }
@@ -308,6 +318,7 @@ impl Traffic {
             number,
             decoded: protocols::Call::new(&Libraries),
             sent: Vec::new(),
+            received: Vec::new(),
             statement,
             is_from_suite,
             request_count_at_last_write: 0,
@@ -383,7 +394,7 @@ impl Traffic {
     /// Whether the suite may be waiting for the reply to a request.
     pub(super) fn is_open(&self, request: usize) -> bool {
         match &self.requests[request].kind {
-            Kind::Marked { status, .. } => status.is_none(),
+            Kind::Marked { response, .. } => response.is_none(),
             Kind::Sent(call) => self.calls[*call].is_awaited() || self.lingering.contains(call),
         }
     }
@@ -432,15 +443,29 @@ impl Traffic {
 
     pub(super) fn status(&self, request: usize) -> Status {
         match &self.requests[request].kind {
-            Kind::Marked { status, .. } => status.clone().unwrap_or_else(Status::no_reply),
+            Kind::Marked { response, .. } => response.as_ref().map_or_else(Status::no_reply, |it| it.status.clone()),
             Kind::Sent(call) => Status::of(&self.calls[*call].decoded),
         }
+    }
+
+    pub(super) fn response(&self, request: usize) -> Response {
+        match &self.requests[request].kind {
+            Kind::Marked { response: Some(response), .. } => response.clone(),
+            Kind::Marked { response: None, .. } => Response::without_content(Status::no_reply()),
+            Kind::Sent(call) => Response::of(&self.calls[*call].decoded, &self.calls[*call].received),
+        }
+    }
+
+    /// Whether the reply to a request has begun, and more of it is to come.
+    pub(super) fn lacks_body(&self, request: usize) -> bool {
+        let call = self.call_of(request).filter(|call| call.decoded.is_http1() && !call.received.is_empty());
+        call.is_some_and(|call| http::Message::parse(&call.received).is_none_or(|reply| reply.lacks_body()))
     }
 
     pub(super) fn is_write(&self, request: usize) -> bool {
         match self.call_of(request) {
             Some(call) => call.decoded.class() == Class::Write,
-            None => !matches!(self.name(request).to_uppercase().split_once(' '), Some(("GET" | "HEAD", _))),
+            None => is_marked_write(&self.name(request)),
         }
     }
 
