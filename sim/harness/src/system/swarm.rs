@@ -67,6 +67,10 @@ pub struct Swarm {
     /// scenario overrides this with a `[[workload]]`, whose name can be drawn.
     #[serde(skip)]
     pub workloads: Vec<String>,
+    /// The lease of the locks that clients take with the operation `acquire`. Some runs then pause the holder of a lock
+    /// for longer than that. For programs, this is the key `leases` of the client role.
+    #[serde(skip)]
+    pub lease: Option<Time>,
     /// The actions that operators may perform, without arguments. The default is all actions of the system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actions: Option<Vec<String>>,
@@ -116,6 +120,7 @@ impl Default for Swarm {
             failpoints: true,
             crash_states: true,
             workloads: Vec::new(),
+            lease: None,
             actions: None,
             load: None,
             upgrade: None,

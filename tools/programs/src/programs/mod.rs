@@ -327,6 +327,7 @@ impl System for Programs {
             // The workload `restart` is not drawn, because it needs the faults of its episode.
             swarm.workloads.push("mixed".to_owned());
         }
+        swarm.lease = client.leases.duration();
         if client.tests.is_some() {
             swarm.points = Some(suite::POINTS_PER_SWARM);
         }

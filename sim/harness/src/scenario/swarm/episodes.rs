@@ -11,6 +11,25 @@ use super::{ConfiguredSystem, Generator, PREFIX, scale};
 use crate::document;
 use crate::scenario::entries;
 
+impl ConfiguredSystem<'_> {
+    /// The time to which the durations of a run with this episode are proportional. The faults of an episode that needs
+    /// a lease must outlast that lease, however long it is.
+    pub(super) fn timeout_in(&self, episode: &Episode) -> Time {
+        let needs_lease = episode.needs.as_array().is_some_and(|needs| needs.contains(&"$lease".into()));
+        match self.swarm.lease {
+            Some(lease) if needs_lease => lease.max(self.swarm.timeout),
+            _ => self.swarm.timeout,
+        }
+    }
+
+    /// The length of the main phase in a run with this episode.
+    fn main_in(&self, episode: &Episode) -> Value {
+        let mut main = episode.main.clone();
+        scale(&mut main, self.timeout_in(episode).duration().as_secs_f64());
+        main
+    }
+}
+
 impl Generator<'_> {
     /// Draws the episode of the run, if it has one, and makes the main phase long enough for it.
     pub(super) fn choose_episode(&mut self, system: &ConfiguredSystem<'_>) -> Option<&'static Episode> {
@@ -27,7 +46,7 @@ impl Generator<'_> {
             let is_drawn = self.draw_enabled(&name, episode.chance);
             if is_drawn && self.has_values(system, &name, &episode.needs) {
                 if self.given_main().is_none() {
-                    self.set("run", "main", system.scaled(episode.main.clone()));
+                    self.set("run", "main", system.main_in(episode));
                 }
                 return Some(episode);
             }
@@ -49,7 +68,7 @@ impl Generator<'_> {
 
     /// Whether the scenario's own keys allow an episode.
     pub(super) fn has_room_for(&self, system: &ConfiguredSystem<'_>, episode: &Episode) -> bool {
-        let needed = || system.scaled(episode.main.clone()).try_into::<Time>().expect("a duration");
+        let needed = || system.main_in(episode).try_into::<Time>().expect("a duration");
         !self.tree.contains_key("crash_states") && self.given_main().is_none_or(|given| given >= needed())
     }
 

@@ -148,6 +148,7 @@ impl<'a> Generator<'a> {
         let episode = self.choose_episode(&configured);
         let mut args = configured.template().args.clone();
         if let Some(episode) = episode {
+            configured.swarm.timeout = configured.timeout_in(episode);
             self.adapt_workloads(&configured, episode, &mut args, phases);
         }
         self.add_workloads(&configured, &schemas.workloads, &args, phases)?;
@@ -181,9 +182,9 @@ impl<'a> Generator<'a> {
         declared.extend(given);
         let merged: Swarm = from_toml(declared).map_err(|_| InvalidScenario)?;
 
-        // These two fields are not keys of `[swarm]`.
-        let Swarm { failpoints, workloads, .. } = instance.swarm().clone();
-        Ok(Swarm { failpoints, workloads, ..merged })
+        // These fields are not keys of `[swarm]`.
+        let Swarm { failpoints, workloads, lease, .. } = instance.swarm().clone();
+        Ok(Swarm { failpoints, workloads, lease, ..merged })
     }
 
     /// Applies the workload of an episode, and adds the episode's arguments to `args`.

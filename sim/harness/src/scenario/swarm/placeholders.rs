@@ -95,6 +95,9 @@ impl Generator<'_> {
         if let Some(keys) = &system.swarm.upgrade {
             all.insert("upgrade", keys.clone().into());
         }
+        if system.swarm.lease.is_some() {
+            all.insert("lease", true.into());
+        }
         if !system.actions().is_empty() {
             all.insert("actions", true.into());
         }

@@ -7,12 +7,15 @@
 //! - It is *abandoned* if the history lacks its release. The next acquire records one with an unknown outcome.
 //! - It is a *leftover* if the servers may still consider it held. The final workload sends a real release for it.
 //!
+//! If a lease has a duration, the servers may free the lock from its end on. The history then gets a release with an
+//! unknown outcome too, even while the holder is paused.
+//!
 //! The *groups* of an acquire are the texts that its pattern has captured from the reply, such as a token.
 
 use std::rc::Rc;
 
-use check::recording::{Cause, Failure, Function, Reply};
-use seedbed::{OpError, time};
+use check::recording::{Cause, Failure, Function, Reply, Request};
+use seedbed::{NodeId, OpError, history, node, time};
 
 use super::drivers::{Answer, Operation, Unsuccessful};
 use super::invoker::Invoker;
@@ -21,6 +24,7 @@ use super::values::text;
 use crate::programs::base::template::{CLIENT, Values};
 use crate::programs::base::{PAUSE, record};
 use crate::programs::config::operations::Kind;
+use crate::programs::config::role::Leases;
 use crate::programs::wire::Problem;
 
 /// How often a release is sent at most.
@@ -48,6 +52,15 @@ enum Ownership {
     NotHeld,
 }
 
+/// The lease of a [`Hold`], until the history has its end.
+pub(super) struct Lease {
+    holder: NodeId,
+    key: String,
+    owner: String,
+    /// The earliest virtual time at which the servers may end it, in nanoseconds.
+    ends_ns: u64,
+}
+
 /// An acquire whose lock may still be held, although its client has moved on.
 #[derive(Clone)]
 pub(super) struct Leftover {
@@ -67,12 +80,20 @@ pub(super) enum Leftovers {
     Unreleasable,
 }
 
+impl Hold {
+    /// Whether the end of its lease is still to come.
+    fn has_running_lease(&self) -> bool {
+        self.shared.leases.borrow().iter().any(|lease| lease.owner == self.owner && history::now_ns() < lease.ends_ns)
+    }
+}
+
 /// A client that crashes never releases its lock, and the servers may then rightly give it to another.
 impl Drop for Hold {
     fn drop(&mut self) {
         let key = self.key.clone();
         let owner = self.owner.clone();
         let values = std::mem::take(&mut self.values);
+        self.shared.leases.borrow_mut().retain(|lease| lease.owner != owner);
         if !self.is_release_recorded {
             self.shared.abandoned.borrow_mut().push((key.clone(), owner.clone()));
         }
@@ -90,6 +111,17 @@ impl Invoker<'_> {
         let owner = self.new_value();
         let pending = self.invoke(Function::Acquire, key, text(&owner));
 
+        // The servers may grant the lock at once, however late their reply arrives.
+        if let Some(duration) = self.leases().duration() {
+            let ends_ns = history::now_ns().saturating_add(duration.nanos());
+            self.shared.leases.borrow_mut().push(Lease {
+                holder: node::this(),
+                key: key.to_owned(),
+                owner: owner.clone(),
+                ends_ns,
+            });
+        }
+
         // The hold exists before the request is sent, so that its `drop` also covers a crash during the acquire.
         let mut hold = Hold {
             key: key.to_owned(),
@@ -100,7 +132,7 @@ impl Invoker<'_> {
             shared: self.shared.clone(),
         };
         let result = self.send(Function::Acquire, key, &hold.owner, &mut hold.values).await;
-        self.record_abandoned();
+        self.record_lost_locks();
         let index = pending.index;
         self.complete(pending, result.as_ref());
         if let Err(Unsuccessful { problem: Problem::Failed(reply), .. }) = &result
@@ -122,9 +154,23 @@ impl Invoker<'_> {
         (Some(hold), result)
     }
 
+    fn leases(&self) -> Leases {
+        self.params.roles[CLIENT].leases
+    }
+
+    /// Whether the lease of a lock has a duration, and may have ended.
+    pub(super) fn has_outlasted_lease(&self, hold: &Hold) -> bool {
+        self.leases().duration().is_some() && !hold.has_running_lease()
+    }
+
+    /// Whether this client has a lock, and nothing but its release can have freed it so far.
+    fn is_exclusive(&self, hold: &Hold) -> bool {
+        hold.ownership == Ownership::Held && (self.leases().is_never() || hold.has_running_lease())
+    }
+
     /// Whether a former owner may keep a lock until the final workload releases it.
     fn may_be_stuck(&self, key: &str) -> bool {
-        !self.params.roles[CLIENT].leases && self.shared.leftovers.borrow().iter().any(|leftover| leftover.key == key)
+        self.leases().is_never() && self.shared.leftovers.borrow().iter().any(|leftover| leftover.key == key)
     }
 
     /// Performs an acquire or a release without recording it.
@@ -138,17 +184,24 @@ impl Invoker<'_> {
         self.driver.perform(Operation { function, key, value: &text(owner), old: None }, values).await
     }
 
-    /// Records a release with an unknown outcome for each lock that a client has abandoned. This lets the checker
-    /// accept an acquire to which the servers have since given that lock.
-    fn record_abandoned(&mut self) {
-        // The client's own process has a pending acquire, and so cannot invoke anything else.
-        let own = self.process;
+    /// Records a release with an unknown outcome for each lock that a client has abandoned, or whose lease may have
+    /// ended. This lets the checker accept an acquire to which the servers have since given that lock.
+    fn record_lost_locks(&self) {
         for (key, owner) in self.shared.abandoned.take() {
-            self.process = self.shared.begin_session();
-            let pending = self.invoke(Function::Release, &key, text(&owner));
-            pending.end(None, Err(unknown_outcome("its client abandoned the lock")));
+            self.record_possible_release(node::this(), &key, &owner, "its client abandoned the lock");
         }
-        self.process = own;
+        let has_ended = |lease: &mut Lease| lease.ends_ns <= history::now_ns();
+        let expired = Vec::from_iter(self.shared.leases.borrow_mut().extract_if(.., has_ended));
+        for Lease { holder, key, owner, .. } in expired {
+            self.record_possible_release(holder, &key, &owner, "its lease may have ended");
+        }
+    }
+
+    fn record_possible_release(&self, client: NodeId, key: &str, owner: &str, why: &str) {
+        let request = Request::new(&client.name(), Function::Release, key, text(owner), record::now());
+        // The client's own process may have a pending acquire, and so cannot invoke anything else.
+        let request = Request { process: self.shared.begin_session(), purpose: self.purpose, ..request };
+        self.shared.invoke(request).end(None, Err(unknown_outcome(why)));
     }
 
     /// Whether a release can be sent with the groups of an acquire, and then frees only the lock of that acquire.
@@ -178,9 +231,8 @@ impl Invoker<'_> {
         let mut pending = self.invoke_release(&mut hold);
         let mut result = self.send_release(&mut hold).await;
 
-        // Stage 1. Without a lease, nobody else can free the lock, so this client still holds it after a refusal.
-        let is_exclusive = is_held && !self.params.roles[CLIENT].leases;
-        while is_exclusive && is_refused(&result) {
+        // Stage 1. As long as nobody else can free the lock, this client still holds it after a refusal.
+        while self.is_exclusive(&hold) && is_refused(&result) {
             hold.is_release_recorded = false;
             self.complete(pending, result.as_ref());
             if attempts == ATTEMPTS {
@@ -193,7 +245,8 @@ impl Invoker<'_> {
         }
 
         // If the servers deny that the only possible holder has the lock, the checker must see a definite failure.
-        let is_denied = is_exclusive && matches!(result, Err(Unsuccessful { problem: Problem::Mismatch, .. }));
+        let is_denied =
+            self.is_exclusive(&hold) && matches!(result, Err(Unsuccessful { problem: Problem::Mismatch, .. }));
 
         // Stage 2. The remaining attempts form one operation, since it is unknown which of them has freed the lock.
         while attempts < ATTEMPTS && should_repeat(&result, names_owner) {
@@ -208,7 +261,7 @@ impl Invoker<'_> {
         // Any other error is recorded as an unknown outcome, because the servers may now free the lock at any time, for
         // example when its lease expires.
         let recorded = match &result {
-            Ok(_) if is_held => Ok(Reply::default()),
+            Ok(_) if is_held && !self.has_outlasted_lease(&hold) => Ok(Reply::default()),
             Ok(_) => Err(unknown_outcome("the lock may not have been held")),
             Err(unsuccessful) if is_denied => Err(unsuccessful.failure()),
             Err(unsuccessful) => Err(unsuccessful.problem.failure(OpError::Unknown)),
@@ -238,7 +291,7 @@ impl Invoker<'_> {
     /// client may be running. The history already has a release with an unknown outcome for each of these owners.
     pub(super) async fn release_leftovers(&mut self, key: &str) -> Leftovers {
         let mut result = Leftovers::Released;
-        if self.params.roles[CLIENT].leases {
+        if !self.leases().is_never() {
             return result;
         }
 

@@ -15,7 +15,7 @@ use seedbed::sync::Notify;
 use super::absence::Absence;
 use super::history::{Answer, Printed};
 use super::keys::Keys;
-use super::locks::Leftover;
+use super::locks::{Lease, Leftover};
 use super::mixed::Burst;
 use super::refusals::Refusals;
 use super::values::ValueFormat;
@@ -39,6 +39,7 @@ pub(crate) struct SharedState {
     pub abandoned: RefCell<Vec<(String, String)>>,
     /// The acquires whose locks may still be held.
     pub(super) leftovers: RefCell<Vec<Leftover>>,
+    pub(super) leases: RefCell<Vec<Lease>>,
     pub(super) refusals: RefCell<Refusals>,
     pub(super) values: RefCell<ValueFormat>,
     pub(super) absence: RefCell<Absence>,
@@ -90,6 +91,7 @@ impl SharedState {
             numbers: Cell::new(0),
             abandoned: RefCell::default(),
             leftovers: RefCell::default(),
+            leases: RefCell::default(),
             refusals: RefCell::default(),
             values: RefCell::new(ValueFormat::for_client(&params.roles[CLIENT])),
             absence: RefCell::default(),

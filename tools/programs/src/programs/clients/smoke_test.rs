@@ -312,7 +312,7 @@ async fn try_lock(holder: &mut Invoker<'_>, rival: &mut Invoker<'_>, key: &str) 
     let mut is_held_twice = false;
     if acquired.is_ok() {
         let (second_hold, second_acquired) = rival.acquire(key).await;
-        is_held_twice = second_acquired.is_ok();
+        is_held_twice = second_acquired.is_ok() && !holder.has_outlasted_lease(&hold);
         if let Some(second_hold) = second_hold {
             _ = rival.release(second_hold).await;
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use check::jepsen::Model;
 use schemars::JsonSchema;
+use seedbed::Time;
 use seedbed::scenario::Diagnostic;
 use seedbed_linux::program::{BuildOptions, Executable};
 use serde::{Deserialize, Serialize};
@@ -141,10 +142,35 @@ pub(crate) struct Role {
     /// The most bytes that the servers keep under one key. After the heal, a key that an append could take beyond
     /// this limit is replaced with `put` first. By default, every key must accept appends.
     pub size_limit: Option<usize>,
-    /// For the model `mutex`: whether the servers free a lock whose owner has gone, as with a lease or a session. By
-    /// default, the final workload releases such a lock before it requires that the lock can be acquired.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub leases: bool,
+    /// For the model `mutex`: the duration of a lease, after which the servers may give the lock to another client. It
+    /// is `true` if they free a lock only when its owner has gone, as with a session. By default they never do, so the
+    /// final workload releases such a lock before it requires that the lock can be acquired.
+    #[serde(default, skip_serializing_if = "Leases::is_never")]
+    pub leases: Leases,
+}
+
+/// Whether the servers free a lock without its release, or how long after the start of its acquire they may do so.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "expected the duration of a lease such as \"10s\", or `true` for a session")]
+pub(crate) enum Leases {
+    Switch(bool),
+    Lasting(Time),
+}
+
+impl Default for Leases {
+    fn default() -> Leases {
+        Leases::Switch(false)
+    }
+}
+
+impl Leases {
+    pub(crate) fn is_never(&self) -> bool {
+        *self == Leases::Switch(false)
+    }
+
+    pub(crate) fn duration(self) -> Option<Time> {
+        if let Leases::Lasting(duration) = self { Some(duration) } else { None }
+    }
 }
 
 fn one() -> usize {
@@ -312,8 +338,14 @@ impl Role {
             return Some(("size_limit", "it needs the operations `put` and `append`"));
         }
         let has_locks = has_operations && model == Some(Model::Lock);
-        if self.leases && !has_locks {
+        if !self.leases.is_never() && !has_locks {
             return Some(("leases", "it needs the `operations` of the model `mutex`"));
+        }
+        if self.leases.duration() == Some(Time::ZERO) {
+            return Some((
+                "leases",
+                "a lease of zero excludes nobody; give the time for which the servers keep a lock",
+            ));
         }
         None
     }

@@ -205,7 +205,7 @@ impl<'a> Examination<'a> {
         {
             _ = rival.take_and_release(key).await;
             // The replicas are compared now, since they agree trivially without any lock. A lease might end meanwhile.
-            if !self.client.params.roles[CLIENT].leases {
+            if self.client.params.roles[CLIENT].leases.is_never() {
                 compare_replicas(self.client.params).await;
             }
         }
