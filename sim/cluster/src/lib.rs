@@ -94,7 +94,7 @@
 //! # Checks
 //!
 //! A test fails if it returns an error, if any of its threads or tasks panics, or if a node panics or exits. So
-//! `assert!` works on nodes too, except after the disk error of a fault point. Beyond that:
+//! `assert!` works on nodes too, except right after the disk error of a fault point. Beyond that:
 //!
 //! | item | checks |
 //! |---|---|
@@ -139,6 +139,8 @@
 //! | see the output of all nodes and the faults, with virtual times | `cargo test -- --nocapture` |
 //! | turn on the logs of the nodes | `RUST_LOG=debug cargo test -- --nocapture` |
 //! | pass further variables to the test and its nodes | `DST_ENV=REGION,TOKEN cargo test` |
+//! | raise the limits of a run, in CPU time or in virtual time | `DST_TIMEOUT=5m cargo test`, `DST_VIRTUAL_TIMEOUT=3h cargo test` |
+//! | limit the parallel runs of each test | `DST_JOBS=2 cargo test` |
 //! | search in parallel, try all fault points, and preempt threads at locks | `dst test` |
 //!
 //! A failure prints a line that begins with `dst replay`. With `explain` in place of `replay`, the command shows the

@@ -13,15 +13,17 @@ impl Cluster {
     ///
     /// A run without a fault lists the *fault points*:
     ///
-    /// - A message between nodes is lost or late, or its sender or receiver loses power.
-    /// - A call that changes a file fails with `EIO`, or the power fails after it, with each of its crash states.
+    /// - A message between nodes is late, or is lost in a reset or an orderly close of its connection. Its sender or
+    ///   receiver loses power, or its sender is killed.
+    /// - A call that changes a file fails with `EIO`, and a sync then drops dirty pages. The process is killed after
+    ///   the call, or the power fails, with each of its crash states.
     /// - Such a call fails, and the power fails after the node's next message. This shows whether the node has
     ///   acknowledged what it could not save.
     /// - A [`cancellable`](crate::cancellable) future is dropped at an await.
     ///
-    /// A node reboots after its power loss. After its disk error it may panic, and restarts if its process ends. That
-    /// excuses a failed `assert!` on the node too, but never an [`always!`](crate::always). The heal waits for the
-    /// restarts, so the assertions after it can rely on the nodes.
+    /// After its disk error a node may exit. It may also panic, if the message quotes the error or the node has not
+    /// carried on yet. A node that has stopped is restarted, and the heal waits for that, so the assertions after it
+    /// can rely on the nodes.
     ///
     /// `cargo test` tries up to 200 points with each seed, and `dst test` all. See "One fault at each point" in the
     /// Seedbed book.

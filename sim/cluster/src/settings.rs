@@ -175,8 +175,8 @@ settings! {
         corruption: impl Into<Affected> => affected,
         /// The loss of a whole disk.
         wipes: impl Into<Affected> => affected,
-        /// In a tenth of the seeds, a minority of the nodes loses power, is isolated or is paused, and stays so after
-        /// the heal. The others must make progress. See [`has_failed_permanently`](crate::Cluster::has_failed_permanently).
+        /// In up to a tenth of the seeds, a minority of the nodes loses power, is isolated or is paused, and
+        /// [stays so](crate::Cluster::has_failed_permanently) after the heal. The others must make progress.
         permanent_failures: impl Into<Affected> => affected,
         /// The largest drift of a clock, in parts per million.
         drift_ppm: u32 => Value::from,
@@ -259,9 +259,10 @@ settings! {
     /// # }
     /// ```
     FaultPoints {
-        /// Power losses, at each message and after each change of a file. Turn them off for a service without a disk.
+        /// Power losses and kills, at each message and after each change of a file. Turn them off for a service without
+        /// a disk.
         crashes: bool => Value::from,
-        /// Messages that are lost or late.
+        /// Messages that are late, or lost in a reset or an orderly close of their connection.
         bad_links: bool => Value::from,
         /// Calls that change or sync a file, and fail with `EIO`.
         disk_errors: bool => Value::from,
@@ -276,8 +277,8 @@ settings! {
 }
 
 impl FaultPoints {
-    /// Exempts nodes from power losses, disk errors and cancellations. Their messages to and from other nodes can still
-    /// be lost or late.
+    /// Exempts nodes from power losses, kills, disk errors and cancellations. Their messages to and from other nodes
+    /// can still be lost or late.
     pub fn spare(mut self, nodes: impl Nodes) -> FaultPoints {
         add_spared(&mut self.0, nodes);
         self

@@ -24,7 +24,7 @@ pub use operation::Operation;
 pub use window::{Limit, Window};
 
 /// Records operations. The test fails if they do not fit the [`Model`], and it does not pass if none succeeds. It also
-/// fails if they [stop succeeding](crate::Cluster::recovery_timeout) for good.
+/// fails if those of a key, a client or a kind [stop succeeding](crate::Cluster::recovery_timeout) for good.
 ///
 /// Begin an operation before its request is sent, and end it after its reply. Give each write a value of its own, so
 /// that a read shows which one it has seen. Any thread or task may record, also on a node.

@@ -92,7 +92,8 @@ impl<R> Operation<R> {
     }
 
     /// Like [`Operation::fail`], for an answer that a healthy system may give, such as the abort of a transaction. It
-    /// does not count against the bounds of a [`Window`](crate::Window).
+    /// does not count against the bounds of a [`Window`](crate::Window). A key that is refused for good still
+    /// counts as [stuck](crate::Cluster::recovery_timeout), unless the model or a concurrent write explains that.
     pub fn refuse(mut self) {
         self.event["refused"] = true.into();
         self.fail();

@@ -1,4 +1,5 @@
-//! A test fails if its recorded operations are tried for long enough without a fault, and never succeed again.
+//! A test fails if its recorded operations are tried for long enough without a fault, and some of them never succeed
+//! again.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
@@ -6,10 +7,13 @@ use std::fs::File;
 use std::io;
 use std::thread::sleep;
 
+use seedbed_test::model::RegisterStep;
 use seedbed_test::{Cluster, History, Model, Node, cluster};
 
-use crate::reports::assert_fails;
 use crate::server::{SECOND, ask, serve};
+use crate::verdicts::{assert_signature, pass};
+
+const NO_PROGRESS: &str = "test:no-progress";
 
 /// A server whose restarts take this many seconds.
 fn restart_slowly(seconds: u32) -> io::Result<()> {
@@ -71,9 +75,9 @@ fn refuses_writes(cluster: Cluster) {
 
 #[test]
 fn a_server_that_never_recovers_fails() {
-    assert_fails("liveness::hangs", &["no operation succeeded", "40 get", "refused"]);
-    assert_fails("liveness::exits_at_each_restart", &["no operation succeeded"]);
-    assert_fails("liveness::refuses_writes", &["no write succeeded"]);
+    for name in ["hangs", "exits_at_each_restart", "refuses_writes"] {
+        assert_signature(&format!("liveness::{name}"), NO_PROGRESS);
+    }
 }
 
 #[cluster]
@@ -82,23 +86,9 @@ fn a_late_recovery_passes(cluster: Cluster) {
 }
 
 #[cluster]
-fn a_test_may_end_during_a_recovery(cluster: Cluster) {
-    let a = restarting(&cluster, 1000);
-    work(a, 10);
-    sleep(100 * SECOND);
-}
-
-#[cluster]
 fn a_test_can_allow_a_longer_recovery(cluster: Cluster) {
     cluster.recovery_timeout(std::time::Duration::MAX);
     work(restarting(&cluster, 1000), 40);
-}
-
-#[cluster]
-fn a_node_may_be_left_down(cluster: Cluster) {
-    let a = restarting(&cluster, 0);
-    cluster.kill(a);
-    work(a, 40);
 }
 
 #[cluster]
@@ -121,4 +111,159 @@ fn a_lock_may_stay_taken(cluster: Cluster) {
         sleep(20 * SECOND);
         drop(waiting);
     }
+}
+
+/// Calls `round` with the numbers from 1, once per second, for longer than the recovery timeout.
+fn repeat(mut round: impl FnMut(u64)) {
+    for number in 1..40 {
+        round(number);
+        sleep(SECOND);
+    }
+}
+
+/// Writes two keys after a restart. The key `x` is refused for this many seconds.
+fn write_beside_a_locked_key(cluster: &Cluster, seconds: u64) {
+    let history = History::new(Model::Kv);
+    history.put("x", "0").ok(());
+    restarting(cluster, 0);
+    repeat(|number| {
+        let write = history.put("x", &number.to_string());
+        if number <= seconds {
+            write.refuse()
+        } else {
+            write.ok(())
+        }
+        history.put("y", &number.to_string()).ok(());
+    });
+}
+
+/// The key always has the value 1.
+fn refuse_each_cas(old: u64) {
+    let history = History::new(Model::Register);
+    history.write("k", 1).ok(());
+    repeat(|_| {
+        history.read("k").ok(Some(1));
+        history.cas("k", old, 2).fail();
+    });
+}
+
+/// Each account always has 10 units.
+fn refuse_each_transfer(amount: i64) {
+    let balances = [("x", 10), ("y", 10)];
+    let history = History::new(Model::Bank.balances(balances));
+    history.transfer("x", "y", 1).ok(());
+    history.transfer("y", "x", 1).ok(());
+    repeat(|_| {
+        history.read().ok(balances.into());
+        history.transfer("x", "y", amount).refuse();
+    });
+}
+
+/// Each transaction that writes `x` is refused, while another one writes the key `rival`.
+fn refuse_each_transaction(rival: &str) {
+    let history = History::new(Model::RwRegister);
+    history.txn(&[RegisterStep::Read("x"), RegisterStep::Write("x", 0)]).ok(vec![None]);
+    repeat(|number| {
+        let loser = history.txn(&[RegisterStep::Write("x", 2 * number)]);
+        history.txn(&[RegisterStep::Write(rival, 2 * number + 1)]).ok(Vec::new());
+        loser.refuse();
+    });
+}
+
+ignored! {
+    fn keeps_a_key_locked(cluster: Cluster) {
+        write_beside_a_locked_key(&cluster, u64::MAX);
+    }
+    fn strands_a_client(cluster: Cluster) {
+        let a = restarting(&cluster, 0);
+        let client = cluster.client("b", || {
+            let history = History::new(Model::Kv);
+            repeat(|_| history.get("k").end(Err("the session has expired")));
+        });
+        work(a, 40);
+        client.blocking_wait().unwrap();
+    }
+    fn refuses_a_free_lock(_: Cluster) {
+        let history = History::new(Model::Lock);
+        history.acquire("k", ()).ok(());
+        history.release("k", ()).ok(true);
+        repeat(|_| history.acquire("k", ()).fail());
+    }
+    fn refuses_a_matching_cas(_: Cluster) {
+        refuse_each_cas(1);
+    }
+    fn refuses_a_covered_transfer(_: Cluster) {
+        refuse_each_transfer(10);
+    }
+    fn refuses_a_transaction_without_a_rival(_: Cluster) {
+        refuse_each_transaction("y");
+    }
+
+    fn ends_during_a_recovery(cluster: Cluster) {
+        work(restarting(&cluster, 1000), 10);
+        sleep(100 * SECOND);
+    }
+    fn leaves_a_node_down(cluster: Cluster) {
+        let a = restarting(&cluster, 0);
+        cluster.kill(a);
+        work(a, 40);
+    }
+    fn frees_its_key_late(cluster: Cluster) {
+        write_beside_a_locked_key(&cluster, 35);
+    }
+}
+
+#[test]
+fn a_stuck_key_or_client_fails() {
+    for name in ["keeps_a_key_locked", "strands_a_client"] {
+        assert_signature(&format!("liveness::{name}"), NO_PROGRESS);
+    }
+}
+
+#[test]
+fn refusals_without_an_explanation_fail() {
+    for name in ["a_free_lock", "a_matching_cas", "a_covered_transfer", "a_transaction_without_a_rival"] {
+        assert_signature(&format!("liveness::refuses_{name}"), NO_PROGRESS);
+    }
+}
+
+#[test]
+fn a_test_that_tries_too_little_passes_with_a_note() {
+    for (name, is_noted) in
+        [("ends_during_a_recovery", true), ("leaves_a_node_down", true), ("frees_its_key_late", false)]
+    {
+        let result = pass(&format!("liveness::{name}"));
+        assert_eq!(result["excuses"]["unconfirmed-recovery"] == 1, is_noted, "{result}");
+        assert_eq!(result["notes"].to_string().contains("recovery timeout"), is_noted, "{result}");
+    }
+}
+
+#[cluster]
+fn a_held_lock_may_be_refused(_: Cluster) {
+    let history = History::new(Model::Lock);
+    history.acquire("k", 1).ok(());
+    repeat(|_| history.acquire("k", 2).fail());
+}
+
+#[cluster]
+fn an_empty_queue_may_refuse(_: Cluster) {
+    let history = History::new(Model::Queue);
+    history.enqueue("k", 1).ok(());
+    history.dequeue("k").ok(Some(1));
+    repeat(|_| history.dequeue::<u64>("k").fail());
+}
+
+#[cluster]
+fn a_cas_of_another_value_may_be_refused(_: Cluster) {
+    refuse_each_cas(7);
+}
+
+#[cluster]
+fn an_overdraft_may_be_refused(_: Cluster) {
+    refuse_each_transfer(11);
+}
+
+#[cluster]
+fn a_transaction_may_lose_each_conflict(_: Cluster) {
+    refuse_each_transaction("x");
 }

@@ -9,13 +9,17 @@ macro_rules! ignored {
 mod calls;
 mod fault_points;
 mod faults;
+mod hangs;
+mod host;
 mod liveness;
 mod models;
 mod nodes;
 mod panics;
+mod permanent;
 mod reports;
 mod server;
 mod swarms;
 mod transports;
+mod verdicts;
 mod watches;
 mod windows;

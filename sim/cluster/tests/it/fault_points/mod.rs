@@ -4,6 +4,7 @@
 
 mod basket;
 mod reports;
+mod words;
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -220,7 +221,7 @@ ignored! {
         transfer_in_a_swarm(cluster, Swarm::new().cancellations(false)).await;
     }
 
-    // Each of the four messages can be lost, and late in two ways. The counter would show a power loss.
+    // Each of the four messages can be lost in two ways, and late in two ways. The counter would show a power loss.
     fn has_two_parts_and_spares_its_node(cluster: Cluster) {
         let a = cluster.node("a", serve);
         ask(a, "count").unwrap();

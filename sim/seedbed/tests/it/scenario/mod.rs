@@ -8,6 +8,7 @@ mod frozen;
 mod groups;
 mod history_out;
 mod interim;
+mod liveness;
 mod messages;
 mod power;
 mod restarts;

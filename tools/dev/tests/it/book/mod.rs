@@ -299,6 +299,7 @@ fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
         "rust" if body.contains(".watch(") => "sim/cluster/tests/it/watches.rs",
         "rust" if body.contains("Trigger::") => "sim/cluster/tests/it/faults.rs",
         "rust" if body.contains("Times(") => "sim/cluster/tests/it/windows.rs",
+        "rust" if body.contains("has_failed_permanently(") => "sim/cluster/tests/it/permanent.rs",
         "rust" if page.starts_with("# Writing cluster tests") => "sim/cluster/tests/it/nodes.rs",
         "rust" => "tools/dst/template/main.rs",
         _ => "tools/dst/template/nightly.yml",
