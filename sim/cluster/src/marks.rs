@@ -17,8 +17,8 @@ impl Cluster {
     ///   receiver loses power, or its sender is killed.
     /// - A call that changes a file fails with `EIO`, and a sync then drops dirty pages. The process is killed after
     ///   the call, or the power fails, with each of its crash states.
-    /// - Such a call fails, and the power fails after the node's next message. This shows whether the node has
-    ///   acknowledged what it could not save.
+    /// - Such a call fails, and the power fails after the node's next message, or at the heal. This shows whether the
+    ///   node has acknowledged what it could not save.
     /// - A [`cancellable`](crate::cancellable) future is dropped at an await.
     ///
     /// After its disk error a node may exit. It may also panic, if the message quotes the error or the node has not

@@ -23,6 +23,8 @@ enum Reaction {
     /// The same, but it has advanced its offset, which it asserts at the next request.
     KeepsWrongOffset,
     SyncsAgain,
+    /// It replies with an error. When the client repeats the request, it only syncs what it has written before.
+    SyncsAtRetry,
     WritesAgain,
     Panics,
     Aborts,
@@ -66,6 +68,9 @@ fn serve(reaction: Reaction) -> io::Result<()> {
 }
 
 fn save(log: &mut File, word: &str, reaction: Reaction) -> io::Result<()> {
+    if reaction == Reaction::SyncsAtRetry && log.metadata()?.len() > 0 {
+        return log.sync_all();
+    }
     let mut append = || log.write_all(word.as_bytes()).and_then(|()| log.sync_all());
     match (append(), reaction) {
         (Err(_), Reaction::WritesAgain) => append(),
@@ -87,7 +92,10 @@ fn call(request: &str) -> io::Result<String> {
 
 fn keeps_a_word(cluster: &Cluster, reaction: Reaction, points: FaultPoints, is_confirmation: fn(&str) -> bool) {
     cluster.node_with("a", reaction, serve);
-    let reply = cluster.fault_points(points).blocking_during(|| Ok(call("apple")?));
+    let reply = cluster.fault_points(points).blocking_during(|| {
+        let reply = call("apple")?;
+        Ok(if reply == "NO\n" && reaction == Reaction::SyncsAtRetry { call("apple")? } else { reply })
+    });
     let words = call("LIST").unwrap();
     assert!(words.contains("apple") || !reply.is_some_and(|reply| is_confirmation(&reply)), "the word is lost");
 }
@@ -149,6 +157,9 @@ ignored! {
     fn syncs_again(cluster: Cluster) {
         meets_disk_errors(&cluster, Reaction::SyncsAgain);
     }
+    fn syncs_at_a_retry(cluster: Cluster) {
+        meets_disk_errors(&cluster, Reaction::SyncsAtRetry);
+    }
     fn writes_again(cluster: Cluster) {
         meets_disk_errors(&cluster, Reaction::WritesAgain);
     }
@@ -193,6 +204,7 @@ fn the_end_of_a_stream_is_no_confirmation() {
 #[test]
 fn a_second_sync_does_not_save_what_the_first_has_dropped() {
     assert_signature(&path("syncs_again"), "test:failed");
+    assert_signature(&path("syncs_at_a_retry"), "test:failed");
     pass(&path("writes_again"));
 }
 

@@ -9,7 +9,7 @@ use seedbed_core::devices::disk::Disk;
 use seedbed_core::world;
 
 use super::Part;
-use super::point::{CrashState, Point, PointFault};
+use super::point::{CrashState, Moment, Point, PointFault};
 use super::site::{Message, Site};
 
 /// The most crash states of one site that are all tried.
@@ -59,7 +59,9 @@ impl List {
                 faults.push(PointFault::Errno(call.node));
                 // A failed `open` leaves nothing to write to, and so cannot be ignored.
                 if call.name != "open" && part.can_crash(call.node) {
-                    faults.push(PointFault::ErrnoAndPowerLoss(call.node));
+                    faults.extend(
+                        [Moment::NextMessage, Moment::Heal].map(|at| PointFault::ErrnoAndPowerLoss(call.node, at)),
+                    );
                 }
             }
             Site::ReadEntry(call) if settings.read_errors && !part.spares(call.node) => {

@@ -41,7 +41,7 @@ use super::prepare::Prepared;
 use super::report::Report;
 use super::snapshots::{self, Lookahead};
 use list::List;
-use point::{CrashState, Point, PointFault};
+use point::{CrashState, Moment, Point, PointFault};
 pub use site::Await;
 use site::Site;
 
@@ -149,8 +149,8 @@ enum Stage {
     WithoutFault,
     /// The site of the point with this index is still to come.
     Waiting(usize, Point),
-    /// A call on this node has failed, as the sentence says, and the node is to lose power after its next message.
-    AwaitingMessage(NodeId, String),
+    /// A call on this node has failed, as the sentence says, and the node is to lose power at this moment.
+    AwaitingPowerLoss(NodeId, Moment, String),
     /// The sentence describes the fault.
     Injected(String),
 }
@@ -185,7 +185,12 @@ impl Control<'_> {
 
     /// Ends the marked part. Its fault must still be [healed](Control::heal).
     pub fn end_fault_points(&self) {
-        STATE.with_borrow_mut(|state| state.part = None);
+        let part = STATE.with_borrow_mut(|state| state.part.take());
+        let due =
+            STATE.with_borrow_mut(|state| state.take_due_power_loss(Moment::Heal, "at the end of the marked part"));
+        if let Some((part, node)) = part.zip(due) {
+            part.cut_power(node, CrashState::AllLost);
+        }
         // After a disk error, the messages of a node still show whether it carries on.
         if world::with(|world| world.faults.disk_error.is_none()) {
             self.prepared.injector.set_observer(None);
@@ -257,7 +262,7 @@ fn visit(find_site: impl FnOnce(&Part) -> Option<Site>) {
     if let Some(point) = STATE.with_borrow_mut(|state| state.count(&site, &part)) {
         limit_events();
         point.inject(&part);
-    } else if let Some(node) = STATE.with_borrow_mut(|state| state.take_due_power_loss(&site)) {
+    } else if let Some(node) = STATE.with_borrow_mut(|state| state.take_power_loss_after(&site)) {
         part.cut_power(node, CrashState::AllLost);
     }
 }
@@ -274,20 +279,28 @@ fn limit_events() {
 
 impl State {
     fn part_with_sites(&self) -> Option<Rc<Part>> {
-        let needs_sites = matches!(self.stage, Stage::Listing(_) | Stage::Waiting(..) | Stage::AwaitingMessage(..));
+        let needs_sites = matches!(self.stage, Stage::Listing(_) | Stage::Waiting(..) | Stage::AwaitingPowerLoss(..));
         self.part.clone().filter(|_| needs_sites)
     }
 
-    /// Returns the node whose call has failed, if this site is its next message. A node that has exited instead has
-    /// already shown what its disk holds.
-    fn take_due_power_loss(&mut self, site: &Site) -> Option<NodeId> {
-        let (&Stage::AwaitingMessage(node, ref sentence), Site::Sent(message)) = (&self.stage, site) else {
-            return None;
-        };
-        if message.from != node || !has_had_disk_error(node) {
+    /// Returns the node whose call has failed, if this site is its next message and it is to lose power then.
+    fn take_power_loss_after(&mut self, site: &Site) -> Option<NodeId> {
+        match (&self.stage, site) {
+            (Stage::AwaitingPowerLoss(node, ..), Site::Sent(message)) if message.from == *node => {
+                self.take_due_power_loss(Moment::NextMessage, &format!("after sending {site}"))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the node whose call has failed, if it is to lose power at this moment, which `when` describes. A node that
+    /// has exited instead has already shown what its disk holds.
+    fn take_due_power_loss(&mut self, now: Moment, when: &str) -> Option<NodeId> {
+        let Stage::AwaitingPowerLoss(node, moment, ref sentence) = self.stage else { return None };
+        if moment != now || !has_had_disk_error(node) {
             return None;
         }
-        self.stage = Stage::Injected(format!("{sentence}, and {} lost power after sending {site}", node.name()));
+        self.stage = Stage::Injected(format!("{sentence}, and {} lost power {when}", node.name()));
         Some(node)
     }
 
@@ -303,7 +316,7 @@ impl State {
                 listed.tried = Some(*index);
                 let sentence = format!("fault point {} of {}: {point}", *index + 1, listed.total);
                 self.stage = match point.fault {
-                    PointFault::ErrnoAndPowerLoss(node) => Stage::AwaitingMessage(node, sentence),
+                    PointFault::ErrnoAndPowerLoss(node, moment) => Stage::AwaitingPowerLoss(node, moment, sentence),
                     _ => Stage::Injected(sentence),
                 };
                 return Some(point);
@@ -327,7 +340,7 @@ pub(super) fn finish() {
             "the marked part has no fault point; it needs a message between nodes, a call on a file, or a \
              `cancellable` future that waits",
         ),
-        Stage::BeforeMark | Stage::WithoutFault | Stage::AwaitingMessage(..) | Stage::Injected(_) => {}
+        Stage::BeforeMark | Stage::WithoutFault | Stage::AwaitingPowerLoss(..) | Stage::Injected(_) => {}
     });
 }
 
@@ -336,7 +349,7 @@ pub(super) fn mention_in(report: &mut Report) {
     let State { stage, listed, .. } = STATE.take();
     report.programs.fault_points = listed;
     let sentence = match &stage {
-        Stage::AwaitingMessage(_, sentence) | Stage::Injected(sentence) => sentence,
+        Stage::AwaitingPowerLoss(_, _, sentence) | Stage::Injected(sentence) => sentence,
         Stage::Unlisted | Stage::WithoutFault if !report.is_only_vacuous() => "this run tried no fault point",
         _ => return,
     };

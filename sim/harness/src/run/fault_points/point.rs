@@ -40,7 +40,7 @@ pub(super) enum PointFault {
     Kill(NodeId),
     Errno(NodeId),
     /// A node that ignores the error still has the data in memory, so only a restart shows what it has acknowledged.
-    ErrnoAndPowerLoss(NodeId),
+    ErrnoAndPowerLoss(NodeId, Moment),
     Cancel(NodeId),
 }
 
@@ -56,6 +56,15 @@ pub(super) enum CrashState {
     Drawn,
 }
 
+/// When a node loses power after its disk error.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Moment {
+    /// After its next message, before a later write can repair the damage.
+    NextMessage,
+    /// At the end of the marked part, when it may have confirmed a retry of the failed request.
+    Heal,
+}
+
 impl Point {
     /// Injects the fault. It must be called while the site is announced.
     pub(super) fn inject(&self, part: &Part) {
@@ -68,7 +77,7 @@ impl Point {
             PointFault::Drop => (Fault::Message(MessageFault::Drop), Duration::ZERO),
             PointFault::Delay(delay) => (Fault::Message(MessageFault::Delay), delay.duration()),
             PointFault::Cancel(node) => (Fault::Cancel(vec![node.name()]), Duration::ZERO),
-            PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node) => {
+            PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node, _) => {
                 world::with(|world| world.note_disk_error(node));
                 (Fault::Errno(ERRNO.to_owned()), Duration::ZERO)
             }
@@ -133,7 +142,7 @@ impl fmt::Display for Point {
             PointFault::Close => write!(f, "{site} was lost in an orderly close of its connection"),
             PointFault::Drop => write!(f, "{site} was lost"),
             PointFault::Delay(delay) => write!(f, "{site} was delayed by up to {}", delay.rounded()),
-            PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node) => {
+            PointFault::Errno(node) | PointFault::ErrnoAndPowerLoss(node, _) => {
                 write!(f, "{site} on {} failed with {ERRNO}", node.name())
             }
             PointFault::Cancel(node) => write!(f, "{} dropped {site}", node.name()),
