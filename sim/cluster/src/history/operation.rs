@@ -54,6 +54,10 @@ impl<R: Serialize> Operation<R> {
         // gets a process of its own.
         event["process"] = next_process().into();
         event["type"] = "invoke".into();
+        // Liveness is judged for each task too. The simulator knows only the thread.
+        if let Some(task) = tokio::task::try_id().and_then(|id| id.to_string().parse::<u64>().ok()) {
+            event["task"] = task.into();
+        }
         channel::notify(json!({ "operation": event }));
 
         // `info` means that the outcome is unknown. It stays so unless `ok` or `fail` is called.

@@ -119,6 +119,23 @@ fn a_wait_with_a_timeout_may_be_long(cluster: Cluster) {
 }
 
 #[cluster]
+fn another_thread_may_wait_with_a_timeout_beside_a_timer(cluster: Cluster) {
+    start(&cluster);
+    spawn(|| {
+        loop {
+            sleep(SECOND / 2);
+        }
+    });
+    let worker = spawn(|| {
+        let operation = History::new(Model::Kv).get("colour");
+        let stream = request(LONG);
+        stream.set_read_timeout(Some(2 * LONG * SECOND)).unwrap();
+        operation.end(reply(stream).map(|_| String::new()));
+    });
+    worker.join().unwrap();
+}
+
+#[cluster]
 async fn an_async_wait_with_a_timeout_may_be_long(cluster: Cluster) {
     tokio::time::timeout(LONG * SECOND, await_reply(lost_request(&cluster))).await.unwrap_err();
 }

@@ -183,6 +183,22 @@ ignored! {
         work(a, 40);
         client.blocking_wait().unwrap();
     }
+    fn strands_a_thread(cluster: Cluster) {
+        let a = restarting(&cluster, 0);
+        std::thread::spawn(|| repeat(|_| History::new(Model::Kv).get("k").end(Err("the session has expired"))));
+        work(a, 40);
+    }
+    async fn strands_a_task(cluster: Cluster) {
+        restarting(&cluster, 0);
+        let read = async |result: Result<String, &str>| {
+            for _ in 0..40 {
+                History::new(Model::Kv).get("k").end(result.clone());
+                tokio::time::sleep(SECOND).await;
+            }
+        };
+        tokio::spawn(read(Err("the session has expired")));
+        read(Ok(String::new())).await;
+    }
     fn refuses_a_free_lock(_: Cluster) {
         let history = History::new(Model::Lock);
         history.acquire("k", ()).ok(());
@@ -215,7 +231,7 @@ ignored! {
 
 #[test]
 fn a_stuck_key_or_client_fails() {
-    for name in ["keeps_a_key_locked", "strands_a_client"] {
+    for name in ["keeps_a_key_locked", "strands_a_client", "strands_a_thread", "strands_a_task"] {
         assert_signature(&format!("liveness::{name}"), NO_PROGRESS);
     }
 }

@@ -31,7 +31,13 @@ pub struct Call<O: Op> {
 
 /// Records that the current client has invoked an operation.
 pub fn invoke<O: Op>(op: O) -> Call<O> {
-    Call { index: begin(op.kind(), ValueHasher::hash(&op), Rc::new(op)), op: PhantomData }
+    Call { index: begin(None, op.kind(), ValueHasher::hash(&op), Rc::new(op)), op: PhantomData }
+}
+
+/// Like [`invoke`], for a task that records the operations of several [sessions](Entry::session).
+#[doc(hidden)]
+pub fn invoke_in_session<O: Op>(session: u64, op: O) -> Call<O> {
+    Call { index: begin(Some(session), op.kind(), ValueHasher::hash(&op), Rc::new(op)), op: PhantomData }
 }
 
 /// Returns the timestamp for an operation that begins or completes now, in virtual nanoseconds. Clock skew does not
@@ -89,6 +95,17 @@ impl<O: Op> Call<O> {
         });
     }
 
+    /// Declares that a healthy system rejects this operation for as long as its data stays the same, for example because
+    /// the store is full or the file exists. Call it before you record the outcome.
+    ///
+    /// After the heal, a key or a kind of operation that never succeeds again otherwise counts as stuck. A held lock, an
+    /// empty queue and a failed comparison need no declaration.
+    pub fn expect_failure(&self) {
+        if let Some(index) = self.index {
+            world::try_with(|world| world.history.expect_failure(index));
+        }
+    }
+
     /// Records that the operation had no effect and never will.
     pub fn fail(mut self) {
         end(self.index.take(), Ended::Failed, 0, None);
@@ -96,7 +113,7 @@ impl<O: Op> Call<O> {
 
     /// Like [`Call::fail`], for an answer that a healthy system may give, such as the abort of a transaction or "the
     /// lock is taken". Checkers see a failure, but metrics and bounds see no outage. After the heal, a key that is
-    /// only ever refused still counts as stuck: see [`Op::may_be_refused`].
+    /// only ever refused still counts as stuck: see [`Call::expect_failure`].
     pub fn refuse(self) {
         if let Some(index) = self.index {
             world::try_with(|world| world.history.note_refusal(index));
@@ -126,14 +143,19 @@ impl<O: Op> Drop for Call<O> {
 }
 
 /// Returns the index of the operation; `None` on a crashed node.
-fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
+fn begin(session: Option<u64>, kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
     let text = world::format_if_shown(Kind::Op, &op).unwrap_or_default();
     let (index, moment, listeners) = world::with(|world| {
         let moment = world.next_observation(None)?;
         let node = moment.node;
         world.kernel.hash(Tag::Invoke, u64::from(node.0), hash);
         world.record_with(node, Kind::Op, |_| (format!("invoke {text}"), Payload::Invocation { kind }));
-        Some((world.history.begin(node, kind, world.kernel.now, op.clone()), moment, world.listeners.ops.clone()))
+        let session = session.unwrap_or(world.kernel.current.task.bits());
+        Some((
+            world.history.begin(node, session, kind, world.kernel.now, op.clone()),
+            moment,
+            world.listeners.ops.clone(),
+        ))
     })?;
     for listener in listeners.iter() {
         listener(&moment, kind);

@@ -25,6 +25,11 @@ impl<T> Id<T> {
         Id { bits: (generation as u64) << 32 | slot as u64, of: PhantomData }
     }
 
+    /// A number that differs between the ids of one slab.
+    pub(crate) const fn bits(self) -> u64 {
+        self.bits
+    }
+
     /// Converts to or from an untyped id, for a lower layer that does not know the type of the value.
     #[inline]
     pub(crate) const fn cast<U>(self) -> Id<U> {

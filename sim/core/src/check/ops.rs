@@ -112,7 +112,7 @@ mod tests {
     fn read_back<O: Op>(calls: &[(O, O::Ret)]) -> Validity {
         let mut history = History::default();
         for (now, (op, ret)) in (0..).zip(calls.iter().cloned()) {
-            let index = history.begin(NodeId::new(0), op.kind(), now, Rc::new(op));
+            let index = history.begin(NodeId::new(0), 0, op.kind(), now, Rc::new(op));
             history.end(index, now + 1, Ended::Ok, Some(&(Rc::new(ret) as Rc<dyn Value>)));
         }
         let edn = jepsen::write(&history.lines(|_| "client-0".to_owned()));

@@ -42,12 +42,6 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     fn object(&self) -> Option<String> {
         self.export().field("key").map(Data::to_string)
     }
-    /// Returns whether a healthy system may [refuse](crate::api::history::Call::refuse) this operation for as long as
-    /// its data stays the same, like the creation of a file that exists. By default, a key whose operations are refused
-    /// for good is stuck, unless a held lock, an empty queue or a failed comparison explains that.
-    fn may_be_refused(&self) -> bool {
-        false
-    }
     /// Returns the [model](check::jepsen::Model::names) against which `dst check-history` checks this operation in an
     /// exported history. [`Op::export`] and [`Op::export_result`] must then produce the format that the model expects.
     /// Without a model, the verdict on an exported history is unknown.
@@ -109,6 +103,9 @@ pub struct Entry {
     pub process: u32,
     /// The node that the process ran on.
     pub node: NodeId,
+    /// Tells apart the clients that share that node. Unlike a process, a session outlasts an unknown outcome. By default
+    /// it stands for the task that invoked the operation.
+    pub session: u64,
     /// The kind of operation.
     pub kind: &'static str,
     /// The time of the invocation, in virtual nanoseconds.
@@ -119,6 +116,8 @@ pub struct Entry {
     pub arrived: Option<u64>,
     /// Whether the operation was [refused](crate::api::history::Call::refuse).
     pub is_refused: bool,
+    /// Whether its failure is [expected](crate::api::history::Call::expect_failure).
+    pub is_failure_expected: bool,
     op: Rc<dyn AnyOp>,
     ret: Option<Rc<dyn Value>>,
 }
@@ -148,11 +147,6 @@ impl Entry {
     pub fn key(&self) -> Option<String> {
         let key = export::split_key(self.op.exported(), self.kind).0?;
         Some(key.as_str().map_or_else(|| key.to_string(), str::to_owned))
-    }
-
-    #[doc(hidden)]
-    pub fn may_be_refused(&self) -> bool {
-        self.op.op_may_be_refused()
     }
 
     #[doc(hidden)]
@@ -194,8 +188,6 @@ pub trait AnyOp: Value {
     fn op_class(&self) -> OpClass;
     /// [`Op::object`].
     fn op_object(&self) -> Option<String>;
-    /// [`Op::may_be_refused`].
-    fn op_may_be_refused(&self) -> bool;
     /// [`Op::export`].
     fn exported(&self) -> Data;
     /// [`Op::export_result`] of a result of this operation.
@@ -213,10 +205,6 @@ impl<O: Op> AnyOp for O {
 
     fn op_object(&self) -> Option<String> {
         self.object()
-    }
-
-    fn op_may_be_refused(&self) -> bool {
-        self.may_be_refused()
     }
 
     fn exported(&self) -> Data {
@@ -302,6 +290,12 @@ impl History {
         }
     }
 
+    pub(crate) fn expect_failure(&mut self, index: usize) {
+        if let Some(entry) = self.entries.get_mut(index) {
+            entry.is_failure_expected = true;
+        }
+    }
+
     pub(crate) fn note_error(&mut self, index: usize, error: String) {
         self.errors.insert(index, error);
     }
@@ -340,17 +334,19 @@ impl History {
 
     /// Adds an invoked operation, and returns its index.
     #[doc(hidden)]
-    pub fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
+    pub fn begin(&mut self, node: NodeId, session: u64, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
         let process = self.process_of(node);
         let arrived = self.arrivals.remove(&node);
         self.entries.push(Entry {
             process,
             node,
+            session,
             kind,
             invoked,
             ended: None,
             arrived,
             is_refused: false,
+            is_failure_expected: false,
             op,
             ret: None,
         });
@@ -470,11 +466,13 @@ mod tests {
         Entry {
             process: 1,
             node: NodeId(node),
+            session: 0,
             kind: "op",
             invoked,
             ended,
             arrived: None,
             is_refused: false,
+            is_failure_expected: false,
             op: Rc::new(check::models::CounterOp::Read),
             ret: None,
         }

@@ -29,6 +29,8 @@ const RELATED_OUTAGES: usize = 3;
 pub(crate) enum Part {
     /// A single operation of this client.
     Operation(NodeId),
+    /// One of the tasks or threads of a client.
+    Session(OpClass, NodeId, u64),
     Key(OpClass, String),
     Client(OpClass, NodeId),
     Kind(&'static str),
@@ -45,6 +47,7 @@ impl Display for Part {
         };
         match self {
             Part::Operation(client) => write!(f, "an operation of {}", client.name()),
+            Part::Session(class, client, _) => write!(f, "the {} of one session of {}", noun(class), client.name()),
             Part::Key(class, key) => write!(f, "the {} of the key {key}", noun(class)),
             Part::Client(class, client) => write!(f, "the {} of {}", noun(class), client.name()),
             Part::Kind(kind) => write!(f, "all `{kind}` operations"),
@@ -129,7 +132,8 @@ fn of_operation<'h>(sample: &Sample<'h>) -> Option<Outage<'h>> {
 pub(super) fn parts_of(sample: &Sample<'_>) -> impl Iterator<Item = Part> {
     let of_key = sample.entry.and_then(|entry| Some(Part::Key(entry.class(), entry.object()?)));
     let of_client = sample.entry.map(|entry| Part::Client(entry.class(), entry.node));
-    [of_key, of_client, sample.kind().map(Part::Kind), Some(Part::All)].into_iter().flatten()
+    let of_session = sample.entry.map(|entry| Part::Session(entry.class(), entry.node, entry.session));
+    [of_session, of_key, of_client, sample.kind().map(Part::Kind), Some(Part::All)].into_iter().flatten()
 }
 
 /// Appends the outages of a part that contain a failure. The members are in the order of their ends.

@@ -175,23 +175,32 @@ fn add_waits(samples: &mut [Sample<'_>]) {
     }
 }
 
-/// Sets the time at which the client of each failed sample has gone on. A final workload begins when the harness says
-/// so, and thus does not show that its client was waiting.
+/// Sets the time at which the client of each failed sample has gone on. That is the next operation of its session or, if
+/// the session has ended, of its node. A final workload begins when the harness says so, and thus does not show that its
+/// client was waiting.
 fn add_next_operations(samples: &mut [Sample<'_>], final_began: u64) {
-    let mut failed = Map::<NodeId, Vec<usize>>::new();
+    if samples.iter().any(|sample| sample.status == Status::Failed) {
+        add_next_operations_by(samples, final_began, |entry| (entry.node, 0));
+        add_next_operations_by(samples, final_began, |entry| (entry.node, entry.session));
+    }
+}
+
+fn add_next_operations_by(samples: &mut [Sample<'_>], final_began: u64, client_of: fn(&Entry) -> (NodeId, u64)) {
+    let mut failed = Map::<_, Vec<usize>>::new();
     for index in 0..samples.len() {
-        let Sample { entry: Some(entry), client, status, .. } = samples[index] else { continue };
-        if let Some(waiting) = failed.get_mut(&client) {
+        let Sample { entry: Some(entry), status, .. } = samples[index] else { continue };
+        if let Some(waiting) = failed.get_mut(&client_of(entry)) {
             waiting.retain(|&earlier| {
                 let earlier = &mut samples[earlier];
                 let has_ended = earlier.ended <= entry.invoked;
-                let is_same_phase = (earlier.began < final_began) == (entry.invoked < final_began);
-                earlier.next_began = (has_ended && is_same_phase).then_some(entry.invoked);
+                if has_ended && (earlier.began < final_began) == (entry.invoked < final_began) {
+                    earlier.next_began = Some(entry.invoked);
+                }
                 !has_ended
             });
         }
         if status == Status::Failed {
-            failed.entry(client).or_default().push(index);
+            failed.entry(client_of(entry)).or_default().push(index);
         }
     }
 }

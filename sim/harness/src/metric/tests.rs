@@ -23,6 +23,7 @@ const END: u64 = 10_000;
 struct Step {
     at: u64,
     takes: u64,
+    /// The clients 0 and 2 are two sessions of one node.
     client: u16,
     key: u64,
     kind: &'static str,
@@ -33,7 +34,7 @@ impl Step {
     fn entry(self) -> Entry {
         fn invoke(op: impl Op, step: Step) -> Entry {
             let mut history = History::default();
-            history.begin(NodeId::new(step.client), op.kind(), step.at * MS, Rc::new(op));
+            history.begin(NodeId::new(step.client % 2), step.client.into(), op.kind(), step.at * MS, Rc::new(op));
             history.entries()[0].clone()
         }
         let key = self.key.to_string();
@@ -192,12 +193,21 @@ fn an_outage_counts_for_the_faults_that_were_active_when_it_began() {
 fn random_history() -> impl Strategy<Value = Vec<Entry>> {
     let takes = prop_oneof![4 => 1..4_u64, 1 => 20..90_u64];
     let status = prop::sample::select(&[Status::Succeeded, Status::Succeeded, Status::Refused, Status::Failed]);
-    let step = (0..300_u64, takes, 0..2_u16, 0..2_u64, prop::sample::select(KvOp::KINDS), status);
+    let step = (0..300_u64, takes, 0..3_u16, 0..2_u64, prop::sample::select(KvOp::KINDS), status);
     let step = step.prop_map(|(at, takes, client, key, kind, status)| Step { at, takes, client, key, kind, status });
     prop::collection::vec(step, 1..40).prop_map(|mut steps| {
         steps.sort_by_key(|step| step.at);
         steps.into_iter().map(Step::entry).collect()
     })
+}
+
+#[test]
+fn the_back_off_of_a_session_lasts_although_another_one_on_its_node_works() {
+    let read = |at| Step { at, takes: 2, client: 0, key: 0, kind: "get", status: Status::Succeeded };
+    let write = |at, status| Step { client: 2, kind: "put", status, ..read(at) };
+    let steps = [write(0, Status::Failed), read(10), read(3000), write(5998, Status::Succeeded)];
+    let entries = steps.map(Step::entry);
+    assert_eq!(longest_ms(&samples::collect(entries.iter(), &[], &[], None, END * MS)), 6000);
 }
 
 fn longest_ms(samples: &[Sample<'_>]) -> u64 {
@@ -218,7 +228,10 @@ fn longest_ms_by_brute_force(samples: &[Sample<'_>]) -> u64 {
             let is_wanted = |ms: u64| {
                 let is_about_to_retry = |failure: &&&Sample<'_>| {
                     let later = samples.iter().filter(|it| it.client == failure.client && it.began >= failure.ended);
-                    later.map(|it| it.began).min().is_some_and(|next| (failure.ended..next).contains(&(ms * MS)))
+                    let of_session =
+                        later.clone().filter(|it| it.entry.unwrap().session == failure.entry.unwrap().session);
+                    let next = of_session.map(|it| it.began).min().or(later.map(|it| it.began).min());
+                    next.is_some_and(|next| (failure.ended..next).contains(&(ms * MS)))
                 };
                 members.iter().any(|it| (it.began..it.ended).contains(&(ms * MS)))
                     || failures.iter().any(is_about_to_retry)

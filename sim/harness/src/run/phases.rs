@@ -242,11 +242,9 @@ impl<'a> Prepared<'a> {
         }
 
         // The wait for a single part must not use up the time of the final workloads.
-        let began = world::now();
-        await_parts(self, healed, main);
-        let waited = world::now() - began;
-        deadline += waited;
-        system::extend_quiet(Duration::from_nanos(waited));
+        let waited = await_parts(self, healed, main);
+        deadline += waited.duration;
+        system::extend_quiet(Duration::from_nanos(waited.duration));
 
         main.stop.set(true);
         if !world::has_failed() {
@@ -258,6 +256,7 @@ impl<'a> Prepared<'a> {
             let running = clients.start(Phase::Final, self)?;
             await_workloads(self, deadline, &running, Phase::Final);
         }
+        waited.report();
         Ok(())
     }
 

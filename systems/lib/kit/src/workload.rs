@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use seedbed::history::Op;
 use seedbed::scenario::Diagnostic;
+use seedbed::system::quiet_time_left;
 use seedbed::{Client, OpError, Time, node, rand, time};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -21,9 +22,11 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// The timeout of an operation.
+    /// The timeout of an operation that begins now. After the heal it is at least a second, since a client that always
+    /// gives up too early could not show that the system has recovered.
     pub fn deadline(&self) -> Duration {
-        self.deadline.duration()
+        let least = if quiet_time_left().is_some() { Duration::from_secs(1) } else { Duration::ZERO };
+        self.deadline.duration().max(least)
     }
 
     /// Performs one operation after another, with a pause after each. `operation` gets a number, from 1 in a client's
@@ -62,7 +65,10 @@ pub async fn record_retried<P, O: Op>(
     let call = cx.invoke(op);
     let outcome = work.await;
     match outcome.clone() {
-        Err(OpError::Failed) if began.elapsed() < within => call.refuse(),
+        Err(OpError::Failed) if began.elapsed() < within => {
+            call.expect_failure();
+            call.refuse();
+        }
         outcome => call.end_with(outcome),
     }
     outcome

@@ -85,7 +85,12 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
             LogOp::Read if rand::chance(args.by_log) => Request::ReadByLog,
             LogOp::Read => Request::Read,
         };
-        let _ = cx.record(op, client.perform_at(to, &request, pace.deadline())).await;
+        let call = cx.invoke(op);
+        // Without the no-op, a new leader cannot serve reads until some client has appended.
+        if !cx.params.raft.noop && matches!(request, Request::Read) {
+            call.expect_failure();
+        }
+        call.end_with(client.perform_at(to, &request, pace.deadline()).await);
     };
     pace.run(&cx, one).await;
 }

@@ -40,8 +40,9 @@ pub(super) fn collect<'h>(samples: &[Sample<'h>]) -> Vec<Attempt<'h>> {
         let Some(entry) = sample.entry else { continue };
         let outcome = match sample.status {
             Status::Succeeded => Outcome::Answered,
+            Status::Refused | Status::Failed if entry.is_failure_expected => Outcome::Answered,
             // The wait of a dequeue is cut short if its queue may be empty.
-            Status::Refused if entry.may_be_refused() || !sample.waits_to_its_end() => Outcome::Answered,
+            Status::Refused if !sample.waits_to_its_end() => Outcome::Answered,
             Status::Refused => Outcome::Refused,
             Status::Failed if sample.has_failed_unexcused() => Outcome::Failed,
             Status::Failed | Status::Pending => continue,

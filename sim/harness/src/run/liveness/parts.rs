@@ -7,7 +7,7 @@ use seedbed_core::api::history::{self, Entry, History};
 use seedbed_core::base::{FailureKind, NodeId, Time};
 use seedbed_core::world;
 
-use super::streaks::{Faults, MIN_ATTEMPTS, Part, Streak, Streaks};
+use super::streaks::{Faults, Part, Streak, Streaks};
 use super::{fail, names};
 use crate::run::clients::Running;
 use crate::run::control::Control;
@@ -18,48 +18,66 @@ use crate::system::{Excuse, Witness, has_failed_permanently, has_had_disk_fault,
 const SHORTEST_INTERVAL: u64 = 1024;
 const LONGEST_INTERVAL: u64 = 16;
 
-/// Keeps the main workloads running for as long as a part that was failing at the heal has not succeeded again. The run
-/// fails if such a part turns out to be stuck.
-pub(in crate::run) fn await_parts(run: &Prepared<'_>, healed: u64, main: &Running) {
-    let failures = history::peek(|history| history.after_setup().filter(|(_, entry)| has_no_result(entry)).count());
-    if world::has_failed() || failures < MIN_ATTEMPTS || run.injector.has_destroyed_data() {
-        return;
+/// If nothing at all is answered within this fraction of `quiet`, no part can stand out, and the other checks decide.
+const TOTAL_OUTAGE: u64 = 4;
+
+/// The result of [`await_parts`].
+#[derive(Default)]
+pub(in crate::run) struct Waited {
+    /// For how long the system has been answering while a part was suspect, in virtual nanoseconds.
+    pub duration: u64,
+    stuck: Option<Stuck>,
+}
+
+struct Stuck {
+    clients: Vec<String>,
+    text: String,
+    kind: &'static str,
+}
+
+impl Waited {
+    /// Fails the run if a part was stuck. The final workloads go first, since their failures say more.
+    pub(in crate::run) fn report(self) {
+        if let Some(stuck) = self.stuck.filter(|_| !world::has_failed()) {
+            stuck.note_witness();
+            fail(FailureKind::NoProgress { clients: stuck.clients }, stuck.text);
+        }
     }
+}
+
+/// Keeps the main workloads running for as long as a part that was failing at the heal has not succeeded again.
+pub(in crate::run) fn await_parts(run: &Prepared<'_>, healed: u64, main: &Running) -> Waited {
+    let mut waited = Waited::default();
+    let has_failure = history::peek(|history| history.after_setup().any(|(_, entry)| has_no_result(entry)));
+    if !has_failure || is_exempt(run) {
+        return waited;
+    }
+    let began = world::now();
     let quiet = run.run.plan.run.quiet.nanos();
     // The first attempt after the heal may come late, and the streak must span `quiet` from then on.
     let deadline = healed.saturating_add(quiet.saturating_mul(2));
 
-    let mut suspects = with_streaks(run, None, |_, streaks| streaks.suspects());
     let mut interval = quiet / SHORTEST_INTERVAL + 1;
-    let mut is_undecided = false;
-    while !suspects.is_empty() && main.left.get() > 0 && world::now() < deadline {
-        let is_live = run.run_until((world::now() + interval).min(deadline), &|| main.left.get() == 0);
-        if !is_live || world::has_failed() {
-            return;
+    while !world::has_failed() {
+        let is_last_look = main.left.get() == 0 || world::now() >= deadline;
+        let is_decided = with_streaks(run, None, |history, streaks| {
+            let has_suspects = streaks.suspects(healed).next().is_some();
+            let Some(answered) = streaks.first_answer(healed) else {
+                return !has_suspects || is_last_look || world::now() - healed >= quiet / TOTAL_OUTAGE;
+            };
+            waited.duration = world::now() - answered.max(began);
+            waited.stuck = streaks.stuck(healed, quiet).first().map(|streak| Stuck::new(history, streaks, streak));
+            if waited.stuck.is_none() && (is_last_look || !has_suspects) {
+                note_if_unconfirmed(streaks, |streak| streak.answered < Some(healed) && streak.is_long());
+            }
+            waited.stuck.is_some() || is_last_look || !has_suspects
+        });
+        if is_decided || !run.run_until((world::now() + interval).min(deadline), &|| main.left.get() == 0) {
+            break;
         }
         interval = (interval * 2).min(quiet / LONGEST_INTERVAL + 1);
-
-        with_streaks(run, None, |history, streaks| {
-            let stuck = streaks.stuck(healed, quiet).into_iter().find(|streak| suspects.contains(&streak.part));
-            if let Some(streak) = stuck {
-                let text = describe(history, streaks, &streak);
-                return fail(FailureKind::NoProgress { clients: names(&clients_of(streaks, &streak)) }, text);
-            }
-
-            // A part that has succeeded since the heal may fail again by chance, which must not prolong the run.
-            let is_open = |streak: &&Streak| suspects.contains(&streak.part) && streak.answered < Some(healed);
-            let (tried, abandoned): (Vec<_>, Vec<_>) =
-                streaks.all.iter().filter(is_open).partition(|streak| streaks.is_still_tried(streak));
-            is_undecided |= !abandoned.is_empty();
-            suspects = Vec::from_iter(tried.into_iter().map(|streak| streak.part.clone()));
-        });
-        if world::has_failed() {
-            return;
-        }
     }
-    if is_undecided || !suspects.is_empty() {
-        note_excuse(Excuse::UnconfirmedRecovery);
-    }
+    waited
 }
 
 impl Control<'_> {
@@ -72,7 +90,7 @@ impl Control<'_> {
         let injector = &self.prepared.injector;
         let is_selected = |entry: &&Entry| kinds.contains(&entry.kind);
         let last = history::peek(|history| history.entries().iter().rfind(is_selected).map(|entry| entry.invoked))?;
-        if injector.has_destroyed_data() {
+        if is_exempt(self.prepared) {
             return None;
         }
         let Some(healed) = injector.healthy_since(last) else {
@@ -82,18 +100,37 @@ impl Control<'_> {
 
         with_streaks(self.prepared, Some(kinds), |history, streaks| {
             let stuck = streaks.stuck(healed, timeout.nanos());
-            let is_unconfirmed = |streak: &Streak| streak.answered < Some(healed) && is_doubtful(streaks, streak);
-            if stuck.is_empty() && streaks.all.iter().any(is_unconfirmed) {
-                note_excuse(Excuse::UnconfirmedRecovery);
-            }
-            stuck.first().map(|streak| describe(history, streaks, streak))
+            let Some(streak) = stuck.first() else {
+                note_if_unconfirmed(streaks, |streak| streak.answered < Some(healed) && is_doubtful(streak));
+                return None;
+            };
+            let stuck = Stuck::new(history, streaks, streak);
+            stuck.note_witness();
+            Some(stuck.text)
         })
     }
 }
 
 /// Whether a streak is worth a note. One failure on a key that is not used again is usual after faults.
-fn is_doubtful(streaks: &Streaks<'_>, streak: &Streak) -> bool {
-    !matches!(streak.part, Part::Key(..)) || streaks.entries(streak).count() >= MIN_ATTEMPTS
+fn is_doubtful(streak: &Streak) -> bool {
+    !matches!(streak.part, Part::Key(..)) || streak.is_long()
+}
+
+fn note_if_unconfirmed(streaks: &Streaks<'_>, is_unconfirmed: impl Fn(&Streak) -> bool) {
+    // A session ends with its task, for example when its client crashes.
+    if streaks.all.iter().any(|streak| !matches!(streak.part, Part::Session(..)) && is_unconfirmed(streak)) {
+        note_excuse(Excuse::UnconfirmedRecovery);
+    }
+}
+
+/// Whether no system could be expected to recover: durable data is gone, or half of the nodes of a role stay down.
+fn is_exempt(run: &Prepared<'_>) -> bool {
+    let roles = world::with(|world| Vec::from_iter(world.nodes.iter().map(|node| (node.id, node.role.clone()))));
+    let lacks_majority = |role: &String| {
+        let members = roles.iter().filter(|(_, other)| other == role);
+        2 * members.clone().filter(|(node, _)| stays_down(*node)).count() >= members.count()
+    };
+    run.injector.has_destroyed_data() || roles.iter().any(|(node, role)| stays_down(*node) && lacks_majority(role))
 }
 
 fn has_no_result(entry: &Entry) -> bool {
@@ -106,7 +143,7 @@ fn with_streaks<T>(run: &Prepared<'_>, kinds: Option<&[&str]>, examine: impl FnO
     let mut samples = run.samples(&history, &[]);
     samples.retain(|sample| kinds.is_none_or(|kinds| sample.kind().is_some_and(|kind| kinds.contains(&kind))));
 
-    let began = run.injector.injections().first().map_or(0, |fault| fault.active.start);
+    let began = run.injector.injections().first().map_or(u64::MAX, |fault| fault.active.start);
     let nodes = world::with(|world| world.nodes.len() as u16);
     let has_lost_server = (0..nodes).map(NodeId::new).any(stays_down);
     examine(&history, &Streaks::of(&samples, Faults { began, has_lost_server }))
@@ -121,31 +158,38 @@ fn stays_down(node: NodeId) -> bool {
     has_failed_permanently(node) || (has_had_disk_fault(node) && !is_serving())
 }
 
-fn clients_of(streaks: &Streaks<'_>, streak: &Streak) -> Vec<NodeId> {
-    let mut clients = Vec::from_iter(streaks.entries(streak).map(|entry| entry.node));
-    check::sort::ascending(&mut clients);
-    clients.dedup();
-    clients
-}
+impl Stuck {
+    /// Explains why the part of a streak counts as stuck.
+    fn new(history: &History, streaks: &Streaks<'_>, streak: &Streak) -> Stuck {
+        let entries = Vec::from_iter(streaks.entries(streak));
+        let first = entries[0];
+        let last = entries[entries.len() - 1];
+        let mut clients = Vec::from_iter(entries.iter().map(|entry| entry.node));
+        check::sort::ascending(&mut clients);
+        clients.dedup();
+        let clients = names(&clients);
 
-/// Explains why a part counts as stuck, and notes the evidence that a fix must give.
-fn describe(history: &History, streaks: &Streaks<'_>, streak: &Streak) -> String {
-    let entries = Vec::from_iter(streaks.entries(streak));
-    let first = entries[0];
-    let last = entries[entries.len() - 1];
-    with_evidence(|evidence| evidence.of_failure.insert(Witness::OperationAfterFaults(last.kind.to_owned())));
+        let indexes =
+            entries.iter().map(|entry| history.entries().element_offset(entry).expect("it is of this history"));
+        let refusals = match entries.iter().filter(|entry| entry.is_refused).count() {
+            0 => String::new(),
+            count => {
+                format!("\n  {count} of them were refused, which neither the model nor a concurrent write explains")
+            }
+        };
+        let text = format!(
+            "no {} succeeded from {} on, although the temporary faults were healed\n  for {}, {} tried {}{refusals}",
+            streak.part,
+            Time::from_nanos(first.invoked).rounded(),
+            Time::from_nanos(last.invoked - first.invoked).rounded(),
+            clients.join(", "),
+            history.summarize(indexes)
+        );
+        Stuck { clients, text, kind: last.kind }
+    }
 
-    let indexes = entries.iter().map(|entry| history.entries().element_offset(entry).expect("it is of this history"));
-    let refusals = match entries.iter().filter(|entry| entry.is_refused).count() {
-        0 => String::new(),
-        count => format!("\n  {count} of them were refused, which neither the model nor a concurrent write explains"),
-    };
-    format!(
-        "no {} succeeded from {} on, although the faults were healed\n  for {}, {} tried {}{refusals}",
-        streak.part,
-        Time::from_nanos(first.invoked).rounded(),
-        Time::from_nanos(last.invoked - first.invoked).rounded(),
-        names(&clients_of(streaks, streak)).join(", "),
-        history.summarize(indexes)
-    )
+    /// Notes the evidence that a fix must give.
+    fn note_witness(&self) {
+        with_evidence(|evidence| evidence.of_failure.insert(Witness::OperationAfterFaults(self.kind.to_owned())));
+    }
 }

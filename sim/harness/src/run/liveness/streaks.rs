@@ -19,8 +19,8 @@ pub(super) const MIN_ATTEMPTS: usize = 3;
 /// A streak that is less likely than this proves that its part is stuck. A sweep has thousands of keys and runs.
 const PROOF: f64 = 1e-6;
 
-/// A streak that is less likely than this is worth a wait, which costs only time.
-const SUSPICION: f64 = 1e-3;
+/// A single failure is worth a wait if its part is usually tried once in this many attempts, or more often.
+const SHORT_INTERVAL: usize = 50;
 
 /// A part is no longer tried if the other operations have gone on for this many of its usual intervals.
 const IDLE_INTERVALS: usize = 10;
@@ -31,6 +31,8 @@ pub(super) enum Part {
     All,
     Kind(&'static str),
     Client(&'static str, NodeId),
+    /// One of the tasks or threads of a client.
+    Session(&'static str, NodeId, u64),
     /// The class tells the reads of a key from its writes, since a transaction can do either.
     Key(&'static str, OpClass, String),
 }
@@ -42,6 +44,7 @@ impl Display for Part {
             Part::All => f.write_str("operation"),
             Part::Kind(kind) => write!(f, "`{kind}`"),
             Part::Client(kind, client) => write!(f, "`{kind}` of {}", client.name()),
+            Part::Session(kind, client, _) => write!(f, "`{kind}` in one session of {}", client.name()),
             Part::Key("txn", OpClass::Read, key) => write!(f, "`txn` that reads the key {key}"),
             Part::Key("txn", _, key) => write!(f, "`txn` that writes the key {key}"),
             Part::Key(kind, _, key) => write!(f, "`{kind}` on the key {key}"),
@@ -52,9 +55,10 @@ impl Display for Part {
 /// What is known about the faults of a run. Times are virtual nanoseconds.
 #[derive(Clone, Copy)]
 pub(super) struct Faults {
-    /// When the first one was injected, or 0 without any.
+    /// When the first one was injected, or `u64::MAX` without any.
     pub began: u64,
     /// Whether a server stays down. Any client or key may depend on it, so only their refusals count against them.
+    /// Other failures count against their kind only if their key gets an answer later.
     pub has_lost_server: bool,
 }
 
@@ -66,6 +70,24 @@ pub(super) struct Streak {
     positions: Vec<usize>,
     /// When the part had its last answer, if it has had one.
     pub answered: Option<u64>,
+    /// The position of the part's first attempt, and the number of all its attempts.
+    first_tried: usize,
+    tries: usize,
+}
+
+impl Streak {
+    pub(super) fn is_long(&self) -> bool {
+        self.positions.len() >= MIN_ATTEMPTS
+    }
+
+    fn last(&self) -> usize {
+        self.positions[self.positions.len() - 1]
+    }
+
+    /// How many attempts there usually are from one of this part to the next, if it has had several.
+    fn interval(&self) -> Option<usize> {
+        (self.last() - self.first_tried).checked_div(self.tries - 1).map(|interval| interval + 1)
+    }
 }
 
 /// The attempts of a history, and the streaks with which it ends.
@@ -78,12 +100,26 @@ pub(super) struct Streaks<'h> {
 impl<'h> Streaks<'h> {
     pub(super) fn of(samples: &[Sample<'h>], faults: Faults) -> Streaks<'h> {
         let attempts = attempts::collect(samples);
+        let last_answers = if faults.has_lost_server { last_answers_of_keys(&attempts) } else { Map::new() };
         let mut parts = Map::<Part, Streak>::new();
         for (position, attempt) in attempts.iter().enumerate() {
+            let is_reachable = |(_, key): &(OpClass, String)| last_answers.get(key.as_str()) > Some(&position);
+            let reach = match faults.has_lost_server {
+                false => Reach::AllServers,
+                true if attempt.keys.iter().all(is_reachable) => Reach::ItsKeys,
+                true => Reach::Unknown,
+            };
             for part in parts_of(attempt) {
-                let Some(is_answer) = is_answer_for(attempt, &part, faults) else { continue };
-                let streak =
-                    parts.entry(part.clone()).or_insert(Streak { part, positions: Vec::new(), answered: None });
+                let Some(is_answer) = is_answer_for(attempt, &part, reach) else { continue };
+                let new = || Streak {
+                    part: part.clone(),
+                    positions: Vec::new(),
+                    answered: None,
+                    first_tried: position,
+                    tries: 0,
+                };
+                let streak = parts.entry(part.clone()).or_insert_with(new);
+                streak.tries += 1;
                 if is_answer {
                     streak.answered = streak.answered.max(Some(attempt.ended));
                     streak.positions.clear();
@@ -115,29 +151,29 @@ impl<'h> Streaks<'h> {
             invoked.len() >= MIN_ATTEMPTS && invoked[invoked.len() - 1].saturating_sub(invoked[0]) >= timeout
         });
         // If nothing similar succeeds either, there is no luck to speak of.
-        let is_proof = |streak: &&Streak| self.chance(streak, &long, Likeness::Class).is_none_or(|it| it <= PROOF);
+        let is_proof = |streak: &&Streak| self.chance(streak, &long).is_none_or(|it| it <= PROOF);
         long.iter().filter(is_proof).cloned().collect()
     }
 
-    /// The parts that keep failing while other operations succeed.
-    pub(super) fn suspects(&self) -> Vec<Part> {
-        let long = Vec::from_iter(self.all.iter().filter(|streak| streak.positions.len() >= MIN_ATTEMPTS).cloned());
-        let is_suspect = |streak: &&Streak| self.chance(streak, &long, Likeness::Any).is_some_and(|it| it <= SUSPICION);
-        long.iter().filter(is_suspect).map(|streak| streak.part.clone()).collect()
+    /// The streaks that are worth a wait: their parts have had no answer since the heal, and will soon be tried again.
+    pub(super) fn suspects(&self, healed: u64) -> impl Iterator<Item = &Streak> {
+        self.all.iter().filter(move |streak| {
+            let Some(interval) = streak.interval() else { return false };
+            let is_still_tried = self.attempts.len() - streak.last() <= IDLE_INTERVALS * interval;
+            streak.answered < Some(healed) && is_still_tried && (streak.is_long() || interval <= SHORT_INTERVAL)
+        })
     }
 
-    /// Whether the clients have not moved on from the part of a streak, as they do with a key that is used only once.
-    pub(super) fn is_still_tried(&self, streak: &Streak) -> bool {
-        let first = streak.positions[0];
-        let last = streak.positions[streak.positions.len() - 1];
-        let interval = (last - first) / streak.positions.len() + 1;
-        self.attempts.len() - last <= IDLE_INTERVALS * interval
+    /// When the first answer after the heal came, if there has been one.
+    pub(super) fn first_answer(&self, healed: u64) -> Option<u64> {
+        let answered = self.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Answered);
+        answered.map(|attempt| attempt.ended).filter(|ended| *ended >= healed).min()
     }
 
     /// The probability of a streak if its attempts fail as often as the most similar other ones in that time. Those of
     /// the `rivals` do not count, so that several stuck keys do not excuse each other. Returns `None` if no attempt
-    /// with at least this likeness has been answered.
-    fn chance(&self, streak: &Streak, rivals: &[Streak], least: Likeness) -> Option<f64> {
+    /// of the same class has been answered.
+    fn chance(&self, streak: &Streak, rivals: &[Streak]) -> Option<f64> {
         let mut is_other = vec![true; self.attempts.len()];
         let is_same_level =
             |rival: &&Streak| std::mem::discriminant(&rival.part) == std::mem::discriminant(&streak.part);
@@ -150,7 +186,8 @@ impl<'h> Streaks<'h> {
         let others = (first..self.attempts.len()).filter(|&position| is_other[position]);
         let others = Vec::from_iter(others.map(|position| &self.attempts[position]));
         let answered = others.iter().filter(|other| other.outcome == Outcome::Answered);
-        let likeness = answered.map(|other| Likeness::of(model, other.entry)).max().filter(|best| *best >= least)?;
+        let likeness =
+            answered.map(|other| Likeness::of(model, other.entry)).max().filter(|best| *best > Likeness::Any)?;
 
         let similar = others.iter().filter(|other| Likeness::of(model, other.entry) >= likeness);
         let failures = similar.clone().filter(|other| other.outcome != Outcome::Answered).count();
@@ -179,20 +216,36 @@ impl Likeness {
 }
 
 fn parts_of(attempt: &Attempt<'_>) -> impl Iterator<Item = Part> {
-    let Entry { kind, node, .. } = *attempt.entry;
+    let Entry { kind, node, session, .. } = *attempt.entry;
     let keys = attempt.keys.iter().map(move |(class, key)| Part::Key(kind, *class, key.clone()));
-    [Part::All, Part::Kind(kind), Part::Client(kind, node)].into_iter().chain(keys)
+    [Part::All, Part::Kind(kind), Part::Client(kind, node), Part::Session(kind, node, session)].into_iter().chain(keys)
+}
+
+/// The position of the last answered attempt on each key.
+fn last_answers_of_keys<'a>(attempts: &'a [Attempt<'_>]) -> Map<&'a str, usize> {
+    let answered = attempts.iter().enumerate().filter(|(_, attempt)| attempt.outcome == Outcome::Answered);
+    answered.flat_map(|(position, attempt)| attempt.keys.iter().map(move |(_, key)| (key.as_str(), position))).collect()
+}
+
+/// What is known to be available to an attempt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reach {
+    AllServers,
+    /// A server stays down, but each key of the attempt gets an answer later.
+    ItsKeys,
+    /// Its keys may be on a server that stays down.
+    Unknown,
 }
 
 /// Whether an attempt ends the streak of a part or extends it. It is `None` if the attempt does neither.
-fn is_answer_for(attempt: &Attempt<'_>, part: &Part, faults: Faults) -> Option<bool> {
+fn is_answer_for(attempt: &Attempt<'_>, part: &Part, reach: Reach) -> Option<bool> {
     match (attempt.outcome, part) {
         (Outcome::LostConflict, Part::Key(..)) => None,
         (Outcome::Answered | Outcome::LostConflict, _) => Some(true),
         (Outcome::Refused, _) | (Outcome::Failed, Part::All) => Some(false),
         // An earlier acquire that has timed out may hold the lock now.
         (Outcome::Failed, _) if attempt.entry.kind == "acquire" => None,
-        (Outcome::Failed, Part::Key(..) | Part::Client(..)) if faults.has_lost_server => None,
-        (Outcome::Failed, _) => Some(false),
+        (Outcome::Failed, Part::Kind(_)) => (reach != Reach::Unknown).then_some(false),
+        (Outcome::Failed, _) => (reach == Reach::AllServers).then_some(false),
     }
 }

@@ -19,6 +19,8 @@ const QUIET: Duration = Duration::from_secs(4);
 
 const RESTART: &str = "{ at = '1s', for = '100ms', do.kill = 'server' }";
 const DOWN_UNTIL_HEAL: &str = "{ at = '1s', do.kill = 'server' }";
+/// Each key fails only once or twice before the heal.
+const DOWN_AT_END: &str = "{ at = '4700ms', do.kill = 'server' }";
 const LOSS: &str = "{ at = '2s', for = 'forever', do.crash = 'server-1' }";
 
 struct Store;
@@ -36,7 +38,7 @@ enum Quirk {
     FailsClient,
     FailsKind,
     RefusesKey,
-    /// The same refusals, of operations that declare that this may happen.
+    /// The same refusals, which the clients declare as expected.
     RefusesKeyAsDeclared,
     /// The key is refused before the restart too.
     ForbidsKey,
@@ -49,6 +51,8 @@ enum Quirk {
     FailsAtRandom,
     /// Each client uses only one server, whatever the key.
     PinsClients,
+    /// Only the key of the second server is ever deleted.
+    DeletesOneKey,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
@@ -56,7 +60,6 @@ struct Access {
     kind: usize,
     key: u64,
     client: u64,
-    may_be_refused: bool,
 }
 
 impl Op for Access {
@@ -69,10 +72,6 @@ impl Op for Access {
 
     fn class(&self) -> OpClass {
         if self.kind() == "read" { OpClass::Read } else { OpClass::Write }
-    }
-
-    fn may_be_refused(&self) -> bool {
-        self.may_be_refused
     }
 }
 
@@ -140,13 +139,21 @@ async fn mixed(cx: Client<Params>, _: NoArgs) {
         }
 
         let kind = tick as usize % Access::KINDS.len();
-        let access = Access { kind, key, client, may_be_refused: quirk == Quirk::RefusesKeyAsDeclared };
+        if quirk == Quirk::DeletesOneKey && Access::KINDS[kind] == "delete" && key != 1 {
+            continue;
+        }
+        let access = Access { kind, key, client };
         let index = if quirk == Quirk::PinsClients { client } else { key % SERVERS };
         let server = node::lookup(&format!("server-{index}")).unwrap().port(1);
         let call = history::invoke(access.clone());
         match rpc::call::<Store>(server, &access, TICK / 2).await {
             Ok(Reply::Done) => call.ok(()),
-            Ok(Reply::Refused) => call.refuse(),
+            Ok(Reply::Refused) => {
+                if quirk == Quirk::RefusesKeyAsDeclared {
+                    call.expect_failure();
+                }
+                call.refuse();
+            }
             _ => _ = call.end_with(Err(OpError::Unknown)),
         }
     }
@@ -186,6 +193,7 @@ fn a_stuck_key_client_or_kind_fails_the_run() {
 fn a_key_is_stuck_after_an_outage_that_lasts_until_the_heal() {
     assert!(!pass(Quirk::Nothing, &[DOWN_UNTIL_HEAL]));
     assert_stuck(Quirk::FailsKey, &[DOWN_UNTIL_HEAL]);
+    assert_stuck(Quirk::FailsKey, &[DOWN_AT_END]);
 }
 
 #[test]
@@ -212,5 +220,7 @@ fn a_key_that_is_no_longer_tried_is_counted_as_unconfirmed() {
 fn a_lost_server_excuses_its_keys_and_clients_but_no_refusal() {
     pass(Quirk::Nothing, &[RESTART, LOSS]);
     pass(Quirk::PinsClients, &[RESTART, LOSS]);
+    pass(Quirk::DeletesOneKey, &[RESTART, LOSS]);
+    assert_stuck(Quirk::FailsKind, &[RESTART, LOSS]);
     assert_stuck(Quirk::RefusesKey, &[RESTART, LOSS]);
 }

@@ -304,7 +304,7 @@ fn a_crash_at_an_observation_takes_effect_there() {
 
     // Destructors still run. The handler of each put leaves a note when it is dropped, in the list that `notes = 1` has
     // selected. So the interrupted handler adds one note to those of the completed ones.
-    let handled = event_times(&records[..at], "toy.handled").len();
+    let handled = event_times(&records, "toy.handled").len();
     assert_eq!(notes_of(1).len(), handled + 1);
 
     // Without the fault that very code has all of these effects.

@@ -113,11 +113,6 @@ impl Op for FileOp {
         }
     }
 
-    // The file may be missing or full.
-    fn may_be_refused(&self) -> bool {
-        true
-    }
-
     fn class(&self) -> OpClass {
         if matches!(self, FileOp::Read { .. } | FileOp::Records { .. }) { OpClass::Read } else { OpClass::Write }
     }

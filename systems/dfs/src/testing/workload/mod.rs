@@ -93,6 +93,7 @@ pub async fn mixed(cx: Context<Params>, args: Mixed) {
     }
     let mut copies = Copies::default();
     let once = async |number: u64| {
+        files.within = pace.deadline();
         let nth = rand::below(args.files);
         let value = number * cx.count.max(100) as u64 + cx.index as u64;
         let file = format!("file-{nth}");

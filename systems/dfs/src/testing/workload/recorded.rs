@@ -90,6 +90,9 @@ async fn record(
     let call = cx.invoke(op);
     let result = work.await;
     let is_refused = matches!(result, Err(Error::Name(_) | Error::TooLong(_)));
+    if is_refused || matches!(result, Err(Error::Full)) {
+        call.expect_failure();
+    }
     let outcome = result.map_err(OpError::from);
     if is_refused {
         call.refuse()

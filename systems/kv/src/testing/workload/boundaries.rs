@@ -126,15 +126,11 @@ pub async fn boundaries(cx: seedbed::Client<Params>, args: Boundaries) {
     let mut is_exact = seedbed::node::incarnation() == 1;
     let one = async |_| {
         let op = model.draw();
+        let within = pace.deadline();
         let began = time::now();
-        let found = record_retried(
-            &cx,
-            op.clone(),
-            pace.deadline(),
-            client.perform(op.clone(), rand::chance(0.2), pace.deadline()),
-        )
-        .await;
-        is_exact &= found != Err(OpError::Unknown) && began.elapsed() < pace.deadline();
+        let found =
+            record_retried(&cx, op.clone(), within, client.perform(op.clone(), rand::chance(0.2), within)).await;
+        is_exact &= found != Err(OpError::Unknown) && began.elapsed() < within;
         let expected = model.perform(op.clone());
         always!(
             !is_exact || found == expected,

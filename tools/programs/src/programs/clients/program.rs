@@ -14,6 +14,7 @@ use seedbed::trace::OutputStream;
 use seedbed::{Client, node};
 use seedbed_linux::program::Child;
 use serde::{Deserialize, Deserializer, Serialize};
+use twox_hash::XxHash3_64;
 
 use super::history::{Answer, Printed};
 use super::read_all::within_quiet;
@@ -147,16 +148,22 @@ impl Session {
         Session { recorder: Recorder::default(), number, pending: BTreeMap::new(), operations: 0 }
     }
 
-    fn begin(&mut self, operation: Printed) -> Call<Printed> {
+    /// `caller` tells apart the threads or processes of the client.
+    fn begin(&mut self, caller: u64, operation: Printed) -> Call<Printed> {
         self.operations += 1;
         note_effects(ObligationKind::ClientProgram, CLIENT, (self.operations == 1).into());
-        history::invoke(operation)
+        history::invoke_in_session(caller, operation)
     }
 
     /// Records an invocation or a completion. An error says what was expected.
     pub(crate) fn record(&mut self, line: &str) -> Result<(), String> {
+        self.record_from(None, line)
+    }
+
+    /// The same for a line that a known thread or task has written. Otherwise the `process` of the event stands for it.
+    pub(crate) fn record_from(&mut self, caller: Option<u64>, line: &str) -> Result<(), String> {
         if !has_model() {
-            self.begin(Printed::line(line)).ok(Answer(None));
+            self.begin(0, Printed::line(line)).ok(Answer(None));
             return Ok(());
         }
         if line.trim().is_empty() {
@@ -184,7 +191,8 @@ impl Session {
 
         // Traces and reports are made from the history of the run, so the event is added there too.
         let Some(call) = call else {
-            let call = self.begin(Printed::from_invocation(&event));
+            let caller = caller.unwrap_or_else(|| XxHash3_64::oneshot(process.to_string().as_bytes()));
+            let call = self.begin(caller, Printed::from_invocation(&event));
             self.pending.insert(process, call);
             return Ok(());
         };

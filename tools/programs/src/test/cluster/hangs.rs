@@ -106,8 +106,14 @@ impl TestCluster {
             return true;
         }
         // A timer that keeps firing may hide a long sleep of an async test, so only the history can tell. Any other
-        // timer is the timeout of the operation.
-        clients.threads != earlier.threads && history::peek(|history| waiting_operations(history).next().is_some())
+        // timer is the timeout of the operation, and so is one that its own thread keeps waiting for.
+        let has_timeout = |&(node, session): &(NodeId, u64)| {
+            let own = control::threads(node).into_iter().find(|thread| thread.id as u64 == session);
+            own.is_some_and(|thread| thread.continues_alone && earlier.threads.contains(&thread))
+        };
+        let waiting =
+            history::peek(|history| Vec::from_iter(waiting_operations(history).map(|it| (it.node, it.session))));
+        clients.threads != earlier.threads && !waiting.iter().all(has_timeout)
     }
 
     fn is_overdue(&self, standstill: &Standstill) -> bool {

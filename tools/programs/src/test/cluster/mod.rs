@@ -54,6 +54,9 @@ use protocol::{Answer, Call, Emitted, Faults, Notice, Request};
 /// The role of the nodes that a test adds.
 const SERVER: &str = "server";
 
+/// In the history, the session of an operation is the id of its thread, or this number plus the id of its tokio task.
+const FIRST_TASK_SESSION: u64 = 1 << 32;
+
 /// The name under which triggers see each event that a node emits. The field `name` is its type, and `with` its value.
 pub(super) const EVENT: &str = "test.event";
 
@@ -123,7 +126,7 @@ impl TestCluster {
         self.sessions.update(|sessions| sessions + 1);
         let history = RefCell::new(PrintedHistory::new(self.sessions.get()));
         handle_requests(move |line, thread, replies| match serde_json::from_str(line) {
-            Ok(Request::Notice(notice)) => self.handle_notice(notice, &history, &mailbox),
+            Ok(Request::Notice(notice)) => self.handle_notice(notice, thread, &history, &mailbox),
             Ok(Request::Expose(exposed)) => {
                 if let Some(mailbox) = mailbox.upgrade() {
                     mailbox.expose(exposed, replies.clone());
@@ -144,7 +147,7 @@ impl TestCluster {
         });
     }
 
-    fn handle_notice(&self, notice: Notice, history: &RefCell<PrintedHistory>, mailbox: &Weak<Mailbox>) {
+    fn handle_notice(&self, notice: Notice, thread: i32, history: &RefCell<PrintedHistory>, mailbox: &Weak<Mailbox>) {
         match notice {
             Notice::Event { name, value } => {
                 let with = value.to_string();
@@ -160,7 +163,10 @@ impl TestCluster {
                 }
             }
             Notice::Operation(event) => {
-                if let Err(expected) = history.borrow_mut().record(&event.to_string()) {
+                // A task may move between the threads of its runtime.
+                let task = event["task"].as_u64().map(|task| FIRST_TASK_SESSION + task);
+                let session = task.unwrap_or(thread as u64);
+                if let Err(expected) = history.borrow_mut().record_from(Some(session), &event.to_string()) {
                     report_violation("bad-history", expected);
                 }
             }
