@@ -248,7 +248,7 @@ def http_server(handle):
 
 
 def reply(method, status):
-    """The writes of a reply. The reason phrase, which Seedbed ignores, tells the tests what the handler has returned."""
+    """The writes of a reply. Seedbed ignores the reason phrase, which tells the tests what the handler returned."""
     if method == "POST" and "forms" in CASE:
         location = f"/thanks/{time.time_ns()}" if status == 200 else "/form"
         return [f"HTTP/1.1 303 {status}\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n"]
