@@ -159,6 +159,26 @@ fn refuse_each_transfer(amount: i64) {
     });
 }
 
+/// The set always has the element 1.
+fn refuse_each_removal(element: u64) {
+    let history = History::new(Model::Set);
+    history.add("k", 2).ok(());
+    history.remove("k", 2).ok(());
+    history.add("k", 1).ok(());
+    repeat(|_| {
+        history.contains("k", 1).ok(true);
+        history.remove("k", element).refuse();
+    });
+}
+
+/// The list always has this many elements.
+fn refuse_each_pop(length: u64) {
+    let history = History::new(Model::List);
+    (0..=length).for_each(|element| history.append("k", element).ok(()));
+    history.pop("k").ok(Some(length));
+    repeat(|_| history.pop::<u64>("k").refuse());
+}
+
 /// Each transaction that writes `x` is refused, while another one writes the key `rival`.
 fn refuse_each_transaction(rival: &str) {
     let history = History::new(Model::RwRegister);
@@ -208,6 +228,12 @@ ignored! {
     fn refuses_a_matching_cas(_: Cluster) {
         refuse_each_cas(1);
     }
+    fn refuses_a_removal_of_a_member(_: Cluster) {
+        refuse_each_removal(1);
+    }
+    fn refuses_a_pop_of_an_element(_: Cluster) {
+        refuse_each_pop(1);
+    }
     fn refuses_a_covered_transfer(_: Cluster) {
         refuse_each_transfer(10);
     }
@@ -238,7 +264,14 @@ fn a_stuck_key_or_client_fails() {
 
 #[test]
 fn refusals_without_an_explanation_fail() {
-    for name in ["a_free_lock", "a_matching_cas", "a_covered_transfer", "a_transaction_without_a_rival"] {
+    for name in [
+        "a_free_lock",
+        "a_matching_cas",
+        "a_removal_of_a_member",
+        "a_pop_of_an_element",
+        "a_covered_transfer",
+        "a_transaction_without_a_rival",
+    ] {
         assert_signature(&format!("liveness::refuses_{name}"), NO_PROGRESS);
     }
 }
@@ -272,6 +305,26 @@ fn an_empty_queue_may_refuse(_: Cluster) {
 #[cluster]
 fn a_cas_of_another_value_may_be_refused(_: Cluster) {
     refuse_each_cas(7);
+}
+
+#[cluster]
+fn a_removal_of_an_absent_element_may_be_refused(_: Cluster) {
+    refuse_each_removal(2);
+}
+
+#[cluster]
+fn an_empty_list_may_refuse(_: Cluster) {
+    refuse_each_pop(0);
+}
+
+#[cluster]
+fn a_drained_queue_may_refuse(_: Cluster) {
+    let history = History::new(Model::Queue);
+    history.enqueue("k", 1).ok(());
+    history.dequeue("k").ok(Some(1));
+    history.enqueue("k", 2).ok(());
+    history.drain("k").ok(vec![2]);
+    repeat(|_| history.dequeue::<u64>("k").fail());
 }
 
 #[cluster]

@@ -98,6 +98,7 @@ fn change_by(sample: &Sample<'_>) -> Option<(Resource, u64, Change)> {
         "release" if !entry.is_refused => (Resource::Lock(entry.object()), entry.invoked, Change::Release),
         "enqueue" if has_succeeded => (Resource::Queue(entry.object()), entry.invoked, Change::Add),
         "dequeue" if may_have_succeeded => (Resource::Queue(entry.object()), sample.ended, Change::Take),
+        "drain" if may_have_succeeded => (Resource::Queue(entry.object()), sample.ended, Change::TakeAll),
         "send" if has_succeeded => (Resource::Logs, entry.invoked, Change::Add),
         "poll" if may_have_succeeded => (Resource::Logs, sample.ended, Change::TakeAll),
         _ => return None,

@@ -3,6 +3,7 @@
 //! A refusal is the hard case. "The lock is taken" comes from a healthy system, but a row that answers every write with
 //! "conflict" is stuck. So a refusal counts as an answer only if the history explains it.
 
+use std::cell::OnceCell;
 use std::ops::Range;
 
 use seedbed_core::api::history::{Ended, Entry, OpClass};
@@ -30,6 +31,8 @@ pub(super) struct Attempt<'h> {
     pub outcome: Outcome,
     /// The keys on which it acts, each with what it does to that key.
     pub keys: Vec<(OpClass, String)>,
+    /// Filled on demand, since only refusals need it.
+    argument: OnceCell<Value>,
 }
 
 /// The attempts of a history, in the order of their beginnings. An operation that has timed out while it waited for a
@@ -47,7 +50,7 @@ pub(super) fn collect<'h>(samples: &[Sample<'h>]) -> Vec<Attempt<'h>> {
             Status::Failed if sample.has_failed_unexcused() => Outcome::Failed,
             Status::Failed | Status::Pending => continue,
         };
-        attempts.push(Attempt { entry, ended: sample.ended, outcome, keys: keys_of(entry) });
+        attempts.push(Attempt { entry, ended: sample.ended, outcome, keys: keys_of(entry), argument: OnceCell::new() });
     }
 
     let longest = attempts.iter().map(|attempt| attempt.ended - attempt.entry.began()).max().unwrap_or(0);
@@ -64,10 +67,18 @@ impl Attempt<'_> {
         self.entry.invoked..self.ended
     }
 
+    fn argument(&self) -> &Value {
+        self.argument.get_or_init(|| argument(self.entry))
+    }
+
     /// Whether two operations may touch the same data. One without keys may touch any.
     fn shares_key_with(&self, other: &Attempt<'_>) -> bool {
         let is_shared = |(_, key): &(OpClass, String)| other.keys.iter().any(|(_, other)| other == key);
         self.keys.is_empty() || other.keys.is_empty() || self.keys.iter().any(is_shared)
+    }
+
+    fn has_succeeded_before(&self, other: &Attempt<'_>) -> bool {
+        self.entry.is_ok() && self.ended <= other.entry.invoked
     }
 
     fn may_have_written(&self) -> bool {
@@ -108,10 +119,13 @@ fn explain_refusal(attempts: &[Attempt<'_>], index: usize, longest: u64) -> Outc
 
     let is_allowed = match refused.entry.kind {
         "acquire" | "try-acquire" | "try_acquire" => may_be_held(refused, related()),
-        "cas" => last_shown(related()).is_none_or(|value| Some(&value) != expected_by(refused.entry).as_ref()),
+        "cas" => last_shown(related()).is_none_or(|value| Some(&value) != refused.argument().get(0)),
         "transfer" => !is_covered(refused, related()),
-        // These depend on elements or owners, which only the checkers follow.
-        "insert" | "remove" | "pop" | "release" => true,
+        "remove" => !is_member(refused, related()),
+        "pop" => least_length(refused, related()) == 0,
+        "insert" => refused.argument()[0].as_u64().is_none_or(|index| index > least_length(refused, related())),
+        // The lease of its owner may have expired.
+        "release" => true,
         _ => false,
     };
     if is_allowed {
@@ -144,15 +158,26 @@ fn last_shown<'a>(mut earlier: impl Iterator<Item = &'a Attempt<'a>>) -> Option<
     }
 }
 
-fn expected_by(cas: &Entry) -> Option<Value> {
-    argument(cas).get(0).cloned()
+/// Whether the element of a `remove` was added before, and no other `remove` may have taken it since.
+fn is_member<'a>(refused: &Attempt<'_>, earlier: impl Iterator<Item = &'a Attempt<'a>> + Clone) -> bool {
+    let mut changes = earlier.filter(|other| other.may_have_written() && other.argument() == refused.argument());
+    let is_add = |other: &&Attempt<'_>| other.entry.kind == "add" && other.has_succeeded_before(refused);
+    let Some(add) = changes.clone().find(is_add) else { return false };
+    !changes.any(|other| other.entry.kind == "remove" && !other.has_succeeded_before(add))
+}
+
+/// The least number of elements that a list has during an attempt.
+fn least_length<'a>(refused: &Attempt<'_>, earlier: impl Iterator<Item = &'a Attempt<'a>> + Clone) -> u64 {
+    let writes = earlier.filter(|other| other.may_have_written());
+    let added = writes.clone().filter(|other| other.entry.kind != "pop" && other.has_succeeded_before(refused));
+    let taken = writes.filter(|other| other.entry.kind == "pop");
+    added.count().saturating_sub(taken.count()) as u64
 }
 
 /// Whether the latest read has shown enough money for a transfer, and no later transfer may have taken it.
 fn is_covered<'a>(refused: &Attempt<'_>, mut earlier: impl Iterator<Item = &'a Attempt<'a>>) -> bool {
-    let transfer = argument(refused.entry);
-    let takes_money =
-        |other: &Attempt<'_>| other.may_have_written() && argument(other.entry)["from"] == transfer["from"];
+    let transfer = refused.argument();
+    let takes_money = |other: &Attempt<'_>| other.may_have_written() && other.argument()["from"] == transfer["from"];
     let last = earlier.find(|other| takes_money(other) || (other.entry.kind == "read" && other.entry.is_ok()));
     let Some(read) = last.filter(|last| last.entry.kind == "read") else { return false };
 

@@ -57,8 +57,8 @@ impl Display for Part {
 pub(super) struct Faults {
     /// When the first one was injected, or `u64::MAX` without any.
     pub began: u64,
-    /// Whether a server stays down. Any client or key may depend on it, so only their refusals count against them.
-    /// Other failures count against their kind only if their key gets an answer later.
+    /// Whether a server stays down. Any client or key may depend on it, so a failure or a refusal counts only if
+    /// its keys get an answer later. Even then, a failure counts only against its kind.
     pub has_lost_server: bool,
 }
 
@@ -242,10 +242,10 @@ fn is_answer_for(attempt: &Attempt<'_>, part: &Part, reach: Reach) -> Option<boo
     match (attempt.outcome, part) {
         (Outcome::LostConflict, Part::Key(..)) => None,
         (Outcome::Answered | Outcome::LostConflict, _) => Some(true),
-        (Outcome::Refused, _) | (Outcome::Failed, Part::All) => Some(false),
+        (Outcome::Refused | Outcome::Failed, Part::All) => Some(false),
         // An earlier acquire that has timed out may hold the lock now.
         (Outcome::Failed, _) if attempt.entry.kind == "acquire" => None,
-        (Outcome::Failed, Part::Kind(_)) => (reach != Reach::Unknown).then_some(false),
+        (Outcome::Refused, _) | (Outcome::Failed, Part::Kind(_)) => (reach != Reach::Unknown).then_some(false),
         (Outcome::Failed, _) => (reach == Reach::AllServers).then_some(false),
     }
 }

@@ -154,7 +154,7 @@ async fn mixed(cx: Client<Params>, _: NoArgs) {
                 }
                 call.refuse();
             }
-            _ => _ = call.end_with(Err(OpError::Unknown)),
+            _ => call.end_with(Err(OpError::Unknown)),
         }
     }
 }
