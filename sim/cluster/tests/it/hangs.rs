@@ -68,6 +68,11 @@ async fn await_reply(stream: TcpStream) {
     tokio::net::TcpStream::from_std(stream).unwrap().readable().await.unwrap();
 }
 
+/// Waits without a timeout for a thread that wakes twice per second, and ends after this many seconds.
+fn wait_for_a_ticking_thread(seconds: u32) {
+    spawn(move || (0..2 * seconds).for_each(|_| sleep(SECOND / 2))).join().unwrap();
+}
+
 ignored! {
     fn reads_a_lost_reply(cluster: Cluster) {
         let operation = History::new(Model::Kv).get("colour");
@@ -84,6 +89,11 @@ ignored! {
         });
         let _operation = History::new(Model::Kv).get("colour");
         await_reply(lost_request(&cluster)).await;
+    }
+    fn waits_for_a_free_lock(cluster: Cluster) {
+        start(&cluster);
+        let _operation = History::new(Model::Lock).acquire("k", 1);
+        wait_for_a_ticking_thread(1000 * LONG);
     }
 }
 
@@ -109,6 +119,34 @@ fn a_swarm_does_not_hide_a_hang() {
 fn an_async_test_hangs_too() {
     assert_signature("hangs::awaits_a_lost_reply", HANG);
     assert_signature("hangs::awaits_a_lost_reply_beside_a_timer", HANG);
+}
+
+#[test]
+fn the_wait_for_a_free_lock_is_a_hang() {
+    assert_signature("hangs::waits_for_a_free_lock", HANG);
+}
+
+#[cluster]
+fn the_wait_for_a_held_lock_may_be_long(cluster: Cluster) {
+    start(&cluster);
+    let history = History::new(Model::Lock);
+    history.acquire("k", 1).ok(());
+    let _operation = history.acquire("k", 2);
+    wait_for_a_ticking_thread(LONG);
+}
+
+#[cluster]
+fn another_thread_may_poll_for_long(cluster: Cluster) {
+    start(&cluster);
+    let worker = spawn(|| {
+        let operation = History::new(Model::Kv).get("colour");
+        for _ in 0..LONG {
+            reply(request(0)).unwrap();
+            sleep(SECOND);
+        }
+        operation.ok(String::new());
+    });
+    worker.join().unwrap();
 }
 
 #[cluster]

@@ -88,6 +88,8 @@ pub use measures::Measures;
 pub(crate) use measures::Unit;
 pub use members::set_members;
 pub(crate) use recovery::FaultSpan;
+#[doc(hidden)]
+pub use samples::unanswered;
 use serde::{Deserialize, Serialize};
 pub use visibility::{InOrder, Keyed, OnEach};
 pub use window::WindowFigures;

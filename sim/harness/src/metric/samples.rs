@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use seedbed_core::api::history::{Ended, Entry};
+use seedbed_core::api::history::{Ended, Entry, History};
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 
@@ -152,6 +152,14 @@ pub(crate) fn collect<'h>(
         check::sort::by_key(&mut samples, |sample| sample.began);
     }
     samples
+}
+
+/// The operations in progress that a healthy system would answer at the time `now`, in nanoseconds. Those that wait
+/// for a held lock or an empty queue are left out. It takes time in proportion to the length of the history.
+pub fn unanswered(history: &History, now: u64) -> Vec<&Entry> {
+    let samples = collect(history.entries().iter(), &[], &[], None, now);
+    let waiting = samples.iter().filter(|sample| sample.status == Status::Pending && sample.waits_to_its_end());
+    waiting.filter_map(|sample| sample.entry).collect()
 }
 
 /// Sets the time for which each sample has waited.

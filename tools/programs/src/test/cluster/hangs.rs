@@ -11,7 +11,7 @@ use std::time::Duration;
 use seedbed::control::{self, Awaits, Connection, Control, ThreadState, between_steps};
 use seedbed::history::{self, Entry, History, Op};
 use seedbed::system::quiet_time_left;
-use seedbed::{NodeId, Time, node, time};
+use seedbed::{NodeId, Time, metric, node, time};
 use toolchains::test::HUNG;
 
 use super::TestCluster;
@@ -28,9 +28,6 @@ const MAX_BACKOFF: Time = Time::from_secs(120);
 
 /// The number of faults that a report lists.
 const LISTED_FAULTS: usize = 6;
-
-/// The operations that a healthy system may keep waiting.
-const BLOCKING: [&str; 2] = ["acquire", "dequeue"];
 
 /// What stays the same while a test is blocked.
 #[derive(PartialEq)]
@@ -55,6 +52,8 @@ struct Clients {
     threads: Vec<ThreadState>,
     /// The number of packets that they have sent.
     sent: u64,
+    /// The number of invocations and completions in the history.
+    recorded: usize,
 }
 
 impl TestCluster {
@@ -67,9 +66,9 @@ impl TestCluster {
             let Some(body) = control::threads(node::this()).into_iter().find(|it| it.id == thread) else { return };
             let clients = self.clients();
             let is_blocked = self.is_blocked(body, &clients, &earlier);
+            let position = Position { steps: body.steps, recorded: clients.recorded };
             earlier = clients;
 
-            let position = Position { steps: body.steps, recorded: history::peek(count_records) };
             standstill = match standstill {
                 _ if !is_blocked => None,
                 Some(standstill) if standstill.position == position => Some(standstill),
@@ -91,7 +90,7 @@ impl TestCluster {
         let nodes = Vec::from_iter([node::this()].into_iter().chain(self.client_ids()));
         let threads = nodes.iter().flat_map(|&node| control::threads(node)).collect();
         let sent = nodes.iter().map(|&node| control::packets_sent(node)).sum();
-        Clients { nodes, threads, sent }
+        Clients { nodes, threads, sent, recorded: history::peek(count_records) }
     }
 
     /// Whether the function of the test waits for a server, and no timer of the clients is going to change that.
@@ -105,15 +104,16 @@ impl TestCluster {
         if !clients.threads.iter().any(|thread| thread.continues_alone) && clients.sent == earlier.sent {
             return true;
         }
-        // A timer that keeps firing may hide a long sleep of an async test, so only the history can tell. Any other
-        // timer is the timeout of the operation, and so is one that its own thread keeps waiting for.
-        let has_timeout = |&(node, session): &(NodeId, u64)| {
+        if clients.threads == earlier.threads || clients.recorded != earlier.recorded {
+            return false;
+        }
+        // A timer that keeps firing may hide a long sleep of an async test, so only the history can tell. The timer of
+        // an operation's own thread belongs to that operation, unless it keeps waking an event loop.
+        let has_timer = |&(node, session): &(NodeId, u64)| {
             let own = control::threads(node).into_iter().find(|thread| thread.id as u64 == session);
-            own.is_some_and(|thread| thread.continues_alone && earlier.threads.contains(&thread))
+            own.is_some_and(|it| it.continues_alone && (it.awaits != Awaits::Input || earlier.threads.contains(&it)))
         };
-        let waiting =
-            history::peek(|history| Vec::from_iter(waiting_operations(history).map(|it| (it.node, it.session))));
-        clients.threads != earlier.threads && !waiting.iter().all(has_timeout)
+        !waiting_sessions().iter().all(has_timer)
     }
 
     fn is_overdue(&self, standstill: &Standstill) -> bool {
@@ -161,19 +161,23 @@ fn count_records(history: &History) -> usize {
     history.entries().iter().map(|entry| 1 + usize::from(entry.ended.is_some())).sum()
 }
 
-/// The recorded operations that have not ended. The history also has the test itself as an operation.
-fn open_operations(history: &History) -> impl Iterator<Item = &Entry> {
-    history.entries().iter().filter(|entry| entry.ended.is_none() && Printed::KINDS.contains(&entry.kind))
+/// Whether the test has recorded this operation, and not its end. The history also has the test itself as an operation.
+fn is_open(entry: &&Entry) -> bool {
+    entry.ended.is_none() && Printed::KINDS.contains(&entry.kind)
 }
 
-/// Those of them that a healthy system would answer.
-fn waiting_operations(history: &History) -> impl Iterator<Item = &Entry> {
-    open_operations(history).filter(|entry| !BLOCKING.contains(&entry.kind))
+/// The node and the session of each open operation that a healthy system would answer.
+fn waiting_sessions() -> Vec<(NodeId, u64)> {
+    let now = history::now_ns();
+    history::peek(|history| {
+        let waiting = metric::unanswered(history, now).into_iter().filter(is_open);
+        waiting.map(|entry| (entry.node, entry.session)).collect()
+    })
 }
 
 fn describe_operations() -> Vec<String> {
     // The name of a node cannot be looked up while the history is borrowed.
-    let open = history::peek(|history| Vec::from_iter(open_operations(history).cloned()));
+    let open = history::peek(|history| Vec::from_iter(history.entries().iter().filter(is_open).cloned()));
     let describe = |entry: Entry| {
         let line = entry.line(entry.node.name());
         let invoked = Time::from_nanos(entry.invoked).rounded();
