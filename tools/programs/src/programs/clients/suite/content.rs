@@ -12,6 +12,13 @@ use super::effects::parse_row;
 use super::http::Message;
 use super::status::Status;
 
+/// The headers that describe how a reply is transferred or cached, and not what has become of the request.
+#[rustfmt::skip]
+const INCIDENTAL_HEADERS: [&str; 10] = [
+    "cache-control", "connection", "content-encoding", "date", "etag", "expires", "keep-alive", "last-modified",
+    "transfer-encoding", "vary",
+];
+
 /// How a request has ended.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Response {
@@ -19,7 +26,7 @@ pub(super) struct Response {
     pub content: Content,
 }
 
-/// The words of a reply's redirect, cookies and body. It is empty for other protocols than HTTP.
+/// The words of a reply's headers and body. It is empty for other protocols than HTTP.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Content(BTreeSet<String>);
 
@@ -42,12 +49,9 @@ impl Response {
         let is_write = call.class() == Class::Write;
         let content = match Message::parse(received) {
             _ if !call.is_http() => Content::default(),
-            Some(reply) if call.is_http1() => {
-                let cookies = reply.values("set-cookie").filter_map(|cookie| cookie.split(';').next());
-                Content::new(is_write, reply.values("location").next(), cookies, &reply.body())
-            }
+            Some(reply) if call.is_http1() => Content::new(is_write, reply.headers(), &reply.body()),
             _ if call.is_http1() => Content::default(),
-            _ => Content::new(is_write, None, [], received),
+            _ => Content::new(is_write, [], received),
         };
         Response { status: Status::of(call), content }
     }
@@ -57,16 +61,21 @@ impl Content {
     /// Of a read, only the redirect counts. The rest is its result, which the tests judge.
     pub(super) fn new<'a>(
         is_write: bool,
-        location: Option<&str>,
-        cookies: impl IntoIterator<Item = &'a str>,
+        headers: impl IntoIterator<Item = (&'a str, &'a str)>,
         body: &[u8],
     ) -> Content {
         let mut content = Content::default();
-        content.add("location", location.unwrap_or_default());
+        for (name, value) in headers {
+            match name.to_ascii_lowercase().as_str() {
+                "location" => content.add("location", value),
+                name if !is_write || INCIDENTAL_HEADERS.contains(&name) => {}
+                "set-cookie" => content.add("cookie", value.split(';').next().unwrap_or_default()),
+                name => content.add(name, value),
+            }
+        }
         if !is_write {
             return content;
         }
-        cookies.into_iter().for_each(|cookie| content.add("cookie", cookie));
 
         let body = String::from_utf8_lossy(body);
         if !matches!(serde_json::from_str(&body), Ok(serde_json::Value::Object(_))) {
@@ -115,7 +124,7 @@ mod tests {
     use super::*;
 
     fn matches([first, second, found]: [&str; 3]) -> bool {
-        let content = |body: &str| Content::new(true, None, [], body.as_bytes());
+        let content = |body: &str| Content::new(true, [], body.as_bytes());
         UsualContent::new(&content(first), &content(second)).matches(&content(found))
     }
 
@@ -125,6 +134,14 @@ mod tests {
         let other = r#"{"id": 0, "token": "xy9", "at": "2000-01-01T00:00:09Z", "items": [{"total": 24}]}"#;
         assert!(matches([order, order, other]));
         assert!(matches(["<p>Order 7 for Ann</p>", "<p>Order 7 for Bea</p>", "<p>Order 8 for Cal</p>"]));
+    }
+
+    #[test]
+    fn a_header_is_a_difference_unless_it_is_about_the_transfer() {
+        let usual = Content::new(true, [("Connection", "keep-alive")], b"");
+        let usual = UsualContent::new(&usual, &usual);
+        assert!(usual.matches(&Content::new(true, [("Connection", "close"), ("X-Request-Id", "a7c")], b"")));
+        assert!(!usual.matches(&Content::new(true, [("Refresh", "0; url=/sorry")], b"")));
     }
 
     #[test]

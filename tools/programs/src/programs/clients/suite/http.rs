@@ -34,8 +34,12 @@ impl<'a> Message<'a> {
 
     /// The values of all headers with this name.
     pub(super) fn values(&self, name: &str) -> impl Iterator<Item = &'a str> {
-        let named = self.headers.iter().filter(move |header| header.name.eq_ignore_ascii_case(name));
-        named.filter_map(|header| str::from_utf8(header.value).ok())
+        self.headers().filter(move |(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    }
+
+    /// The name and the value of each header whose value is text.
+    pub(super) fn headers(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.headers.iter().filter_map(|header| Some((header.name, str::from_utf8(header.value).ok()?)))
     }
 
     /// Whether more of the body is to come. If the headers state no length, the body is assumed to be one write.

@@ -95,7 +95,11 @@ impl Mark {
             }
             Mark::Response { status, location, body } => end_request(traffic, |name| Response {
                 status: Status::from_http(name, status, body.as_bytes()),
-                content: Content::new(traffic::is_marked_write(name), location.as_deref(), [], body.as_bytes()),
+                content: Content::new(
+                    traffic::is_marked_write(name),
+                    location.as_deref().map(|location| ("location", location)),
+                    body.as_bytes(),
+                ),
             }),
             Mark::Return => end_request(traffic, |_| Response::without_content(Status::Answer("a result".to_owned()))),
             Mark::Exception { name } => end_request(traffic, |_| Response::without_content(Status::Error(name))),
