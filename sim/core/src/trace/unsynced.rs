@@ -21,6 +21,8 @@ pub enum Unsynced {
         written_ns: u64,
         /// The time at which the file's last effective sync began, if there was one.
         synced_ns: Option<u64>,
+        /// The time at which the file's last failed sync began, if there was one.
+        failed_sync_ns: Option<u64>,
         /// Whether a sync was in progress at the crash.
         is_syncing: bool,
     },
@@ -49,14 +51,19 @@ impl Unsynced {
 impl Display for Unsynced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unsynced::Data { path, bytes, written_ns, synced_ns, is_syncing } => {
+            Unsynced::Data { path, bytes, written_ns, synced_ns, failed_sync_ns, is_syncing } => {
                 let plural = if *bytes == 1 { "" } else { "s" };
                 write!(f, "{bytes} byte{plural} of {path}: ")?;
                 let written = Stamp(*written_ns);
-                match *synced_ns {
+                let is_synced = *synced_ns >= Some(*written_ns);
+                match *failed_sync_ns {
                     _ if *is_syncing => write!(f, "written at {written}, and its sync had not completed")?,
-                    // A sync of a range, or one after a failed sync, leaves some data behind.
-                    Some(at) if at >= *written_ns => write!(f, "written at {written}, and not covered by a sync")?,
+                    // The file's last write need not be the one whose pages the failed sync has dropped.
+                    Some(at) if is_synced || at >= *written_ns => {
+                        write!(f, "the sync at {} failed, and no later sync covered them", Stamp(at))?
+                    }
+                    // A sync of a range leaves some data behind.
+                    _ if is_synced => write!(f, "written at {written}, and not covered by a sync")?,
                     _ => write!(f, "no sync followed the write at {written}")?,
                 }
                 match synced_ns {
@@ -69,5 +76,22 @@ impl Display for Unsynced {
                 write!(f, "the {operation} of {paths}: the directory {directory} was not synced after it")
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_sync_is_named_unless_a_later_write_had_no_sync() {
+        let names_failure = |written_ns, failed_sync_ns, synced_ns| {
+            let path = "/log".to_owned();
+            let loss = Unsynced::Data { path, bytes: 42, written_ns, synced_ns, failed_sync_ns, is_syncing: false };
+            loss.to_string().contains(&Stamp(2000).to_string())
+        };
+        assert!(names_failure(1000, Some(2000), None));
+        assert!(names_failure(3000, Some(2000), Some(3000)));
+        assert!(!names_failure(4000, Some(2000), Some(3000)));
     }
 }

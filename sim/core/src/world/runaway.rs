@@ -122,6 +122,6 @@ pub struct Traffic {
 
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} -> {} ({} datagrams)", self.from, self.to, self.datagrams)
+        write!(f, "{} -> {} ({} packets)", self.from, self.to, self.datagrams)
     }
 }

@@ -406,6 +406,9 @@ impl File {
             }
             world.record_disk_op("sync", inode.number, what, || self.path.to_string());
             let has_failed = matches!(synced, Synced::Failed(_));
+            if has_failed {
+                inode.failed_sync_ns.set(Some(began_ns));
+            }
             if !self.handle.reports_failure(has_failed) {
                 return Ok(());
             }

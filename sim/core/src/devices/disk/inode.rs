@@ -27,6 +27,8 @@ pub struct Inode {
     pub written_ns: Cell<u64>,
     /// Likewise, the beginning of its last effective sync.
     pub synced_ns: Cell<Option<u64>>,
+    /// Likewise, the beginning of its last failed sync.
+    pub failed_sync_ns: Cell<Option<u64>>,
     /// The number of open handles.
     handles: Cell<u32>,
     /// The number of failed syncs, as Linux's `errseq_t`.
@@ -76,6 +78,7 @@ impl Inode {
             links: Default::default(),
             written_ns: Default::default(),
             synced_ns: Default::default(),
+            failed_sync_ns: Default::default(),
             handles: Default::default(),
             errors: Default::default(),
         })

@@ -18,6 +18,7 @@ impl Disk {
                 bytes: survival.counts.bytes,
                 written_ns: inode.written_ns.get(),
                 synced_ns: inode.synced_ns.get(),
+                failed_sync_ns: inode.failed_sync_ns.get(),
                 is_syncing: inode.content.borrow().syncing.is_some(),
             })
         });

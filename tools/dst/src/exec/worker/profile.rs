@@ -91,7 +91,7 @@ mod tests {
             describe(&profile),
             "\nit had reached 1.500000000s of virtual time, in the main phase\n\
              CPU time: 50% the simulator (40% in unlink), 30% etcd on server-0, 4% client-0, 4% client-1, 12% others\n\
-             busiest links: a -> b (7 datagrams)"
+             busiest links: a -> b (7 packets)"
         );
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedbed::control::{self, Control, between_steps};
 use seedbed::fs::FileSystem;
 use seedbed::system::TARGET_KEYWORDS;
-use seedbed::{NodeId, time};
+use seedbed::{NodeId, history, time};
 use seedbed_linux::program::Program;
 use toolchains::test::NAME;
 use toolchains::test::output::labelled;
@@ -75,7 +75,7 @@ impl Server {
     fn keep_line(&self, line: &str) {
         let mut lines = self.last_lines.borrow_mut();
         if !line.is_empty() && line != BANNER {
-            lines.push_back(labelled(time::now().as_nanos(), &self.name, line));
+            lines.push_back(labelled(history::now_ns(), &self.name, line));
         }
         if lines.len() > LAST_LINES {
             lines.pop_front();
