@@ -217,7 +217,7 @@ ignored! {
             }
         };
         tokio::spawn(read(Err("the session has expired")));
-        read(Ok(String::new())).await;
+        read(Ok("green".to_owned())).await;
     }
     fn refuses_a_free_lock(_: Cluster) {
         let history = History::new(Model::Lock);

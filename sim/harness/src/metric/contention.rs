@@ -21,19 +21,19 @@ enum Resource {
 }
 
 /// What an operation does to its resource. Changes at the same time apply in this order, since a client may release a
-/// lock as soon as it has got it.
+/// lock as soon as it has got it, and take an element as soon as it is there.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
     /// This client gets the lock.
     Acquire(NodeId),
+    /// The queue gains an element.
+    Add,
     /// The queue becomes empty.
     TakeAll,
     /// The queue loses an element, if it has one.
     Take,
     /// The lock becomes free.
     Release,
-    /// The queue gains an element.
-    Add,
 }
 
 /// For each resource, the times at which it is not available, in ascending order.

@@ -131,7 +131,11 @@ impl<'a> Invoker<'a> {
             None => operation.value.clone(),
         };
         let pending = self.invoke(operation.function, operation.key, argument);
+        let may_be_full = operation.function == Function::Append && self.params.roles[CLIENT].size_limit.is_some();
         let result = self.driver.perform(operation, groups).await;
+        if may_be_full && result.as_ref().is_err_and(|unsuccessful| unsuccessful.problem.is_an_answer()) {
+            pending.expect_failure();
+        }
         self.complete(pending, result.as_ref());
         result
     }

@@ -201,7 +201,10 @@ impl Invoker<'_> {
         let request = Request::new(&client.name(), Function::Release, key, text(owner), record::now());
         // The client's own process may have a pending acquire, and so cannot invoke anything else.
         let request = Request { process: self.shared.begin_session(), purpose: self.purpose, ..request };
-        self.shared.invoke(request).end(None, Err(unknown_outcome(why)));
+        let pending = self.shared.invoke(request);
+        // No server was asked.
+        pending.expect_failure();
+        pending.end(None, Err(unknown_outcome(why)));
     }
 
     /// Whether a release can be sent with the groups of an acquire, and then frees only the lock of that acquire.
@@ -258,6 +261,9 @@ impl Invoker<'_> {
             hold.ownership = Ownership::NotHeld;
         }
 
+        if is_answered(&result) && !is_denied {
+            pending.expect_failure();
+        }
         // Any other error is recorded as an unknown outcome, because the servers may now free the lock at any time, for
         // example when its lease expires.
         let recorded = match &result {

@@ -161,6 +161,11 @@ impl Pending {
         self.call.end_with(outcome.map(|()| Answer(value)));
     }
 
+    /// Says that a failure of this operation does not show that the servers are stuck.
+    pub(super) fn expect_failure(&self) {
+        self.call.expect_failure();
+    }
+
     /// As [`Pending::end`], for a failure with which a healthy server may answer.
     pub(super) fn refuse(self, server: Option<&Node>, failure: Failure) {
         self.record(server, Err(failure));
