@@ -69,6 +69,7 @@ jobs:
           - programs_maelstrom
           - programs_digests
           - races
+          - protocols
           - existing_tests
           - existing_go_tests
           - benches
