@@ -132,7 +132,7 @@ pub fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> Violation + '
         world::with(|world| {
             let node = world.name_of(world.kernel.current.node);
             let text = format!("{node}: `{}` does not hold at {}:{}{details}", site.name, site.file, site.line);
-            let kind = FailureKind::Assertion { name: site.name.to_owned() };
+            let kind = FailureKind::Assertion { name: site.name.to_owned(), about: violation.about.clone() };
             let failure = Failure::new(kind, world.kernel.now, text.trim_end()).with_mentions_of(&violation);
             world.report_violation(failure.reported_at(site.file, site.line));
         });

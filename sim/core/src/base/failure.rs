@@ -53,7 +53,7 @@ impl Failure {
         mentions.nodes = kind.waiting_nodes().to_vec();
         match &kind {
             FailureKind::ProgramDeadlock { node, .. } => mentions.add_node(node),
-            FailureKind::Assertion { name } => mentions.assertion = Some(name.clone()),
+            FailureKind::Assertion { name, .. } => mentions.assertion = Some(name.clone()),
             _ => {}
         }
         Failure {

@@ -78,7 +78,7 @@ impl Report {
         // An event without a counter could never give evidence.
         witnesses.retain(|witness| !matches!(witness, Witness::Event(_)) || self.has_evidence_from(witness));
         if let FailureKind::Violation { oracle: name, .. }
-        | FailureKind::Assertion { name }
+        | FailureKind::Assertion { name, .. }
         | FailureKind::BrokenBound { bound: name, .. } = &failure.kind
         {
             // An assertion that code is unreachable never gives evidence, so a fix cannot be asked for any.

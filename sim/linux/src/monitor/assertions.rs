@@ -129,7 +129,7 @@ fn handle_assertion(thread: &Thread, assertion: Assertion) {
             let node = world.name_of(world.kernel.here());
             let shown = as_text(&details).unwrap_or_default();
             let text = format!("{} on {node}: `{message}` {what} at {file}:{line} {shown}", thread.process.name());
-            let kind = FailureKind::Assertion { name: message.to_string() };
+            let kind = FailureKind::Assertion { name: message.to_string(), about: String::new() };
             let mut failure = Failure::new(kind, world.kernel.now, text.trim_end());
             for (name, value) in details.as_object().into_iter().flatten() {
                 failure.mentions.add(name, value.clone());

@@ -137,6 +137,8 @@ fn a_mostly_idle_node_is_no_livelock() {
 fn an_assertion_of_the_host_program_fails_the_run() {
     let run = simulate(1, |_| seedbed::always!(1 + 1 == 3, "arithmetic"));
     assert_eq!(run.unwrap().failures[0].signature, "always:arithmetic");
+    let run = simulate(1, |_| seedbed::always!(1 + 1 == 3, "arithmetic", about = "sum", "it is too small"));
+    assert_eq!(run.unwrap().failures[0].signature, "always:arithmetic:sum");
 }
 
 seedbed::event! {

@@ -23,6 +23,9 @@ pub enum FailureKind {
     Assertion {
         /// The name of the assertion.
         name: String,
+        /// The [subject](check::Violation::about) of the violation. Unless it is empty, it ends the signature.
+        #[serde(default)]
+        about: String,
     },
     /// `panic:FILE:MESSAGE`, or `check-panic:CHECK:FILE:MESSAGE`: native code panicked.
     Panic {
@@ -291,7 +294,8 @@ impl Display for FailureKind {
         match self {
             Self::Violation { oracle, about } if about.is_empty() => f.write_str(oracle),
             Self::Violation { oracle, about } => write!(f, "{oracle}:{about}"),
-            Self::Assertion { name } => write!(f, "always:{name}"),
+            Self::Assertion { name, about } if about.is_empty() => write!(f, "always:{name}"),
+            Self::Assertion { name, about } => write!(f, "always:{name}:{about}"),
             Self::Panic { check: None, file, message } => write!(f, "panic:{file}:{message}"),
             Self::Panic { check: Some(check), file, message } => write!(f, "check-panic:{check}:{file}:{message}"),
             Self::RefusedCall { call, file } => write!(f, "boundary:{}:{file}", call.replace(' ', "-")),
