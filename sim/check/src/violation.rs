@@ -222,6 +222,9 @@ pub struct Explanation {
     /// The writes in the prefix that make the first unplaced operation illegal, if removing them would make it legal.
     #[serde(default)]
     pub missed: Option<Missed>,
+    /// Otherwise, a write that was reported as failed, if its effect would make that operation legal.
+    #[serde(default)]
+    pub failed_write: Option<Step>,
 }
 
 /// One operation of an [`Explanation`].

@@ -83,6 +83,8 @@ pub(super) struct Illegal {
     /// The indexes of the relevant operations, ascending.
     concerned: Vec<usize>,
     missed: Option<Missed>,
+    /// The index of [`Explanation::failed_write`].
+    failed_write: Option<usize>,
 }
 
 struct Placed {
@@ -161,6 +163,7 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
     let writes: Vec<_> =
         missed::writes(history, &order, first).into_iter().filter(is_of_interest).map(invocation).collect();
     Illegal {
+        failed_write: if writes.is_empty() { missed::failed_write(history, &order, first) } else { None },
         missed: (!writes.is_empty()).then(|| Missed { writes, by: invocation(first) }),
         part: partition::name(history, &keys),
         keys: keys.len(),
@@ -248,6 +251,7 @@ impl Illegal {
             operations: shown.chain(kept_out).collect(),
             state: shorten(&self.state),
             missed: self.missed.clone(),
+            failed_write: self.failed_write.map(|index| step(index, true)),
         }
     }
 }
@@ -284,6 +288,10 @@ fn narrate(data: &Explanation, time: &dyn Fn(u64) -> String) -> String {
     }
     if *unplaced > SHOWN_UNPLACED {
         lines.push(format!("  ... {} more", unplaced - SHOWN_UNPLACED));
+    }
+    if let Some(Step { client, input, invoked_ns, .. }) = &data.failed_write {
+        let invoked = time(*invoked_ns);
+        lines.push(format!("{client} {input}, invoked at {invoked}, was reported as failed, but would explain this"));
     }
     lines.join("\n")
 }

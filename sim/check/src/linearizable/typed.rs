@@ -49,6 +49,8 @@ pub(super) trait DynHistory {
     fn precondition(&self, entry: &Entry) -> Option<String>;
 
     fn is_read_only(&self, entry: &Entry) -> bool;
+    /// Whether two operations may access the same key. Unlike [`DynHistory::keys`], this covers failed operations.
+    fn may_conflict(&self, one: &Entry, other: &Entry) -> bool;
 
     /// Projects completed reads onto one key each, for [`Entry::projection`]. Replaces the earlier projections. Returns
     /// `false` if some read has no projection.
@@ -153,6 +155,13 @@ impl<M: Model> DynHistory for Typed<'_, M> {
     fn is_read_only(&self, entry: &Entry) -> bool {
         let Call { op, ret, .. } = self.call(entry);
         M::is_read_only(op, ret)
+    }
+
+    fn may_conflict(&self, one: &Entry, other: &Entry) -> bool {
+        match [one, other].map(|entry| self.call(entry)).map(|Call { op, ret, .. }| M::keys(op, ret)) {
+            [Keys::One(one), Keys::One(other)] => one == other,
+            _ => true,
+        }
     }
 
     fn project(&mut self, reads: &[(usize, KeyId)]) -> bool {
