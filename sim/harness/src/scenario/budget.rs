@@ -96,6 +96,11 @@ impl Nodes {
         self.roster.nodes.iter().filter(|node| Some(&node.role) == self.client_role.as_ref())
     }
 
+    /// Whether targets select a client by name, role, group or zone.
+    pub(super) fn selects_client(&self, targets: &Targets) -> bool {
+        self.roster.selected_by(targets).into_iter().any(|node| self.is_client(node))
+    }
+
     pub(super) fn is_client(&self, node: usize) -> bool {
         Some(&self.node(node).role) == self.client_role.as_ref()
     }

@@ -3,7 +3,7 @@
 use seedbed_core::base::collections::{Map, Set};
 use seedbed_core::base::glob_matches;
 
-use super::target::ZONES;
+use super::target::{Targets, ZONES};
 use crate::system::{NodeSpec, OPERATOR};
 
 /// The nodes of a cluster, by their numbers.
@@ -41,6 +41,11 @@ impl Roster {
             Some(zone) => self.in_zone(zone),
             None => self.matching(|node| glob_matches(name, &node.name)),
         }
+    }
+
+    /// The nodes that targets select by name, role, group or zone.
+    pub(crate) fn selected_by(&self, targets: &Targets) -> Vec<usize> {
+        (0..self.nodes.len()).filter(|&index| targets.names_in_zone(&self.nodes[index], self.zones[index])).collect()
     }
 
     fn matching(&self, wanted: impl Fn(&NodeSpec) -> bool) -> Vec<usize> {

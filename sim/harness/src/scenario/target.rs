@@ -148,18 +148,19 @@ impl Target {
         }
     }
 
-    /// Whether the target matches the node by name, role or group, or `None` if that depends on the state of the run.
-    fn matches_statically(&self, node: &NodeSpec) -> Option<bool> {
+    /// Whether the target matches the node by name, role, group or zone, or `None` if that depends on the run.
+    fn matches_statically(&self, node: &NodeSpec, zone: Option<&str>) -> Option<bool> {
         match self {
             Target::All => Some(true),
+            Target::Name(known) if Some(known.as_str()) == zone => Some(true),
             Target::Name(known) => Some(
                 *known == node.name || *known == node.role || *known == node.group || glob_matches(known, &node.name),
             ),
-            Target::Not(of) => of.matches_statically(node).map(|is_named| !is_named),
+            Target::Not(of) => of.matches_statically(node, zone).map(|is_named| !is_named),
             Target::And(terms) => {
                 let mut is_in_all = true;
                 for term in terms {
-                    is_in_all &= term.matches_statically(node)?;
+                    is_in_all &= term.matches_statically(node, zone)?;
                 }
                 Some(is_in_all)
             }
@@ -181,7 +182,13 @@ impl Targets {
 
     /// Whether a target matches the node by name, role or group. Selectors and draws match no node here.
     pub(crate) fn names(&self, node: &NodeSpec) -> bool {
-        self.0.iter().any(|target| target.matches_statically(node).unwrap_or(false))
+        self.names_in_zone(node, None)
+    }
+
+    /// Like [`Targets::names`], but the name of the node's zone matches too.
+    pub(crate) fn names_in_zone(&self, node: &NodeSpec, zone: Option<u16>) -> bool {
+        let zone = zone.map(|zone| format!("{ZONES}-{zone}"));
+        self.0.iter().any(|target| target.matches_statically(node, zone.as_deref()).unwrap_or(false))
     }
 }
 

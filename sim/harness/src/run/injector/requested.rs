@@ -51,6 +51,11 @@ impl Injector {
         self.roster.borrow().nodes.clone()
     }
 
+    /// The positions of the nodes that targets select by name, role, group or zone, whether they are up or not.
+    pub(crate) fn selected_by(&self, targets: &Targets) -> Vec<usize> {
+        self.roster.borrow().selected_by(targets)
+    }
+
     pub(crate) fn set_nodes(&self, nodes: Vec<NodeSpec>, zones: u16) {
         self.roster.replace(Roster::new(nodes, zones));
     }

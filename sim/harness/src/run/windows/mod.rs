@@ -89,10 +89,10 @@ impl Prepared<'_> {
 
     /// Selects the times and the operations of a window, whose fault was active at the times `faults`.
     fn place<'h>(&self, table: &WindowTable, faults: &[Range<u64>], samples: &[Sample<'h>]) -> Window<'h> {
-        let nodes = self.injector.nodes();
         let mut samples = samples.to_vec();
         if let Some(clients) = &table.on {
-            samples.retain(|sample| clients.names(&nodes[sample.client.index()]));
+            let clients = self.injector.selected_by(clients);
+            samples.retain(|sample| clients.contains(&sample.client.index()));
         }
         if let Some(patterns) = &table.op {
             // A request that still waits for a client may be of any kind.

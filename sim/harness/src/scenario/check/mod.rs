@@ -85,7 +85,7 @@ pub(super) fn unknown_names(
     }
     for clients in plan.expect.windows.iter().filter_map(|window| window.on.as_ref()) {
         let first_window = names.span_in_file(Item::Key("window"));
-        names.check_targets(clients, Resolution::AtStart, &(first_window.start..usize::MAX));
+        names.check_targets(clients, Resolution::Measured, &(first_window.start..usize::MAX));
     }
     for pattern in &plan.expect.unreachable {
         names.check_probes(pattern);

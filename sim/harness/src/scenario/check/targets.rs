@@ -13,6 +13,8 @@ use crate::scenario::target::{Target, Targets, ZONES};
 pub(super) enum Resolution {
     /// Before the run, so only nodes, groups and roles.
     AtStart,
+    /// When a window is measured, so also zones.
+    Measured,
     /// When a fault fires, so also selectors and zones.
     WhenFired,
     /// Inside of `random(..)` or the like, where the set of all zones can be named too.
@@ -42,8 +44,10 @@ impl NameChecker<'_> {
         let mut allowed: Vec<&str> = vec!["all"];
         allowed.extend(nodes.iter().flat_map(|node| [&*node.name, &*node.role, &*node.group]));
         allowed.extend(self.description.roles.iter().map(String::as_str));
-        if resolution != Resolution::AtStart {
+        if matches!(resolution, Resolution::WhenFired | Resolution::Drawn) {
             allowed.extend(self.description.selectors.iter().map(String::as_str));
+        }
+        if resolution != Resolution::AtStart {
             allowed.extend(zones.iter().map(String::as_str));
         }
         if resolution == Resolution::Drawn {
@@ -59,6 +63,7 @@ impl NameChecker<'_> {
         if !name.contains('*') {
             let kinds = match resolution {
                 Resolution::AtStart => "a node, group or role",
+                Resolution::Measured => "a node, group, role or zone",
                 Resolution::WhenFired | Resolution::Drawn => "a node, group, role, zone or selector",
             };
             let problem = Diagnostic::error(format!("unknown target `{name}`"));

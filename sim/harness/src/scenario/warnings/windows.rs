@@ -26,7 +26,7 @@ impl Linter<'_, '_> {
     }
 
     fn error_in_clients(&self, window: &WindowTable) -> Option<Diagnostic> {
-        let on = window.on.as_ref().filter(|on| !self.cluster.clients().any(|client| on.names(client)))?;
+        let on = window.on.as_ref().filter(|on| !self.cluster.selects_client(on))?;
         let help = suggest("", "clients", self.cluster.clients().map(|client| client.name.as_str()));
         Some(Diagnostic::error(format!("`{on}` selects no client")).help(help))
     }

@@ -50,3 +50,17 @@ fn shrinking_keeps_one_occurrence_of_the_fault_and_the_whole_cluster() {
     assert_eq!(run["faults"].as_array().unwrap().len(), 1);
     assert_has(&fs::read_to_string(small).unwrap(), &[r#"main = "3s""#]);
 }
+
+#[test]
+fn a_window_can_select_the_clients_of_a_zone() {
+    let directory = tempfile::tempdir().unwrap();
+    let scenario = directory.path().join("zones.toml");
+    let windows = ["client & zone-1", "client-1", "client"].map(|on| format!("{{ on = '{on}' }}")).join(", ");
+    let text = "system = { name = 'forgetful', clients = 2 }\nworkload = [{ name = 'mixed' }]";
+    fs::write(&scenario, format!("{text}\nexpect.window = [{windows}]")).unwrap();
+
+    let run = dst(&format!("replay {} 0 --json", scenario.display())).expect(Exit::Passed).last();
+    let [of_zone, of_client, of_all] = [0, 1, 2].map(|index| run["windows"][index]["completions"].as_u64().unwrap());
+    assert_eq!(of_zone, of_client);
+    assert!(0 < of_zone && of_zone < of_all);
+}
