@@ -14,6 +14,11 @@ use serde::{Deserialize, Serialize};
 
 use super::source::Source;
 
+/// The numbers of problems that get an excerpt on a terminal, and of further ones that get a line. A file of the wrong
+/// kind has a problem in each of its lines.
+const MAX_EXCERPTS: usize = 5;
+const MAX_LINES: usize = 15;
+
 /// A position in a file. Lines and columns count from one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place<'a> {
@@ -80,15 +85,31 @@ impl ScenarioError {
 
     /// Renders all problems for a terminal, with or without colour.
     pub fn render(&self, color: bool) -> String {
-        self.render_within(color, None)
+        self.render_with_excerpts(&self.diagnostics, color, None)
     }
 
-    /// Like [`ScenarioError::render`], but trims the excerpts to the given terminal width.
+    /// Like [`ScenarioError::render`], but for one screen of the given width. Only the first problems have excerpts.
     pub fn render_within(&self, color: bool, columns: Option<usize>) -> String {
+        let (first, rest) = self.diagnostics.split_at(self.diagnostics.len().min(MAX_EXCERPTS));
+        let mut text = self.render_with_excerpts(first, color, columns);
+        if !rest.is_empty() {
+            text += &format!("\n\nand {} more:", rest.len());
+        }
+        for diagnostic in rest.iter().take(MAX_LINES) {
+            let Place { path, line, .. } = self.place(diagnostic);
+            let line = line.map_or(String::new(), |line| format!(":{line}"));
+            text += &format!("\n  {path}{line}: {}", diagnostic.title);
+        }
+        if rest.len() > MAX_LINES {
+            text += "\n  ...";
+        }
+        text
+    }
+
+    fn render_with_excerpts(&self, diagnostics: &[Diagnostic], color: bool, columns: Option<usize>) -> String {
         let renderer = if color { Renderer::styled() } else { Renderer::plain() };
         let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
-        let reports: Vec<String> =
-            self.diagnostics.iter().map(|diagnostic| renderer.render(&[self.group(diagnostic)])).collect();
+        let reports = Vec::from_iter(diagnostics.iter().map(|diagnostic| renderer.render(&[self.group(diagnostic)])));
         reports.join("\n\n")
     }
 

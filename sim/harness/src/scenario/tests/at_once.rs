@@ -165,3 +165,10 @@ fn nothing_is_wrong_with_what_is_right() {
     let text = FULL.replace("net = {", "#").replace(", mix = { one_of = [[1, 2], [3, { draw = [4, 9] }]] }", "");
     assert!(!findings(&text).has_errors(), "{}", findings(&text));
 }
+
+#[test]
+fn a_file_of_the_wrong_kind_gets_one_screen_of_errors() {
+    let error = findings(&"this is no scenario\n".repeat(1000));
+    assert!(error.diagnostics().len() >= 1000);
+    assert!(error.render_within(false, Some(120)).lines().count() < 60);
+}

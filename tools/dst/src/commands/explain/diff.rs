@@ -150,22 +150,34 @@ fn read_traces(first: &Path, second: &Path) -> Result<Option<[Compared; 2]>> {
     }
 }
 
-/// Reads a file if it is a trace, that is, if it begins with a time. A damaged trace is an error.
+/// Reads a file if it is a trace: it begins with a time, or is the output of `dst replay --trace`. A damaged trace is
+/// an error.
 fn read_trace(path: &Path) -> Result<Option<Compared>> {
     let Ok(text) = files::read_text(path) else { return Ok(None) };
-    if !begins_with_time(&text) {
+    let name = path.display().to_string();
+    let help = "`cargo dst replay --trace` prints a complete trace, without --json";
+    if text.starts_with("{\"") && text.lines().count() > 1 {
+        return Err(BadInput::error(format!("expected a trace in text, but `{name}` has lines of JSON"), help));
+    }
+    let text = events_of_replay(&text).unwrap_or(&text);
+    if !begins_with_time(text) {
         return Ok(None);
     }
 
-    let name = path.display().to_string();
-    let help = "`cargo dst sweep --bundles` writes a complete `trace.txt` for each bug";
     if !text.ends_with('\n') {
         return Err(BadInput::error(format!("the trace `{name}` is truncated at line {}", text.lines().count()), help));
     }
     if let Some(index) = text.lines().position(|line| !begins_with_time(line)) {
         return Err(BadInput::error(format!("line {} of the trace `{name}` is not an event", index + 1), help));
     }
-    Ok(Some(Compared { name, trace: Trace::read(&text), exit: Exit::Passed }))
+    Ok(Some(Compared { name, trace: Trace::read(text), exit: Exit::Passed }))
+}
+
+/// The events in the output of `dst replay --trace`, which are the paragraph after its header. Returns `None` for any
+/// other text.
+fn events_of_replay(text: &str) -> Option<&str> {
+    let (_header, rest) = text.split_once("\n\n").filter(|(header, _)| header.starts_with("scenario  "))?;
+    Some(rest.find("\n\n").map_or(rest, |end| &rest[..=end]))
 }
 
 /// Whether the first word of a text is a time such as `0.001000000s`.

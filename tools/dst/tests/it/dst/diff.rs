@@ -65,6 +65,20 @@ fn files_are_compared_too() {
 }
 
 #[test]
+fn the_output_of_a_replay_is_a_trace() {
+    let directory = tempfile::tempdir().unwrap();
+    let [first, second, json] = [("a", "1"), ("b", "2"), ("c", "1 --json")].map(|(name, arguments)| {
+        let file = directory.path().join(name).display().to_string();
+        fs::write(&file, dst(&format!("replay tests/scenarios/plain.toml {arguments} --trace")).out).unwrap();
+        file
+    });
+    let divergence = |other| dst(&format!("explain {first} --diff {other} --json")).expect(Exit::Passed).last();
+    assert!(divergence(&first)["divergence"].is_null());
+    assert!(divergence(&second)["divergence"].is_object());
+    dst(&format!("explain {json} --diff {json}")).expect(Exit::BadInput);
+}
+
+#[test]
 fn likelihood_counts_failures_and_names_a_passing_run() {
     let seed = failing();
     let line = format!("explain tests/scenarios/crash.toml {seed} --likelihood");
