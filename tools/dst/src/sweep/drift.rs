@@ -43,7 +43,8 @@ pub(crate) enum FurtherSeeds {
 impl Drift {
     /// Returns the drift if the scenario is a saved run, and the report has another digest than its file.
     pub(super) fn detect(subject: &RunSubject<'_>, report: &Report) -> Option<Drift> {
-        let record = subject.loaded.saved_run()?;
+        // With further planted bugs it is another run, whose digest must not be recorded.
+        let record = subject.loaded.saved_run().filter(|record| record.planted == subject.planted)?;
         let found = name::differing_digest(record, report)?;
         let expected = name::recorded(record)?.to_owned();
         Some(Drift {

@@ -14,7 +14,7 @@ use crate::exec::worker::death;
 pub(crate) struct Search {
     /// The planted bug.
     pub name: String,
-    /// Whether an oracle in the bug's `breaks` reported a failure.
+    /// Whether an oracle in the bug's `breaks` reported a failure that no other enabled bug can have caused.
     pub found: bool,
     /// The number of seeds of its scenario that it took to find the bug.
     pub after_seeds: Option<u64>,
@@ -33,6 +33,9 @@ pub(crate) struct Hit {
     pub signature: String,
     /// The command that replays the run.
     pub replay: String,
+    /// The other enabled bugs that break the same check, so that the failure may be theirs.
+    #[serde(default)]
+    pub rivals: Vec<String>,
 }
 
 impl Search {
@@ -49,13 +52,18 @@ impl Search {
         }
         let shown = shown_by(bug, report);
         let Some(failure) = shown.or_else(|| report.violations().next()) else { return };
+        let is_rival = |name: &&String| {
+            let other = subject.loaded.entry.planted_info(name).filter(|other| other.name != self.name);
+            shown.is_some() && other.is_some_and(|other| other.is_broken_by(&failure.signature))
+        };
         let first = Hit {
             scenario: report.scenario.clone(),
             seed: report.seed,
             signature: failure.signature.clone(),
             replay: subject.task().named_replay_line(report),
+            rivals: subject.planted.iter().filter(is_rival).cloned().collect(),
         };
-        let found = shown.is_some();
+        let found = shown.is_some() && first.rivals.is_empty();
         let after_seeds = found.then_some(position + 1);
         self.add(Search { name: self.name.clone(), found, after_seeds, first: Some(first) });
     }

@@ -194,6 +194,9 @@ impl Page {
         let rows = searches.iter().map(|search| {
             let (found, by) = match (search.after_seeds, &search.first) {
                 (Some(seeds), Some(hit)) => (format!("after {}", count(seeds, "seed")), code(&hit.replay)),
+                (None, Some(hit)) if !hit.rivals.is_empty() => {
+                    (format!("unclear, beside {}", code(&hit.rivals.join(", "))), code(&hit.replay))
+                }
                 // A run has failed, but not in a check that this bug should break.
                 (None, Some(hit)) => (format!("no, only {}", code(&hit.signature)), code(&hit.replay)),
                 (_, None) => ("no".to_owned(), String::new()),

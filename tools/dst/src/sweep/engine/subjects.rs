@@ -163,16 +163,15 @@ pub(super) fn executables(subjects: &[RunSubject<'_>], observer: &dyn Observer) 
     executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), observer)?)
 }
 
-/// Loads scenarios with their planted bugs. A saved run names its own, and any other scenario gets
-/// the requested bugs that its system has.
+/// Loads scenarios with their planted bugs. Each gets the requested bugs that its system has, and a saved run also
+/// those that it names.
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<RunSubject<'a>>> {
     let subject = |loaded: Loaded<'a>| {
-        let planted = if let Some(kept) = loaded.saved_run() {
-            loaded.entry.check_planted(&kept.planted)?;
-            kept.planted.clone()
-        } else {
-            loaded.entry.planted(&request.planted)
-        };
+        let mut planted = loaded.saved_run().map(|kept| kept.planted.clone()).unwrap_or_default();
+        loaded.entry.check_planted(&planted)?;
+        let mut requested = loaded.entry.planted(&request.planted);
+        requested.retain(|name| !planted.contains(name));
+        planted.extend(requested);
         Ok(RunSubject { loaded, planted })
     };
     scenarios::load(paths, registry)?.into_iter().map(subject).collect()

@@ -41,6 +41,15 @@ impl Kept {
 }
 
 #[test]
+fn a_planted_bug_shows_whether_a_kept_run_would_notice_it() {
+    let kept = Kept::new("tests/scenarios/calm.toml 0", Exit::Passed);
+    let before = kept.text();
+    kept.0.dst("sweep @ --planted forgetful.stale").expect(Exit::BugFound);
+    kept.0.dst("sweep @ --planted forgetful.harmless --refresh");
+    assert_eq!(kept.text(), before);
+}
+
+#[test]
 fn a_sweep_makes_only_the_kept_run() {
     // This seed does not fit into TOML's own integers.
     let run = format!("tests/scenarios/calm.toml {}", u64::MAX);

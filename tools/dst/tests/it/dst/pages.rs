@@ -60,9 +60,13 @@ fn both_reports_show_bugs_unknown_runs_and_unmet_expectations() {
 
 #[test]
 fn both_reports_show_the_planted_bugs_that_were_found() {
+    let (_, alone) = reports("tests/scenarios --seeds 3 --planted forgetful.stale", Exit::BugFound);
+    assert_has(&alone, &["| `forgetful.stale` | after 1 seed | `cargo dst replay tests/scenarios/calm.toml 0@"]);
+
+    // These two break the same check, so a failure may come from either.
     let (junit, markdown) =
         reports("tests/scenarios --seeds 3 --planted forgetful.harmless --planted forgetful.stale", Exit::BugFound);
-    let row = "| `forgetful.stale` | after 1 seed | `cargo dst replay tests/scenarios/calm.toml 0@";
+    let row = "| `forgetful.harmless` | unclear, beside `forgetful.stale` | `cargo dst replay tests/scenarios/";
     assert_has(&markdown, &[row, " --planted forgetful.harmless --planted forgetful.stale` |"]);
     // The scenario of the other system is left out, and the bug fails both of the others.
     assert_has(&junit, &[r#"tests="2" failures="2" errors="0""#, "in 3 runs and 3 of other scenarios", " --planted "]);

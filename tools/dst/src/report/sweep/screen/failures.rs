@@ -220,6 +220,12 @@ fn describe_searches(title: &str, searches: &[Search]) -> String {
                 let by = format!("by {} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
                 format!("  {name}  {} after {after}, {by}\n", "FOUND".green().bold())
             }
+            (None, Some(hit)) if !hit.rivals.is_empty() => {
+                let signature = text::signature(&hit.signature);
+                let rivals = hit.rivals.join(" or ");
+                let label = "UNCLEAR".yellow().bold().to_string();
+                format!("  {name}  {label}: {signature} may also come from {rivals}; --canary tries each alone\n")
+            }
             // A run has failed, but not in a check that this bug should break.
             (None, Some(hit)) => {
                 let why = format!("only {} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
