@@ -123,6 +123,9 @@ impl Destination {
         if self.path.is_dir() || self.path.as_os_str().as_encoded_bytes().ends_with(b"/") {
             return Err(BadInput::error(format!("`{name}` is a directory"), "specify a file name"));
         }
+        // The first entry of a corpus makes its directory.
+        let is_created = matches!(self.kind, Kind::Record) && !directory.exists();
+        let directory = if is_created { files::directory(directory) } else { directory };
         if !directory.is_dir() {
             let title = format!("cannot write `{name}`: there is no directory `{}`", directory.display());
             return Err(BadInput::error(title, "create the directory first"));
@@ -169,7 +172,8 @@ impl Destination {
     /// If the file can no longer be written, or a file that may not be replaced has appeared since the check.
     pub(crate) fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
         self.check_existing()?;
-        files::replace(&self.path, self.kind.marked(content))
+        std::fs::create_dir_all(files::directory(&self.path))
+            .and_then(|()| files::replace(&self.path, self.kind.marked(content)))
             .with_context(|| format!("cannot write `{}`", self.path.display()))
     }
 }
@@ -182,7 +186,9 @@ impl Destination {
 pub(crate) fn check_distinct<'a>(outputs: impl IntoIterator<Item = &'a Destination>) -> Result<()> {
     let mut seen = BTreeSet::new();
     for Destination { path, .. } in outputs {
-        if !seen.insert((files::directory(path).canonicalize()?, path.file_name())) {
+        let directory = files::directory(path);
+        let directory = if directory.exists() { directory.canonicalize() } else { std::path::absolute(directory) };
+        if !seen.insert((directory?, path.file_name())) {
             let title = format!("`{}` was given for two outputs", path.display());
             return Err(BadInput::error(title, "use a different file for each output"));
         }

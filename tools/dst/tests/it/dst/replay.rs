@@ -258,7 +258,11 @@ fn a_file_is_only_replaced_by_force() {
     freeze_failure(directory.path(), "--force");
     assert_eq!(fs::read_to_string(&file).unwrap(), text);
 
-    let nowhere = directory.path().join("nowhere/bug.toml").display().to_string();
+    let first = directory.path().join("seeds/first.toml");
+    dst(&format!("replay tests/scenarios/calm.toml 1 --keep {}", first.display())).expect(Exit::Passed);
+    assert!(first.is_file(), "the directory of a new corpus is created");
+
+    let nowhere = directory.path().join("no/where/bug.toml").display().to_string();
     let ended = dst(&format!("replay tests/scenarios/calm.toml 1 --freeze --keep {nowhere}")).expect(Exit::BadInput);
     assert!(ended.err.contains("there is no directory"), "{}", ended.err);
 }
