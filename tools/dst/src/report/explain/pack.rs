@@ -160,7 +160,7 @@ pub(crate) fn pack(run: &Recording, diagram: Diagram) -> std::io::Result<String>
     }
     let packed = Packed { strings: packer.strings.all, ..packer.packed };
 
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
     // The encoder is slow if it gets each token in a write of its own.
     gzip.write_all(&serde_json::to_vec(&packed)?)?;
     let compressed = gzip.finish()?;
