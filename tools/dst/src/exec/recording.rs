@@ -33,6 +33,8 @@ pub(crate) struct Recording {
     pub of_clients: Option<check::recording::Recording>,
     /// Whether the client is the test suite of an application. The records then have the bytes of the messages.
     pub has_suite: bool,
+    /// Whether the run is from a file that `dst shrink` may have written: a saved run that is not frozen.
+    pub may_be_shrunk: bool,
     /// The command that replays the run.
     pub replay: String,
 }
@@ -111,6 +113,7 @@ impl Recording {
             report,
             of_clients,
             has_suite,
+            may_be_shrunk: false,
             replay: task.replay_line(seed),
         })
     }

@@ -224,15 +224,20 @@ fn a_message_that_a_fault_on_its_link_has_hit_is_told_although_it_is_no_cause() 
 }
 
 #[test]
-fn a_rare_event_after_a_fault_is_told_wherever_it_happens() {
-    let narrative = narrative("{ at = '30ms', do.crash_restart = 'bystander-1' }");
-    assert_in_order(&narrative, &["fault: crash_restart", "bystander-1 reports shelf.started\n"]);
+fn the_last_restart_of_the_failing_node_is_told_beside_many_other_faults() {
+    let narrative = narrative(
+        "{ at = '30ms', for = '5ms', do.crash = 'server' }, { every = '15ms', do.crash_restart = 'bystander-1' }",
+    );
+    assert_in_order(&narrative, &["fault: crash server-0", "server-0 boots\n"]);
 }
 
 #[test]
 fn many_faults_leave_room_for_the_history_of_the_subject() {
     let narrative = narrative("{ every = '15ms', do.crash_restart = 'bystander-1' }");
-    assert_in_order(&narrative, &["more faults", r#"receives Store { key: "a" }"#, r#"shelf.stored { key: "a" }"#]);
+    assert_in_order(
+        &narrative,
+        &[r#"receives Store { key: "a" }"#, r#"shelf.stored { key: "a" }"#, "(56 similar from"],
+    );
 }
 
 #[test]

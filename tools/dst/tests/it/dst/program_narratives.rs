@@ -305,7 +305,7 @@ fn without_a_known_loss_the_narrative_has_the_last_write_before_the_fault() {
 
 #[test]
 fn with_too_many_faults_a_narrative_keeps_those_nearest_to_the_damage() {
-    // A narrative has room for 20 of these 23 faults. The kill is the nearest to the write.
+    // The kill is the nearest to the write. Two pauses get lines of their own, and the others share one.
     let mut scenario = server("server", "") + &client("model = 'register'", "op write 1; sleep 0.3; op read nil");
     scenario += "[[fault]]\nat = '20ms'\nfor = '1ms'\ndo.kill = 'server'\n";
     for n in 0..22 {
@@ -313,7 +313,7 @@ fn with_too_many_faults_a_narrative_keeps_those_nearest_to_the_damage() {
     }
 
     let narrative = narrative(&scenario);
-    assert_has(&narrative, &["fault: kill server-0", "omits 3 more faults"]);
+    assert_has(&narrative, &["fault: kill server-0", "(19 similar from"]);
 }
 
 #[test]

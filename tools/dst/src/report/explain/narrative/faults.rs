@@ -1,5 +1,5 @@
-//! The rules for faults and their effects. A narrative includes all faults of a shrunk run, which has only those that
-//! its failure needs. Further faults get the room that the other rules leave.
+//! The rules for faults and their effects. A narrative includes all faults. Those of a shrunk run each get a sentence,
+//! since the failure needs them. In other runs, the faults far from the failure share a sentence for each kind.
 //!
 //! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
 //! and each group becomes one sentence. The *damage* is the moment at which the trouble began, such as the write that a
@@ -14,13 +14,14 @@ use seedbed::trace::{Down, Kind, Payload, Record, Unsynced};
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, singletons};
+use super::inspection::server_of_failing_operation;
 use crate::report::explain::losses;
-use crate::report::explain::spans::Span;
+use crate::report::explain::spans::{Span, SpanKind};
 
 /// A run with at most this many faults has probably been shrunk, and needs them all.
 pub(super) const FEW_FAULTS: usize = 6;
 /// More faults than this would fill the narrative. Only a run that has not been shrunk has so many.
-pub(super) const MAX_FAULTS: usize = 20;
+const MAX_FAULTS: usize = 20;
 /// A failpoint that fires at most this often is rare.
 const FEW_FIRINGS: usize = 3;
 /// The maximum number of commands and outputs that are selected for the actions on programs.
@@ -38,6 +39,28 @@ pub(super) fn by_distance<'f>(facts: &'f Facts<'_>) -> Vec<&'f Span> {
 /// The nearest faults.
 pub(super) fn injected(facts: &Facts<'_>) -> Vec<Group> {
     singletons(by_distance(facts).iter().take(MAX_FAULTS).map(|span| span.event))
+}
+
+/// The faults that satisfy a predicate on their events, in a group for each kind, such as `crash`. The first of each
+/// group is the one nearest to the damage.
+pub(super) fn by_kind(facts: &Facts<'_>, is_wanted: impl Fn(usize) -> bool) -> Vec<Group> {
+    let wanted = by_distance(facts).into_iter().filter(|span| is_wanted(span.event));
+    let kinds = group_by(wanted, |span| span.text.split_whitespace().next());
+    kinds.iter().map(|spans| spans.iter().map(|span| span.event).collect()).collect()
+}
+
+/// The last crash and the following boot of the server that gave the wrong answer, or on which the check failed.
+pub(super) fn last_restart(facts: &Facts<'_>) -> Vec<Group> {
+    let Some(server) = server_of_failing_operation(facts).or(facts.failing_node) else { return Vec::new() };
+    let is_restart = |span: &&Span| {
+        let has_ended = span.end_event.is_some_and(|boot| boot < facts.failure_event);
+        span.kind == SpanKind::Down && span.node == facts.run.node(server) && has_ended
+    };
+    let Some(down) = facts.spans.iter().rfind(is_restart) else { return Vec::new() };
+
+    let targets_server = |span: &&Span| span.fault(facts.run).is_some_and(|it| it.nodes().any(|node| node == server));
+    let cause = facts.faults().filter(targets_server).rfind(|span| span.from == down.from && span.event < down.event);
+    singletons([cause.unwrap_or(down).event].into_iter().chain(down.end_event))
 }
 
 /// The requests that *actions* have made. An action is an administrative operation, such as adding a server, that is

@@ -3,10 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use seedbed::trace::Kind;
+use seedbed::trace::{Kind, Message};
 
 use super::facts::Facts;
 use super::values::content;
+
+/// A type of message that is sent more often than this on one link counts as a heartbeat.
+const MIN_HEARTBEATS: usize = 10;
 
 /// The events of one sentence, which describes the first and counts the others.
 pub(super) type Group = Vec<usize>;
@@ -49,6 +52,42 @@ pub(super) fn group_and_mix(
     let groups = group_by(events, |&event| SentenceKey::new(facts, event));
     let by_type = group_by(groups, |group| EventType::new(facts, group[0]));
     interleave(&by_type, max_per_type)
+}
+
+/// Merges the neighbours in a timeline that repeat a message: a retry with equal contents, or a heartbeat, which may
+/// carry a counter. Only neighbours are merged, so that the order of the events stays visible.
+pub(super) fn fold_repetitions(facts: &Facts<'_>, timeline: impl Iterator<Item = Group>) -> Vec<Group> {
+    let mut folded: Vec<Group> = Vec::new();
+    for group in timeline {
+        match folded.last_mut() {
+            Some(previous) if is_repetition(facts, previous[0], group[0]) => previous.extend(group),
+            _ => folded.push(group),
+        }
+    }
+    folded
+}
+
+fn is_repetition(facts: &Facts<'_>, earlier: usize, later: usize) -> bool {
+    let [one, other] = [earlier, later].map(|event| &facts.run.records[event]);
+    let (Some(first), Some(second)) = (one.message(), other.message()) else { return false };
+    // A late message or a segment of TCP has a sentence that says more than its contents.
+    let is_plain =
+        |event: usize| facts.run.records[event].kind == Kind::Drop || !facts.disturbances.contains_key(&event);
+    let is_similar = one.kind == other.kind && first.from.node == second.from.node && first.lost == second.lost;
+    if !is_similar || first.segment.is_some() || !is_plain(earlier) || !is_plain(later) {
+        return false;
+    }
+    let is_about_subject = [earlier, later].iter().any(|&event| facts.subjects.weight(event) > 0);
+    first.content == second.content
+        || (!is_about_subject && shape(&first.content) == shape(&second.content) && is_heartbeat(facts, first))
+}
+
+/// Whether its sender keeps sending this type of message to the same server.
+fn is_heartbeat(facts: &Facts<'_>, message: &Message) -> bool {
+    let is_alike = |other: &Message| (other.from, other.to, &other.name) == (message.from, message.to, &message.name);
+    let mut sent = facts.latest_events(|record| record.kind == Kind::Send && record.message().is_some_and(is_alike));
+    let has_client = [message.from, message.to].iter().any(|&end| facts.clients.contains(facts.node_name(end)));
+    !has_client && sent.nth(MIN_HEARTBEATS).is_some()
 }
 
 /// Events share a sentence if they agree in all of these fields.

@@ -85,11 +85,7 @@ pub(super) fn lines(facts: &Facts<'_>, timeline: &[Group], precision: Precision)
         lines.push(format!("`{}` fails at the same time: {}", twin.signature, clip_value(&twin.explanation)));
     }
 
-    let omitted_faults = facts.faults().filter(|fault| timeline.iter().all(|group| group[0] != fault.event)).count();
-    if omitted_faults > 0 {
-        let more = text::count(omitted_faults as u64, "more fault");
-        lines.push(format!("This timeline omits {more}; `dst shrink` removes those that do not matter."));
-    }
+    lines.extend(describe_hidden_faults(facts, timeline));
 
     let count = facts.run.report.programs.preemptions.len();
     if count > threads::FEW_PREEMPTIONS && !threads::preemptions(facts).is_empty() {
@@ -97,6 +93,21 @@ pub(super) fn lines(facts: &Facts<'_>, timeline: &[Group], precision: Precision)
         lines.push(format!("The run has {count} preemptions. {advice}"));
     }
     lines
+}
+
+/// Says how many faults have no line of their own, if any.
+fn describe_hidden_faults(facts: &Facts<'_>, timeline: &[Group]) -> Option<String> {
+    let omitted = facts.faults().filter(|fault| !timeline.iter().any(|group| group.contains(&fault.event))).count();
+    let has_line = |event| timeline.iter().any(|group| group[0] == event);
+    let statement = if omitted > 0 {
+        format!("This timeline omits {}", text::count(omitted as u64, "more fault"))
+    } else if !facts.faults().all(|fault| has_line(fault.event)) {
+        format!("The run has {} faults, and those of one kind share a line", facts.faults().count())
+    } else {
+        return None;
+    };
+    let advice = if facts.run.may_be_shrunk { "" } else { "; `dst shrink` removes those that do not matter" };
+    Some(format!("{statement}{advice}."))
 }
 
 /// Names the missed write and the operation that has missed it. Returns no lines for other kinds of failure.

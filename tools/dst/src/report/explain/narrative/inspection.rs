@@ -69,7 +69,7 @@ fn choose<'a>(facts: &Facts<'a>, application: Option<&Application<'a>>, timeline
 }
 
 /// The server that has answered the most important cited operation, or else the last server that was asked.
-fn server_of_failing_operation<'a>(facts: &Facts<'a>) -> Option<&'a str> {
+pub(super) fn server_of_failing_operation<'a>(facts: &Facts<'a>) -> Option<&'a str> {
     let op = *facts.cited.first()?;
     let operation = &facts.history[op];
     if let Some(server) = exchange::replying_server(facts.run, operation) {

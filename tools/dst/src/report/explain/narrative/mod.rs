@@ -10,7 +10,7 @@
 //! | `facts`, `cited`, `disturbances` | the input of the rules: the failure, its operations, lost and late messages |
 //! | `subjects`, `routine` | the history of what the failure is about, and the traffic that is unrelated to it |
 //! | `selection` | the order of the rules, and the number of sentences that each may add |
-//! | `groups` | similar events, which share a sentence |
+//! | `groups` | similar events and repeated messages, which share a sentence |
 //! | `faults`, `deliveries`, `operations`, `steps`, `logs`, `threads`, `trail` | the rules |
 //! | `interruptions`, `responses` | the rules for what surrounds a fault or a selected message |
 //! | `application` | the rules for an application with a test suite |

@@ -16,7 +16,7 @@ use toolchains::test::suite::is_suite_failure;
 use super::application::Application;
 use super::facts::Facts;
 use super::faults::FEW_FAULTS;
-use super::groups::{Group, singletons};
+use super::groups::{Group, fold_repetitions, singletons};
 use super::interactions::Interaction;
 use super::subjects::history;
 use super::values::content;
@@ -29,6 +29,8 @@ const MAX_SENTENCES: usize = 38;
 const MAX_APPLICATION_SENTENCES: usize = 32;
 /// The number of faults that are sure to be shown if a run has more than [`FEW_FAULTS`].
 const NEAREST_FAULTS: usize = 3;
+/// The number of faults of a shrunk run that each get a sentence.
+const MAX_SHRUNK_FAULTS: usize = 12;
 /// The number of interactions that are shown after the one that an attempt has disturbed.
 const LATER_INTERACTIONS: usize = 3;
 
@@ -44,7 +46,7 @@ pub(super) fn select(facts: &Facts<'_>, application: Option<&Application<'_>>) -
             None => selection.fill_for_application(application),
         },
     }
-    selection.groups.into_values().collect()
+    fold_repetitions(facts, selection.groups.into_values())
 }
 
 /// The events that have been selected so far.
@@ -62,8 +64,13 @@ impl Selection<'_, '_> {
     /// Applies the rules for any run without an application's test suite.
     fn fill_for_system(&mut self) {
         let facts = self.facts;
-        let is_shrunk = facts.faults().count() <= FEW_FAULTS;
-        self.add_up_to(if is_shrunk { FEW_FAULTS } else { NEAREST_FAULTS }, faults::injected(facts));
+        let is_shrunk = facts.faults().count() <= if facts.run.may_be_shrunk { MAX_SHRUNK_FAULTS } else { FEW_FAULTS };
+        self.add_up_to(if is_shrunk { MAX_SHRUNK_FAULTS } else { NEAREST_FAULTS }, faults::injected(facts));
+        self.add_up_to(2, faults::last_restart(facts));
+        // The other faults share a line for each kind, unless another rule has selected them by then.
+        let unselected = |selection: &Self| faults::by_kind(facts, |event| !selection.covered.contains(&event));
+        let reserved = unselected(self).len().min(self.capacity / 2);
+        self.capacity -= reserved;
         self.add_up_to(threads::FEW_PREEMPTIONS, threads::preemptions(facts));
         if is_shrunk {
             self.add_effects_of_faults(3);
@@ -81,7 +88,8 @@ impl Selection<'_, '_> {
         self.add_effects_of_faults(if is_shrunk { 5 } else { 3 });
         self.unfold_last_repetitions(3);
         self.add_up_to(4, responses::to_arrivals(facts, &self.leads()));
-        if !facts.subjects.have_history() && facts.trail.is_empty() && facts.damage.is_none() {
+        let has_lead = facts.subjects.have_history() || !facts.trail.is_empty() || facts.damage.is_some();
+        if facts.run.has_programs() && !has_lead {
             let is_only_lead = is_shrunk && !facts.has_witnesses();
             self.add_up_to(if is_only_lead { 14 } else { 6 }, interruptions::around_faults(facts));
         }
@@ -100,7 +108,8 @@ impl Selection<'_, '_> {
             // No check points to an event, so the narrative shows what the clients did last.
             self.add_up_to(6, singletons(facts.latest_events(|record| record.kind == Kind::Op)));
         }
-        self.add_up_to(faults::MAX_FAULTS, faults::injected(facts));
+        self.capacity += reserved;
+        self.add_up_to(reserved, unselected(self));
     }
 
     /// Adds up to `count` sentences for each kind of effect.
@@ -139,20 +148,16 @@ impl Selection<'_, '_> {
         let facts = self.facts;
         self.add_up_to(2, steps::observed_events(facts));
         self.add_up_to(4, steps::causal_chain(facts));
-        self.add_up_to(6, steps::final_disk_operations(facts));
+        if facts.failure.kind.is_liveness() {
+            self.add_up_to(15, steps::last_of_each_server(facts));
+        }
 
         // The role of a node is more relevant the more often the narrative has mentioned the node so far.
         let mentioned = Vec::from_iter(self.groups.keys().flat_map(|event| facts.nodes_of(*event)));
         self.add_up_to(3, steps::roles(facts, |node| mentioned.iter().filter(|name| **name == node).count()));
 
         self.add_up_to(6, operations::exchanges(facts));
-        self.add_up_to(if facts.failing_node.is_none() { 10 } else { 4 }, steps::reactions(facts));
         self.add_up_to(4, history::events(facts));
-        self.add_up_to(14, steps::last_steps_of_suspects(facts));
-        // A history shows a wrong result long after the wrong step.
-        if !facts.is_from_history_checker() {
-            self.add_up_to(MAX_SENTENCES, steps::final_sequence(facts));
-        }
     }
 
     /// The selected events that have a subject or a failing value in them, the latest first.

@@ -121,6 +121,7 @@ fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision, number
     match &record.payload {
         Payload::Fault(fault) => format!("fault: {}{duration}", with_short_durations(&fault.description)),
         Payload::Down(_) => format!("{node} is down{duration}: {}", record.text),
+        Payload::Boot { .. } => format!("{node} boots"),
         Payload::Event(_) => match span {
             Some(role) => describe_new_role(facts, node, role),
             None => format!("{node} reports {summary}"),
@@ -269,20 +270,30 @@ fn repetitions(facts: &Facts<'_>, group: &Group, precision: Precision) -> String
     let similar = &group[1..];
     let (Some(&first), Some(&last)) = (similar.iter().min(), similar.iter().max()) else { return String::new() };
 
-    // If each repetition is on another node, the names say more than the times.
-    let described_nodes = facts.nodes_of(group[0]);
-    let mut other_nodes = BTreeSet::from_iter(similar.iter().flat_map(|&event| facts.nodes_of(event)));
+    let record = &facts.run.records[group[0]];
+    let nodes_of = |event: usize| match &facts.run.records[event].payload {
+        Payload::Fault(fault) => fault.nodes().collect(),
+        _ => facts.nodes_of(event),
+    };
+    let described_nodes = nodes_of(group[0]);
+    let mut other_nodes = BTreeSet::from_iter(similar.iter().flat_map(|&event| nodes_of(event)));
     other_nodes.retain(|node| !described_nodes.contains(node));
-    if other_nodes.len() == similar.len() {
+
+    // Lines about other orders, writes at other offsets or heartbeats with a counter must not look like duplicates.
+    let is_injected = matches!(record.payload, Payload::Fault(_));
+    let differs = similar.iter().map(|&event| &facts.run.records[event]).any(|other| match other.kind {
+        Kind::Log | Kind::Disk => other.text != record.text,
+        Kind::Send | Kind::Recv => content(facts, other) != content(facts, record),
+        _ => is_injected,
+    });
+
+    // If each repetition is on another node, the names say more than the times.
+    if other_nodes.len() == similar.len() && !is_injected {
         return format!(" (likewise {})", Vec::from_iter(other_nodes).join(", "));
     }
 
     let from = precision.format(facts.run.records[first].at_ns);
     let to = precision.format(facts.run.records[last].at_ns);
-    // Lines about other orders, or writes at other offsets, must not look like duplicates.
-    let record = &facts.run.records[group[0]];
-    let may_differ = matches!(record.kind, Kind::Log | Kind::Disk);
-    let differs = may_differ && similar.iter().any(|&event| facts.run.records[event].text != record.text);
     let mut count = format!("{} {}", similar.len(), if differs { "similar" } else { "more" });
     // Nor must a failpoint on several nodes look like that of one.
     if record.kind == Kind::Fault && !other_nodes.is_empty() {
