@@ -30,8 +30,8 @@ pub(crate) struct ShrinkArgs {
     /// Allow --output to overwrite an existing file
     #[arg(long, requires = "output")]
     pub force: bool,
-    /// The maximum number of candidate scenarios to run [default: 400; 600 for a run with more than five faults; 2000
-    /// for a short run with a race]
+    /// The maximum number of candidate scenarios to run [default: 400; 600 for a run with more than five faults, and up
+    /// to 8000 if it is native and short; 2000 for a short run with a race]
     #[arg(long = "max-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
     /// Stop the search after this much real time, and write the smallest scenario found so far

@@ -50,6 +50,13 @@ const DEFAULT_RUNS: u64 = 400;
 /// The default for a run with many faults, whose search begins by removing whole kinds of them with other seeds.
 const DEFAULT_RUNS_OF_MANY_FAULTS: u64 = 600;
 
+/// If such a run is native, it gets as many candidates as have this many events together, should that be more. They
+/// take at most about 40 CPU seconds.
+const EVENTS_OF_MANY_FAULTS: u64 = 40_000_000;
+
+/// What it costs to build and to start a candidate, in events.
+const EVENTS_OF_START: u64 = 5_000;
+
 /// The default for a short run with preemptions at sites. Shrinking a race takes several attempts, and so more runs.
 const DEFAULT_RUNS_OF_RACE: u64 = 2000;
 
@@ -70,7 +77,7 @@ pub(crate) fn smallest(
     time: Option<Duration>,
 ) -> Result<(Original, Shrunk)> {
     let deadline = time.and_then(|time| Instant::now().checked_add(time));
-    let limit = limit.unwrap_or_else(|| default_runs(&failing));
+    let limit = limit.unwrap_or_else(|| default_runs(&failing, subject));
     // An attempt has only one fault, and any change of its setup would give its number to another point.
     let limit = if failing.report.programs.has_points() { 0 } else { limit };
 
@@ -122,15 +129,17 @@ fn repeats_in_one_process(task: &Task<'_>, report: &Report, batch: &Batch) -> Re
 }
 
 /// The number of candidates that are allowed without `--max-runs`.
-fn default_runs(failing: &FailingRun) -> u64 {
+fn default_runs(failing: &FailingRun, subject: &RunSubject<'_>) -> u64 {
     let Report { events, programs, .. } = &failing.report;
     let is_short_race = !programs.preemptions.is_empty() && events + programs.breakpoint_hits <= MAX_WORK_OF_RACE;
     if is_short_race {
         DEFAULT_RUNS_OF_RACE
-    } else if failing.frozen.faults.len() > passes::FEW_FAULTS {
-        DEFAULT_RUNS_OF_MANY_FAULTS
-    } else {
+    } else if failing.frozen.faults.len() <= passes::FEW_FAULTS {
         DEFAULT_RUNS
+    } else if subject.task().is_native() {
+        DEFAULT_RUNS_OF_MANY_FAULTS.max(EVENTS_OF_MANY_FAULTS / (events + EVENTS_OF_START))
+    } else {
+        DEFAULT_RUNS_OF_MANY_FAULTS
     }
 }
 

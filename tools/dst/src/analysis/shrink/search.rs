@@ -86,7 +86,7 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
     let mut necessity = None;
     if judge.cutoff().or(exploration_cutoff).is_none() {
         judge.progress.now("measuring failure rates".to_owned());
-        let measured = triggers::necessity(&judge, &case)?;
+        let measured = triggers::necessity(&judge, &case, &report)?;
         if !judge.batch.stop.is_interrupted() {
             necessity = Some(measured);
         }
@@ -150,6 +150,7 @@ impl Search<'_> {
         self.round(&passes::opening(&self.case, self.judge.left))?;
         self.reduce(&passes::structural())?;
         self.reduce(&passes::with_other_seeds())?;
+        self.round(&passes::after_stall(self.judge.left))?;
         self.reduce_preemptions()?;
         self.reduce(&passes::all())?;
         if self.case.file.faults.len() > 1 && self.judge.cutoff().is_none() {

@@ -16,9 +16,16 @@ use super::case::Case;
 use super::judge::Judge;
 use super::passes::{faults, nodes};
 use super::values::{rename, without_each};
+use crate::analysis::rate::Rate;
 
 /// The number of seeds over which a failure rate is measured.
 pub(crate) const SEEDS: u64 = 20;
+
+/// The number of seeds for a cheap case that fails rarely. `dst retest` needs its rate.
+const SEEDS_OF_RARE_FAILURE: u64 = 400;
+
+/// A native run with this many events takes about 10 ms.
+const MAX_EVENTS_OF_CHEAP_RUN: u64 = 10_000;
 
 /// Cases with more faults keep their times: trying triggers would take too many runs.
 const MAX_FAULTS: usize = 5;
@@ -38,6 +45,8 @@ pub(crate) struct Necessity {
     pub with: u64,
     /// Without each of them.
     pub without: Vec<u64>,
+    /// The rate with all faults, from more seeds if few of these fail and the runs are cheap.
+    pub rate: Rate,
 }
 
 /// Measures the failure rate of the case, with all faults and without each.
@@ -45,13 +54,19 @@ pub(crate) struct Necessity {
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub(crate) fn necessity(judge: &Judge<'_>, case: &Case) -> Result<Necessity> {
+pub(crate) fn necessity(judge: &Judge<'_>, case: &Case, report: &Report) -> Result<Necessity> {
     let with = judge.rate(case, SEEDS)?;
     let mut without = Vec::new();
     for others in without_each(&case.file.faults).take_while(|_| !judge.batch.stop.is_interrupted()) {
         without.push(judge.rate(&faults::replaced_by(others).build(case), SEEDS)?);
     }
-    Ok(Necessity { with, without })
+    let is_cheap = !report.has_programs() && report.events <= MAX_EVENTS_OF_CHEAP_RUN;
+    let rate = if with < SEEDS / 4 && is_cheap {
+        Rate { failed: judge.rate(case, SEEDS_OF_RARE_FAILURE)?, runs: SEEDS_OF_RARE_FAILURE }
+    } else {
+        Rate { failed: with, runs: SEEDS }
+    };
+    Ok(Necessity { with, without, rate })
 }
 
 /// Candidates with a single fault and an event trigger. One fault at the right moment may replace several timed faults.

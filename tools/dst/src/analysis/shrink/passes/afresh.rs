@@ -10,7 +10,8 @@ use seedbed::scenario::FaultEntry;
 
 use super::faults::replaced_by;
 use super::kinds::kind_of;
-use super::{Context, FEW_FAULTS};
+use super::work::{main_ns, set_main};
+use super::{Context, FEW_FAULTS, Pass};
 use crate::analysis::shrink::candidate::Candidate;
 use crate::analysis::shrink::case::Case;
 
@@ -19,6 +20,12 @@ const SEEDS: usize = 24;
 
 /// The time of the first fault of a candidate whose faults are moved earlier. Most systems are serving by then.
 const EARLY_NS: u64 = 500_000_000;
+
+/// The number of seeds for each candidate once the search has stalled. That finds a failure rate of 1%.
+const MANY_SEEDS: u64 = 300;
+
+/// The number of those seeds that a candidate gets in one turn. Each turn builds its scenario again.
+const SEEDS_PER_TURN: u64 = 30;
 
 /// Keeps only the last faults, and tries each such case with many seeds.
 pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
@@ -41,6 +48,49 @@ pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Candidate> {
     all
 }
 
+/// The pass for a search that has stalled, in at most `budget` runs. It moves the last faults to the start with their
+/// lengths and distances, and ends the main phase as much earlier. Such runs are short, and can afford many seeds.
+pub(super) fn moved_to_start(budget: u64) -> Pass {
+    Box::new(move |case, _| {
+        if case.file.faults.len() <= FEW_FAULTS {
+            return Vec::new();
+        }
+        let mut lists = suspects(&case.file.faults);
+        lists.dedup();
+        let edits = Vec::from_iter(lists.into_iter().map(|faults| alone_at_start(faults, main_ns(case))));
+
+        let mut all = Vec::new();
+        for first in (0..MANY_SEEDS).step_by(SEEDS_PER_TURN as usize) {
+            all.extend(edits.iter().flat_map(|edit| edit.with_seed_offsets(first..first + SEEDS_PER_TURN)));
+        }
+        all.truncate(usize::try_from(budget).unwrap_or(usize::MAX));
+        all
+    })
+}
+
+fn alone_at_start(faults: Vec<FaultEntry>, main_ns: u64) -> Candidate {
+    let length_ns = main_ns.saturating_sub(lead_ns(&faults)).max(EARLY_NS);
+    let faults = moved_earlier(&faults);
+    Candidate::of_file(move |file| {
+        file.faults.clone_from(&faults);
+        set_main(file, length_ns);
+    })
+}
+
+/// How much earlier faults can happen.
+fn lead_ns(faults: &[FaultEntry]) -> u64 {
+    faults.iter().filter_map(|fault| fault.at).map(Time::nanos).min().unwrap_or(0).saturating_sub(EARLY_NS)
+}
+
+fn moved_earlier(faults: &[FaultEntry]) -> Vec<FaultEntry> {
+    let lead_ns = lead_ns(faults);
+    let mut faults = faults.to_vec();
+    for fault in &mut faults {
+        fault.at = fault.at.map(|at| Time::from_nanos(at.nanos() - lead_ns));
+    }
+    faults
+}
+
 /// The likely causes: the faults just before the failure, and the last fault of each kind, since damage may lie
 /// dormant.
 fn suspects(faults: &[FaultEntry]) -> Vec<Vec<FaultEntry>> {
@@ -55,13 +105,8 @@ fn suspects(faults: &[FaultEntry]) -> Vec<Vec<FaultEntry>> {
 /// The variants of a list of faults. In each but the last, the faults are moved earlier, and one of them lasts to the
 /// end of the main phase. The last variant is the list itself.
 fn variants(faults: Vec<FaultEntry>) -> Vec<Vec<FaultEntry>> {
-    let at = |fault: &FaultEntry| fault.at.map(Time::nanos);
-    let ahead = faults.iter().filter_map(at).min().unwrap_or(0).saturating_sub(EARLY_NS);
     let lasting = |index: usize| {
-        let mut faults = faults.clone();
-        for fault in &mut faults {
-            fault.at = at(fault).map(|at| Time::from_nanos(at - ahead));
-        }
+        let mut faults = moved_earlier(&faults);
         faults[index].lasts = None;
         faults
     };

@@ -84,6 +84,12 @@ pub(crate) fn with_other_seeds() -> Vec<Pass> {
     ]
 }
 
+/// The pass for a case in which many faults have survived all others, because they preserve the timing. It gets half of
+/// `budget`, which is the number of runs that are left.
+pub(crate) fn after_stall(budget: u64) -> Vec<Pass> {
+    vec![afresh::moved_to_start(budget / 2)]
+}
+
 /// The passes that remove one fault, node or preemption. A case that they cannot reduce is 1-minimal.
 pub(crate) fn single_removals() -> Vec<Pass> {
     vec![faults::remove_chunks(1), Box::new(nodes::fewer), Box::new(nodes::renumber), preemptions::remove_chunks(1)]
