@@ -65,8 +65,8 @@ pub use parse::Draft;
 pub(crate) use parse::Scenario;
 #[doc(hidden)]
 pub use plan::{
-    Action, CrashStatesTable, DECLARED, Every, Expect, FOREVER_NS, FaultRule, KNOWN, Panics, Plan, Replay, RunTable,
-    Weighted, What, WorkloadTable,
+    Action, CrashStatesTable, DECLARED, Every, Expect, FOREVER_NS, FaultRule, KNOWN, Panics, Plan, PointName, Replay,
+    RunTable, Weighted, What, WorkloadTable,
 };
 pub use read::read;
 #[doc(hidden)]

@@ -620,6 +620,24 @@ pub struct Replay {
     /// The request of a test suite at one of whose points the run has failed. A search tries all points of that
     /// request.
     pub request: Option<String>,
+    /// For a shrunk run, how often this file had that failure with other seeds, in the form of `rate`.
+    pub shrunk_rate: Option<[u64; 2]>,
+    /// The fault point of a cluster test at which the run has failed. A search tries it first.
+    pub point: Option<PointName>,
+    /// The kinds of site at which that test had fault points, such as `message` or `rename`. A search names those that
+    /// are gone.
+    #[serde(default)]
+    pub sites: Vec<String>,
+}
+
+/// Identifies a fault point of a cluster test. Unlike the number of the point, it survives most edits of the code.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PointName {
+    /// The fault and its site, in words.
+    pub what: String,
+    /// Its position among the points with the same words, in the order of the run, from 1.
+    pub nth: u64,
 }
 
 impl Replay {

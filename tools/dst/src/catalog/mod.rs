@@ -6,6 +6,7 @@
 //! | `settings` | the parameters of a system, and the arguments of its workloads and actions |
 //! | `presets` | the embedded scenarios that others can extend |
 //! | `scenarios` | finds, loads and validates scenario files |
+//! | `test_expectations` | the known failures of tests, in the file `dst-test.toml` |
 //! | `programs` | the built-in systems and the layer that runs programs, which a build may lack |
 //! | `executables` | the current builds of the programs that systems run |
 //! | `hash` | identifies the contents of a file |
@@ -23,3 +24,4 @@ pub(crate) mod saved;
 pub(crate) mod scenarios;
 pub(crate) mod settings;
 pub(crate) mod shard_inputs;
+pub(crate) mod test_expectations;

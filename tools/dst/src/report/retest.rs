@@ -17,23 +17,41 @@ const MAX_WARNINGS: usize = 3;
 /// Whether a bug is fixed.
 pub(crate) enum Answer {
     Fixed,
-    /// A seed has the bug, or a failure that the original sweep has not had.
-    Fails {
-        seed: u64,
-        failure: Box<Failure>,
-        /// How often today's code has that failure, if that is known.
-        rate: Option<Rate>,
-        replay: String,
-    },
+    /// A seed has the bug, or has hung.
+    Fails(Failed),
     /// No seed has failed, but a sweep of them would, for the given reason.
     UnmetExpectation(String),
     /// The runs allow no conclusion, for the given reason.
     Inconclusive(String),
 }
 
+/// A run of today's code that has failed.
+pub(crate) struct Failed {
+    pub seed: u64,
+    pub failure: Box<Failure>,
+    /// How often today's code has that failure, if that is known.
+    pub rate: Option<Rate>,
+    pub replay: String,
+}
+
+/// The functions that the failing run has reached, and that today's runs do not.
+pub(crate) struct Unreached {
+    pub names: Vec<String>,
+    /// The number of today's runs that were measured.
+    pub runs: u64,
+}
+
 /// The result of the command.
 pub(crate) struct Retested {
+    /// The answer for the old bug.
     pub answer: Answer,
+    /// A run with a failure that the old code is not known to have had.
+    pub new_failure: Option<Failed>,
+    pub unreached: Option<Unreached>,
+    /// The kinds of site at which the test no longer has fault points.
+    pub missing_sites: Vec<String>,
+    /// The number of seeds with which a shrunk file has passed, if they were enough.
+    pub passed_in_shrunk: Option<u64>,
     /// The table `[replay]` of the saved run.
     pub bug: Replay,
     /// The scenario that was searched.
@@ -57,8 +75,9 @@ pub(crate) struct Retested {
 impl Retested {
     pub(crate) fn exit(&self) -> Exit {
         match self.answer {
+            _ if self.new_failure.is_some() => Exit::BugFound,
             Answer::Fixed => Exit::Passed,
-            Answer::Fails { .. } | Answer::UnmetExpectation(_) => Exit::BugFound,
+            Answer::Fails(_) | Answer::UnmetExpectation(_) => Exit::BugFound,
             Answer::Inconclusive(_) => Exit::Inconclusive,
         }
     }
@@ -81,25 +100,25 @@ impl Retested {
                 let seeds = Rate { failed: 0, runs: self.passed };
                 let bound = rate::upper_bound(self.trials);
                 let unit = if self.bug.request.is_some() { " at each fault point" } else { "" };
-                format!("FIXED: {seeds}, so below {bound}{unit}; was {}", self.before.share()).green().to_string()
+                let before =
+                    if self.before.failed > 0 { format!("; was {}", self.before.share()) } else { String::new() };
+                format!("FIXED: {seeds}, so below {bound}{unit}{before}").green().to_string()
             }
             Answer::UnmetExpectation(why) => format!("FAILS IN ANOTHER WAY: {why}").red().to_string(),
-            Answer::Fails { seed, failure, rate, replay } => {
-                text.extend(rate.map(|rate| format!("  now: {rate} failed\n")));
-                // The first line of a failed test does not say which assertion has failed.
-                let prefixes = [if rate.is_some() { "       " } else { "  now: " }, "       ", "       "];
-                let lines = failure.explanation.lines().map(str::trim).filter(|line| !line.is_empty());
-                for (prefix, line) in prefixes.into_iter().zip(lines) {
-                    text += &format!("{prefix}{}\n", text::one_line(WIDTH - prefix.len(), line));
-                }
-                text += &format!("  {}\n", replay.cyan());
-                let is_same = self.bug.failure.as_ref().is_none_or(|signature| *signature == failure.signature);
-                let how = if is_same { "STILL FAILS" } else { "FAILS IN ANOTHER WAY" };
-                format!("{how}: {} with seed {seed}", text::signature(&failure.signature)).red().to_string()
+            Answer::Fails(failed) => {
+                text += &failed.details();
+                let is_same = self.bug.failure.as_ref().is_none_or(|signature| *signature == failed.failure.signature);
+                failed.conclusion(if is_same { "STILL FAILS" } else { "FAILS IN ANOTHER WAY" })
             }
             Answer::Inconclusive(why) => format!("INCONCLUSIVE: {why}").yellow().to_string(),
         };
-        format!("{text}{}\n", conclusion.bold())
+        text += &format!("{}\n", conclusion.bold());
+
+        if let Some(failed) = &self.new_failure {
+            text += "\nanother failure, which may be a second bug, a new one, or the old one in another form\n";
+            text += &format!("{}{}\n", failed.details(), failed.conclusion("FAILS IN ANOTHER WAY").bold());
+        }
+        text
     }
 
     /// The changes of the scenario, and the warnings and excuses that a sweep would show.
@@ -107,6 +126,17 @@ impl Retested {
         let mut lines = Vec::new();
         if !self.changed_keys.is_empty() {
             lines.push(format!("changed in the scenario: {}", self.changed_keys.join(", ")));
+        }
+        if !self.missing_sites.is_empty() {
+            lines.push(format!("warning: the test no longer has fault points at: {}", self.missing_sites.join(", ")));
+        }
+        if let Some(Unreached { names, runs }) = &self.unreached {
+            let functions = count(names.len() as u64, "function");
+            lines.push(format!(
+                "warning: the failing run reached {functions} that {} did not:",
+                count(*runs, "new run")
+            ));
+            lines.push(format!("  {}", text::one_line(WIDTH - 4, &names.join(", "))));
         }
         lines.extend(self.summary.warnings.iter().take(MAX_WARNINGS).map(|it| format!("warning: {}", it.text)));
         lines.extend(checked::excuses(&self.summary.excuses));
@@ -121,6 +151,21 @@ impl Retested {
             None if faults.is_empty() => String::new(),
             None => format!("  its faults still take effect: {}\n", faults.join(", ")),
         };
+        if let (Some(passed), Some([failed, runs])) = (self.passed_in_shrunk, self.bug.shrunk_rate) {
+            let before = Rate { failed, runs };
+            text +=
+                &format!("  the shrunk file passed {passed} seeds, also with longer times; before, {before} failed\n");
+            match self.needed {
+                Some(needed) if self.passed >= needed => {}
+                Some(needed) => {
+                    let searched = self.passed;
+                    text += &format!(
+                        "  warning: the original scenario got only {searched} of {needed} seeds; raise --for\n"
+                    );
+                }
+                None => text += "  warning: the old rate in the original scenario is unknown\n",
+            }
+        }
         if !witnesses.is_empty() {
             text += &format!(
                 "  in each run that counts: {}\n",
@@ -138,6 +183,9 @@ impl Retested {
             "before": self.before,
             "needed": self.needed,
             "passed": self.passed,
+            "passed_in_shrunk": self.passed_in_shrunk,
+            "missing_sites": self.missing_sites,
+            "unreached_functions": self.unreached.as_ref().map_or(&[][..], |unreached| &unreached.names),
             "failed_otherwise": self.failed_otherwise,
             "faults": self.bug.faults,
             "witnesses": self.bug.witnesses,
@@ -155,18 +203,44 @@ impl Retested {
                 object["verdict"] = json!("fails");
                 object["reason"] = json!(why);
             }
-            Answer::Fails { seed, failure, rate, replay } => {
-                object["now"] = json!(rate);
-                object["verdict"] = json!("fails");
-                object["seed"] = json!(seed);
-                object["failure"] = super::run::failure_object(failure);
-                object["replay"] = json!(replay);
-            }
+            Answer::Fails(failed) => failed.add_to(&mut object),
             Answer::Inconclusive(why) => {
                 object["verdict"] = json!("inconclusive");
                 object["reason"] = json!(why);
             }
         }
+        object["old_bug"] = object["verdict"].clone();
+        if let Some(failed) = &self.new_failure
+            && !matches!(self.answer, Answer::Fails(_))
+        {
+            failed.add_to(&mut object);
+        }
         object
+    }
+}
+
+impl Failed {
+    /// Its rate, the start of its explanation, and its replay line.
+    fn details(&self) -> String {
+        let mut text = self.rate.map_or(String::new(), |rate| format!("  now: {rate} failed\n"));
+        // The first line of a failed test does not say which assertion has failed.
+        let prefixes = [if self.rate.is_some() { "       " } else { "  now: " }, "       ", "       "];
+        let lines = self.failure.explanation.lines().map(str::trim).filter(|line| !line.is_empty());
+        for (prefix, line) in prefixes.into_iter().zip(lines) {
+            text += &format!("{prefix}{}\n", text::one_line(WIDTH - prefix.len(), line));
+        }
+        text + &format!("  {}\n", self.replay.cyan())
+    }
+
+    fn conclusion(&self, how: &str) -> String {
+        format!("{how}: {} with seed {}", text::signature(&self.failure.signature), self.seed).red().to_string()
+    }
+
+    fn add_to(&self, object: &mut serde_json::Value) {
+        object["now"] = json!(self.rate);
+        object["verdict"] = json!("fails");
+        object["seed"] = json!(self.seed);
+        object["failure"] = super::run::failure_object(&self.failure);
+        object["replay"] = json!(self.replay);
     }
 }

@@ -8,6 +8,7 @@ use seedbed::Scenario;
 use seedbed::scenario::{Draft, Replay, Source};
 use serde_json::json;
 
+use crate::analysis::rate::Rate;
 use crate::analysis::shrink::Original;
 use crate::analysis::shrink::judge::Cutoff;
 use crate::analysis::shrink::search::Shrunk;
@@ -48,11 +49,13 @@ impl Output<'_> {
             Task::new(Scenario::of(&Draft::new(Source::new("minimal.toml", &text)))?, system, case.planted.clone());
         let report = batch.observe(&task, case.seed, &Capture::default(), drop)?;
         original.derive(self.subject.loaded.scenario.path(), text);
+        let rate = self.shrunk.necessity.as_ref().map(|necessity| necessity.rate);
         let replay = Replay {
             seed: case.seed,
             planted: case.planted.clone(),
             frozen: None,
             digest: name::digest(&report),
+            shrunk_rate: rate.filter(|rate| rate.failed > 0).map(|rate| [rate.failed, rate.runs]),
             ..original.replay
         };
         Ok(SavedRun { replay, outline: saved::outline(&report), inputs: Inputs::of_run(system, &report), ..original })
@@ -67,7 +70,8 @@ impl Output<'_> {
         head += &format!("Replay it: {}\n", self.replay(file));
         let comments = match &self.shrunk.necessity {
             Some(necessity) => {
-                head += &format!("Failure rate: {} of the next {SEEDS} seeds.\n", necessity.with);
+                let Rate { failed, runs } = necessity.rate;
+                head += &format!("Failure rate: {failed} of the next {runs} seeds.\n");
                 comments(necessity)
             }
             None => Vec::new(),
@@ -188,7 +192,10 @@ mod tests {
 
     #[test]
     fn faults_have_failure_rates_only_if_another_seed_fails_with_all_of_them() {
-        assert_eq!(comments(&Necessity { with: 3, without: vec![0] }), ["Failure rate without this fault: 0 of 20."]);
-        assert_eq!(comments(&Necessity { with: 0, without: vec![0] }), [""; 0]);
+        assert_eq!(
+            comments(&Necessity { with: 3, without: vec![0], rate: Rate::default() }),
+            ["Failure rate without this fault: 0 of 20."]
+        );
+        assert_eq!(comments(&Necessity { with: 0, without: vec![0], rate: Rate::default() }), [""; 0]);
     }
 }

@@ -60,7 +60,7 @@ fn display_name(request: &SuiteRequest) -> String {
 
 impl TriedPoints {
     pub(super) fn add_run(&mut self, report: &Report) {
-        if let Some(of_cluster_test) = report.programs.fault_points {
+        if let Some(of_cluster_test) = &report.programs.fault_points {
             self.total = self.total.max(of_cluster_test.total);
             self.tried.extend(of_cluster_test.tried);
         }
@@ -143,8 +143,13 @@ impl FirstTier {
 
 /// The report of seed 0, which lists all points.
 pub(super) fn first_report(subject: &RunSubject<'_>, batch: &Batch) -> Result<Option<Box<Report>>> {
+    report_of(subject, 0, batch)
+}
+
+/// The report of one seed, unless its run was interrupted.
+pub(super) fn report_of(subject: &RunSubject<'_>, seed: u64, batch: &Batch) -> Result<Option<Box<Report>>> {
     let mut first = None;
-    batch.run(&[subject.task()], &[Run { scenario: 0, seed: 0 }], |_, report| {
+    batch.run(&[subject.task()], &[Run { scenario: 0, seed }], |_, report| {
         first = report;
         ControlFlow::Continue(())
     })?;

@@ -77,6 +77,21 @@ fn a_point_is_the_same_run_with_and_without_a_snapshot() {
 }
 
 #[test]
+fn a_retest_tries_the_saved_point_first_whatever_its_number() {
+    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/renumbered_point.toml");
+    let report = failure("ignores_write_errors", &[("DST_SEEDS", "1")]);
+    let run = replay_arguments(&report);
+    dst(&format!("replay {run} --keep {file} --force"), BUG_FOUND);
+
+    // After an edit, the seed of a saved run stands for another point.
+    let (_, seed) = run.split_once('@').unwrap().0.split_once(' ').unwrap();
+    let other: u64 = seed.parse::<u64>().unwrap() + 1;
+    let text = std::fs::read_to_string(file).unwrap();
+    std::fs::write(file, text.replace(&format!("\nseed = {seed}\n"), &format!("\nseed = {other}\n"))).unwrap();
+    assert_contains(&dst(&format!("retest {file} --for 1ms --json"), BUG_FOUND), &[&format!(r#""seed":{seed},"#)]);
+}
+
+#[test]
 fn a_swarm_cancels_futures_and_says_if_it_disturbs_hardly_any_run() {
     let report = failure("is_cancelled_by_a_swarm", &[("DST_SEEDS", "10")]);
     assert_contains(&dst(&format!("replay {}", replay_arguments(&report)), BUG_FOUND), &["cancel the future of"]);

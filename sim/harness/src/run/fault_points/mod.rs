@@ -26,6 +26,7 @@ mod point;
 mod site;
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::{Rc, Weak};
 
 use seedbed_core::api::node;
@@ -40,6 +41,7 @@ use super::injector::Injector;
 use super::prepare::Prepared;
 use super::report::Report;
 use super::snapshots::{self, Lookahead};
+use crate::scenario::PointName;
 use list::List;
 use point::{CrashState, Moment, Point, PointFault};
 pub use site::Await;
@@ -100,12 +102,16 @@ impl Default for Settings {
 }
 
 /// What the report of a run says about the points.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
     /// The number of points of its baseline.
     pub total: usize,
     /// The index of the point whose fault it has injected.
     pub tried: Option<usize>,
+    /// The name of the point that its seed has chosen. The baseline has the names of all points, in their order.
+    pub names: Vec<PointName>,
+    /// The kinds of site that have points: `message`, `await`, or a call on a file, such as `rename`.
+    pub sites: BTreeSet<String>,
 }
 
 /// A marked part that has not ended yet.
@@ -216,13 +222,19 @@ impl Prepared<'_> {
         snapshots::note_progress();
 
         let total = points.len();
-        STATE.with_borrow_mut(|state| state.listed = Some(Listed { total, tried: None }));
+        let sites = points.iter().map(|point| point.site.kind().to_owned()).collect();
+        let listed = Listed { total, tried: None, names: point::names(&points), sites };
+        STATE.with_borrow_mut(|state| state.listed = Some(listed));
         STATE.with_borrow_mut(|state| state.baseline_events = events);
         let position = self.pass_mark().unwrap_or(self.run.seed) % SEEDS_PER_BASELINE;
         if position == 0 || total == 0 {
             return Stage::WithoutFault;
         }
         let index = (position - 1) as usize % total;
+        STATE.with_borrow_mut(|state| {
+            let listed = state.listed.as_mut().expect("the points have just been listed");
+            listed.names = vec![listed.names.swap_remove(index)];
+        });
         Stage::Waiting(index, points.swap_remove(index))
     }
 }
@@ -336,7 +348,7 @@ pub(super) fn finish() {
         }
         Stage::Unlisted => fail_for_lost_lookahead(),
         Stage::Waiting(..) => fail_as_vacuous("the run did not reach its fault point"),
-        Stage::WithoutFault if state.listed.is_some_and(|listed| listed.total == 0) => fail_as_vacuous(
+        Stage::WithoutFault if state.listed.as_ref().is_some_and(|listed| listed.total == 0) => fail_as_vacuous(
             "the marked part has no fault point; it needs a message between nodes, a call on a file, or a \
              `cancellable` future that waits",
         ),

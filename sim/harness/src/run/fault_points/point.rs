@@ -1,5 +1,6 @@
 //! One fault point: how its fault is injected, and the sentence that describes it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::Part;
 use super::site::{ERRNO, Site};
 use crate::run::injector::Injector;
+use crate::scenario::PointName;
 
 /// How long a node stays down.
 const DOWNTIME: Duration = Duration::from_millis(100);
@@ -28,7 +30,7 @@ pub(super) struct Point {
     pub fault: PointFault,
 }
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum PointFault {
     Reset,
     /// The receiver sees the end of the stream in place of the message, as when a proxy closes the connection.
@@ -45,7 +47,7 @@ pub(super) enum PointFault {
 }
 
 /// What a power loss leaves of the unsynced changes.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum CrashState {
     /// There are none that could make a difference.
     Only,
@@ -57,7 +59,7 @@ pub(super) enum CrashState {
 }
 
 /// When a node loses power after its disk error.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Moment {
     /// After its next message, before a later write can repair the damage.
     NextMessage,
@@ -85,6 +87,20 @@ impl Point {
         };
         injector.fire_reserved(part.rule, &fault, lasts);
     }
+}
+
+/// The name of each point. The points may be in any order.
+pub(super) fn names(points: &[Point]) -> Vec<PointName> {
+    let mut names = Vec::from_iter(points.iter().map(|point| PointName { what: point.to_string(), nth: 0 }));
+    let mut in_order = Vec::from_iter(0..points.len());
+    check::sort::by_key(&mut in_order, |&index| (points[index].position, points[index].fault));
+    let mut counts = BTreeMap::new();
+    for index in in_order {
+        let count = counts.entry(names[index].what.clone()).or_default();
+        *count += 1;
+        names[index].nth = *count;
+    }
+    names
 }
 
 impl Part {

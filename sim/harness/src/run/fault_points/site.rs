@@ -94,6 +94,15 @@ impl Site {
         }
     }
 
+    /// `message`, `await`, or the family of its call.
+    pub(super) fn kind(&self) -> &str {
+        match self {
+            Site::Sent(_) | Site::Delivered(_) => "message",
+            Site::CallEntry(call) | Site::ReadEntry(call) | Site::CallExit(call) => &call.name,
+            Site::Await(..) => "await",
+        }
+    }
+
     /// The site of the call that is being entered, if Linux could return [`ERRNO`] from it.
     fn at_entry(call: FileCall) -> Option<Site> {
         // Another fault of the test may have failed the call.

@@ -115,7 +115,10 @@ impl Display for Replay {
         write_optional(f, "failure", self.failure.as_ref())?;
         write_list(f, "witnesses", &self.witnesses)?;
         write_optional(f, "rate", self.rate.as_ref())?;
+        write_optional(f, "shrunk_rate", self.shrunk_rate.as_ref())?;
         write_optional(f, "request", self.request.as_ref())?;
+        write_optional(f, "point", self.point.as_ref())?;
+        write_list(f, "sites", &self.sites)?;
         write_list(f, "other_failures", &self.other_failures)
     }
 }

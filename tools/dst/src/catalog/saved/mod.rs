@@ -101,7 +101,10 @@ impl SavedRun {
 /// Makes the table `[replay]` from the report of a run. The keys that need a whole sweep, such as `rate`, are left
 /// empty.
 pub(crate) fn replay_table(report: &Report, planted: &[String]) -> Replay {
+    let listed = report.programs.fault_points.as_ref().filter(|listed| listed.tried.is_some());
     Replay {
+        point: listed.and_then(|listed| listed.names.first().cloned()),
+        sites: listed.iter().flat_map(|listed| listed.sites.iter().cloned()).collect(),
         seed: report.seed,
         planted: planted.to_vec(),
         digest: name::digest(report),

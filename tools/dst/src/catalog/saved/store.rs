@@ -86,6 +86,12 @@ impl Key {
         Key::of_texts(&[format!("{project:?} {settings}"), settings])
     }
 
+    /// The key under which `dst retest` remembers what it has measured about the old code of a run.
+    pub(crate) fn of_measurement(seed: u64, digest: &str, scenario: &str) -> Key {
+        let project = env::current_dir().unwrap_or_default();
+        Key::of_texts(&[format!("measurement {project:?} {scenario:?} {seed} {digest:.DIGITS$}")])
+    }
+
     fn of_texts(texts: &[String]) -> Key {
         Key(texts.iter().map(|text| XxHash3_64::oneshot(text.as_bytes())).collect())
     }

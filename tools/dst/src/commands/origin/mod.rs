@@ -215,7 +215,9 @@ impl<'a> Origin<'a> {
         if batch.stop.is_interrupted() {
             console.say("the run was interrupted, so it is shown only up to that point\n");
         }
-        Ok(Recording { replay: self.command("replay"), ..run })
+        let loaded = &self.subject.loaded;
+        let may_be_shrunk = loaded.only_seed() == Some(self.seed) && loaded.frozen().is_none();
+        Ok(Recording { may_be_shrunk, replay: self.command("replay"), ..run })
     }
 
     /// A replay of this run as a saved run. It keeps what is known about the bug, even if the replay has passed.

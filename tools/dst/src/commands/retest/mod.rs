@@ -1,11 +1,12 @@
 //! `dst retest`: tells whether the bug of a saved run is fixed.
 //!
 //! One passing replay proves little, because an edit of the code makes a seed produce a different run. So the command
-//! has three steps:
+//! has four steps:
 //!
 //! 1. It runs the saved seed on today's code. If the bug occurs, a short search only measures what is left of it.
-//! 2. It determines the *rate* of the bug: the share of seeds that failed with the `old_code`.
-//! 3. It runs so many seeds on today's code that a bug with that rate would very probably have occurred, and goes on
+//! 2. If a shrunk file is named, it searches that file, which is cheap. If that passes, step 4 may be short.
+//! 3. It determines the *rate* of the bug: the share of seeds that failed with the `old_code`.
+//! 4. It runs so many seeds on today's code that a bug with that rate would very probably have occurred, and goes on
 //!    for at least [`MIN_SEARCH`], since a partial fix makes a bug rarer.
 //!
 //! Two scenarios are involved. The *named* one is the file on the command line. If that was frozen or shrunk, it allows
@@ -14,6 +15,7 @@
 
 mod old_code;
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,11 +39,12 @@ use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::capture::Capture;
 use crate::exec::worker::{Workers, death};
-use crate::report::retest::{Answer, Retested};
+use crate::report::retest::{Answer, Failed, Retested, Unreached};
 use crate::sweep::definition::first_seed_of;
 use crate::sweep::retest::changes::Changes;
 use crate::sweep::retest::evidence::{Evidence, Failing, Goal};
-use crate::sweep::retest::seeds::Seeds;
+use crate::sweep::retest::seeds::{self, Seeds};
+use crate::sweep::retest::shrunk::{self, Finding};
 use crate::sweep::retest::{Search, Searched, scenario};
 use old_code::Before;
 
@@ -51,6 +54,10 @@ const ENOUGH_FAILURES: u64 = 5;
 const SEEDS_WITHOUT_RATE: u64 = 200;
 /// The least real time of a search that finds nothing, unless `--for` is shorter.
 const MIN_SEARCH: Duration = Duration::from_secs(10);
+/// The real time for which the original scenario is searched after a shrunk file has passed, unless `--for` is given.
+const SEARCH_AFTER_SHRUNK: Duration = Duration::from_secs(15);
+/// The default of `--for`.
+const DEFAULT_TIME: Duration = Duration::from_secs(600);
 /// The real time for which a search goes on to give each point [`MIN_SEEDS`] trials. That many cannot be required,
 /// since a round of a large application takes minutes.
 const SEARCH_OF_POINTS: Duration = Duration::from_secs(60);
@@ -71,8 +78,9 @@ pub(crate) struct RetestArgs {
     #[arg(long, conflicts_with = "planted")]
     no_planted: bool,
     /// Stop starting new runs after this much real time; the answer is inconclusive if too few have passed by then
-    #[arg(long = "for", value_name = "DURATION", value_parser = flags::timeout, default_value = "10m")]
-    lasts: Duration,
+    /// [default: 10m, or 15s after a shrunk file has passed]
+    #[arg(long = "for", value_name = "DURATION", value_parser = flags::timeout)]
+    lasts: Option<Duration>,
     /// Derive the first seed from this label, instead of starting at 0
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
     label: Option<String>,
@@ -85,7 +93,7 @@ pub(crate) struct RetestArgs {
 
 const EXAMPLES: &str = "\
 Almost any edit makes a seed produce a different run, which may pass although the bug is still there. So this command \
-first tries the seed on the current code, and then further seeds of the scenario in which the bug was found. Their \
+first tries the seed on the current code, then other seeds of a shrunk file, and then further seeds of the scenario in which the bug was found. Their \
 number follows from how often the bug occurred, and the search lasts at least ten seconds. If few failures are known, \
 it measures that rate with the saved inputs.
 
@@ -115,7 +123,8 @@ pub(crate) fn run(args: &RetestArgs, registry: &Registry<'_>, console: &Console,
     let origin = &Origin::resolve(&run, registry, console)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let batch = &Batch { observer: Arc::new(OnlyProgress(batch.observer.clone())), ..batch };
-    let retest = Retest { args, origin, registry, console, batch, began: Instant::now() };
+    let lasts = Cell::new(args.lasts.unwrap_or(DEFAULT_TIME));
+    let retest = Retest { args, origin, registry, console, batch, began: Instant::now(), lasts };
     let result = retest.run()?;
     if args.json {
         console.json(&result.json())?;
@@ -133,6 +142,8 @@ struct Retest<'a> {
     console: &'a Console,
     batch: &'a Batch,
     began: Instant,
+    /// The real time after which no run is begun.
+    lasts: Cell<Duration>,
 }
 
 impl<'a> Retest<'a> {
@@ -140,44 +151,103 @@ impl<'a> Retest<'a> {
         let mut bug = self.origin.record.clone().unwrap_or_default();
         let subject = &self.scenario_to_search(&mut bug)?;
 
-        // Step 1: run the saved seed.
-        let first_subject = if self.is_named_file_unsuitable(&bug) { subject } else { &self.origin.subject };
-        let mut of_saved_seed = Evidence::new(&bug, Goal::Fix, 0);
-        let report = self.batch.observe(&first_subject.task(), self.origin.seed, &Capture::default(), drop)?;
-        of_saved_seed.add(&report);
-        let saved_seed = of_saved_seed.failing;
+        let first_seed = self.args.label.as_deref().map_or(0, first_seed_of);
 
-        // Step 2: determine the rate.
+        // Step 1: run the saved seed.
+        let loaded = scenario::with_test_expectations(self.origin.subject.loaded.clone())?;
+        let named = &RunSubject { loaded, planted: subject.planted.clone() };
+        let first_subject = if self.is_named_file_unsuitable(&bug) { subject } else { named };
+        let seed = seeds::like_saved(first_subject, &bug, self.origin.seed, self.batch)?;
+        let report = self.batch.observe(&first_subject.task(), seed, &Capture::default(), drop)?;
+        let mut of_saved_seed = Evidence::new(&bug, Goal::Fix, 0);
+        of_saved_seed.add(&report);
+        let mut first_failure = of_saved_seed.failing.map(|failing| (first_subject.clone(), failing));
+        let new_in_saved_seed = of_saved_seed.new_failure;
+
+        // Step 2: search a shrunk file.
+        let mut passed_in_shrunk = None;
+        if first_failure.is_none() {
+            match self.search_shrunk(named, &bug, first_seed)? {
+                Some(Finding::Fails(failure)) => first_failure = Some(*failure),
+                Some(Finding::Passes(passed)) => passed_in_shrunk = Some(passed),
+                Some(Finding::Inconclusive(_)) | None => {}
+            }
+        }
+
+        // Step 3: determine the rate.
         let seeds = &Seeds::for_bug(subject, &bug, self.batch)?;
-        let before = match saved_seed {
-            Some(_) => Before { rate: Rate::of_bug(&bug), needed: None },
-            None => self.before(subject, &mut bug, seeds)?,
+        let before = if first_failure.is_some() {
+            Before { rate: Rate::of_bug(&bug), needed: None }
+        } else if passed_in_shrunk.is_some() {
+            Before { rate: Rate::of_bug(&bug), needed: Rate::of_bug(&bug).seeds_to_refute() }
+        } else {
+            self.before(subject, &mut bug, seeds)?
         };
 
-        // Step 3: search today's code.
-        let first_seed = self.args.label.as_deref().map_or(0, first_seed_of);
+        // Step 4: search today's code.
         let search = Search { subject, bug: &bug, goal: Goal::Fix, seeds, first_seed, batch: self.batch };
         let search_began = Instant::now();
-        let searched = self.search(search, before.needed.unwrap_or(SEEDS_WITHOUT_RATE), saved_seed.is_some())?;
+        let searched = self.search(search, before.needed.unwrap_or(SEEDS_WITHOUT_RATE), first_failure.is_some())?;
         let took = search_began.elapsed();
+        let evidence = &searched.evidence;
 
         let changes = self.changes(subject, &bug, &report.measured.host_files)?;
-        let answer = match self.failure(search, &searched.evidence, saved_seed, first_subject) {
-            Some(fails) => fails,
-            None => self.answer_without_failure(search, &searched, before.needed, took, &changes)?,
+        let needed = if passed_in_shrunk.is_some() { Some(MIN_SEEDS) } else { before.needed };
+        let answer = match self.failure(search, evidence, first_failure) {
+            Some(failed) => Answer::Fails(failed),
+            None => self.answer_without_failure(search, &searched, needed, took, &changes)?,
+        };
+        let new_failure = match (evidence.new_failure.clone(), new_in_saved_seed) {
+            (Some(failing), _) => {
+                let rate = Rate { failed: failing.count, runs: evidence.runs };
+                Some(self.save(failing, subject, &bug, Some(rate)))
+            }
+            (None, failing) => failing.map(|failing| self.save(failing, first_subject, &bug, None)),
         };
         Ok(Retested {
+            unreached: if matches!(answer, Answer::Fixed) { self.unreached(search) } else { None },
             answer,
+            new_failure,
             scenario: subject.loaded.scenario.path().to_owned(),
             before: before.rate,
             needed: before.needed,
-            passed: searched.evidence.passed,
-            trials: searched.evidence.trials(),
-            failed_otherwise: searched.evidence.failed_otherwise,
+            passed: evidence.passed,
+            passed_in_shrunk,
+            trials: evidence.trials(),
+            failed_otherwise: evidence.failed_otherwise,
+            missing_sites: evidence.missing_sites(),
             changed_keys: changes.keys,
             summary: searched.summary,
             bug: bug.clone(),
         })
+    }
+
+    /// Searches the named file if it is a shrunk one, and reports the result at once.
+    fn search_shrunk(&self, named: &RunSubject<'a>, bug: &Replay, first_seed: u64) -> Result<Option<Finding<'a>>> {
+        // The copy in a bundle lacks any fix of the settings.
+        if self.args.scenario.is_dir() {
+            return Ok(None);
+        }
+        let has_time = || self.began.elapsed() < self.lasts.get() / 2;
+        let finding = shrunk::search(named, bug, first_seed, self.batch, has_time)?;
+        let result = match &finding {
+            None => return Ok(None),
+            Some(Finding::Fails(_)) => "still fails".to_owned(),
+            Some(Finding::Inconclusive(why)) => format!("is no evidence: {why}"),
+            Some(Finding::Passes(passed)) => {
+                self.lasts.set(self.args.lasts.unwrap_or(self.began.elapsed() + SEARCH_AFTER_SHRUNK));
+                format!("passes {}", count(*passed, "seed"))
+            }
+        };
+        self.console.say(&format!("the shrunk file {result}; now searching the original scenario\n"));
+        Ok(finding)
+    }
+
+    /// The functions that are no longer reached, if there are any. The answer does not depend on them, so an error is
+    /// only noted.
+    fn unreached(&self, search: Search<'_, '_>) -> Option<Unreached> {
+        let note = |error: &anyhow::Error| self.console.say(&format!("note: cannot compare the coverage: {error:#}\n"));
+        self.unreached_functions(search).inspect_err(note).ok()?.filter(|unreached| !unreached.names.is_empty())
     }
 
     /// Whether even the saved seed must run in the original scenario, and not in the named file.
@@ -210,7 +280,7 @@ impl<'a> Retest<'a> {
             bug.rate = None;
         }
         let planted = if self.args.no_planted { Vec::new() } else { planted.clone() };
-        Ok(RunSubject { loaded: scenario::unpinned(loaded)?, planted })
+        Ok(RunSubject { loaded: scenario::with_test_expectations(scenario::unpinned(loaded)?)?, planted })
     }
 
     /// The scenario to search if the original file is gone: its saved text, or else the file that was named.
@@ -261,35 +331,40 @@ impl<'a> Retest<'a> {
     }
 
     fn is_late(&self) -> bool {
-        self.began.elapsed() >= self.args.lasts
+        self.began.elapsed() >= self.lasts.get()
     }
 
-    /// Saves a failing run, if there is one: that of the saved seed in `first_subject`, or else that of the search.
+    /// Saves a run that still has the bug, if there is one: the `first` from before the search, or else the search's.
     fn failure(
         &self,
         search: Search<'_, '_>,
         evidence: &Evidence<'_>,
-        saved_seed: Option<Failing>,
-        first_subject: &RunSubject<'_>,
-    ) -> Option<Answer> {
-        let answer = |failing: Failing, subject, rate| {
-            let replay = failing.save(subject, search.bug, rate, self.console);
-            Answer::Fails { seed: failing.report.seed, failure: Box::new(failing.failure), rate, replay }
-        };
+        first: Option<(RunSubject<'_>, Failing)>,
+    ) -> Option<Failed> {
+        let save = |failing, subject, rate| self.save(failing, subject, search.bug, rate);
         let found = evidence.failing.clone();
-        let Some(first) = saved_seed else { return Some(answer(found?, search.subject, Some(evidence.rate()))) };
+        let Some((first_subject, first)) = &first else {
+            return Some(save(found?, search.subject, Some(evidence.rate())));
+        };
 
         // The rate is that of the searched scenario. A shrunk version may fail far more often.
         let is_same_scenario = first_subject.loaded.scenario.source() == search.subject.loaded.scenario.source();
         Some(match found.filter(|found| found.failure.signature == first.failure.signature) {
             Some(found) if is_same_scenario => {
-                answer(Failing { faults: &first.faults & &found.faults, ..first }, first_subject, Some(evidence.rate()))
+                let faults = &first.faults & &found.faults;
+                save(Failing { faults, ..first.clone() }, first_subject, Some(evidence.rate()))
             }
-            Some(found) => answer(found, search.subject, Some(evidence.rate())),
+            Some(found) => save(found, search.subject, Some(evidence.rate())),
             None => {
-                answer(first, first_subject, is_same_scenario.then_some(Rate { failed: 1, runs: evidence.runs + 1 }))
+                let rate = is_same_scenario.then_some(Rate { failed: 1, runs: evidence.runs + 1 });
+                save(first.clone(), first_subject, rate)
             }
         })
+    }
+
+    fn save(&self, failing: Failing, subject: &RunSubject<'_>, bug: &Replay, rate: Option<Rate>) -> Failed {
+        let replay = failing.save(subject, bug, rate, self.console);
+        Failed { seed: failing.report.seed, failure: Box::new(failing.failure), rate, replay }
     }
 
     /// The answer after a search in which no seed has failed. `needed` seeds must pass, if that number is known.
@@ -325,6 +400,14 @@ impl<'a> Retest<'a> {
             && !self.old_code_skips_too(search, evidence.runs)?
         {
             format!("{witness} only in some runs, and the others may have had the bug")
+        } else if let skipped @ 1.. = self.newly_skipped_points(search, evidence)? {
+            let points = count(skipped as u64, "fault point");
+            format!(
+                "no seed failed, but {points} that had a verdict can no longer be tried; adapt the tests to the edit"
+            )
+        } else if !evidence.missing_sites().is_empty() && self.args.label.is_none() {
+            let help = "if the fix has removed them on purpose, repeat this command with a --label";
+            format!("no seed failed, but the test has lost kinds of fault point; {help}")
         } else if evidence.completed() < needed {
             let advice = advice(evidence.completed(), needed);
             format!("{passed} passed before the time ran out, but {needed} must; {advice}")

@@ -28,7 +28,7 @@ const RUNS_WITHOUT_EVIDENCE: u64 = 100;
 /// What a search counts as a failure.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Goal {
-    /// The bug, even if the scenario tolerates it, and any failure that is new.
+    /// The bug, even if the scenario tolerates it. A new failure is kept, but does not end the search.
     Fix,
     /// Whatever fails a sweep.
     AnyFailure,
@@ -47,6 +47,8 @@ pub(crate) enum RunClass {
     Failing,
     /// It has a declared failure, or another failure that the original sweep had too.
     FailedOtherwise,
+    /// It has a failure that the old code is not known to have had.
+    FailedAnew,
     /// It has no verdict, or could not have shown the bug.
     WithoutEvidence,
 }
@@ -75,8 +77,11 @@ pub(crate) struct Evidence<'a> {
     pub failed_otherwise: u64,
     /// The runs that have hung or reached a limit.
     cut_short: u64,
-    /// The first run with the bug, or with a failure that is new.
+    /// The first run with a failure that the search is looking for.
     pub failing: Option<Failing>,
+    /// The first run with a new failure, and the number of all such runs.
+    pub new_failure: Option<Failing>,
+    failed_anew: u64,
     /// Why the first run without a verdict has none.
     first_without_verdict: Option<String>,
     /// A witness that had nothing to examine in a passing run.
@@ -88,6 +93,10 @@ pub(crate) struct Evidence<'a> {
     /// The number of points of the bug's request, and those of them that have had a verdict.
     points: u64,
     judged_points: BTreeSet<usize>,
+    /// Those of them that were skipped, since their pair of requests cannot race there.
+    skipped_points: BTreeSet<usize>,
+    /// The kinds of site at which a cluster test has had fault points.
+    sites: BTreeSet<String>,
 }
 
 impl<'a> Evidence<'a> {
@@ -101,12 +110,16 @@ impl<'a> Evidence<'a> {
             failed_otherwise: 0,
             cut_short: 0,
             failing: None,
+            new_failure: None,
+            failed_anew: 0,
             first_without_verdict: None,
             silent: None,
             skipped: None,
             effective: BTreeMap::new(),
             points,
             judged_points: BTreeSet::new(),
+            skipped_points: BTreeSet::new(),
+            sites: BTreeSet::new(),
         }
     }
 
@@ -116,7 +129,14 @@ impl<'a> Evidence<'a> {
         self.cut_short += u64::from(death::is_cut_short(report));
         let class = self.classify(report);
         match class {
-            RunClass::Failing => self.add_failing(report),
+            RunClass::Failing => {
+                let failure = self.bug_in(report).or(report.failure.as_ref());
+                Failing::add(&mut self.failing, report, failure.expect("the run has failed"));
+            }
+            RunClass::FailedAnew => {
+                self.failed_anew += 1;
+                Failing::add(&mut self.new_failure, report, report.failure.as_ref().expect("the run has failed"));
+            }
             RunClass::FailedOtherwise => self.failed_otherwise += 1,
             RunClass::Passed => {
                 self.passed += 1;
@@ -130,9 +150,14 @@ impl<'a> Evidence<'a> {
         let is_untried = report.outcome == Outcome::Skipped
             && report.programs.points.as_ref().is_some_and(|points| points.is_unjudged);
         if report.outcome != Outcome::Unknown && !is_untried && self.is_of_request(report) {
-            self.judged_points.extend(report.programs.points.as_ref().map(|points| points.tried));
-            self.without_race += u64::from(report.outcome == Outcome::Skipped && self.bug.request.is_some());
+            let point = report.programs.points.as_ref().map(|points| points.tried);
+            self.judged_points.extend(point);
+            if report.outcome == Outcome::Skipped && self.bug.request.is_some() {
+                self.without_race += 1;
+                self.skipped_points.extend(point);
+            }
         }
+        self.sites.extend(report.programs.fault_points.iter().flat_map(|listed| listed.sites.iter().cloned()));
         class
     }
 
@@ -162,6 +187,8 @@ impl<'a> Evidence<'a> {
             _ if !has_failed || is_doubtful => RunClass::WithoutEvidence,
             Goal::Fix if has_not_run => RunClass::WithoutEvidence,
             Goal::Fix if self.bug.other_failures.contains(&failure.signature) => RunClass::FailedOtherwise,
+            // A search cannot afford many runs that hang.
+            Goal::Fix if self.bug.failure.is_some() && !death::is_cut_short(report) => RunClass::FailedAnew,
             Goal::Fix | Goal::AnyFailure => RunClass::Failing,
             Goal::OnlyBug | Goal::Measurement => RunClass::FailedOtherwise,
         }
@@ -180,19 +207,6 @@ impl<'a> Evidence<'a> {
 
     fn silent_witness(&self, report: &Report) -> Option<&'a Witness> {
         self.bug.witnesses.iter().find(|it| report.evidence.skipped.contains(it) || !report.has_evidence_from(it))
-    }
-
-    fn add_failing(&mut self, report: &Report) {
-        let failure = self.bug_in(report).or(report.failure.as_ref()).expect("the run has failed");
-        let faults = saved::effective_faults(report);
-        match &mut self.failing {
-            None => self.failing = Some(Failing { report: report.clone(), failure: failure.clone(), count: 1, faults }),
-            Some(first) if first.failure.signature == failure.signature => {
-                first.count += 1;
-                first.faults.retain(|fault| faults.contains(fault));
-            }
-            Some(_) => {}
-        }
     }
 
     /// Notes why a run is no evidence.
@@ -215,6 +229,20 @@ impl<'a> Evidence<'a> {
     pub(crate) fn rate(&self) -> Rate {
         let failed = self.failing.as_ref().map_or(0, |failing| failing.count);
         Rate { failed, runs: failed + self.passed }
+    }
+
+    /// The numbers of the request's points that were tried, and of those that were skipped.
+    pub(crate) fn tried_and_skipped_points(&self) -> (usize, usize) {
+        (self.judged_points.len() - self.skipped_points.len(), self.skipped_points.len())
+    }
+
+    pub(crate) fn has_run_each_point(&self) -> bool {
+        self.runs >= self.points
+    }
+
+    /// The kinds of site at which the failing test had fault points, and today's has none.
+    pub(crate) fn missing_sites(&self) -> Vec<String> {
+        self.bug.sites.iter().filter(|site| !self.sites.contains(*site)).cloned().collect()
     }
 
     /// The runs that count towards the needed number. That is made of whole rounds, and so includes the points at which
@@ -249,8 +277,8 @@ impl<'a> Evidence<'a> {
         if self.has_too_many_hangs() {
             return Some(format!("{MAX_HANGS} runs hung or reached a limit; see --timeout and --memory"));
         }
-        if self.failed_otherwise > 0 && self.failed_otherwise >= self.passed {
-            let failed = self.failed_otherwise;
+        let failed = self.failed_otherwise + self.failed_anew;
+        if failed > 0 && failed >= self.passed {
             return Some(format!("{failed} of {runs} had other failures, which may hide this one; fix these first"));
         }
         if self.passed == 0 {
@@ -288,6 +316,19 @@ impl<'a> Evidence<'a> {
 }
 
 impl Failing {
+    /// Keeps the first failing run, and counts the later ones that have its signature.
+    fn add(first: &mut Option<Failing>, report: &Report, failure: &Failure) {
+        let faults = saved::effective_faults(report);
+        match first {
+            None => *first = Some(Failing { report: report.clone(), failure: failure.clone(), count: 1, faults }),
+            Some(first) if first.failure.signature == failure.signature => {
+                first.count += 1;
+                first.faults.retain(|fault| faults.contains(fault));
+            }
+            Some(_) => {}
+        }
+    }
+
     /// Saves the run with its own rate, since what remains after a partial fix is rarer than the bug was. Returns the
     /// command that replays it.
     pub(crate) fn save(

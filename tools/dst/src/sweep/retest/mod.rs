@@ -3,6 +3,7 @@
 //! That the run itself passes says little. Any edit shifts the schedule, and a shrunk or frozen run names its
 //! preemptions and its faults by offsets and times that no longer fit. So the search is a sweep of the scenario in
 //! which the bug was found, and has the verdict of that sweep. A pass must also have had the chance to show the bug.
+//! A shrunk file that fails with many seeds is the exception, and is searched first.
 //!
 //! | module | contents |
 //! |---|---|
@@ -10,14 +11,18 @@
 //! | `evidence` | whether the runs could have shown the bug |
 //! | `changes` | whether the scenario has become milder |
 //! | `forbidden` | whether the programs can still print the line that showed the bug |
+//! | `shrunk` | the search of a shrunk file |
+//! | `functions` | the code that runs reach |
 //! | `corpus` | the search for the bug of a corpus entry |
 
 pub(crate) mod changes;
 pub(super) mod corpus;
 pub(crate) mod evidence;
 pub(crate) mod forbidden;
+pub(crate) mod functions;
 pub(crate) mod scenario;
 pub(crate) mod seeds;
+pub(crate) mod shrunk;
 
 use std::ops::ControlFlow;
 use std::slice;

@@ -10,7 +10,7 @@ use seedbed::scenario::Replay;
 
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
-use crate::sweep::points::{first_report, points_per_period};
+use crate::sweep::points::{first_report, points_per_period, report_of};
 
 /// Some of the seeds of a scenario, without an end.
 pub(crate) enum Seeds {
@@ -73,7 +73,7 @@ impl Seeds {
     }
 
     /// The n-th seed from about `first` on, or `None` if there are no such seeds.
-    pub(super) fn nth(&self, first: u64, n: u64) -> Option<u64> {
+    pub(crate) fn nth(&self, first: u64, n: u64) -> Option<u64> {
         match self {
             Seeds::Ordinary { period, stride } => Some(first.next_multiple_of(*period) + period - 1 + n * stride),
             Seeds::FaultPoints { total } => {
@@ -88,6 +88,23 @@ impl Seeds {
             }
         }
     }
+}
+
+/// The seed that is most like the saved one in today's code. That is the saved `seed` itself, unless an edit has given
+/// its fault point another number.
+///
+/// # Errors
+///
+/// If a run cannot be made.
+pub(crate) fn like_saved(subject: &RunSubject<'_>, bug: &Replay, seed: u64, batch: &Batch) -> Result<u64> {
+    let Some(point) = bug.point.as_ref().filter(|_| seed % SEEDS_PER_BASELINE > 0) else { return Ok(seed) };
+    let baseline = seed - seed % SEEDS_PER_BASELINE;
+    let listed = report_of(subject, baseline, batch)?.and_then(|report| report.programs.fault_points);
+    let names = listed.map(|listed| listed.names).unwrap_or_default();
+    Ok(match names.iter().position(|name| name == point) {
+        Some(index) if index as u64 != (seed - baseline - 1) % names.len() as u64 => baseline + 1 + index as u64,
+        _ => seed,
+    })
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use seedbed::host::Executables;
 use toolchains::build::TestTarget;
 use toolchains::test::runner::Runner;
 
-use super::expectations::TestExpectations;
 use super::suite::{Framework, LeftOut, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
 use crate::base::supervisor;
+use crate::catalog::test_expectations::TestExpectations;
 
 /// `cargo test` with its flags, and with those of libtest that select tests.
 pub(crate) struct Cargo {

@@ -12,11 +12,11 @@ use seedbed::ProgramsPlugin;
 use toolchains::build::scratch_directory;
 use toolchains::test::runner::Runner;
 
-use super::expectations::TestExpectations;
 use super::go::WRITABLE;
 use super::suite::{Framework, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
 use crate::base::text;
+use crate::catalog::test_expectations::TestExpectations;
 
 /// The longest chain of scripts that Linux executes. The limit also ends a cycle.
 const MAX_INTERPRETERS: usize = 5;

@@ -9,10 +9,10 @@ use seedbed::host::ExecutableError;
 use toolchains::build::{GoCommand, GoPackage, scratch_directory};
 use toolchains::test::runner::Runner;
 
-use super::expectations::TestExpectations;
 use super::go_pattern::Pattern;
 use super::suite::{Framework, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
+use crate::catalog::test_expectations::TestExpectations;
 
 /// `go test` with its flags.
 pub(crate) struct Go {

@@ -14,7 +14,6 @@
 //! | `budget` | how many seeds a test gets |
 //! | `fault_points` | the runs of a cluster test with fault points |
 //! | `recheck` | repeats the failures that may be harmless |
-//! | `expectations` | the known failures in the file `dst-test.toml` |
 //! | `runs` | what the runs of one test have shown so far |
 //! | `conclusion`, `result` | settles the failing runs after the last seed; what reports get of a test |
 //! | `whole` | adds up the tests to the summary of the command |
@@ -28,7 +27,6 @@ pub(crate) mod command;
 mod conclusion;
 mod culprits;
 pub(crate) mod driver;
-mod expectations;
 pub(crate) mod fault_points;
 pub(crate) mod go;
 pub(crate) mod go_pattern;

@@ -122,7 +122,7 @@ impl<'a> Runs<'a> {
         }
         self.wanted_sharing = self.wanted_sharing.max(Sharing::asked_for_by(&report));
         if let Some(baseline) = self.baselines.last_mut()
-            && let Some(listed) = report.programs.fault_points
+            && let Some(listed) = &report.programs.fault_points
         {
             *baseline = listed.total;
             self.tried_points += u64::from(listed.tried.is_some());

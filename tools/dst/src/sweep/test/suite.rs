@@ -21,13 +21,13 @@ use toml::{Table, toml};
 use toolchains::test::runner::Runner;
 use toolchains::test::{FAULT_POINTS_BEGAN, SETUP_ENDED, name_of_tests, places};
 
-use super::expectations::TestExpectations;
 use crate::analysis::work::PATIENCE;
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
 use crate::base::stop::Stop;
 use crate::base::supervisor;
 use crate::catalog::programs;
+use crate::catalog::test_expectations::TestExpectations;
 
 /// The length of the stall that a third of the seeds draw. A loaded CI machine suspends a thread for that long.
 pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);

@@ -295,7 +295,9 @@ fn only_a_fix_counts_as_fixed() {
     project.write("serve", SERVER);
     project.fix();
     retest("--for 1ms").expect(Exit::Inconclusive).prints("raise --for to about");
-    let answer = retest("--json").expect(Exit::Passed).says("measured with the saved inputs").json().remove(0);
+    let answer = retest("--json").expect(Exit::Passed);
+    assert_eq!(answer.times_said("measured with the saved inputs"), 0, "an earlier command has measured the rate");
+    let answer = answer.json().remove(0);
     assert_eq!(answer["verdict"], "fixed");
 
     // To learn how often the bug occurred, the retest runs the old code until it has five failures.
@@ -385,6 +387,32 @@ fn a_native_run_is_named_compared_and_retested() {
     project.dst(&format!("replay {run} --keep kept.toml")).expect(Exit::BugFound);
     project.dst("retest kept.toml").expect(Exit::BugFound);
     project.dst("retest kept.toml --no-planted --jobs 1").expect(Exit::Passed);
+}
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn a_shrunk_file_is_searched_first() {
+    let project = Checkout::of(scenarios(&[("s", "seeds = {}")]), tempfile::tempdir().unwrap());
+    let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
+    project.dst(&format!("shrink {run} -o small.toml")).expect(Exit::Passed);
+    let answer = project.dst("retest small.toml --no-planted --for 2s --json").expect(Exit::Passed).json().remove(0);
+    assert!(answer["passed_in_shrunk"].as_u64() >= Some(80), "{answer}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn the_old_bug_gets_its_answer_beside_another_failure() {
+    let project = Checkout::new();
+    let run = project.failure_of("test --seeds 20 -- sh flaky");
+    let retest = |exit| project.dst(&format!("retest {run} --for 3s --jobs 1 --json")).expect(exit).json().remove(0);
+
+    // The bug is gone, but one seed in eight now hangs.
+    project.write("flaky", format!("{} || {{ mkfifo /tmp/pipe; read line </tmp/pipe; }}", FLAKY.replace("128", "224")));
+    let answer = retest(Exit::BugFound);
+    assert_eq!([&answer["old_bug"], &answer["verdict"]], ["fixed", "fails"], "{answer}");
+
+    project.write("dst-test.toml", format!("expect.'*'.known = [{}]", answer["failure"]["signature"]));
+    assert_eq!(retest(Exit::Passed)["verdict"], "fixed");
 }
 
 #[test]

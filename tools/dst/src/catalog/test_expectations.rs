@@ -31,7 +31,7 @@ impl TestExpectations {
     /// # Errors
     ///
     /// If the file cannot be read, or is invalid.
-    pub(super) fn load(directory: &Path) -> Result<TestExpectations> {
+    pub(crate) fn load(directory: &Path) -> Result<TestExpectations> {
         let Some(file) = directory.ancestors().map(|it| it.join(FILE)).find(|file| file.exists()) else {
             return Ok(TestExpectations::default());
         };
@@ -47,7 +47,7 @@ impl TestExpectations {
     }
 
     /// The union of the tables that match any of these tests.
-    pub(super) fn of(&self, tests: &[String]) -> Expect {
+    pub(crate) fn of(&self, tests: &[String]) -> Expect {
         let mut union = Expect::default();
         for (pattern, table) in &self.expect {
             if tests.iter().any(|test| glob_matches(pattern, test)) {
