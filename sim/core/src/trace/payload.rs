@@ -256,12 +256,13 @@ impl Goroutines {
 pub struct Preemption {
     /// The thread, such as `thread 102`, or in a Go program the goroutine that it was running, such as `goroutine 7`.
     pub thread: String,
-    /// How long the thread was suspended, in nanoseconds.
-    pub away_ns: u64,
+    /// How long the thread was suspended, in nanoseconds. It is `None` if the fault `preempt` holds the thread, from
+    /// this record to the end of that fault.
+    pub away_ns: Option<u64>,
     /// Where the thread stopped, if source lines are available, such as `at src/main.rs:12 in serve`.
     pub place: Option<String>,
     /// The name of the breakpoint or system call at which the thread stopped, if the run preempts threads at such
-    /// sites.
+    /// sites. For a held thread, it is a phrase such as `before linkat`.
     pub site: Option<String>,
 }
 

@@ -122,7 +122,7 @@ pub(super) async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut
 
     // Stage 5: preemption and signals.
     if next == AfterCall::Preempted {
-        preempt::await_end(thread).await;
+        preempt::await_end(thread, &format!("after {}", call.name())).await;
     }
     if slices.counts_hits {
         hit_if_site(thread, memory, slices, call);

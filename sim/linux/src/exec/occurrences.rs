@@ -146,7 +146,7 @@ pub(super) async fn announce(thread: &Thread, occurrence: Occurrence<'_>, slices
     let node = world::with(|world| world.kernel.here());
     let faults_before = injected_faults();
     world::announce_occurrence(node, occurrence);
-    yield_to_faults(thread, faults_before, slices).await;
+    yield_to_faults(thread, occurrence, faults_before, slices).await;
 }
 
 /// Announces the entry of a call under each of its `watched` names, unless the process dies first. Returns the name of
@@ -168,7 +168,7 @@ pub(super) async fn announce_entry(
         world::announce_occurrence(node, Occurrence::SyscallEntry(seen));
         entered = world::with(|world| world.faults.call.take());
 
-        yield_to_faults(thread, faults_before, slices).await;
+        yield_to_faults(thread, Occurrence::SyscallEntry(seen), faults_before, slices).await;
         if thread.task.has_exited() || thread.process.is_dying() {
             break;
         }
@@ -177,7 +177,7 @@ pub(super) async fn announce_entry(
 }
 
 /// Lets any new faults take effect. `faults_before` is the number of injected faults before the announcement.
-async fn yield_to_faults(thread: &Thread, faults_before: u32, slices: &mut Slices) {
+async fn yield_to_faults(thread: &Thread, occurrence: Occurrence<'_>, faults_before: u32, slices: &mut Slices) {
     let is_alive = world::with(|world| world.kernel.current.alive);
     if !is_alive {
         // The node has crashed, so the thread waits here until its task is dropped.
@@ -186,9 +186,19 @@ async fn yield_to_faults(thread: &Thread, faults_before: u32, slices: &mut Slice
 
     // A pause takes effect only between two polls of a task, so the thread yields after a fault.
     if injected_faults() != faults_before {
-        preempt::await_end(thread).await;
+        preempt::await_end(thread, &site_of(occurrence)).await;
         task::yield_now().await;
         slices.resume();
+    }
+}
+
+/// Says where a thread is that announces an occurrence.
+fn site_of(occurrence: Occurrence<'_>) -> String {
+    match occurrence {
+        Occurrence::SyscallEntry(call) => format!("before {}", call.name),
+        Occurrence::SyscallExit(call) => format!("after {}", call.name),
+        Occurrence::Function(name) | Occurrence::FirstCall { name, .. } => format!("on entering {name}"),
+        Occurrence::Sent(_) | Occurrence::Delivered(_) | Occurrence::Reply(_) => "at a message".to_owned(),
     }
 }
 

@@ -146,7 +146,7 @@ impl Slices {
         })?;
         self.preemption_ns = lasts;
         thread.cpu.end_slice();
-        backtraces::record_preemption(thread, Time::from_nanos(lasts), Some(site.name));
+        backtraces::record_preemption(thread, Some(Time::from_nanos(lasts)), Some(site.name));
         Some(lasts)
     }
 
@@ -310,7 +310,7 @@ impl Slices {
         // A preemption at a site has been recorded by `hit` already.
         let have_others_run = process.clocks.steps.get() != steps_before;
         if have_others_run && !is_polling && !self.preempts_at_sites {
-            backtraces::record_preemption(thread, Time::from_nanos(sleep_ns), None);
+            backtraces::record_preemption(thread, Some(Time::from_nanos(sleep_ns)), None);
         }
     }
 

@@ -173,8 +173,9 @@ fn mutex_owner(thread: &Thread, address: usize) -> Option<i32> {
     (is_mutex && possible_owners.contains(&owner)).then_some(owner)
 }
 
-/// Writes a preemption that takes the time `away` to the trace, with the name of its site if it has one.
-pub(crate) fn record_preemption(thread: &Thread, away: Time, site: Option<&str>) {
+/// Writes a preemption to the trace, with the name of its site if it has one. It takes the time `away`, or else lasts
+/// until the fault `preempt` ends.
+pub(crate) fn record_preemption(thread: &Thread, away: Option<Time>, site: Option<&str>) {
     if !world::with(|world| world.kernel.shows(Kind::Preempt)) {
         return;
     }
@@ -188,10 +189,11 @@ pub(crate) fn record_preemption(thread: &Thread, away: Time, site: Option<&str>)
     let who = goroutine.map_or_else(|| thread.title(), |id| format!("goroutine {id}"));
     let shown = frame.as_ref().map_or(String::new(), |frame| format!(" {}", shortened(frame)));
     let named = site.map_or(String::new(), |site| format!(" ({site})"));
-    let text = format!("{who} was preempted for {away:#}{shown}{named}");
+    let verb = away.map_or("is held".to_owned(), |away| format!("was preempted for {away:#}"));
+    let text = format!("{who} {verb}{shown}{named}");
 
     let place = frame.filter(|frame| frame.site.is_some()).map(|frame| shortened(&frame).to_string());
-    let preemption = Preemption { thread: who, away_ns: away.nanos(), place, site: site.map(str::to_owned) };
+    let preemption = Preemption { thread: who, away_ns: away.map(Time::nanos), place, site: site.map(str::to_owned) };
     let payload = Payload::Preemption(Box::new(preemption));
     world::with(|world| world.record_with(world.kernel.here(), Kind::Preempt, |_| (text, payload)));
 }

@@ -135,7 +135,7 @@ fn a_preemption_holds_one_thread_while_the_others_go_on() {
     // The server has a thread for each connection, which holds no lock when it replies.
     let preempted = trace_with_fault_at_reply("preempt");
     assert!(client_events_during_fault(&preempted) > 20, "{preempted}");
-    assert_has(&preempted, &["was preempted for 150ms"]);
+    assert_has(&preempted, &[" is held ", "(after "]);
 
     // Without a trigger, it takes the next thread that completes a system call.
     let out =

@@ -35,8 +35,9 @@ pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
     let mut by_length = Vec::new();
     for (event, record) in records.iter().enumerate() {
         let Payload::Preemption(preemption) = &record.payload else { continue };
+        let Some(away_ns) = preemption.away_ns else { continue };
         if record.node.is_some() && (are_few || is_suspicious(facts, record, preemption)) {
-            by_length.push((preemption.away_ns, event));
+            by_length.push((away_ns, event));
         }
     }
     sort::ascending(&mut by_length);
@@ -44,6 +45,14 @@ pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
     let limit = if are_few { FEW_PREEMPTIONS } else { LONGEST_PREEMPTIONS };
     let longest_first = by_length.into_iter().rev().map(|(_, event)| event);
     singletons(longest_first.take(limit))
+}
+
+/// The places at which the fault `preempt` has held threads, those nearest to the damage first.
+pub(super) fn holds(facts: &Facts<'_>) -> Vec<Group> {
+    let is_hold = |record: &Record| matches!(&record.payload, Payload::Preemption(it) if it.away_ns.is_none());
+    let mut holds = Vec::from_iter(facts.latest_events(is_hold));
+    sort::by_key(&mut holds, |&event| facts.run.records[event].at_ns.abs_diff(facts.damaged_ns()));
+    singletons(holds)
 }
 
 /// The event after which nothing can have caused the failure. A Go test goes on after it has failed, so this is the
@@ -70,6 +79,10 @@ fn is_suspicious(facts: &Facts<'_>, record: &Record, preemption: &Preemption) ->
 /// Says which thread was preempted, for how long, and where in its code.
 pub(super) fn describe_preemption(node: &str, preemption: &Preemption) -> String {
     let Preemption { thread, away_ns, place, site } = preemption;
+    let Some(away_ns) = away_ns else {
+        let whereabouts = Vec::from_iter([site, place].into_iter().flatten().map(String::as_str));
+        return format!("on {node}, {thread} is held {}", whereabouts.join(" "));
+    };
     let place = match (place, site) {
         (Some(place), _) => place.clone(),
         (None, Some(site)) => format!("at {site}"),
