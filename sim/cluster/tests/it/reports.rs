@@ -42,6 +42,14 @@ mod failing_tests {
             let count = (0..50).filter(|_| ask(a, "count").is_ok()).count();
             seedbed_test::always!(count == 7, order = "order-17", expected = 7, actual = count, "too {}", "many");
         }
+        fn asserts_on_another_thread(cluster, a) {
+            let b = cluster.node("b", serve);
+            let failing = std::thread::spawn(move || assert_eq!(ask(a, "count").unwrap(), "7"));
+            for _ in 0..50 {
+                _ = ask(b, "time");
+            }
+            failing.join().unwrap();
+        }
         fn fails_long_after_a_fault(cluster, a) {
             _ = ask(a, "write early");
             cluster.kill(a);
@@ -174,6 +182,11 @@ fn without_a_subject_the_narrative_shows_what_a_fault_has_interrupted() {
 }
 
 #[test]
+fn the_narrative_starts_from_the_last_request_of_the_failing_thread() {
+    assert_contains(&narrative_of("asserts_on_another_thread"), &["sends `count` to a", "a answers", "--node a"]);
+}
+
+#[test]
 fn a_misuse_is_an_error_at_its_line() {
     for (name, error) in [
         ("boots_twice", "expected `a` to be down"),
@@ -208,7 +221,7 @@ fn a_violation_or_an_unexercised_declaration_fails_the_test() {
 #[test]
 fn the_faults_of_a_swarm_are_frozen_shrunk_and_explained() {
     let report = failure_of("loses_a_write", &[("DST_SEEDS", "40")]);
-    assert_contains(&report, &["not linearizable"]);
+    assert_contains(&report, &["not linearizable", "s swarm-"]);
 
     // The frozen file repeats the run.
     let run = replay_arguments(&report);

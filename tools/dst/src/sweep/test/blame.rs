@@ -17,8 +17,8 @@ use super::runs::{Runs, certain_failure, failure_of, has_bug, has_stall};
 use super::suite::{Case, LONGEST_PREEMPTION, STALL};
 use crate::analysis::work::is_presumed_deadlock;
 use crate::base::exit::BadScenarios;
-use crate::base::files;
 use crate::base::output::{self, Destination};
+use crate::base::{files, text};
 use crate::catalog::scenarios;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::death;
@@ -257,6 +257,10 @@ impl Needs {
     fn notes(&self, case: Case<'_>, report: &Report, depends_on_seed: bool) -> Vec<String> {
         let programs = &report.programs;
         let mut notes = Vec::new();
+        // The explanation of a failure at a fault point begins with its fault.
+        if !report.faults.is_empty() && programs.fault_points.is_none() {
+            notes.push(describe_faults(&report.faults));
+        }
         if let Some(stall) = self.stall {
             let stalled = programs.preemptions.iter().find(|preemption| preemption.lasts == stall);
             let place = stalled.map_or(String::new(), |preemption| format!(" at {}", preemption.at));
@@ -273,7 +277,7 @@ impl Needs {
                 tests.join(", ")
             )),
         }
-        let can_shrink = self.stall.is_none() && programs.fault_points.is_none();
+        let can_shrink = self.stall.is_none() && report.faults.is_empty() && programs.fault_points.is_none();
         if depends_on_seed && programs.preemptions.len() > 1 && can_shrink {
             notes.push("`shrink` in place of `replay` finds the preemptions that the failure needs".to_owned());
         }
@@ -294,4 +298,12 @@ impl Needs {
 fn has_delayed_loopback(task: &Task<'_>, report: &Report) -> bool {
     let is_delayed = task.scenario.plan(report.seed).is_ok_and(|plan| plan.network.get_ref().delay_loopback);
     is_delayed && report.counters.contains_key("tcp.connections")
+}
+
+/// Counts the faults of a run, and lists the last ones.
+fn describe_faults(faults: &[String]) -> String {
+    const LISTED: usize = 5;
+    let (earlier, last) = faults.split_at(faults.len().saturating_sub(LISTED));
+    let ending = if earlier.is_empty() { "" } else { ", ending with" };
+    format!("this run has {}{ending}:\n  {}", text::count(faults.len() as u64, "fault"), last.join("\n  "))
 }

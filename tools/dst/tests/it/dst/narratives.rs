@@ -164,6 +164,59 @@ fn narrative(faults: &str) -> String {
     explain(&tempfile::tempdir().unwrap(), faults, "--text")
 }
 
+/// Two servers that send each other numbered heartbeats, and never answer their client.
+struct Stuck;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Beat {
+    Alive { round: u64 },
+}
+
+impl rpc::Service for Stuck {
+    type Request = Beat;
+    type Reply = ();
+}
+
+impl System for Stuck {
+    type Params = NoArgs;
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("stuck", "Answers nobody.").role("server", beat).client_role("client");
+        m.ops::<Op>().event::<Started>().workload("wait", wait);
+    }
+    fn build(&self, _: &NoArgs, cluster: &mut Topology) {
+        cluster.nodes("server", 2).nodes("client", 1);
+    }
+}
+
+async fn beat(_: Rc<NoArgs>) {
+    observe!(Started {});
+    let peer = node::lookup(if node::this().index() == 0 { "server-1" } else { "server-0" }).unwrap().port(2);
+    for round in 0.. {
+        _ = rpc::call::<Stuck>(peer, &Beat::Alive { round }, Duration::from_millis(100)).await;
+    }
+}
+
+async fn wait(cx: Client<NoArgs>, _: NoArgs) {
+    let _read = cx.invoke(Op::Read);
+    loop {
+        send("server-0", Request::Ping).await;
+    }
+}
+
+#[test]
+fn a_stuck_system_shows_what_each_server_has_reported_and_keeps_sending() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("stuck.toml");
+    fs::write(&file, "system.name = 'stuck'\nrun.main = '1s'\nworkload = [{ name = 'wait' }]").unwrap();
+    let explain = format!("explain {} 1 --text", file.display());
+    let narrative = dst_of(&[Box::new(Stuck)], &explain).expect(Exit::Passed).out;
+    for server in ["server-0", "server-1"] {
+        assert_in_order(&narrative, &[&format!("{server} reports shelf.started"), &format!("{server} sends Alive")]);
+    }
+    assert!(narrative.matches("Alive").count() <= 4, "{narrative}");
+    assert!(narrative.matches("Ping").count() <= 2, "{narrative}");
+}
+
 /// The fault that holds up the request for `a` until 600 ms, while later requests pass it.
 const DELAY: &str =
     "{ at = '95ms', for = '10ms', do.link = { from = 'client', to = 'server', set.latency.constant = '500ms' } }";

@@ -6,6 +6,7 @@ use seedbed::history::Line;
 use seedbed::trace::Record;
 use seedbed::{Addr, Failure};
 
+use super::assertion::Assertion;
 use super::disturbances::{self, Disturbance};
 use super::routine::Routine;
 use super::subjects::Subjects;
@@ -42,6 +43,8 @@ pub(super) struct Facts<'a> {
     pub disturbances: BTreeMap<usize, Disturbance>,
     /// The operations that the failure is about, the most important first.
     pub cited: Vec<usize>,
+    /// The last request of the thread that has failed a cluster test.
+    pub assertion: Option<Assertion<'a>>,
     /// The keys, shards or transactions that the failure is about.
     pub subjects: Subjects,
     /// The traffic that has nothing to do with them.
@@ -71,6 +74,7 @@ impl<'a> Facts<'a> {
             unobservable: disturbances::unobservable(&run.records[..failure_event]),
             disturbances: BTreeMap::new(),
             cited: Vec::new(),
+            assertion: None,
             subjects: Subjects::default(),
             routine: Routine::default(),
             trail: BTreeMap::new(),
@@ -83,8 +87,10 @@ impl<'a> Facts<'a> {
         facts.routine = Routine::find(&facts);
         facts.trail = trail::find(&facts);
 
-        let exchanged = facts.cited.iter().flat_map(|&op| exchange::requests_and_replies(run, &history[op])).collect();
-        Some(Facts { exchanged, ..facts })
+        facts.exchanged =
+            facts.cited.iter().flat_map(|&op| exchange::requests_and_replies(run, &history[op])).collect();
+        facts.assertion = Assertion::find(&facts);
+        Some(facts)
     }
 
     /// The events before the failure with their records, the earliest first.
@@ -133,10 +139,14 @@ impl<'a> Facts<'a> {
         record.node.as_deref().is_some_and(|node| self.clients.contains(node))
     }
 
-    /// When the trouble began: at the missed write, or else at the earliest operation that the failure is about.
+    /// When the trouble began: at the missed write, at the request before a failed assertion, or else at the earliest
+    /// operation that the failure is about.
     pub(super) fn damaged_ns(&self) -> u64 {
         if let Some(damage) = &self.damage {
             return self.history[damage.main_write].invoked_ns;
+        }
+        if let Some(assertion) = &self.assertion {
+            return self.run.records[assertion.request].at_ns;
         }
         self.cited.iter().map(|&op| self.history[op].invoked_ns).min().unwrap_or(self.failure.at_ns)
     }

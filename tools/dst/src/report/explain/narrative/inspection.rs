@@ -70,6 +70,9 @@ fn choose<'a>(facts: &Facts<'a>, application: Option<&Application<'a>>, timeline
 
 /// The server that has answered the most important cited operation, or else the last server that was asked.
 pub(super) fn server_of_failing_operation<'a>(facts: &Facts<'a>) -> Option<&'a str> {
+    if let Some(assertion) = &facts.assertion {
+        return Some(assertion.server);
+    }
     let op = *facts.cited.first()?;
     let operation = &facts.history[op];
     if let Some(server) = exchange::replying_server(facts.run, operation) {
@@ -124,7 +127,8 @@ fn inspect_power_loss<'a>(facts: &Facts<'a>, loss: &'a Record) -> Option<Inspect
 fn inspect_last_request<'a>(facts: &Facts<'a>, server: &'a str) -> Option<Inspection<'a>> {
     let op = *facts.cited.first()?;
     let records = exchange::client_records(facts.run, &facts.history[op]);
-    let (_, request) = records.into_iter().rfind(|(_, record)| sends_data(record))?;
+    let (last, _) = records.into_iter().rfind(|(_, record)| sends_data(record))?;
+    let request = &facts.run.records[facts.assertion.as_ref().map_or(last, |assertion| assertion.request)];
     let purpose = "open a shell just before the last request";
     Some(Inspection { purpose, at_ns: request.at_ns, node: server, look: Look::Shell })
 }

@@ -8,6 +8,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `facts`, `cited`, `disturbances` | the input of the rules: the failure, its operations, lost and late messages |
+//! | `assertion` | the last request of the thread whose assertion has failed a cluster test |
 //! | `subjects`, `routine` | the history of what the failure is about, and the traffic that is unrelated to it |
 //! | `selection` | the order of the rules, and the number of sentences that each may add |
 //! | `groups` | similar events and repeated messages, which share a sentence |
@@ -22,6 +23,7 @@
 
 mod addresses;
 mod application;
+mod assertion;
 mod call_sentences;
 mod calls;
 mod cited;

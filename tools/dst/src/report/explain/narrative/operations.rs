@@ -4,6 +4,7 @@
 //! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
 //! and each group becomes one sentence.
 
+use check::sort;
 use seedbed::history::Line;
 use seedbed::trace::{Kind, Payload};
 
@@ -85,6 +86,12 @@ fn latest_messages(facts: &Facts<'_>, op: usize) -> Vec<Group> {
         // Retries are counted in the sentence of the first try, which may be the one that took effect.
         groups.iter_mut().for_each(|group| group.reverse());
         return groups;
+    }
+
+    if let Some(assertion) = &facts.assertion {
+        // The other threads have gone on after the panic. The failing thread's server matters most.
+        exchanged.retain(|message| message.event < assertion.panic);
+        sort::by_key(&mut exchanged, |message| (message.server == Some(assertion.server), message.event));
     }
 
     // Only their contents tell the requests of a client's concurrent operations apart.

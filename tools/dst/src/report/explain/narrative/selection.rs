@@ -14,6 +14,7 @@ use toolchains::test::MARKS;
 use toolchains::test::suite::is_suite_failure;
 
 use super::application::Application;
+use super::assertion::Assertion;
 use super::facts::Facts;
 use super::faults::FEW_FAULTS;
 use super::groups::{Group, fold_repetitions, singletons};
@@ -67,10 +68,12 @@ impl Selection<'_, '_> {
         let is_shrunk = facts.faults().count() <= if facts.run.may_be_shrunk { MAX_SHRUNK_FAULTS } else { FEW_FAULTS };
         self.add_up_to(if is_shrunk { MAX_SHRUNK_FAULTS } else { NEAREST_FAULTS }, faults::injected(facts));
         self.add_up_to(2, faults::last_restart(facts));
+        self.add_up_to(3, singletons(facts.assertion.iter().flat_map(Assertion::events)));
         // The other faults share a line for each kind, unless another rule has selected them by then.
         let unselected = |selection: &Self| faults::by_kind(facts, |event| !selection.covered.contains(&event));
         let reserved = unselected(self).len().min(self.capacity / 2);
         self.capacity -= reserved;
+        self.add_up_to(NEAREST_FAULTS, threads::holds(facts));
         self.add_up_to(threads::FEW_PREEMPTIONS, threads::preemptions(facts));
         if is_shrunk {
             self.add_effects_of_faults(3);
@@ -219,6 +222,7 @@ impl Selection<'_, '_> {
         let mut consequences = faults::consequences(facts);
         consequences.retain(|group| facts.run.records[group[0]].kind != Kind::Fault);
         self.add_up_to(2, consequences);
+        self.add_up_to(2, threads::holds(facts));
         self.add_up_to(2, threads::preemptions(facts));
         if !is_suite_failure(&facts.failure.kind) {
             self.add_up_to(6, logs::last_lines(facts));
