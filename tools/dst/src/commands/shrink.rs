@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
+use seedbed::fs::FileSystem;
 
 use crate::analysis::shrink::smallest;
 use crate::base::cpu;
@@ -13,7 +14,7 @@ use crate::base::output::{Destination, Kind};
 use crate::catalog::registry::Registry;
 use crate::catalog::saved;
 use crate::commands::console::Console;
-use crate::commands::flags::{Parallel, RunArgs, duration};
+use crate::commands::flags::{Parallel, RunArgs, duration, named};
 use crate::commands::origin::Origin;
 use crate::exec::worker::Workers;
 use crate::report::shrink::Output;
@@ -30,6 +31,9 @@ pub(crate) struct ShrinkArgs {
     /// Allow --output to overwrite an existing file
     #[arg(long, requires = "output")]
     pub force: bool,
+    /// Simulate this file system instead of the scenario's `[disk] model`, as the replay command does
+    #[arg(long, value_name = "NAME", value_parser = named(&FileSystem::ALL, FileSystem::name))]
+    pub file_system: Option<FileSystem>,
     /// The maximum number of candidate scenarios to run [default: 400; 600 for a run with more than five faults, and up
     /// to 8000 if it is native and short; 2000 for a short run with a race]
     #[arg(long = "max-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -76,11 +80,14 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
     let destination = args.output.as_deref().map(|file| Destination::check_or_force(file, Kind::Record, args.force));
     let destination = destination.transpose()?;
     let origin = Origin::resolve(&args.run, registry, console)?;
-    let subject = &origin.subject;
     let batch = args.parallel.batch(workers, console).interruptible()?;
 
     let cpu_before = cpu::used();
-    let failing = origin.failing(&batch, console)?;
+    let (subject, failing) = match args.file_system {
+        Some(model) => origin.failing_on(model, &batch, console)?,
+        None => (origin.subject.clone(), origin.failing(&batch, console)?),
+    };
+    let subject = &subject;
     let (original, shrunk) = smallest(failing, subject, &batch, args.runs, args.time)?;
     batch.end_idle_workers();
     let cpu = cpu::used().saturating_sub(cpu_before);

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use seedbed::Report;
+use seedbed::fs::FileSystem;
 use seedbed::host::Fallback;
 use seedbed::scenario::{Draft, Replay, Source};
 use toolchains::test::variables::RUST_LOG;
@@ -41,6 +42,7 @@ use crate::commands::flags::RunArgs;
 use crate::exec::batch::Batch;
 use crate::exec::recording::{RecordOptions, Recording};
 use crate::exec::subject::RunSubject;
+use crate::exec::worker::task::Task;
 use crate::report::bundle::SCENARIO;
 
 /// The run that a command names.
@@ -202,6 +204,45 @@ impl<'a> Origin<'a> {
         let report = FailingRun::freeze(&task, self.seed, batch)?;
         self.compare(&report, console);
         FailingRun::of_report(&task, report)
+    }
+
+    /// Makes the run on another file system, where it must fail. Also returns the frozen scenario, which has that file
+    /// system.
+    ///
+    /// # Errors
+    ///
+    /// As [`FailingRun::of`].
+    pub(crate) fn failing_on(
+        &self,
+        model: FileSystem,
+        batch: &Batch,
+        console: &Console,
+    ) -> Result<(RunSubject<'a>, FailingRun)> {
+        self.require_choice_of_file_system()?;
+        let task = Task { model: Some(model), ..self.subject.task() };
+        let report = FailingRun::freeze(&task, self.seed, batch)?;
+        self.compare_variant(Variant { file_system: Some(model), reseed: None }, &report, console);
+        let failing = FailingRun::of_report(&task, report)?;
+
+        let draft = Draft::new(Source::new(self.subject.loaded.scenario.path(), &failing.frozen.to_string()));
+        let loaded = scenarios::load_derived(&draft, self.subject.loaded.clone()).map_err(BadScenarios::from)?;
+        Ok((RunSubject { loaded, planted: self.subject.planted.clone() }, failing))
+    }
+
+    /// Checks that `--file-system` can apply to this run.
+    ///
+    /// # Errors
+    ///
+    /// If the run is that of a fault point.
+    pub(crate) fn require_choice_of_file_system(&self) -> Result<()> {
+        let plan = self.subject.loaded.plan(self.seed).map_err(BadScenarios::from)?;
+        if plan.system_params().get("fault_points") == Some(&true.into()) {
+            return Err(BadInput::error(
+                "--file-system would give this seed another fault point, since the crash states differ",
+                "call `Cluster::file_system` in the test, and run it again",
+            ));
+        }
+        Ok(())
     }
 
     /// Makes the run, and keeps its events.

@@ -219,11 +219,8 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         }
         isolation::begin();
     }
-    if args.file_system.is_some() && plan.system_params().get("fault_points") == Some(&true.into()) {
-        return Err(BadInput::error(
-            "--file-system would give this seed another fault point, since the crash states differ",
-            "call `Cluster::file_system` in the test, and run it again",
-        ));
+    if args.file_system.is_some() {
+        origin.require_choice_of_file_system()?;
     }
     let nodes = recording::nodes(subject.loaded.entry.system, &plan)?;
     // A cluster test creates its nodes while it runs, so their names cannot be checked in advance.
