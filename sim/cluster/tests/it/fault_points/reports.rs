@@ -92,6 +92,18 @@ fn a_retest_tries_the_saved_point_first_whatever_its_number() {
 }
 
 #[test]
+fn a_retest_names_a_kind_of_point_that_is_gone() {
+    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/lost_site.toml");
+    let run = replay_arguments(&failure("ignores_write_errors", &[("DST_SEEDS", "1")]));
+    dst(&format!("replay {run} --keep {file} --force"), BUG_FOUND);
+
+    // This stands for an edit after which the marked part no longer renames a file.
+    let text = std::fs::read_to_string(file).unwrap();
+    std::fs::write(file, text.replace("\nsites = [", "\nsites = [\"rename\", ")).unwrap();
+    assert_contains(&dst(&format!("retest {file} --for 2s --json"), BUG_FOUND), &[r#""missing_sites":["rename"]"#]);
+}
+
+#[test]
 fn a_swarm_cancels_futures_and_says_if_it_disturbs_hardly_any_run() {
     let report = failure("is_cancelled_by_a_swarm", &[("DST_SEEDS", "10")]);
     assert_contains(&dst(&format!("replay {}", replay_arguments(&report)), BUG_FOUND), &["cancel the future of"]);

@@ -47,6 +47,8 @@ mod programs;
 mod races;
 mod resumption;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod retest;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod saved;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod shipping;

@@ -33,12 +33,12 @@ do.kill = "server"
 "#;
 
 /// A test that fails with half of the seeds.
-const FLAKY: &str = "[ $(od -An -N1 -tu1 /dev/urandom) -lt 128 ]";
+pub(super) const FLAKY: &str = "[ $(od -An -N1 -tu1 /dev/urandom) -lt 128 ]";
 
 const OTHER_RUN: &str = "NOT THE SAME RUN";
 
 /// A project, and a store of its own outside of it.
-struct Checkout {
+pub(super) struct Checkout {
     files: Project,
     cache: TempDir,
 }
@@ -52,7 +52,7 @@ impl Deref for Checkout {
 }
 
 impl Checkout {
-    fn new() -> Checkout {
+    pub(super) fn new() -> Checkout {
         let files = misbehaving();
         for (name, text) in [("serve", SERVER), ("app.toml", SCENARIO), ("flaky", FLAKY)] {
             files.write(name, text);
@@ -60,7 +60,7 @@ impl Checkout {
         Checkout::of(files, tempfile::tempdir().unwrap())
     }
 
-    fn of(files: Project, cache: TempDir) -> Checkout {
+    pub(super) fn of(files: Project, cache: TempDir) -> Checkout {
         let files = files.with_env("DST_STORE", cache.path().join("store"));
         Checkout { files, cache }.with_store_limit("1GiB")
     }
@@ -84,7 +84,7 @@ impl Checkout {
 
     /// The arguments of the replay line that a failing command prints.
     #[track_caller]
-    fn failure_of(&self, line: &str) -> String {
+    pub(super) fn failure_of(&self, line: &str) -> String {
         let out = self.dst(line).expect(Exit::BugFound).out;
         let (_, arguments) = out.split_once("dst replay ").unwrap();
         arguments.lines().next().unwrap().to_owned()
@@ -248,6 +248,10 @@ fn the_line_for_another_file_system_names_a_saved_run() {
     let line = out.lines().find(|line| line.contains("--file-system")).expect(&out);
     let (_, run) = line.split_once("dst replay ").unwrap();
 
+    project.dst(&format!("shrink {run} -o small.toml --max-runs 5")).expect(Exit::Passed);
+    assert!(project.read("small.toml").contains("model = "), "the shrunk run keeps its file system");
+    project.dst("replay small.toml").expect(Exit::BugFound);
+
     project.edit("serve", "exit 3", "true");
     assert_eq!(project.replay_same(run).times_said(OTHER_RUN), 0);
     project.dst(&format!("replay {run} --current-build")).expect(Exit::Inconclusive).says(OTHER_RUN);
@@ -387,32 +391,6 @@ fn a_native_run_is_named_compared_and_retested() {
     project.dst(&format!("replay {run} --keep kept.toml")).expect(Exit::BugFound);
     project.dst("retest kept.toml").expect(Exit::BugFound);
     project.dst("retest kept.toml --no-planted --jobs 1").expect(Exit::Passed);
-}
-
-#[test]
-#[ignore = "slow: .ci/run slow"]
-fn a_shrunk_file_is_searched_first() {
-    let project = Checkout::of(scenarios(&[("s", "seeds = {}")]), tempfile::tempdir().unwrap());
-    let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
-    project.dst(&format!("shrink {run} -o small.toml")).expect(Exit::Passed);
-    let answer = project.dst("retest small.toml --no-planted --for 2s --json").expect(Exit::Passed).json().remove(0);
-    assert!(answer["passed_in_shrunk"].as_u64() >= Some(80), "{answer}");
-}
-
-#[test]
-#[ignore = "slow: .ci/run slow"]
-fn the_old_bug_gets_its_answer_beside_another_failure() {
-    let project = Checkout::new();
-    let run = project.failure_of("test --seeds 20 -- sh flaky");
-    let retest = |exit| project.dst(&format!("retest {run} --for 3s --jobs 1 --json")).expect(exit).json().remove(0);
-
-    // The bug is gone, but one seed in eight now hangs.
-    project.write("flaky", format!("{} || {{ mkfifo /tmp/pipe; read line </tmp/pipe; }}", FLAKY.replace("128", "224")));
-    let answer = retest(Exit::BugFound);
-    assert_eq!([&answer["old_bug"], &answer["verdict"]], ["fixed", "fails"], "{answer}");
-
-    project.write("dst-test.toml", format!("expect.'*'.known = [{}]", answer["failure"]["signature"]));
-    assert_eq!(retest(Exit::Passed)["verdict"], "fixed");
 }
 
 #[test]

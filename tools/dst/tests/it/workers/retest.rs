@@ -1,0 +1,82 @@
+//! The evidence that `dst retest` takes from a shrunk file, from other failures, and from the code that runs reach.
+
+use std::process::Command;
+
+use e2e::Exit;
+use serde_json::json;
+
+use super::saved::{Checkout, FLAKY};
+use super::scenarios;
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn a_shrunk_file_is_searched_first() {
+    let project = Checkout::of(scenarios(&[("s", "seeds = {}")]), tempfile::tempdir().unwrap());
+    let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
+    project.dst(&format!("shrink {run} -o small.toml")).expect(Exit::Passed);
+    let answer = project.dst("retest small.toml --no-planted --for 2s --json").expect(Exit::Passed).json().remove(0);
+    assert!(answer["passed_in_shrunk"].as_u64() >= Some(80), "{answer}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn the_old_bug_gets_its_answer_beside_another_failure() {
+    let project = Checkout::new();
+    let run = project.failure_of("test --seeds 20 -- sh flaky");
+    let retest = |exit| project.dst(&format!("retest {run} --for 3s --jobs 1 --json")).expect(exit).json().remove(0);
+
+    // The bug is gone, but one seed in eight now aborts.
+    project.write("flaky", format!("{} || kill -ABRT $$", FLAKY.replace("128", "224")));
+    let answer = retest(Exit::BugFound);
+    assert_eq!([&answer["old_bug"], &answer["verdict"]], ["fixed", "fails"], "{answer}");
+
+    project.write("dst-test.toml", format!("expect.'*'.known = [{}]", answer["failure"]["signature"]));
+    assert_eq!(retest(Exit::Passed)["verdict"], "fixed");
+}
+
+/// Fails if it was paused for longer than its timeout of 200 ms.
+const IMPATIENT: &str = "
+while before=$(date +%s%3N) && sleep 0.02; do
+    [ $(($(date +%s%3N) - before)) -lt 200 ] || exit 3
+done";
+
+const PAUSE: &str = r#"
+run = { main = "1s", max_down = "all" }
+fault = [{ at = "100ms", for = "250ms", do.pause = "server" }]
+[system]
+name = "programs"
+roles.server = { command = "sh", args = ["/serve"], files."/serve".host = "serve" }
+roles.client = { command = "sh", args = ["-c", "sleep 1; echo done"], history.model = "none" }
+"#;
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn a_longer_timeout_is_no_fix() {
+    let project = Checkout::new();
+    project.write("serve", IMPATIENT);
+    project.write("pause.toml", PAUSE);
+    let run = project.failure_of("sweep pause.toml --seeds 2");
+    project.dst(&format!("shrink {run} --max-runs 20 -o small.toml")).expect(Exit::Passed);
+
+    // Neither the shrunk file nor the original scenario has so long a pause.
+    project.edit("serve", "-lt 200", "-lt 400");
+    project.dst("retest small.toml --for 20s").expect(Exit::BugFound);
+}
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn a_function_that_is_no_longer_called_is_named() {
+    let project = Checkout::new();
+    let build = |body: &str| {
+        let compact = "#[inline(never)]\nfn compact() { assert!(std::process::id() == 0) }";
+        project.write("log.rs", format!("{compact}\nfn main() {{ {body} }}\n"));
+        let rustc = Command::new("rustc").args(["-g", "log.rs"]).current_dir(project.path(".")).status();
+        assert!(rustc.unwrap().success());
+    };
+    build("compact()");
+    let run = project.failure_of("test --seeds 5 -- ./log");
+
+    build("if std::env::args().count() > 9 { compact() }");
+    let answer = project.dst(&format!("retest {run} --for 5s --json")).expect(Exit::Passed).json().remove(0);
+    assert_eq!(answer["unreached_functions"], json!(["log::compact"]));
+}
