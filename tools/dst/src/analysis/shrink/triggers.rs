@@ -61,7 +61,7 @@ pub(crate) fn necessity(judge: &Judge<'_>, case: &Case, report: &Report) -> Resu
         without.push(judge.rate(&faults::replaced_by(others).build(case), SEEDS)?);
     }
     let is_cheap = !report.has_programs() && report.events <= MAX_EVENTS_OF_CHEAP_RUN;
-    let rate = if with < SEEDS / 4 && is_cheap {
+    let rate = if with < SEEDS / 4 && is_cheap && !judge.batch.stop.is_interrupted() {
         Rate { failed: judge.rate(case, SEEDS_OF_RARE_FAILURE)?, runs: SEEDS_OF_RARE_FAILURE }
     } else {
         Rate { failed: with, runs: SEEDS }
