@@ -15,7 +15,8 @@ pub struct Acceptor {
 impl Acceptor {
     pub fn recover(directory: &Path) -> io::Result<Acceptor> {
         let (journal, records) = Journal::open(directory)?;
-        let (mut promised, mut votes) = (Ballot::default(), Votes::new());
+        let mut promised = Ballot::default();
+        let mut votes = Votes::new();
         for record in records {
             match record {
                 Record::Promised(ballot) => promised = ballot,

@@ -23,9 +23,11 @@ pub struct Journal {
 impl Journal {
     /// Opens the journal in a directory that exists, and returns its records.
     pub fn open(directory: &Path) -> io::Result<(Journal, Vec<Record>)> {
-        let (path, draft) = (directory.join("journal"), directory.join("journal.new"));
+        let path = directory.join("journal");
+        let draft = directory.join("journal.new");
         let bytes = if fs::exists(&path)? { fs::read(&path)? } else { Vec::new() };
-        let (mut records, mut end) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut end = 0;
         while let Some(body) = intact_record(&bytes[end..]) {
             records.push(decode(body)?);
             end += 8 + body.len();

@@ -69,7 +69,8 @@ pub struct Replica {
 impl Replica {
     pub fn new(id: Id, size: usize, acceptor: Acceptor, on_elected: fn(Ballot)) -> Replica {
         let (chosen, store, writers, messages, replies) = Default::default();
-        let (role, deadline) = (Role::Follower, election_deadline());
+        let role = Role::Follower;
+        let deadline = election_deadline();
         Replica { id, size, role, on_elected, chosen, store, writers, acceptor, deadline, messages, replies }
     }
 

@@ -70,7 +70,8 @@ async fn receive(stream: TcpStream, requests: mpsc::Sender<(Request, Caller)>) -
 fn link(address: SocketAddr) -> mpsc::Sender<Vec<u8>> {
     let (sender, mut queue) = mpsc::channel(64);
     tokio::spawn(async move {
-        let (mut connection, mut frames) = (None, Vec::<Vec<u8>>::new());
+        let mut connection = None;
+        let mut frames = Vec::<Vec<u8>>::new();
         while queue.recv_many(&mut frames, 64).await > 0 {
             let sent = send(connection.take(), address, std::mem::take(&mut frames).concat());
             connection = timeout(LINK_TIMEOUT, sent).await.ok().and_then(Result::ok);

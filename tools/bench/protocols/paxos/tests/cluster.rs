@@ -41,7 +41,8 @@ async fn work(id: u64, history: History<Kv>, end: Instant) {
         format!("<{id}.{serial}>")
     };
     while Instant::now() < end {
-        let (key, text) = (KEYS[random(2) as usize], next_text());
+        let key = KEYS[random(2) as usize];
+        let text = next_text();
         // A client that has forgotten the leader may meet a deposed one.
         if random(3) == 0 {
             client.turn_to(random(3) as Id);

@@ -81,7 +81,8 @@ async fn save_view(view: u64) -> io::Result<()> {
 async fn client(cx: Client<Params>, _: NoArgs) {
     let mut inbox = rpc::Server::<Protocol>::bind(PORT).expect("nothing else has the port");
     let servers = node::of_role("server");
-    let (mut known_view, mut number) = (0, 0);
+    let mut known_view = 0;
+    let mut number = 0;
     while cx.running() {
         number += 1;
         let key = format!("k{}", rand::below(cx.params.keys));

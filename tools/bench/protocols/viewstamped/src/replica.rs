@@ -126,7 +126,9 @@ impl Replica {
 
     /// Notices timeouts, and repeats the messages that may have been lost, which the paper leaves implicit.
     pub fn on_tick(&mut self) {
-        let (view, commit, replica) = (self.view, self.commit, self.me);
+        let view = self.view;
+        let commit = self.commit;
+        let replica = self.me;
         match self.status {
             Status::Recovering => self.broadcast(Message::Recovery { view, nonce: self.nonce, replica }),
             // The last entry is enough, because a backup that lacks earlier ones asks for them.
@@ -251,7 +253,10 @@ impl Replica {
         if self.view_changers.len() < self.f() {
             return;
         }
-        let (view, last_normal, replica, state) = (self.view, self.last_normal, self.me, self.state());
+        let view = self.view;
+        let last_normal = self.last_normal;
+        let replica = self.me;
+        let state = self.state();
         if self.is_primary() {
             self.on_do_view_change(view, last_normal, replica, state);
         } else {
