@@ -94,7 +94,8 @@ fn a_retest_tries_the_saved_point_first_whatever_its_number() {
 #[test]
 fn a_retest_names_a_kind_of_point_that_is_gone() {
     let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/lost_site.toml");
-    let run = replay_arguments(&failure("ignores_write_errors", &[("DST_SEEDS", "1")]));
+    let report = failure("ignores_write_errors", &[("DST_SEEDS", "1")]);
+    let run = replay_arguments(&report);
     dst(&format!("replay {run} --keep {file} --force"), BUG_FOUND);
 
     // This stands for an edit after which the marked part no longer renames a file.

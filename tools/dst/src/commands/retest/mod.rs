@@ -93,9 +93,9 @@ pub(crate) struct RetestArgs {
 
 const EXAMPLES: &str = "\
 Almost any edit makes a seed produce a different run, which may pass although the bug is still there. So this command \
-first tries the seed on the current code, then other seeds of a shrunk file, and then further seeds of the scenario in which the bug was found. Their \
-number follows from how often the bug occurred, and the search lasts at least ten seconds. If few failures are known, \
-it measures that rate with the saved inputs.
+first tries the seed on the current code, then other seeds of a shrunk file, and then further seeds of the scenario in \
+which the bug was found. Their number follows from how often the bug occurred, and the search lasts at least ten \
+seconds. If few failures are known, it measures that rate with the saved inputs.
 
 Examples:
   # take the replay command that the sweep printed, and replace `replay` with `retest`

@@ -56,7 +56,7 @@ fn a_longer_timeout_is_no_fix() {
     project.write("serve", IMPATIENT);
     project.write("pause.toml", PAUSE);
     let run = project.failure_of("sweep pause.toml --seeds 2");
-    project.dst(&format!("shrink {run} --max-runs 20 -o small.toml")).expect(Exit::Passed);
+    project.dst(&format!("shrink {run} -o small.toml")).expect(Exit::Passed);
 
     // Neither the shrunk file nor the original scenario has so long a pause.
     project.edit("serve", "-lt 200", "-lt 400");
