@@ -31,7 +31,7 @@ pub(crate) struct ShrinkArgs {
     /// Allow --output to overwrite an existing file
     #[arg(long, requires = "output")]
     pub force: bool,
-    /// Simulate this file system instead of the scenario's `[disk] model`, as the replay command does
+    /// Simulate this file system instead of the scenario's `[disk] model`
     #[arg(long, value_name = "NAME", value_parser = named(&FileSystem::ALL, FileSystem::name))]
     pub file_system: Option<FileSystem>,
     /// The maximum number of candidate scenarios to run [default: 400; 600 for a run with more than five faults, and up

@@ -81,6 +81,20 @@ def loses_update_of_existing_key(*_):
         redis(f"SET total {int(total or redis('MGET total') or 0) + 1}")
 
 
+def renames_with_old_credit(method, guest):
+    if method == "POST":
+        redis(f"HINCRBY guest:{guest} credit 5")
+    else:
+        credit = redis(f"HGET guest:{guest} credit") or 0
+        redis(f"HSET guest:{guest} name new credit {credit}")
+
+
+def credits_only_named_guest(method, guest):
+    if method == "POST" and not redis(f"HGET guest:{guest} name"):
+        return 422
+    renames_with_old_credit(method, guest)
+
+
 def increments(*_):
     redis("INCR total")
 

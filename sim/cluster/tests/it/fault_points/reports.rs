@@ -98,10 +98,10 @@ fn a_retest_names_a_kind_of_point_that_is_gone() {
     let run = replay_arguments(&report);
     dst(&format!("replay {run} --keep {file} --force"), BUG_FOUND);
 
-    // This stands for an edit after which the marked part no longer renames a file.
+    // This stands for an edit after which the marked part no longer removes a file.
     let text = std::fs::read_to_string(file).unwrap();
-    std::fs::write(file, text.replace("\nsites = [", "\nsites = [\"rename\", ")).unwrap();
-    assert_contains(&dst(&format!("retest {file} --for 2s --json"), BUG_FOUND), &[r#""missing_sites":["rename"]"#]);
+    std::fs::write(file, text.replace("\nsites = [", "\nsites = [\"unlink\", ")).unwrap();
+    assert_contains(&dst(&format!("retest {file} --for 2s --json"), BUG_FOUND), &[r#""missing_sites":["unlink"]"#]);
 }
 
 #[test]

@@ -210,8 +210,8 @@ fn a_stuck_system_shows_what_each_server_has_reported_and_keeps_sending() {
     fs::write(&file, "system.name = 'stuck'\nrun.main = '1s'\nworkload = [{ name = 'wait' }]").unwrap();
     let explain = format!("explain {} 1 --text", file.display());
     let narrative = dst_of(&[Box::new(Stuck)], &explain).expect(Exit::Passed).out;
-    for server in ["server-0", "server-1"] {
-        assert_in_order(&narrative, &[&format!("{server} reports shelf.started"), &format!("{server} sends Alive")]);
+    for (server, peer) in [("server-0", "server-1"), ("server-1", "server-0")] {
+        assert_in_order(&narrative, &[&format!("{server} reports shelf.started"), &format!("159 }} to {peer}")]);
     }
     assert!(narrative.matches("Alive").count() <= 4, "{narrative}");
     assert!(narrative.matches("Ping").count() <= 2, "{narrative}");

@@ -135,12 +135,14 @@ fn a_preemption_holds_one_thread_while_the_others_go_on() {
     // The server has a thread for each connection, which holds no lock when it replies.
     let preempted = trace_with_fault_at_reply("preempt");
     assert!(client_events_during_fault(&preempted) > 20, "{preempted}");
-    assert_has(&preempted, &[" is held ", "(after "]);
+    assert_has(&preempted, &[" is held ", "(before sendto)"]);
 
     // Without a trigger, it takes the next thread that completes a system call.
-    let out =
-        dst_on(&format!("{STORE}[[fault]]\nat = '0s'\nfor = '90ms'\ndo.preempt = 'server'"), "replay FILE 1 --json");
-    assert_eq!(out.expect(Exit::Passed).last()["counters"]["cpu.preempted"], 1);
+    let timed = format!("{STORE}[[fault]]\nat = '0s'\nfor = '90ms'\ndo.preempt = 'server'");
+    assert_eq!(dst_on(&timed, "replay FILE 1 --json").expect(Exit::Passed).last()["counters"]["cpu.preempted"], 1);
+
+    let too_slow = format!("{timed}\n[[expect.window]]\nthroughput.min = 1e9");
+    dst_on(&too_slow, "explain FILE 1 --text").expect(Exit::Passed).prints(" is held ");
 }
 
 /// The duration of the slowest operation in a run with this rule.

@@ -104,6 +104,19 @@ fn a_lost_update_is_reported_explained_side_by_side_and_retested() {
 
 #[test]
 #[ignore = "needs Redis and Python: .ci/run applications"]
+fn an_edit_that_only_makes_some_pairs_impossible_is_no_fix() {
+    let requests = "PUT 1, PUT 2, POST 1, PUT 3, POST 3";
+    let project = bookings("renames_with_old_credit", requests, "");
+    let summary = sweep(&project, "40 --fail-fast", Exit::BugFound);
+    let run = summary["failures"][0]["replay"].as_str().unwrap().rsplit(' ').next().unwrap();
+
+    // A credit can no longer overtake the first renaming, but it would still race with a second one.
+    write_bookings(&project, "credits_only_named_guest", requests, "");
+    project.dst(&format!("retest a.toml {run}")).expect(Exit::Inconclusive).prints("can no longer be tried");
+}
+
+#[test]
+#[ignore = "needs Redis and Python: .ci/run applications"]
 fn the_first_tier_has_a_write_again_if_it_follows_another_statement() {
     let project = bookings("loses_update_of_existing_key", "POST 1,POST 1", "");
     project.dst("sweep a.toml").expect(Exit::BugFound).prints("race:POST /book/*:total");

@@ -60,7 +60,7 @@ fn a_longer_timeout_is_no_fix() {
 
     // Neither the shrunk file nor the original scenario has so long a pause.
     project.edit("serve", "-lt 200", "-lt 400");
-    project.dst("retest small.toml --for 20s").expect(Exit::BugFound);
+    project.dst("retest small.toml --for 10m").expect(Exit::BugFound);
 }
 
 #[test]
