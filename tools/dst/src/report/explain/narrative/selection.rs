@@ -129,10 +129,7 @@ impl Selection<'_, '_> {
         let emitted = facts.latest_events(|record| record.event().is_some_and(|event| is_emitted(&event.name)));
         self.add_up_to(5, singletons(emitted));
         self.add_up_to(8, responses::handling(facts, &self.leads()));
-        self.add_up_to(8, interruptions::around_faults(facts));
-        self.add_up_to(4, logs::cluster_output(facts));
-        self.add_up_to(12, interruptions::around_faults(facts));
-        self.add_up_to(8, logs::cluster_output(facts));
+        self.add_up_to(12, logs::cluster_output(facts));
         let has_lead = facts.faults().next().is_some() && !facts.has_witnesses();
         self.add_up_to(if has_lead { 4 } else { 12 }, operations::exchanges(facts));
     }
