@@ -224,7 +224,7 @@ pub struct Explanation {
     pub missed: Option<Missed>,
     /// Otherwise, a write that was reported as failed, if its effect would make that operation legal.
     #[serde(default)]
-    pub failed_write: Option<Step>,
+    pub failed_write: Option<Box<Step>>,
 }
 
 /// One operation of an [`Explanation`].

@@ -251,7 +251,7 @@ impl Illegal {
             operations: shown.chain(kept_out).collect(),
             state: shorten(&self.state),
             missed: self.missed.clone(),
-            failed_write: self.failed_write.map(|index| step(index, true)),
+            failed_write: self.failed_write.map(|index| Box::new(step(index, true))),
         }
     }
 }
@@ -289,7 +289,7 @@ fn narrate(data: &Explanation, time: &dyn Fn(u64) -> String) -> String {
     if *unplaced > SHOWN_UNPLACED {
         lines.push(format!("  ... {} more", unplaced - SHOWN_UNPLACED));
     }
-    if let Some(Step { client, input, invoked_ns, .. }) = &data.failed_write {
+    if let Some(Step { client, input, invoked_ns, .. }) = data.failed_write.as_deref() {
         let invoked = time(*invoked_ns);
         lines.push(format!("{client} {input}, invoked at {invoked}, was reported as failed, but would explain this"));
     }

@@ -97,7 +97,7 @@ impl Seeds {
 ///
 /// If a run cannot be made.
 pub(crate) fn like_saved(subject: &RunSubject<'_>, bug: &Replay, seed: u64, batch: &Batch) -> Result<u64> {
-    let Some(point) = bug.point.as_ref().filter(|_| seed % SEEDS_PER_BASELINE > 0) else { return Ok(seed) };
+    let Some(point) = bug.point.as_ref().filter(|_| !seed.is_multiple_of(SEEDS_PER_BASELINE)) else { return Ok(seed) };
     let baseline = seed - seed % SEEDS_PER_BASELINE;
     let listed = report_of(subject, baseline, batch)?.and_then(|report| report.programs.fault_points);
     let names = listed.map(|listed| listed.names).unwrap_or_default();

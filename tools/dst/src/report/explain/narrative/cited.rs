@@ -63,7 +63,7 @@ fn from_linearization(facts: &Facts<'_>, explanation: &Explanation) -> Vec<usize
     let mut cited = Vec::new();
     if facts.damage.is_none() {
         cited.extend(illegal.into_iter().filter_map(find).take(MAX_ILLEGAL));
-        cited.extend(explanation.failed_write.as_ref().and_then(find));
+        cited.extend(explanation.failed_write.as_deref().and_then(find));
         let latest_changes = chunks.iter().rev().map(|chunk| chunk[0]);
         cited.extend(latest_changes.filter_map(find).take(MAX_STATE_CHANGES));
     }
