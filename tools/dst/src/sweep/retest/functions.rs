@@ -15,6 +15,10 @@ use crate::exec::subject::RunSubject;
 use crate::exec::worker::{Run, RunResult, Side};
 use crate::sweep::code_coverage::ExecutableCoverage;
 
+/// The crates in which a panic is reported. Only a failing run reaches that code, which says nothing about the edit.
+/// Without debug information, only its name tells such a function from the user's own.
+const RUNTIME_CRATES: [&str; 5] = ["__rustc", "alloc", "core", "seedbed_test", "std"];
+
 /// The code that some runs have reached.
 pub(crate) struct Reached {
     code: ReachedCode,
@@ -60,6 +64,13 @@ impl Reached {
             let functions = ExecutableCoverage::new(String::new(), &map, blocks).by_function.into_iter();
             names.extend(functions.filter(|it| it.entered && it.is_named && it.is_own).map(|it| it.name));
         }
+        names.retain(|name| !is_in_runtime(name));
         Ok(names)
     }
+}
+
+/// Whether the first path in a name such as `<&str as core::fmt::Display>::fmt` is in one of the [`RUNTIME_CRATES`].
+fn is_in_runtime(function: &str) -> bool {
+    let Some((start, _)) = function.split_once("::") else { return function == "rust_eh_personality" };
+    start.rsplit(['<', '&', ' ']).next().is_some_and(|name| RUNTIME_CRATES.contains(&name))
 }
