@@ -50,10 +50,12 @@ pub(crate) fn search<'a>(
         return Ok(None);
     }
     let text = ScenarioFile::read(file.loaded.scenario.path(), file.loaded.scenario.source())?;
-    let bug = &Replay { faults: fault_names(&text), ..bug.clone() };
 
     let mut passed = 0;
     for percent in STRETCHES {
+        // A stretch that does not fit the code may miss the target of a fault, even if the code is unchanged.
+        let faults = if percent == 100 { fault_names(&text) } else { Vec::new() };
+        let bug = &Replay { faults, ..bug.clone() };
         let subject = stretched(file, text.clone(), percent)?;
         let seeds = &Seeds::for_bug(&subject, bug, batch)?;
         // Shrinking has removed settings that other seeds may need to pass, so other failures are ignored.

@@ -63,20 +63,54 @@ fn a_longer_timeout_is_no_fix() {
     project.dst("retest small.toml --for 10m").expect(Exit::BugFound);
 }
 
+/// The first client fails if it is paused between 300 and 400 ms, and then ends. The second outlasts the heal.
+const SHORT_WINDOW: &str = "
+[ $(uname -n) = client-0 ] || { sleep 6; echo done; exit; }
+sleep 0.3; before=$(date +%s%3N); sleep 0.1
+[ $(($(date +%s%3N) - before)) -lt 200 ] || exit 3";
+
+const PAUSE_OF_CLIENT: &str = r#"
+run = { main = "1s", max_down = "all" }
+fault = [{ at = "350ms", for = "250ms", do.pause = "client-0" }]
+[system]
+name = "programs"
+roles.server = { command = "sleep", args = ["infinity"] }
+roles.client = { count = 2, command = "sh", args = ["/work"], files."/work".host = "work", history.model = "none" }
+"#;
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn a_shrunk_file_counts_although_its_stretched_fault_comes_too_late() {
+    let project = Checkout::new();
+    project.write("work", SHORT_WINDOW);
+    project.write("pause.toml", PAUSE_OF_CLIENT);
+    let run = project.failure_of("sweep pause.toml --seeds 2");
+    // A whole search would remove the second client, and one that is cut short measures no rate.
+    project.dst(&format!("shrink {run} --max-runs 1 -o small.toml")).expect(Exit::Passed);
+    project.edit("small.toml", "[replay]", "[replay]\nshrunk_rate = [20, 20]");
+
+    project.edit("work", "exit 3", "true");
+    let answer = project.dst("retest small.toml --json").expect(Exit::Passed).json().remove(0);
+    assert!(answer["passed_in_shrunk"].is_u64(), "{answer}");
+}
+
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn a_function_that_is_no_longer_called_is_named() {
-    let project = Checkout::new();
-    let build = |body: &str| {
-        let compact = "#[inline(never)]\nfn compact() { assert!(std::process::id() == 0) }";
-        project.write("log.rs", format!("{compact}\nfn main() {{ {body} }}\n"));
-        let rustc = Command::new("rustc").args(["-g", "log.rs"]).current_dir(project.path(".")).status();
-        assert!(rustc.unwrap().success());
-    };
-    build("compact()");
-    let run = project.failure_of("test --seeds 5 -- ./log");
+    for debug_information in ["-Cdebuginfo=2", "-Cstrip=debuginfo"] {
+        let project = Checkout::new();
+        let build = |body: &str| {
+            let compact = "#[inline(never)]\nfn compact() { assert!(std::process::id() == 0) }";
+            project.write("log.rs", format!("{compact}\nfn main() {{ {body} }}\n"));
+            let rustc =
+                Command::new("rustc").args([debug_information, "log.rs"]).current_dir(project.path(".")).status();
+            assert!(rustc.unwrap().success());
+        };
+        build("compact()");
+        let run = project.failure_of("test --seeds 5 -- ./log");
 
-    build("if std::env::args().count() > 9 { compact() }");
-    let answer = project.dst(&format!("retest {run} --for 5s --json")).expect(Exit::Passed).json().remove(0);
-    assert_eq!(answer["unreached_functions"], json!(["log::compact"]));
+        build("if std::env::args().count() > 9 { compact() }");
+        let answer = project.dst(&format!("retest {run} --for 5s --json")).expect(Exit::Passed).json().remove(0);
+        assert_eq!(answer["unreached_functions"], json!(["log::compact"]), "{debug_information}");
+    }
 }
