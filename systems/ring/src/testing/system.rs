@@ -80,8 +80,9 @@ impl System for RingStore {
             drift_ppm: if params.conflicts == Conflicts::Siblings { 50_000 } else { 0 },
             ..Swarm::default()
         };
-        // One node may lose data if each write is on another one too, and no node with a copy leaves.
-        match params.spares == 0 && params.write_quorum() >= 2 {
+        // One node may lose data if each write is on another one too, and no node with a copy leaves. That node still
+        // counts for quorums, so the store must not have promised fresh reads.
+        match params.spares == 0 && params.write_quorum() >= 2 && !params.is_strict() {
             true => Swarm { corruption: "node-0".into(), actions: Some(Vec::new()), ..swarm },
             false => swarm,
         }
