@@ -26,6 +26,7 @@ enum Request {
     Store { key: String },
     Seal { key: String },
     Move { shard: u64 },
+    Vote,
     Ping,
 }
 
@@ -66,6 +67,11 @@ seedbed::event! {
     "shelf.started" => struct Started {}
 }
 
+seedbed::event! {
+    /// The server has got the vote of a restarted bystander.
+    "shelf.became_keeper" => struct BecameKeeper {}
+}
+
 #[derive(Default)]
 struct NeverSealed;
 
@@ -90,6 +96,7 @@ impl System for Shelf {
             .event::<Called>()
             .event::<Counted>()
             .event::<Started>()
+            .event::<BecameKeeper>()
             .invariant::<NeverSealed>();
         m.workload("fill", fill).action("shelf.move", move_shard);
     }
@@ -110,6 +117,7 @@ async fn server(_: Rc<NoArgs>) {
                 observe!(Stored { key });
             }
             Request::Seal { key } => observe!(Sealed { path: format!("/file-{key}"), key }),
+            Request::Vote => observe!(BecameKeeper {}),
             Request::Move { .. } | Request::Ping => {}
         }
         call.responder.send(&());
@@ -118,6 +126,9 @@ async fn server(_: Rc<NoArgs>) {
 
 async fn bystander(_: Rc<NoArgs>) {
     observe!(Started {});
+    if node::incarnation() > 1 && node::lookup("bystander-0") == Some(node::this()) {
+        send("server-0", Request::Vote).await;
+    }
     loop {
         send("bystander-0", Request::Ping).await;
     }
@@ -215,6 +226,12 @@ fn a_stuck_system_shows_what_each_server_has_reported_and_keeps_sending() {
     }
     assert!(narrative.matches("Alive").count() <= 4, "{narrative}");
     assert!(narrative.matches("Ping").count() <= 2, "{narrative}");
+}
+
+#[test]
+fn a_new_role_follows_the_last_message_that_its_node_has_received() {
+    let narrative = narrative("{ at = '505ms', do.crash_restart = 'bystander-0' }");
+    assert_in_order(&narrative, &["server-0 receives Vote from bystander-0", "server-0 becomes keeper"]);
 }
 
 /// The fault that holds up the request for `a` until 600 ms, while later requests pass it.

@@ -154,7 +154,10 @@ impl Selection<'_, '_> {
 
         // The role of a node is more relevant the more often the narrative has mentioned the node so far.
         let mentioned = Vec::from_iter(self.groups.keys().flat_map(|event| facts.nodes_of(*event)));
-        self.add_up_to(3, steps::roles(facts, |node| mentioned.iter().filter(|name| **name == node).count()));
+        let roles = steps::roles(facts, |node| mentioned.iter().filter(|name| **name == node).count());
+        let reasons = steps::preceding_messages(facts, roles.iter().flatten().copied().take(2));
+        self.add_up_to(3, roles);
+        self.add_up_to(2, reasons);
 
         self.add_up_to(6, operations::exchanges(facts));
         self.add_up_to(4, history::events(facts));

@@ -93,6 +93,17 @@ pub(super) fn causal_chain(facts: &Facts<'_>) -> Vec<Group> {
     group_and_mix(facts, related.map(|(_, event)| event).take(RECENT), 1)
 }
 
+/// The last message that the node of each event had received, such as the vote that made it the leader. The chain of
+/// causes does not lead to a message that arrived while its receiver was waiting for the disk.
+pub(super) fn preceding_messages(facts: &Facts<'_>, events: impl Iterator<Item = usize>) -> Vec<Group> {
+    let records = &facts.run.records;
+    let preceding = |event: usize| {
+        let is_received = |record: &Record| record.kind == Kind::Recv && record.node == records[event].node;
+        records[..event].iter().rposition(is_received)
+    };
+    singletons(events.filter_map(preceding).filter(|&message| is_step(facts, &records[message])))
+}
+
 /// The latest cause of an event, other than a timer. A timer has no cause itself, and so would end the chain.
 fn latest_cause(records: &[Record], event: usize) -> Option<usize> {
     let mut causes = records[event].causes.iter().map(|&cause| cause as usize);
