@@ -14,7 +14,7 @@ fn a_shrunk_file_is_searched_first() {
     let project = Checkout::of(scenarios(&[("s", "seeds = {}")]), tempfile::tempdir().unwrap());
     let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
     project.dst(&format!("shrink {run} -o small.toml")).expect(Exit::Passed);
-    let answer = project.dst("retest small.toml --no-planted --for 2s --json").expect(Exit::Passed).json().remove(0);
+    let answer = project.dst("retest small.toml --no-planted --json").expect(Exit::Passed).json().remove(0);
     assert!(answer["passed_in_shrunk"].as_u64() >= Some(80), "{answer}");
 }
 
@@ -23,7 +23,7 @@ fn a_shrunk_file_is_searched_first() {
 fn the_old_bug_gets_its_answer_beside_another_failure() {
     let project = Checkout::new();
     let run = project.failure_of("test --seeds 20 -- sh flaky");
-    let retest = |exit| project.dst(&format!("retest {run} --for 3s --jobs 1 --json")).expect(exit).json().remove(0);
+    let retest = |exit| project.dst(&format!("retest {run} --jobs 1 --json")).expect(exit).json().remove(0);
 
     // The bug is gone, but one seed in eight now aborts.
     project.write("flaky", format!("{} || kill -ABRT $$", FLAKY.replace("128", "224")));
@@ -110,7 +110,7 @@ fn a_function_that_is_no_longer_called_is_named() {
         let run = project.failure_of("test --seeds 5 -- ./log");
 
         build("if std::env::args().count() > 9 { compact() }");
-        let answer = project.dst(&format!("retest {run} --for 5s --json")).expect(Exit::Passed).json().remove(0);
+        let answer = project.dst(&format!("retest {run} --json")).expect(Exit::Passed).json().remove(0);
         assert_eq!(answer["unreached_functions"], json!(["log::compact"]), "{debug_information}");
     }
 }
