@@ -9,15 +9,22 @@ use std::process::{self, Stdio};
 use std::thread::sleep;
 use std::time::Instant;
 
-use seedbed_test::Cluster;
+use seedbed_test::{Cluster, History, Model};
 
 use crate::reports::{SUCCESS, assert_contains, failure_at, output};
-use crate::server::SECOND;
+use crate::server::{SECOND, ask, serve};
 use crate::verdicts::{command, pass, result_of};
 
 ignored! {
     fn sleeps(_: Cluster) {
         sleep(20 * SECOND);
+    }
+    fn has_a_fault_and_two_operations(cluster: Cluster) {
+        let a = cluster.node("a", serve);
+        let history = History::new(Model::Register);
+        history.write("k", "1").end(ask(a, "write 1").map(drop));
+        cluster.kill(a).heal();
+        history.read("k").end(ask(a, "read").map(Some));
     }
     // Most seeds fail at once, and the others keep `dst` busy.
     fn fails_or_goes_on(_: Cluster) {
@@ -26,6 +33,17 @@ ignored! {
             sleep(SECOND / 10_000);
         }
     }
+}
+
+#[test]
+fn a_pass_shows_its_seeds_faults_and_operations() {
+    let name = "host::has_a_fault_and_two_operations";
+    let result = result_of(command(name).env("DST_SEEDS", "3"));
+    assert_eq!([&result["runs"], &result["faults"], &result["operations"]], [3, 3, 6]);
+
+    // libtest captures what the test prints, but not this line.
+    let line = format!("{name}: passed 3 seeds, with 3 faults and 6 recorded operations\n");
+    assert_contains(&output(command(name).env("DST_SEEDS", "3"), SUCCESS), &[&line]);
 }
 
 #[test]

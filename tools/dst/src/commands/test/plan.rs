@@ -192,7 +192,9 @@ impl Execution<'_> {
         if !ran.is_empty() && ran.iter().all(|test| matches!(test.status, TestStatus::Skipped(_))) {
             console.say("note: each test skipped itself, so the result is inconclusive\n");
         }
-        console.say(&report::reach(all));
+        // `cargo test` starts this command for each cluster test, and would show a general note each time.
+        let has_general_notes = !suites.iter().any(|suite| suite.is_plain_build);
+        console.say(&report::reach(all, has_general_notes));
         // Only libraries have doctests. The name of a suite contains the kind of its Cargo target.
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");

@@ -36,6 +36,8 @@ impl Style for JsonStyle {
             "type": "test",
             "name": test.name,
             "runs": test.runs,
+            "faults": test.faults,
+            "operations": test.operations,
             "virtual_ns": test.virtual_ns,
             "wall_seconds": test.took.as_secs_f64(),
             "failures": test.bugs,

@@ -144,8 +144,9 @@ fn describe_warnings(test: &TestResult) -> String {
     Vec::from_iter(test.warnings.iter().map(|warning| describe(test, warning))).join("\n")
 }
 
-/// Returns notes on the limits of a pass: the kinds of nondeterminism that the seeds have not varied.
-pub(crate) fn reach(all: &[Results]) -> String {
+/// Returns notes on the limits of a pass: the kinds of nondeterminism that the seeds have not varied. A general
+/// note is one that nearly every test would get.
+pub(crate) fn reach(all: &[Results], has_general_notes: bool) -> String {
     let tests = all.iter().flat_map(|results| &results.tests);
     let passed = Vec::from_iter(tests.filter(|test| matches!(test.status, TestStatus::Passed)));
     let mut notes = String::new();
@@ -164,7 +165,7 @@ pub(crate) fn reach(all: &[Results]) -> String {
         notes += "      to vary it, use #[tokio::test(flavor = \"multi_thread\", worker_threads = 2)]\n";
     }
 
-    if passed.iter().any(|test| test.variety.has_schedules) {
+    if has_general_notes && passed.iter().any(|test| test.variety.has_schedules) {
         let is_generated = passed.iter().any(|test| test.variety.has_schedules && test.variety.has_generated_code);
         let generated = if is_generated { ", or preemptions within the code of a just-in-time compiler" } else { "" };
         notes += &format!("note: a pass does not cover weak memory orderings{generated}\n");

@@ -44,6 +44,10 @@ pub(crate) struct TestResult {
     pub runs: u64,
     /// The number of seeds that have failed.
     pub failed: u64,
+    /// The number of faults that the runs of a cluster test have injected.
+    pub faults: u64,
+    /// The number of operations that they have recorded in a history.
+    pub operations: u64,
     /// The total virtual time of the runs.
     pub virtual_ns: u64,
     /// The real time that was spent on the test.
@@ -80,6 +84,9 @@ impl TestResult {
             status,
             runs: row.counts.runs,
             failed: row.counts.failed,
+            faults: row.faults(),
+            // The test itself is an operation of each run.
+            operations: row.operations().saturating_sub(row.counts.runs),
             virtual_ns: row.virtual_ns,
             bugs: summary.failures.into_iter().filter(|failure| !failure.kind.is_inconclusive()).collect(),
             excuses: summary.excuses,

@@ -287,6 +287,7 @@ impl<'a> Case<'a> {
             network.extend(toml! { delay_loopback = { chance = 0.5 } });
         }
 
+
         let system = self.system_table()?;
         let run = self.run_table();
         let mut workloads = Vec::new();
