@@ -92,6 +92,8 @@ pub(crate) fn finish() {
 pub struct Injector {
     /// The value of the key `when`.
     trigger: Option<Value>,
+    /// Whether the trigger fires at each match.
+    repeats: bool,
     delay: Option<Duration>,
     duration: Option<Duration>,
 }
@@ -136,7 +138,7 @@ on_cluster_and_injector! {
     /// # }
     /// ```
     pub fn when<M>(&self, trigger: Trigger<M>) -> Injector {
-        Injector { trigger: Some(trigger.when), ..*self }
+        Injector { trigger: Some(trigger.when), repeats: trigger.repeats, ..*self }
     }
 
     /// Returns an injector whose faults heal by themselves after this much virtual time.
@@ -611,7 +613,7 @@ on_cluster_and_injector! {
 
 impl Injector {
     fn new() -> Injector {
-        Injector { trigger: None, delay: None, duration: None }
+        Injector { trigger: None, repeats: false, delay: None, duration: None }
     }
 
     fn acts_at_once(&self) -> bool {
@@ -635,6 +637,10 @@ impl Injector {
         let mut rule = json!({ "name": name, "do": action });
         if let Some(trigger) = &self.trigger {
             rule["when"] = trigger.clone();
+            if self.repeats {
+                // This is the largest number in TOML.
+                rule["times"] = i64::MAX.into();
+            }
             if let Some(delay) = self.delay {
                 rule["delay"] = time(delay);
             }

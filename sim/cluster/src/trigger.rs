@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::channel::{Boxed, Deferred};
 use crate::{Cluster, Node, Nodes, events};
 
-/// A moment that a fault [waits for](Cluster::when), or that the test [watches](Cluster::watch) for. It fires
-/// once. `M` is what it matches: a [`Message`], a [`Syscall`], or a node with its event.
+/// A moment that a fault [waits for](Cluster::when), or that the test [watches](Cluster::watch) for. It fires once,
+/// or [each time](Trigger::each_time). `M` is what it matches: a [`Message`], a [`Syscall`], or a node with its event.
 ///
 /// ```
 /// # use seedbed_test::{Cluster, Node, Trigger};
@@ -22,6 +22,7 @@ use crate::{Cluster, Node, Nodes, events};
 pub struct Trigger<M> {
     /// The value of the key `when` in a scenario.
     pub(crate) when: Value,
+    pub(crate) repeats: bool,
     decode: fn(Value) -> M,
 }
 
@@ -89,10 +90,8 @@ impl Trigger<()> {
     /// # }
     /// ```
     pub fn event<E: DeserializeOwned>() -> Trigger<(Node, E)> {
-        Trigger {
-            when: json!({ "event": "test.event", "where": { "name": events::name::<E>() } }),
-            decode: |mut matched| (Node::from_json(&matched["node"]), field(&mut matched, "value")),
-        }
+        let when = json!({ "event": "test.event", "where": { "name": events::name::<E>() } });
+        Trigger::new(when, |mut matched| (Node::from_json(&matched["node"]), field(&mut matched, "value")))
     }
 }
 
@@ -106,7 +105,7 @@ impl Trigger<Message> {
     /// # }
     /// ```
     pub fn sent(pattern: &str) -> Trigger<Message> {
-        Trigger { when: json!({ "sent": pattern }), decode: Message::decode }
+        Trigger::new(json!({ "sent": pattern }), Message::decode)
     }
 
     /// Such bytes arrive at a node, whose code has not seen them yet.
@@ -118,7 +117,7 @@ impl Trigger<Message> {
     /// # }
     /// ```
     pub fn delivered(pattern: &str) -> Trigger<Message> {
-        Trigger { when: json!({ "delivered": pattern }), decode: Message::decode }
+        Trigger::new(json!({ "delivered": pattern }), Message::decode)
     }
 
     /// Matches only messages whose other end is one of these nodes.
@@ -138,7 +137,7 @@ impl Trigger<Syscall> {
     /// # }
     /// ```
     pub fn syscall_entry(name: &str) -> Trigger<Syscall> {
-        Trigger { when: json!({ "syscall_entry": name }), decode: Syscall::decode }
+        Trigger::new(json!({ "syscall_entry": name }), Syscall::decode)
     }
 
     /// Such a call has succeeded, and the code has not seen its result yet.
@@ -150,7 +149,7 @@ impl Trigger<Syscall> {
     /// # }
     /// ```
     pub fn syscall_exit(name: &str) -> Trigger<Syscall> {
-        Trigger { when: json!({ "syscall_exit": name }), decode: Syscall::decode }
+        Trigger::new(json!({ "syscall_exit": name }), Syscall::decode)
     }
 
     /// Matches only system calls on files with such a path, in which `*` matches any characters.
@@ -161,6 +160,10 @@ impl Trigger<Syscall> {
 }
 
 impl<M> Trigger<M> {
+    fn new(when: Value, decode: fn(Value) -> M) -> Trigger<M> {
+        Trigger { when, repeats: false, decode }
+    }
+
     /// Matches only on these nodes. To match the first boot of a node, [declare](Cluster::declare) it beforehand.
     pub fn on(mut self, nodes: impl Nodes) -> Trigger<M> {
         self.when["node"] = json!(nodes.names());
@@ -179,17 +182,30 @@ impl<M> Trigger<M> {
         self.when["nth"] = json!(n);
         self
     }
+
+    /// Fires at every match until the fault is [healed](crate::Fault::heal), and not only at the first. With
+    /// [`nth`](Trigger::nth), it begins at that match. Only a fault can wait for such a trigger.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// let crashes = cluster.when(Trigger::syscall_exit("rename").on(a).each_time()).crash_restart(a);
+    /// # }
+    /// ```
+    pub fn each_time(self) -> Trigger<M> {
+        Trigger { repeats: true, ..self }
+    }
 }
 
 impl<M> Clone for Trigger<M> {
     fn clone(&self) -> Trigger<M> {
-        Trigger { when: self.when.clone(), decode: self.decode }
+        Trigger { when: self.when.clone(), ..*self }
     }
 }
 
 impl<M> fmt::Debug for Trigger<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Trigger({})", self.when)
+        write!(f, "Trigger({}{})", self.when, if self.repeats { ", each time" } else { "" })
     }
 }
 
@@ -200,6 +216,8 @@ impl Cluster {
     /// [`when`](Cluster::when).
     ///
     /// # Panics
+    ///
+    /// If the trigger fires [each time](Trigger::each_time).
     ///
     /// Awaiting the result panics after a virtual minute without a match, and describes the closest match.
     ///
@@ -215,6 +233,7 @@ impl Cluster {
     /// ```
     #[track_caller]
     pub fn watch<M: 'static>(&self, trigger: Trigger<M>) -> Watch<M> {
+        assert!(!trigger.repeats, "expected a trigger that fires once, since a watch has one result; omit `each_time`");
         Watch(Deferred::begin(json!({ "watch": trigger.when }), trigger.decode))
     }
 }

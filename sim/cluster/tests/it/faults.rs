@@ -189,6 +189,31 @@ fn a_trigger_fires_once_at_its_moment(cluster: Cluster) {
 }
 
 #[cluster]
+fn a_trigger_can_fire_each_time_until_it_is_healed(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    let outcomes = |request| {
+        [(); 4].map(|()| {
+            sleep(SECOND);
+            ask(a, request).is_ok()
+        })
+    };
+
+    cluster.when(Trigger::event::<u64>()).crash_restart(a);
+    assert_eq!(outcomes("emit 1"), [false, true, true, true]);
+
+    let crashes = cluster.when(Trigger::event::<u64>().each_time()).crash_restart(a);
+    assert_eq!(outcomes("emit 1"), [false; 4]);
+    crashes.heal();
+    assert_eq!(outcomes("emit 1"), [true; 4]);
+
+    cluster.when(Trigger::syscall_entry("write").path("*/value").nth(2).each_time()).errno("ENOSPC");
+    assert_eq!(outcomes("write 1"), [true, false, false, false]);
+
+    cluster.when(Trigger::delivered("^count").each_time()).lasting(SECOND / 2).kill(a);
+    assert_eq!(outcomes("count"), [false; 4]);
+}
+
+#[cluster]
 fn the_times_of_a_file_count_from_the_call(cluster: Cluster) {
     let a = cluster.node("a", serve);
     // If times counted from the start of the run, the kill at 2 s would be overdue after this sleep.

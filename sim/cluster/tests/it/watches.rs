@@ -75,6 +75,9 @@ ignored! {
         _ = ask(a, "count");
         reply.blocking_wait();
     }
+    fn watches_each_time(cluster: Cluster) {
+        _ = cluster.watch(Trigger::sent("^OK").each_time());
+    }
     fn boots_a_declared_node(cluster: Cluster) {
         cluster.boot(cluster.declare("a"));
     }
@@ -84,4 +87,9 @@ ignored! {
 fn a_watch_without_a_match_describes_the_nearest_miss() {
     assert_fails("watches::watches_the_wrong_node", &["expected a match within 60s", "on a to test-0"]);
     assert_fails("watches::boots_a_declared_node", &["only declared"]);
+}
+
+#[test]
+fn a_watch_refuses_a_trigger_that_repeats() {
+    assert_fails("watches::watches_each_time", &["each_time", "it/watches.rs"]);
 }
