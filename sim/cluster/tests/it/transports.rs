@@ -10,6 +10,7 @@ use seedbed_test::{Cluster, Link, Node, Swarm, cluster};
 
 use crate::reports::assert_fails;
 use crate::server::{SECOND, ask, serve};
+use crate::verdicts::{command, pass, result_of};
 
 /// Starts a swarm that stops no node, so that nothing but a fault of the network can end a connection.
 fn disturb_links(cluster: &Cluster) {
@@ -78,6 +79,26 @@ fn code_that_trusts_the_network_fails() {
     for name in ["meets_a_reset", "meets_a_close", "is_reordered_by_a_link", "is_reordered_by_a_swarm"] {
         assert_fails(&format!("transports::{name}"), &["as planned"]);
     }
+}
+
+ignored! {
+    fn sends_a_burst(cluster: Cluster) {
+        cluster.node("a", expect_ascending_datagrams);
+        let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
+        socket.connect("a:7000").unwrap();
+        for number in 0..100 {
+            socket.send(&[number]).unwrap();
+        }
+        sleep(SECOND);
+    }
+}
+
+#[test]
+fn a_quiet_link_keeps_the_order_with_seed_0_and_half_of_the_others() {
+    pass("transports::sends_a_burst");
+    let result = result_of(command("transports::sends_a_burst").env("DST_SEEDS", "40"));
+    let shuffled = result["failures"][0]["count"].as_u64().unwrap_or(0);
+    assert!((10..=30).contains(&shuffled), "{result:#}");
 }
 
 #[cluster(seeds = 30)]

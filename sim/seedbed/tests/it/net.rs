@@ -410,6 +410,16 @@ fn poll_once<F: Future>(future: F) -> std::task::Poll<F::Output> {
 }
 
 #[test]
+fn mostly_fifo_links_keep_the_order_unless_they_reorder() {
+    for reorder in [0.0, 0.3] {
+        let network = LinkConfig { order: Order::MostlyFifo, duplicate: 0.3, reorder, ..LinkConfig::default() };
+        let links = traffic(network, 300, 0, |_| {});
+        let is_sorted = links.values().all(|arrivals| arrivals.is_sorted_by_key(|(number, _)| *number));
+        assert_eq!(is_sorted, reorder == 0.0, "{network:?}");
+    }
+}
+
+#[test]
 fn fifo_links_keep_the_order_under_delays_duplicates_and_clogs() {
     let wild = LinkConfig { loss: 0.1, duplicate: 0.3, reorder: 0.3, ..LinkConfig::default() };
     // A datagram arrives in the very nanosecond at which the clog ends.

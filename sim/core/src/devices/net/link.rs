@@ -66,6 +66,8 @@ pub enum Order {
     /// Datagrams arrive in the order in which they were sent, so a late datagram delays the ones behind it
     /// (head-of-line blocking). Datagrams can still be lost or duplicated.
     Fifo,
+    /// As [`Order::Fifo`], except that later datagrams overtake those that `reorder` delays. A real link is like this.
+    MostlyFifo,
 }
 
 impl Default for LinkConfig {
@@ -196,7 +198,7 @@ pub(crate) struct Link {
     pub held: Vec<MessageId>,
     /// The number of messages that were held and have not arrived yet, including those that a clog has just released.
     pub backlog: u32,
-    /// The arrival time of the last datagram, under [`Order::Fifo`].
+    /// The arrival time of the last datagram that keeps its place in the order.
     last_arrival: u64,
 }
 
@@ -255,13 +257,18 @@ impl Link {
     }
 
     pub(crate) fn is_fifo(&self) -> bool {
-        self.effective.order == Order::Fifo
+        self.effective.order != Order::Any
     }
 
     /// The arrival of a datagram that is due `at`, and its draw for ties. Equal draws keep the order of scheduling.
     #[inline]
-    pub(crate) fn arrival(&mut self, at: u64, order: Draw) -> (u64, Draw) {
-        if !self.is_fifo() {
+    pub(crate) fn arrival(&mut self, at: u64, order: Draw, is_reordered: bool) -> (u64, Draw) {
+        let keeps_place = match self.effective.order {
+            Order::Any => false,
+            Order::Fifo => true,
+            Order::MostlyFifo => !is_reordered,
+        };
+        if !keeps_place {
             return (at, order);
         }
         self.last_arrival = self.last_arrival.max(at);

@@ -379,10 +379,10 @@ impl Net {
         }
         effects.reordered += u64::from(fate.reordered);
         let departure = now.saturating_add(on_wire);
-        let (at, order) = link.arrival(departure.saturating_add(fate.latency), fate.order);
+        let (at, order) = link.arrival(departure.saturating_add(fate.latency), fate.order, fate.reordered);
         if let Some(latency) = fate.duplicate {
             effects.duplicated += 1;
-            let (at, order) = link.arrival(departure.saturating_add(latency), fate.order.again());
+            let (at, order) = link.arrival(departure.saturating_add(latency), fate.order.again(), false);
             schedule(at, order, self.messages.insert(message.clone()));
         }
         schedule(at, order, self.messages.insert(message));

@@ -287,6 +287,11 @@ impl<'a> Case<'a> {
             network.extend(toml! { delay_loopback = { chance = 0.5 } });
         }
 
+        if self.suite.runner == Runner::Cargo {
+            // Only a cluster test has links between nodes. Seed 0 draws the second entry, so that a plain `cargo test`
+            // does not shuffle each burst, which protocols such as QUIC take for loss.
+            network.extend(toml! { order = { one_of = ["any", "mostly_fifo"] } });
+        }
 
         let system = self.system_table()?;
         let run = self.run_table();
