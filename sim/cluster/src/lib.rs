@@ -91,6 +91,12 @@
 //! # }
 //! ```
 //!
+//! # Thresholds and rare paths
+//!
+//! A seed makes few operations, so it never reaches code behind a large threshold. [`knob!`] lowers one in some seeds,
+//! and [`buggify!`] takes an unusual path now and then. Code that ships takes both from the crate `seedbed-buggify`,
+//! which has no dependencies, and no effect outside a cluster test.
+//!
 //! # Checks
 //!
 //! A test fails if it returns an error, if any of its threads or tasks panics, or if a node panics or exits. So
@@ -162,6 +168,7 @@ mod cluster;
 #[allow(clippy::exhaustive_enums, clippy::exhaustive_structs, reason = "only the macro names these types")]
 mod entry;
 mod events;
+mod failpoints;
 mod faults;
 mod history;
 mod host;
@@ -186,6 +193,7 @@ pub use faults::{Fault, Injector};
 pub use history::{History, Limit, Model, Operation, Window, model};
 pub use marks::PartError;
 pub use node::{Node, Nodes};
+pub use seedbed_buggify::{buggify, knob};
 /// Turns a function that takes a [`Cluster`] into a test. It may be `async`, and may return a `Result`.
 ///
 /// `cargo test` runs one seed, or as many as `#[cluster(seeds = 20)]` says. The variable `DST_SEEDS` replaces that

@@ -44,7 +44,7 @@ pub use run::timeline::{Planned, main_begins, timeline};
 pub use run::vacuous::is_mostly_vacuous;
 pub use run::{RunError, run, validate};
 #[doc(hidden)]
-pub use run::{attempt, control, fault_points};
+pub use run::{attempt, control, failpoints, fault_points};
 pub use scenario::parse::Scenario;
 pub use system::client::Client;
 pub use system::instance::DynSystem;

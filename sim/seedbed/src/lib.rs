@@ -202,7 +202,7 @@ pub use seedbed_core::{
 #[doc(hidden)]
 pub use seedbed_harness::{
     Branch, BreakAt, Measured, Planned, ProgramsPlugin, Reseed, Snapshots, Stream, Unreached, Usage, attempt, control,
-    fault_points, is_mostly_vacuous, main_begins, tally, timeline,
+    failpoints, fault_points, is_mostly_vacuous, main_begins, tally, timeline,
 };
 pub use seedbed_harness::{
     Client, DynSystem, Manifest, NoArgs, Obligation, Outcome, ProgramsReport, Report, RunError, RunOptions, Scenario,

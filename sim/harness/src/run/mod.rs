@@ -17,6 +17,7 @@
 //! - `branch` stops a run at a given moment, so that the user can look inside a node.
 //! - `attempt` replaces the phases after the setup by a test suite with one fault.
 //! - `mark` lets a cluster test say where its setup ends, and `fault_points` injects one fault into such a test.
+//! - `failpoints` draws the failpoints and the knobs in the code of such a test.
 
 pub mod attempt;
 pub(crate) mod branch;
@@ -24,6 +25,7 @@ mod clients;
 pub mod control;
 mod crash_states;
 mod ended;
+pub mod failpoints;
 pub mod fault_points;
 pub(crate) mod injector;
 mod interim;

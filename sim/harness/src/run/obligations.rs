@@ -320,9 +320,10 @@ impl Ended<'_> {
         let plan = &self.prepared.run.plan;
         let network = plan.network.get_ref();
         let disk = &plan.disk;
+        let needs_failpoints = plan.run.failpoints && !self.prepared.run.description.has_failpoints_in_programs;
         let settings = [
             self.setting_obligation("crash_states", plan.crash_states.is_some(), STATES_OPENED),
-            self.setting_obligation("run.failpoints", plan.run.failpoints, "failpoints.fired"),
+            self.setting_obligation("run.failpoints", needs_failpoints, "failpoints.fired"),
             self.setting_obligation("network.loss", network.loss > 0.0, "net.lost"),
             self.setting_obligation("network.mtu", network.mtu.is_some(), "net.too_large"),
             self.setting_obligation("disk.read_error", disk.read_error > 0.0, "disk.read_errors"),

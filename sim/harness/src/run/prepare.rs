@@ -21,7 +21,7 @@ use super::mark::Mark;
 use super::open_loop::OpenLoop;
 use super::options::{Variant, Worker};
 use super::snapshots::Assignment;
-use super::{Execution, Scope, attempt, snapshots};
+use super::{Execution, Scope, attempt, failpoints, snapshots};
 use crate::metric::{Measures, WindowFigures};
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::roster::Roster;
@@ -181,6 +181,7 @@ impl<'a> Run<'a> {
         if self.plan.run.point.is_some() {
             attempt::mark_as_wanted();
         }
+        failpoints::prepare(self);
 
         // A snapshot also serves runs whose triggers wait for other occurrences.
         let mut watch = Watch::default();

@@ -19,7 +19,7 @@ use super::judge::Judged;
 use super::obligations::{Obligation, failed_actions};
 use super::options::Capture;
 use super::prepare::{Prepared, Run};
-use super::{Executed, Execution};
+use super::{Executed, Execution, failpoints};
 use crate::metric::{Metrics, WindowFigures};
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::Replay;
@@ -168,6 +168,12 @@ pub struct ProgramsReport {
     pub breakpoint_hits: u64,
     /// What the seed could vary, if a program was run as a test.
     pub choices: programs::Choices,
+    /// The knobs of a cluster test that did not have their defaults, with their values.
+    #[serde(default)]
+    pub knobs: BTreeMap<String, String>,
+    /// The enabled failpoints that a cluster test has reached, and how often each has fired.
+    #[serde(default)]
+    pub failpoints: BTreeMap<String, u64>,
     /// The points of the test suite, if the run has tried one of them.
     #[doc(hidden)]
     pub points: Option<super::attempt::Points>,
@@ -330,6 +336,7 @@ impl Judged<'_> {
         let mut programs = std::mem::take(&mut self.ended.programs);
         programs.releases = releases();
         programs.is_disturbed = self.ended.prepared.injector.is_disturbed_by_draws();
+        failpoints::mention_in(&mut programs);
         programs.unmatched_replies = self.ended.finished.history.unmatched_replies();
         if let Some(notes) = &mut self.ended.prepared.attempt {
             programs.points = notes.points.take();
@@ -356,7 +363,8 @@ impl Judged<'_> {
         let frozen = Some(format!("{world:032x}"));
         let replay = Replay { seed: run.seed, planted: run.variant.planted.clone(), frozen, ..Replay::default() };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
-        plan.run.firings = injector.drawn_firings();
+        let drawn = [failpoints::drawn_firings(), injector.drawn_firings()];
+        plan.run.firings = drawn.into_iter().flatten().reduce(|some, others| [some, others].concat());
 
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.

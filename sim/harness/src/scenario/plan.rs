@@ -255,8 +255,8 @@ pub struct RunTable {
     /// another thread. The report of a hang lists the names to use.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spin_loops: Vec<String>,
-    /// (Unstable) The firings of the rules in the swarms and files of a cluster test, as `dst shrink` writes them. If
-    /// it is set, no others occur.
+    /// (Unstable) The knobs and failpoints of a cluster test that are on, and the firings of the rules in its swarms
+    /// and files, as `dst shrink` writes them. If it is set, no others occur.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub firings: Option<Vec<String>>,
     /// (Unstable) Makes the run an attempt at one point of a test suite, in place of its faults and workloads. A swarm
@@ -276,7 +276,7 @@ pub struct RunTable {
     pub panics: Panics,
     /// The number of zones. The n-th node of each group is in zone n modulo this number.
     pub zones: u16,
-    /// Whether failpoints (`buggify!`) may be enabled.
+    /// Whether failpoints (`buggify!`) may be enabled, and the knobs of a cluster test may vary.
     pub failpoints: bool,
     /// (Unstable) The number of steps that a check may take before it gives up with the verdict `unknown`.
     pub check_budget: u64,

@@ -36,6 +36,9 @@ pub struct Description {
     /// Whether a workload [marks](crate::Manifest::mark_end_of_setup) the end of the part that seeds share.
     #[serde(skip)]
     pub(crate) marks_end_of_setup: bool,
+    /// Whether its [programs may have failpoints](crate::Manifest::failpoints_in_programs).
+    #[serde(skip)]
+    pub(crate) has_failpoints_in_programs: bool,
     /// The schemas from which swarms draw settings. They are kept because validation generates dozens of swarms.
     #[serde(skip)]
     pub(crate) inlined_schemas: OnceLock<Schemas>,

@@ -182,6 +182,14 @@ impl<S: System> Manifest<S> {
         self
     }
 
+    /// Declares that the system's programs may have [failpoints](crate::failpoints), which only a run reveals. Setting
+    /// `failpoints` in `[run]` is then no mistake, even if there are none.
+    #[doc(hidden)]
+    pub fn failpoints_in_programs(&mut self) -> &mut Self {
+        self.shared.description.has_failpoints_in_programs = true;
+        self
+    }
+
     /// Declares a file or a directory on the host that programs mount. If it
     /// does not exist, the tools report an error before the first run.
     pub fn mount(&mut self, path: impl Into<PathBuf>) -> &mut Self {

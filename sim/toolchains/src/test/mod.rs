@@ -27,7 +27,7 @@ pub const HUNG: &str = "hang";
 pub const LEAKED: &str = "leak";
 
 /// The version of the protocol between `dst` and the crate `seedbed-test`.
-pub const CLUSTER_PROTOCOL: u32 = 4;
+pub const CLUSTER_PROTOCOL: u32 = 5;
 
 /// The event with which a cluster test begins.
 pub const CLUSTER_BEGAN: &str = "test.cluster";

@@ -7,6 +7,7 @@ use seedbed::{Failure, Outcome, Report, Stamp};
 use serde_json::json;
 
 use crate::analysis::crash_states::CrashStates;
+use crate::analysis::failpoints::knobs_and_failpoints;
 use crate::analysis::metrics::Figures;
 use crate::base::text::{indented, short};
 use crate::catalog::scenarios::Loaded;
@@ -55,6 +56,10 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
     }
     if !omitted.is_empty() {
         text += &format!("  and {} more, which --verbose lists\n", omitted.len());
+    }
+    let unusual = knobs_and_failpoints(&report.programs);
+    if !unusual.is_empty() {
+        text += &format!("\n{}\n{}", "knobs and failpoints".bold(), indented(&unusual.join("\n")));
     }
     if !report.skipped_faults.is_empty() {
         text += &format!("\n{}\n", "skipped faults".bold());
@@ -211,6 +216,12 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     }
     if !report.programs.unmatched_replies.is_empty() {
         object["unmatched_replies"] = json!(report.programs.unmatched_replies);
+    }
+    if !report.programs.knobs.is_empty() {
+        object["knobs"] = json!(report.programs.knobs);
+    }
+    if !report.programs.failpoints.is_empty() {
+        object["failpoints"] = json!(report.programs.failpoints);
     }
     if !report.programs.declined.is_empty() {
         object["declined"] = json!(report.programs.declined);

@@ -133,7 +133,7 @@ impl System for Test {
         let go = GoCommand::new(project, flags, env);
 
         if *runner == Runner::Cargo {
-            m.mark_end_of_setup();
+            m.mark_end_of_setup().failpoints_in_programs();
         }
         for helper in helpers {
             m.executable(Executable::go_helper(go.clone(), &expand(helper)));

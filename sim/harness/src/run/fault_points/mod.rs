@@ -251,6 +251,11 @@ pub fn announce_await(at: Await, report: impl FnOnce()) -> bool {
     world::with(|world| world.faults.cancellable.take()).is_none()
 }
 
+/// Whether the test has reached its first marked part.
+pub(super) fn has_begun() -> bool {
+    STATE.with_borrow(|state| !matches!(state.stage, Stage::BeforeMark))
+}
+
 /// Whether the running incarnation of a node has had the disk error of a fault point, and so may be about to stop.
 pub fn has_had_disk_error(node: NodeId) -> bool {
     world::with(|world| world.has_had_disk_error(node))

@@ -151,7 +151,7 @@ impl<'a> Warnings<'a> {
 impl Linter<'_, '_> {
     /// Warns if `failpoints` is set and the code has no failpoints.
     fn lint_failpoints(&mut self) {
-        if !self.plan.run.failpoints {
+        if !self.plan.run.failpoints || self.description.has_failpoints_in_programs {
             return;
         }
         let Some(place) = key_at(self.warnings.tree, &["run", "failpoints"]) else {

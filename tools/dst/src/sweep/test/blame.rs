@@ -15,6 +15,7 @@ use super::culprits;
 use super::driver::{Test, TestDriver};
 use super::runs::{Runs, certain_failure, failure_of, has_bug, has_stall};
 use super::suite::{Case, LONGEST_PREEMPTION, STALL};
+use crate::analysis::failpoints::knobs_and_failpoints;
 use crate::analysis::work::is_presumed_deadlock;
 use crate::base::exit::BadScenarios;
 use crate::base::output::{self, Destination};
@@ -260,6 +261,10 @@ impl Needs {
         // The explanation of a failure at a fault point begins with its fault.
         if !report.faults.is_empty() && programs.fault_points.is_none() {
             notes.push(describe_faults(&report.faults));
+        }
+        let unusual = knobs_and_failpoints(programs);
+        if !unusual.is_empty() {
+            notes.push(format!("this run differs from the code that ships:\n  {}", unusual.join("\n  ")));
         }
         if let Some(stall) = self.stall {
             let stalled = programs.preemptions.iter().find(|preemption| preemption.lasts == stall);

@@ -378,6 +378,9 @@ impl<'a> Case<'a> {
             Runner::Command if self.sharing == Sharing::UntilSchedule => toml! { memory_breakpoints = 1 },
             Runner::Command => toml! { memory_breakpoints = { one_of = [0, 0.2, 1, 1] } },
         });
+        if self.suite.runner == Runner::Cargo {
+            run.extend(toml! { failpoints = true });
+        }
         if self.sharing != Sharing::None {
             run.insert("seeds_per_setup".to_owned(), self.sharing.seeds().cast_signed().into());
         }

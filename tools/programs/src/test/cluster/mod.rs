@@ -9,9 +9,11 @@
 //! | `nodes`, `calls` | adds and boots nodes, and calls functions on them |
 //! | `faults`, `watches`, `leader` | turns requests into rules for the injector |
 //! | `marks`, `message_names` | the shared setup, and the parts with fault points |
+//! | `failpoints` | decides when the failpoints and the knobs in the code apply |
 //! | `liveness`, `hangs` | fail a test whose operations never succeed again, or that waits forever |
 
 mod calls;
+mod failpoints;
 mod faults;
 mod hangs;
 mod leader;
@@ -45,6 +47,7 @@ use super::Params;
 use crate::programs::{CheckSettings, Printed, PrintedHistory};
 use crate::violations::{report_failed_assertion, report_violation};
 use calls::Mailbox;
+use failpoints::Failpoints;
 use faults::Draws;
 pub(super) use leader::declare_selector;
 use marks::MarkedPart;
@@ -77,6 +80,7 @@ pub(super) struct TestCluster {
     seeded_injections: Cell<u64>,
     /// Those of them that have not been healed, by their index in `injected`.
     active_draws: RefCell<BTreeMap<usize, Draws>>,
+    failpoints: Cell<Failpoints>,
     marked_part: RefCell<Option<MarkedPart>>,
     /// The results of calls and watches, by their numbers.
     deferred: RefCell<Vec<Option<Deferred>>>,
@@ -104,6 +108,7 @@ impl TestCluster {
             injected: RefCell::default(),
             seeded_injections: Cell::new(0),
             active_draws: RefCell::default(),
+            failpoints: Cell::new(Failpoints::Unused),
             marked_part: RefCell::default(),
             deferred: RefCell::default(),
             events: RefCell::default(),
@@ -133,6 +138,11 @@ impl TestCluster {
                 }
             }
             Ok(Request::Await(at)) => replies.send(&json!({ "Ok": marks::is_cancelled(at) }).to_string()),
+            Ok(Request::Failpoint(name)) => replies.send(&json!(self.failpoint(&name)).to_string()),
+            Ok(Request::Knob { name, range }) => match self.knob(&name, range) {
+                Ok(value) => replies.send(&json!(value).to_string()),
+                Err(mistake) => replies.send(&mistake),
+            },
             Ok(Request::Call(call)) => {
                 if matches!(call, Call::Hello { .. }) {
                     _ = task::spawn(self.clone().watch_for_hang(thread));
@@ -238,6 +248,7 @@ impl TestCluster {
                     None => self.apply_and_wait(move |control| control.heal(&rules)).await,
                 }
             }
+            Call::DisableFailpoints => self.disable_failpoints()?,
             Call::EndSetup => self.end_setup().await?,
             Call::CheckHistory(settings) => check_history(&settings)?,
             Call::CheckWindow { fault, window } => {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use seedbed::NodeId;
+use seedbed::failpoints::KnobRange;
 use seedbed::fault_points::{self, Await};
 use seedbed::fs::FileSystem;
 use seedbed::scenario::WindowTable;
@@ -24,6 +25,14 @@ pub(super) enum Request {
     Notice(Notice),
     /// The reply is whether the future must be dropped. Unlike that of a call, it takes no virtual time.
     Await(Await),
+    /// The reply is whether the failpoint with this name fires, or `null` if it never will. Like the next request, it
+    /// comes from `seedbed-buggify`, which has no JSON parser.
+    Failpoint(String),
+    /// The reply is a number, `null` for the default of the knob, or the bare text of a mistake.
+    Knob {
+        name: String,
+        range: KnobRange,
+    },
     /// From a node. Each reply is a function to call: `{"number": NUMBER, "function": FUNCTION}`.
     Expose(Exposed),
 }
@@ -66,6 +75,7 @@ pub(super) enum Call {
     /// Begins a marked part, and returns a number as `Inject` does.
     FaultPoints(fault_points::Settings),
     EndSetup,
+    DisableFailpoints,
     /// Returns the reason as text, or `null` if one of the faults has fired.
     WhyNotFired(usize),
     /// Returns the [`Emitted`] events from an index on. With `wait`, there is at least one.

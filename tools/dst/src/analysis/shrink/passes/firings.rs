@@ -2,7 +2,7 @@
 //!
 //! A cluster test starts its swarms and its files of faults from its code, so its scenario has no `[[fault]]` entries
 //! to remove. A *firing* is one occurrence of such a fault. The scenario's key `firings` lists the firings that may
-//! occur, and these passes shorten that list.
+//! occur, and these passes shorten that list. It also has an entry for each knob and each failpoint that is on.
 
 use seedbed::scenario::ScenarioFile;
 use toml::Value;
