@@ -234,6 +234,8 @@ pub struct History {
     /// The processes without an open operation, with their nodes.
     idle: Vec<(NodeId, u32)>,
     next_process: u32,
+    /// The number of operations that have not ended.
+    in_flight: u64,
     /// The number of operations of the setup phase, once that has ended.
     of_setup: Option<usize>,
     /// The [errors](crate::api::history::Call::note_error) of operations, by their indexes.
@@ -350,12 +352,14 @@ impl History {
             op,
             ret: None,
         });
+        self.in_flight += 1;
         self.entries.len() - 1
     }
 
     /// Completes an operation. An unknown outcome retires its process.
     pub(crate) fn end(&mut self, index: usize, now: u64, how: Ended, ret: Option<&Rc<dyn Value>>) {
         let Some(entry) = self.entries.get_mut(index) else { return };
+        self.in_flight -= u64::from(entry.ended.is_none());
         entry.ended = Some((now, how));
         entry.ret = ret.filter(|_| how == Ended::Ok).cloned();
         if how != Ended::Unknown {
@@ -407,7 +411,7 @@ impl History {
 
     /// How many operations of nodes have begun and not ended.
     pub(crate) fn in_flight(&self) -> u64 {
-        self.entries.iter().filter(|entry| entry.ended.is_none()).count() as u64
+        self.in_flight
     }
 
     /// The operation that the node has invoked last, if it has not ended: its index, and when it began.

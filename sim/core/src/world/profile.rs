@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -23,7 +23,12 @@ static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 
 static NOW_NS: AtomicU64 = AtomicU64::new(0);
 static UNCHARGED_NS: AtomicU64 = AtomicU64::new(0);
+static SAMPLES: AtomicUsize = AtomicUsize::new(0);
 static PROFILE: Mutex<Profile> = Mutex::new(Profile::EMPTY);
+
+/// The number of links that a sample may examine on average. A cluster with more links has them examined less often,
+/// since the profile would otherwise take most of its CPU time.
+const LINKS_PER_SAMPLE: usize = 4096;
 
 /// What a run has done so far.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -34,7 +39,7 @@ pub struct Profile {
     pub phase: Option<Phase>,
     /// The sampled CPU time.
     pub cpu: BTreeMap<Consumer, Duration>,
-    /// The links that had carried the most datagrams at the last sample, the busiest first.
+    /// The links that had carried the most datagrams at a recent sample, the busiest first.
     pub links: Vec<Traffic>,
 }
 
@@ -92,6 +97,7 @@ pub(crate) fn reset() {
         *profile = Profile::EMPTY;
         NOW_NS.store(0, Relaxed);
         UNCHARGED_NS.store(0, Relaxed);
+        SAMPLES.store(0, Relaxed);
     });
 }
 
@@ -121,7 +127,11 @@ impl World {
     pub fn sample(&self, consumer: Consumer) {
         update(|profile| {
             *profile.cpu.entry(consumer).or_default() += Duration::from_nanos(UNCHARGED_NS.swap(0, Relaxed));
-            profile.links = self.busiest_links(&[]);
+            let samples = SAMPLES.fetch_add(1, Relaxed) + 1;
+            let period = self.nodes.len().pow(2).div_ceil(LINKS_PER_SAMPLE);
+            if samples.is_multiple_of(period) {
+                profile.links = self.busiest_links(&[]);
+            }
         });
     }
 }

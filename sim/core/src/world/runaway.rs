@@ -2,9 +2,9 @@
 //! time.
 
 use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::fmt;
 
-use check::sort;
 use serde::{Deserialize, Serialize};
 
 use super::World;
@@ -96,16 +96,21 @@ impl World {
 
     /// The links with the most datagrams beyond the counts in `earlier`, the busiest first.
     pub(super) fn busiest_links(&self, earlier: &[Vec<u64>]) -> Vec<Traffic> {
-        let mut links = Vec::new();
+        // The top of the heap is the least busy link.
+        let mut links = BinaryHeap::new();
         for (from, row) in self.net.sent().iter().enumerate() {
             let before = |to: usize| earlier.get(from).map_or(0, |row| row[to]);
             let used = row.iter().enumerate().filter(|&(to, &sent)| sent > before(to));
-            links.extend(used.map(|(to, sent)| (Reverse(sent - before(to)), from, to)));
+            for (to, sent) in used {
+                links.push((Reverse(sent - before(to)), from, to));
+                if links.len() > BUSIEST {
+                    links.pop();
+                }
+            }
         }
-        sort::ascending(&mut links);
         let name = |node: usize| self.nodes[node].name.to_string();
         let traffic = |(Reverse(datagrams), from, to)| Traffic { from: name(from), to: name(to), datagrams };
-        links.into_iter().take(BUSIEST).map(traffic).collect()
+        links.into_sorted_vec().into_iter().map(traffic).collect()
     }
 }
 
