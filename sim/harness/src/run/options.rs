@@ -11,6 +11,7 @@ use seedbed_core::trace::Recorder;
 use super::branch::{self, Branch, BreakAt, Unreached};
 use super::reseed::Reseed;
 use super::snapshots::Snapshots;
+use crate::system::Description;
 
 /// The options of a run, other than the scenario and the seed.
 ///
@@ -56,6 +57,8 @@ pub(super) struct Worker {
     /// are disabled.
     pub supervisor: Option<Arc<Snapshots>>,
     pub on_progress: Option<fn()>,
+    /// The description of the system, if an earlier run has already asked for it.
+    pub description: Option<Arc<Description>>,
 }
 
 impl Capture {
@@ -162,6 +165,13 @@ impl RunOptions {
     /// I/O.
     pub fn on_progress(mut self, on_progress: fn()) -> Self {
         self.worker.on_progress = Some(on_progress);
+        self
+    }
+
+    /// Saves the run from building the description of its system, and the schemas in it.
+    #[doc(hidden)]
+    pub fn description(mut self, description: Arc<Description>) -> Self {
+        self.worker.description = Some(description);
         self
     }
 

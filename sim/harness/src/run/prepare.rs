@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use check::sort;
@@ -31,7 +32,7 @@ use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_
 /// The inputs of a run, with all values of the scenario drawn.
 pub(super) struct Run<'a> {
     pub system: &'a dyn DynSystem,
-    pub description: Description,
+    pub description: Arc<Description>,
     pub scenario: &'a Scenario,
     pub plan: Plan,
     pub seed: u64,
@@ -104,7 +105,7 @@ impl<'a> Run<'a> {
         mut variant: Variant,
         worker: Worker,
     ) -> Result<Self, ScenarioError> {
-        let description = system.description();
+        let description = worker.description.clone().unwrap_or_else(|| Arc::new(system.description()));
         let mut plan = scenario.plan_for(system, &description, seed)?;
         if let Some(frozen) = plan.frozen() {
             seed = frozen.seed;

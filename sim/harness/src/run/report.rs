@@ -219,6 +219,19 @@ impl Report {
         Report { scenario: scenario.into(), system: system.into(), seed, ..Report::default() }
     }
 
+    /// Encodes the report for another process of the same executable. Unlike generic code, this function is optimized
+    /// even if the caller's crate is not.
+    #[doc(hidden)]
+    pub fn encode(&self) -> Result<Vec<u8>, String> {
+        super::snapshots::try_encode(self).map_err(|error| error.to_string())
+    }
+
+    /// The inverse of [`Report::encode`].
+    #[doc(hidden)]
+    pub fn decode(bytes: &[u8]) -> Result<Box<Report>, String> {
+        bincode::deserialize(bytes).map_err(|error| error.to_string())
+    }
+
     /// Counts the known and the declared failures among the excuses.
     #[doc(hidden)]
     pub fn count_expected_failures(&mut self) {

@@ -239,7 +239,7 @@ fn encode(message: &impl Serialize) -> Vec<u8> {
 }
 
 /// The same as `bincode::serialize`, which would compile three serializers for each type.
-fn try_encode(message: &impl Serialize) -> bincode::Result<Vec<u8>> {
+pub(super) fn try_encode(message: &impl Serialize) -> bincode::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     message.serialize(&mut bincode::Serializer::new(&mut bytes, bincode::options().with_fixint_encoding()))?;
     Ok(bytes)

@@ -1,9 +1,10 @@
 //! The runner that makes runs in the calling process. Every worker uses it, and so does a command that has no workers.
 
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use seedbed::host::{CodeMeter, Executables};
+use seedbed::system::Description;
 use seedbed::{Report, Snapshots};
 
 use super::capture::{Capture, Item};
@@ -14,6 +15,8 @@ use crate::catalog::inputs::pinned::scope::Scope;
 /// Makes runs of these tasks.
 pub(crate) struct InProcess<'a> {
     tasks: &'a [Task<'a>],
+    /// The description of each task's system, from its first run on.
+    descriptions: Vec<OnceLock<Arc<Description>>>,
     /// Measures code coverage. One meter serves all runs, so that each block of code traps only the first time it is
     /// reached.
     code_meter: Option<Arc<CodeMeter>>,
@@ -24,7 +27,8 @@ pub(crate) struct InProcess<'a> {
 impl<'a> InProcess<'a> {
     /// A runner for one side of a comparison.
     pub(crate) fn on(side: Side, tasks: &'a [Task<'a>]) -> InProcess<'a> {
-        InProcess { tasks, code_meter: (side == Side::Measuring).then(Arc::default), snapshots: None }
+        let descriptions = vec![OnceLock::new(); tasks.len()];
+        InProcess { tasks, descriptions, code_meter: (side == Side::Measuring).then(Arc::default), snapshots: None }
     }
 
     /// Makes a run, and returns its result and its real time. `sink` is called on the thread of the run.
@@ -36,7 +40,9 @@ impl<'a> InProcess<'a> {
     ) -> (RunResult, Duration) {
         let began = Instant::now();
         let options = capture.options(sink).code_meter(self.code_meter.clone()).snapshots(self.snapshots.clone());
-        let mut result = task::run(&self.tasks[run.scenario], run.seed, options);
+        let task = &self.tasks[run.scenario];
+        let description = self.descriptions[run.scenario].get_or_init(|| Arc::new(task.system.description()));
+        let mut result = task::run(task, run.seed, options.description(description.clone()));
         if let RunResult::Ended(report) = &mut result {
             separate_host_details(report, capture);
         }

@@ -113,10 +113,11 @@ pub(crate) struct Run {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum RunResult {
     /// The run ended with a report, passed or failed.
-    Ended(Box<Report>),
+    Ended(#[serde(with = "protocol::report")] Box<Report>),
     /// The second execution of the run differed from the first.
     Differs {
         /// The report of the first execution.
+        #[serde(with = "protocol::report")]
         first: Box<Report>,
         /// The difference.
         how: String,

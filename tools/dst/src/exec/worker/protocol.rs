@@ -124,10 +124,29 @@ fn encoding() -> impl Options {
 /// If the value exceeds [`LIMIT`].
 pub(crate) fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; PREFIX_BYTES];
-    encoding().serialize_into(&mut bytes, value).map_err(io::Error::other)?;
+    // With a limit, `serialize_into` would encode the value twice, to measure it first.
+    value.serialize(&mut bincode::Serializer::new(&mut bytes, encoding())).map_err(io::Error::other)?;
+    if (bytes.len() - PREFIX_BYTES) as u64 > LIMIT {
+        return Err(io::Error::other(bincode::ErrorKind::SizeLimit));
+    }
     let length = u32::try_from(bytes.len() - PREFIX_BYTES).map_err(io::Error::other)?;
     bytes[..PREFIX_BYTES].copy_from_slice(&length.to_le_bytes());
     Ok(bytes)
+}
+
+/// Writes a report as a string of bytes that the simulator has encoded. A report is most of what a worker sends, and
+/// this crate is compiled without optimization.
+pub(super) mod report {
+    use seedbed::Report;
+    use serde::{Deserialize, Deserializer, Serializer, de, ser};
+
+    pub(crate) fn serialize<S: Serializer>(report: &Report, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(&report.encode().map_err(ser::Error::custom)?)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Box<Report>, D::Error> {
+        Report::decode(<&[u8]>::deserialize(from)?).map_err(de::Error::custom)
+    }
 }
 
 /// A buffer of bytes that have been received but not decoded yet.
