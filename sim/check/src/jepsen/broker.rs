@@ -6,7 +6,8 @@
 //! | violation | from the level | meaning |
 //! |---|---|---|
 //! | `made-up` | `eventual` | A message is delivered that nobody had begun to enqueue, or whose enqueue has failed. |
-//! | `lost` | `eventual` | The last drain lacks a confirmed message that nobody has acknowledged. |
+//! | `lost` | `eventual` | The last drain lacks a confirmed message that nobody has received. |
+//! | `not-redelivered` | `eventual` | The last drain lacks a confirmed message that was received, but not acknowledged. |
 //! | `order` | `ordered` | A message is delivered before the first delivery of one that was ahead of it. |
 //! | `redelivered` | `strict` | A message is delivered after its acknowledgement has succeeded. |
 
@@ -232,9 +233,15 @@ impl<'h> Object<'_, 'h> {
             missing.retain(|message| messages[&message.value].deliveries.iter().all(|delivery| delivery.end < began));
 
             // The drain says nothing about the messages that were confirmed after it began.
-            let lost = missing.partition_point(|message| message.confirmed < began);
-            if lost > 0 {
-                return Verdict::Fail(self.loss_violation(&missing[..lost], drain, messages).into());
+            let gone = &missing[..missing.partition_point(|message| message.confirmed < began)];
+            if !gone.is_empty() {
+                // Some queues redeliver only after a restart. A signature of their own keeps that from hiding a loss.
+                let (lost, delivered): (Vec<_>, Vec<_>) =
+                    gone.iter().partition(|message| messages[&message.value].deliveries.is_empty());
+                let mut violations = Violations::default();
+                violations.extend(self.loss_violation(&lost, drain, messages));
+                violations.extend(self.redelivery_violation(&delivered, drain, messages));
+                return Verdict::Fail(violations);
             }
         }
 
@@ -244,17 +251,40 @@ impl<'h> Object<'_, 'h> {
         }
     }
 
-    fn loss_violation(&self, lost: &[Unacknowledged], drain: &Call<'_>, messages: &Messages) -> Violation {
+    fn loss_violation(&self, lost: &[&Unacknowledged], drain: &Call<'_>, messages: &Messages) -> Option<Violation> {
+        let first = lost.first()?;
         let at = drain.ok_at().expect("only a successful drain shows a loss");
         let text = format!(
             "queue: {}, enqueued at {} and never acknowledged, is missing after the drain at {}; {} lost in all",
-            lost[0].value,
-            self.moment(lost[0].confirmed),
+            first.value,
+            self.moment(first.confirmed),
             self.moment(at),
             lost.len()
         );
         let writes = lost.iter().filter_map(|message| messages[&message.value].enqueue).collect();
-        Violation::about("lost", text).at(at).with_details(Details::Lost(Missed { writes, by: invocation(drain) }))
+        let details = Details::Lost(Missed { writes, by: invocation(drain) });
+        Some(Violation::about("lost", text).at(at).with_details(details))
+    }
+
+    fn redelivery_violation(
+        &self,
+        delivered: &[&Unacknowledged],
+        drain: &Call<'_>,
+        messages: &Messages,
+    ) -> Option<Violation> {
+        let first = delivered.first()?;
+        let last_delivery = messages[&first.value].deliveries.iter().map(|delivery| delivery.end).max()?;
+        let at = drain.ok_at().expect("only a successful drain shows a loss");
+        let text = format!(
+            "queue: {} is delivered at {} and never acknowledged, but is not delivered again until the drain at {}; {} \
+             such in all",
+            first.value,
+            self.moment(last_delivery),
+            self.moment(at),
+            delivered.len()
+        );
+        let cited = [first.confirmed, last_delivery].into_iter().filter_map(|position| self.time_ns(position));
+        Some(cited.fold(Violation::about("not-redelivered", text).at(at), Violation::citing))
     }
 }
 

@@ -111,6 +111,11 @@ impl<'h> Object<'_, 'h> {
         self.legend.history.moment(position)
     }
 
+    /// The time of a position, if the history has times.
+    pub(super) fn time_ns(&self, position: u64) -> Option<u64> {
+        self.legend.history.time(position)
+    }
+
     /// The integer that stands for a value in the checkers.
     pub(super) fn code(&self, value: &'h Value) -> i64 {
         self.legend.code(value)

@@ -197,6 +197,18 @@ fn each_level_adds_a_kind_of_violation() {
 }
 
 #[test]
+fn a_message_that_is_not_redelivered_hides_no_loss() {
+    let kinds = |drained: &str| {
+        let rows = format!(
+            "0 enqueue 1; 0 enqueue 2; 0 enqueue 3; 0 dequeue nil -> 1; 0 ack 1; 0 dequeue nil -> 2; 0 drain nil -> {drained}"
+        );
+        let judgement = judged(&edn(&rows), at_level(Model::Queue, "eventual")).unwrap();
+        Vec::from_iter(judgement.violations.into_iter().map(|violation| violation.about)).join(" ")
+    };
+    assert_eq!(["[3 2]", "[3]", "[2]", "[]"].map(kinds), ["", "not-redelivered", "lost", "lost not-redelivered"]);
+}
+
+#[test]
 fn an_unknown_outcome_excuses_the_loss_of_no_other_message() {
     // The unknown acknowledgement may have removed 1. The unknown dequeue removes nothing, so 2 must remain.
     let before = "0 enqueue 1; 0 enqueue 2; 1 invoke dequeue nil; 2 dequeue nil -> 1; 2 invoke ack 1";

@@ -23,9 +23,6 @@ const ATTEMPTS_WITHOUT_BACKOFF: u32 = 2;
 const BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_millis(600);
 
-/// The fraction of the messages that their consumer does not acknowledge, if the scenario has the operation `ack`.
-const ABANDONED: f64 = 0.1;
-
 /// The arguments of the workload `mixed`.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -42,6 +39,10 @@ pub(crate) struct Mixed {
     /// The fraction of writes that are deletions, from 0 to 1. It applies if `operations` has `delete`.
     #[schemars(range(min = 0, max = 1), extend("limits" = [0.0, 0.6]))]
     deletes: f64,
+    /// The fraction of dequeues whose consumer disconnects without an acknowledgement, from 0 to 1. It applies if
+    /// `operations` has `ack`.
+    #[schemars(range(min = 0, max = 1))]
+    abandons: f64,
     /// The fraction of all operations that are custom ones, from 0 to 1. It applies if the role has `custom`.
     #[schemars(range(min = 0, max = 1), extend("one_of" = [0.0, 0.0, 0.1, 0.3, 0.7]))]
     custom: f64,
@@ -90,6 +91,7 @@ impl Default for Mixed {
             // Most writes are appends, so that a read shows many earlier ones.
             appends: 0.8,
             deletes: 0.25,
+            abandons: 0.1,
             custom: 0.2,
             concurrency: 1,
             steps: 4,
@@ -298,7 +300,7 @@ fn draw_transaction(client: &Invoker<'_>, args: &Mixed) -> Vec<Step> {
 /// it has read or written.
 async fn access(client: &mut Invoker<'_>, key: &str, seen: Option<&Value>, args: &Mixed) -> Option<Value> {
     if rand::chance(args.reads) {
-        if client.has(Kind::Ack) && rand::chance(ABANDONED) {
+        if client.has(Kind::Ack) && rand::chance(args.abandons) {
             client.abandon_message(key, args.think()).await;
             return None;
         }
