@@ -207,6 +207,19 @@ on_cluster_and_injector! {
         self.send_rules(&[json!({ "reset": { "from": one.names(), "to": other.names() } })])
     }
 
+    /// Makes a firewall between two sets of nodes forget their TCP connections, if there are any. Until the fault is
+    /// healed, these connections get silence in both directions, while new ones work.
+    ///
+    /// ```
+    /// # use seedbed_test::*;
+    /// # fn test(cluster: Cluster, a: Node) {
+    /// cluster.forget(Node::CLIENT, a);
+    /// # }
+    /// ```
+    pub fn forget(&self, one: impl Nodes, other: impl Nodes) -> Fault {
+        self.send_rules(&[json!({ "forget": { "from": one.names(), "to": other.names() } })])
+    }
+
     /// Cuts the power, so that unsynced data may be lost. The nodes boot when the fault is healed.
     ///
     /// ```

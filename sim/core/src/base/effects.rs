@@ -42,6 +42,8 @@ effects! {
     overflowed => "net.overflowed",
     /// Dropped for exceeding the `mtu` of a link.
     too_large => "net.too_large",
+    /// Dropped by a firewall that had forgotten their connection.
+    forgotten => "net.forgotten",
     /// Arrived at a node that was down.
     node_down => "net.node_down",
     /// Arrived at a port that was not bound.

@@ -204,6 +204,8 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
             Fault::Message(fault) if on => world.fault_message(id, *fault),
             Fault::Message(_) => world.release_message(id),
             Fault::Reset { from, to } => world.reset_connections(world.connections_between(from, to)),
+            Fault::Forget { from, to } if on => world.forget_connections(id, from, to),
+            Fault::Forget { .. } => world.faults.forgotten.remember(id),
             // The thread that has triggered the fault has left its system call here, and reads the error back.
             Fault::Errno(name) => {
                 if let Some(call) = &mut world.faults.call {

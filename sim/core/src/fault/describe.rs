@@ -103,7 +103,7 @@ impl<N> Fault<N> {
                 format!("{name} {action}{args}{on}")
             }
             Fault::Message(fault) => format!("{fault} the message"),
-            Fault::Reset { from, to } => format!("{name} {} <-> {}", list(from), list(to)),
+            Fault::Reset { from, to } | Fault::Forget { from, to } => format!("{name} {} <-> {}", list(from), list(to)),
             Fault::Dns { nodes, answer } => format!("{name} {} on {}", answer.name(), list(nodes)),
             Fault::Errno(which) | Fault::Failpoints(which) => format!("{name} {which}"),
             Fault::Load(factor) => format!("{name} {factor}x"),

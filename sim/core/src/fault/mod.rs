@@ -120,6 +120,14 @@ pub enum Fault<N> {
         /// The nodes at the other end.
         to: N,
     },
+    /// A firewall or NAT between two sets of nodes forgets their TCP connections. It silently drops the packets of these
+    /// in both directions, while new connections work.
+    Forget {
+        /// The nodes at one end.
+        from: N,
+        /// The nodes at the other end.
+        to: N,
+    },
     /// Disturbs the name resolution of the programs on the nodes.
     Dns {
         /// The nodes whose lookups are affected.
@@ -298,6 +306,7 @@ impl<N> Fault<N> {
             Fault::Link { .. } => "link",
             Fault::Message(_) => "message",
             Fault::Reset { .. } => "reset",
+            Fault::Forget { .. } => "forget",
             Fault::Dns { .. } => "dns",
             Fault::Errno(_) => "errno",
             Fault::Cancel(_) => "cancel",
@@ -317,7 +326,7 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 34] = [
+    pub const NAMES: [&'static str; 35] = [
         "crash",
         "kill",
         "terminate",
@@ -337,6 +346,7 @@ impl<N> Fault<N> {
         "link",
         "message",
         "reset",
+        "forget",
         "dns",
         "errno",
         "cancel",
@@ -386,7 +396,8 @@ impl<N> Fault<N> {
             Fault::OneWay { from, to }
             | Fault::Clog { from, to }
             | Fault::Link { from, to, .. }
-            | Fault::Reset { from, to } => vec![from, to],
+            | Fault::Reset { from, to }
+            | Fault::Forget { from, to } => vec![from, to],
             Fault::Action { on, .. } => on.iter().collect(),
             Fault::Message(_) | Fault::Errno(_) | Fault::Failpoints(_) | Fault::Load(_) => Vec::new(),
         }
@@ -429,6 +440,7 @@ impl<N> Fault<N> {
             Fault::Action { name, args, on } => Fault::Action { name, args, on: on.map(rename) },
             Fault::Message(fault) => Fault::Message(fault),
             Fault::Reset { from, to } => Fault::Reset { from: rename(from), to: rename(to) },
+            Fault::Forget { from, to } => Fault::Forget { from: rename(from), to: rename(to) },
             Fault::Dns { nodes, answer } => Fault::Dns { nodes: rename(nodes), answer },
             Fault::Errno(name) => Fault::Errno(name),
             Fault::Cancel(nodes) => Fault::Cancel(rename(nodes)),
@@ -466,6 +478,7 @@ impl<N> Fault<N> {
                 Some((|effects| effects.partitioned, "no message was stopped"))
             }
             Fault::Clog { .. } => Some((|effects| effects.held, "no message was held")),
+            Fault::Forget { .. } => Some((|effects| effects.forgotten, "the connections were not used again")),
             Fault::Dns { .. } => Some((|effects| effects.dns_faulted, "no lookup was affected")),
             Fault::Pause(_) => Some((|effects| effects.stalled, "no task was ready on the nodes")),
             Fault::Preempt(_) => Some((|effects| effects.preempted, "no thread of a program ran on the nodes")),

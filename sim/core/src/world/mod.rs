@@ -47,6 +47,7 @@ mod drive;
 mod events;
 mod failures;
 pub mod fatal;
+mod firewall;
 pub(crate) mod hook;
 pub mod host;
 mod interception;
@@ -224,6 +225,8 @@ pub struct Faults {
     pub disk_error: Option<disk_error::DiskError>,
     /// The panics of programs that have not failed the run: the first description for each place in the source.
     pub excused_panics: Map<String, String>,
+    /// The connections of the fault `forget`.
+    pub(crate) forgotten: firewall::Forgotten,
     /// The factor of the fault `load`.
     pub(crate) load: load::Load,
     /// Whether the current poll has had an event or an invocation.

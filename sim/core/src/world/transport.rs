@@ -106,7 +106,7 @@ impl NetStack {
 pub struct Connection {
     /// The other end.
     pub peer: Addr,
-    /// Whether no process holds the other end, as after a power loss.
+    /// Whether no process holds the other end, as after a power loss, or a firewall has forgotten the connection.
     pub is_lost: bool,
     /// The virtual time of the next retransmission or keepalive probe, in nanoseconds, or `u64::MAX` without one.
     pub next_probe_ns: u64,
@@ -251,7 +251,7 @@ impl World {
         let held = self.connections_of(node).into_iter().filter(|&(local, peer)| self.is_connected(local, peer));
         let describe = |(local, peer): (Addr, Addr)| Connection {
             peer,
-            is_lost: !self.is_connected(peer, local),
+            is_lost: !self.is_connected(peer, local) || self.faults.forgotten.contains(local, peer),
             next_probe_ns: tcp.stack.next_probe(local.port, peer.port),
         };
         let ends =
@@ -368,6 +368,9 @@ impl World {
         let Message { from, to, .. } = message;
         if !self.node(to.node).net_stack.is_on {
             return self.lose(&message, Loss::NodeDown);
+        }
+        if message.packet == Packet::Tcp && self.faults.forgotten.drops(&message) {
+            return self.lose(&message, Loss::Forgotten);
         }
         let arrival = self.record_delivery(&message);
         if message.packet == Packet::Tcp {

@@ -1,8 +1,14 @@
 //! Which nodes a fault with `for = "forever"` may disable. The injector and the warnings share this rule.
 
 use check::sort;
+use seedbed_core::fault::Fault;
 
 use crate::system::{NodeSpec, OPERATOR};
+
+/// Whether a fault leaves its nodes no way to recover. Those whose connections are forgotten can connect again.
+pub(crate) fn disables_nodes<Nodes>(fault: &Fault<Nodes>) -> bool {
+    !matches!(fault, Fault::Forget { .. })
+}
 
 /// The nodes that a fault with these sides disables. Of several sides, as in a partition, it spares the largest one.
 pub(crate) fn disabled<Node: Copy>(mut sides: Vec<&Vec<Node>>) -> Vec<Node> {

@@ -32,7 +32,9 @@ impl Features {
         });
         let has_programs = !description.executables.is_empty();
         let is_possible = |kind: &&str| match *kind {
-            "terminate" | "kill_process" | "preempt" | "readdress" | "reset" | "dns" | "errno" => has_programs,
+            "terminate" | "kill_process" | "preempt" | "readdress" | "reset" | "forget" | "dns" | "errno" => {
+                has_programs
+            }
             "action" => !description.actions.is_empty(),
             // `[run] failpoints` enables failpoints without this fault.
             "failpoints" => false,

@@ -168,6 +168,7 @@ pub(crate) enum Loss {
     /// [`MessageFault::Drop`]
     Fault,
     TooLarge,
+    Forgotten,
 }
 
 impl Loss {
@@ -182,6 +183,7 @@ impl Loss {
             Loss::BufferFull => "receive buffer full",
             Loss::Fault => "dropped by a fault",
             Loss::TooLarge => "larger than the MTU",
+            Loss::Forgotten => "connection forgotten by a firewall",
         }
     }
 
@@ -196,6 +198,7 @@ impl Loss {
             Loss::OldIncarnation => &mut effects.old_incarnation,
             Loss::BufferFull => &mut effects.buffer_full,
             Loss::TooLarge => &mut effects.too_large,
+            Loss::Forgotten => &mut effects.forgotten,
         }
     }
 }

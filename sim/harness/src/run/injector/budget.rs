@@ -65,7 +65,7 @@ impl Injector {
 
 /// The nodes that cannot be relied on while a fault lasts.
 pub(super) fn disabled_by(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
-    permanent::disabled(fault.targets())
+    if permanent::disables_nodes(fault) { permanent::disabled(fault.targets()) } else { Vec::new() }
 }
 
 /// The reason, if the fault would permanently destroy protected data.

@@ -39,7 +39,9 @@ impl Injector {
                 Some((node, _)) if nodes.contains(&node) => Ok(Fault::Cancel(vec![node])),
                 _ => Err("no cancellable future of a cluster test was at an await".to_owned()),
             },
-            Fault::Reset { from, to } if world::with(|world| world.connections_between(from, to).is_empty()) => {
+            Fault::Reset { from, to } | Fault::Forget { from, to }
+                if world::with(|world| world.connections_between(from, to).is_empty()) =>
+            {
                 Err(unmatched.unwrap_or_else(|| "there was no TCP connection between the nodes".to_owned()))
             }
             Fault::Action { on, .. } if self.operator(on.as_deref()).is_none() => {

@@ -18,6 +18,7 @@ use super::ending::Endable;
 use super::rule::{Alternative, Origin};
 use super::targets::{FiringMatch, Involved};
 use super::{Injector, budget};
+use crate::scenario::permanent;
 use crate::scenario::plan::{FOREVER_NS, What};
 use crate::system::{OPERATOR, RoleMain, faults, of_role};
 
@@ -160,7 +161,7 @@ impl Injector {
         rule.injected += 1;
         rule.origin.note_injected(fault.name());
 
-        rule.involved.victims = budget::disabled_by(fault);
+        rule.involved.victims = permanent::disabled(fault.targets());
         if cause.nemesis.is_none() {
             rule.fired += 1;
             rule.involved.matched = cause.matched;

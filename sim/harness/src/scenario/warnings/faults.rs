@@ -104,7 +104,8 @@ impl Linter<'_, '_> {
             Fault::OneWay { from, to }
             | Fault::Clog { from, to }
             | Fault::Link { from, to, .. }
-            | Fault::Reset { from, to } => self.lint_link(fault, from, to, within),
+            | Fault::Reset { from, to }
+            | Fault::Forget { from, to } => self.lint_link(fault, from, to, within),
             Fault::Disk { set, .. } => {
                 self.warn_if(within.clone(), "set", self.plan.disk.patched(set) == self.plan.disk, || {
                     Diagnostic::warning("`disk` changes nothing")

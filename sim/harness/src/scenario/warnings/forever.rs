@@ -17,7 +17,8 @@ const MAX_POOL: usize = 10;
 
 impl Linter<'_, '_> {
     pub(super) fn lint_forever(&mut self, fault: &Fault<Targets>, is_forever: bool, within: &Range<usize>) {
-        let why = if is_forever && !fault.is_momentary() { self.certain_refusal(fault) } else { None };
+        let may_be_refused = is_forever && !fault.is_momentary() && permanent::disables_nodes(fault);
+        let why = if may_be_refused { self.certain_refusal(fault) } else { None };
         self.warn_if(within.clone(), "forever", why.is_some(), || {
             Diagnostic::warning(format!("the `{}` never happens: it cannot last forever", fault.name()))
                 .label(why.unwrap_or_default())

@@ -26,6 +26,6 @@ const PAIRED_FAULTS: [&str; 2] = ["snapshot_disk", "restore_disk"];
 
 /// The names of the faults that act on native nodes. The tests of programs and of windows have the others.
 fn native_faults() -> std::collections::BTreeSet<&'static str> {
-    let others = ["kill_process", "preempt", "readdress", "reset", "dns", "errno", "cancel", "load"];
+    let others = ["kill_process", "preempt", "readdress", "reset", "forget", "dns", "errno", "cancel", "load"];
     seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| !others.contains(name)).collect()
 }

@@ -103,6 +103,14 @@ fn a_reset_reaches_both_ends_of_its_connections_and_no_others() {
 }
 
 #[test]
+fn a_connection_can_be_forgotten_forever_without_failing_a_node() {
+    let out = trace_after_fault("at = '70ms'\nfor = 'forever'\ndo.forget = { from = 'db', to = 'api' }");
+    assert_has(&out, &["forget db-0 <-> api-0"]);
+    assert_lacks(&out, "undo");
+    assert_lacks(&out, "ECONNRESET");
+}
+
+#[test]
 fn a_request_takes_effect_if_its_reply_is_reset_and_not_if_it_is_reset_itself() {
     for (trigger, node, has_effect) in [("sent", "db", true), ("sent", "api", false), ("delivered", "db", false)] {
         let when = format!("when = {{ {trigger} = '.*', node = '{node}', nth = 3 }}");

@@ -31,6 +31,11 @@ impl Header {
         self.flags & flags != 0
     }
 
+    /// Whether this is the first segment of a connection.
+    pub(crate) fn opens_connection(&self) -> bool {
+        self.flags == SYN
+    }
+
     /// The ports travel in the message.
     #[inline]
     pub(super) fn encode(&self) -> [u8; HEADER] {

@@ -1,6 +1,7 @@
 //! Sockets against what Linux 7.3 was measured to do, between two network namespaces with a round trip of 0.06 ms.
 
 mod connections;
+mod firewall;
 mod mtu;
 mod states;
 mod timers;
