@@ -433,6 +433,7 @@ impl File {
             let what = self.end_sync(world, Synced::Failed(draw));
             inode.content.borrow_mut().evicts_without_damage = true;
             world.record_disk_op("sync", inode.number, what, || self.path.to_string());
+            world.effects.sync_errors += 1;
             world.record_disk_fault("sync failed", &self.path);
             self.handle.reports_failure(true);
             Err(os_error(libc::EIO))
