@@ -167,6 +167,7 @@ impl Child {
 
     /// Acts as the service manager of a server, until its node is down.
     pub(super) async fn supervise(&mut self) {
+        let mut orphans: Vec<Rc<Process>> = Vec::new();
         while let Some(main) = self.main.clone() {
             let status = main.ended().await;
             let tree = &main.tree;
@@ -175,6 +176,14 @@ impl Child {
                 Ending::Terminated => {
                     tree.terminate().await;
                     return world::crash(&[node::this()], Crash::Process);
+                }
+                // A server may refuse to start while an orphan holds its port or its lock. Its service manager then
+                // stops all processes of the service, and starts it again.
+                Ending::Unexpected
+                    if matches!(status, ExitStatus::Exited(_)) && orphans.iter().any(|orphan| !orphan.has_ended()) =>
+                {
+                    let why = format!("{} has exited beside the orphans of its predecessor", main.name());
+                    return world::with(|world| world.restart_later(world.kernel.here(), why));
                 }
                 Ending::Unexpected => return failures::fail_ended(&main, status),
                 // The code that talks to the server through its pipes must start again too, so the whole node restarts.
@@ -185,6 +194,7 @@ impl Child {
                 Ending::Killed => {
                     event::note(MainProcessKilled);
                     time::sleep(RESTART_DELAY).await;
+                    orphans = tree.processes();
                     self.main = loaded_or_fail(&tree.program.name, exec::start_main(tree));
                     self.close_stdin();
                 }
