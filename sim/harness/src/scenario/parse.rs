@@ -150,7 +150,7 @@ impl Draft {
         // The swarm adds what the file leaves open.
         let mut faults_off = Vec::new();
         if let Some((system, description)) = system
-            && let Some(mut swarm) = Generator::new(&mut tree, choices)
+            && let Some(mut swarm) = Generator::new(&mut tree, choices, self.length)
         {
             swarm.generate(system, description, &mut phases);
             draws.made.extend(swarm.made);

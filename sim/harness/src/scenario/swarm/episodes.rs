@@ -6,7 +6,7 @@
 use seedbed_core::base::{Phase, Time};
 use toml::{Spanned, Table, Value};
 
-use super::template::{Actions, Episode, Rule};
+use super::template::{Episode, Rule};
 use super::{ConfiguredSystem, Generator, PREFIX, scale};
 use crate::document;
 use crate::scenario::entries;
@@ -15,9 +15,8 @@ impl ConfiguredSystem<'_> {
     /// The time to which the durations of a run with this episode are proportional. The faults of an episode that needs
     /// a lease must outlast that lease, however long it is.
     pub(super) fn timeout_in(&self, episode: &Episode) -> Time {
-        let needs_lease = episode.needs.as_array().is_some_and(|needs| needs.contains(&"$lease".into()));
         match self.swarm.lease {
-            Some(lease) if needs_lease => lease.max(self.swarm.timeout),
+            Some(lease) if episode.needs("$lease") => lease.max(self.swarm.timeout),
             _ => self.swarm.timeout,
         }
     }
@@ -98,6 +97,8 @@ impl Generator<'_> {
                 self.add_for_each_server(system, &name, &rule);
             } else if let Some(steps) = rule.steps {
                 self.add_steps(system, &name, &rule, steps);
+            } else if let Some(calls) = &rule.calls {
+                self.add_for_each_call(system, &name, &rule, calls);
             } else {
                 self.add_rule(system, &name, rule);
             }
@@ -108,7 +109,7 @@ impl Generator<'_> {
         }
 
         let has_others = self.resolve("swarm.with_episode", system.template().mix.with_episode.clone());
-        if has_others == Value::Boolean(true) && episode.actions != Some(Actions::Undisturbed) {
+        if has_others == Value::Boolean(true) && !episode.is_alone {
             self.add_faults(system);
         }
     }
@@ -124,6 +125,14 @@ impl Generator<'_> {
         }
     }
 
+    /// Appends a rule for each system call.
+    fn add_for_each_call(&mut self, system: &ConfiguredSystem<'_>, name: &str, rule: &Rule, calls: &[String]) {
+        for (call, number) in calls.iter().zip(1..) {
+            let rule = Rule { own_placeholder: Some(("call", call.clone())), ..rule.clone() };
+            self.add_rule(system, &format!("{name}-{number}"), rule);
+        }
+    }
+
     /// Appends a rule for each server, beginning with any of them. The times are spread evenly up to that of the rule.
     /// With `at = "3s"` and three servers, they are hit after 1, 2 and 3 seconds.
     fn add_for_each_server(&mut self, system: &ConfiguredSystem<'_>, name: &str, rule: &Rule) {
@@ -131,7 +140,7 @@ impl Generator<'_> {
         let first = self.choices.index(&format!("fault[{name}]#first"), servers.len().max(1));
         servers.rotate_left(first);
         for (server, position) in servers.iter().zip(1..) {
-            let mut rule = Rule { server: Some((*server).to_owned()), ..rule.clone() };
+            let mut rule = Rule { own_placeholder: Some(("server", (*server).to_owned())), ..rule.clone() };
             scale(&mut rule.keys["at"], f64::from(position) / servers.len() as f64);
             self.add_rule(system, &format!("{name}-{position}"), rule);
         }

@@ -8,7 +8,7 @@ use seedbed_core::base::Time;
 use seedbed_core::base::collections::Set;
 use toml::Value;
 
-use super::placeholders::{Placeholders, substitute};
+use super::placeholders::substitute;
 use super::template::{Actions, Rule};
 use super::{ConfiguredSystem, Generator, PERMANENT_FAILURE, PREFIX, scale};
 use crate::document;
@@ -150,7 +150,7 @@ impl Generator<'_> {
         if system.swarm.without.contains(&rule.name) {
             return false;
         }
-        let Rule { after, is_paced, mut needs, mut keys, server, .. } = rule;
+        let Rule { after, is_paced, mut needs, mut keys, own_placeholder, may_narrow, .. } = rule;
         let path = format!("fault[{name}]");
         let mix = &system.template().mix;
 
@@ -169,13 +169,16 @@ impl Generator<'_> {
 
         // An alternative that lacks a placeholder is dropped, but any other key that lacks one drops the whole rule.
         let mut placeholders = self.draw_placeholders(system, &path);
-        if let Some(server) = server {
-            placeholders.insert("server", server.into());
+        if let Some((name, value)) = own_placeholder {
+            placeholders.insert(name, value.into());
         }
         if let Some(Value::Array(alternatives)) = keys["do"].get_mut("one_of") {
-            self.narrow_alternatives(system, &path, alternatives, &placeholders);
+            alternatives.retain_mut(|alternative| substitute(alternative, &placeholders));
             if alternatives.is_empty() {
                 return false;
+            }
+            if may_narrow {
+                self.narrow_alternatives(system, &path, alternatives);
             }
         }
         if let Some(Value::Array(triggers)) = keys.get_mut("when").and_then(|when| when.get_mut("one_of")) {
@@ -196,16 +199,9 @@ impl Generator<'_> {
         true
     }
 
-    /// Fills in the alternatives of the rule at `path`, and drops those that lack a placeholder. In some runs only one
-    /// is kept, so that the rule injects the same kind of fault each time.
-    fn narrow_alternatives(
-        &mut self,
-        system: &ConfiguredSystem<'_>,
-        path: &str,
-        alternatives: &mut Vec<Value>,
-        placeholders: &Placeholders,
-    ) {
-        alternatives.retain_mut(|alternative| substitute(alternative, placeholders));
+    /// In some runs, keeps only one alternative of the rule at `path`, so that it injects the same kind of fault each
+    /// time.
+    fn narrow_alternatives(&mut self, system: &ConfiguredSystem<'_>, path: &str, alternatives: &mut Vec<Value>) {
         let Some(chosen) = self.choose(&format!("{path}#alternative"), alternatives).cloned() else { return };
         let keeps_one = self.resolve(&format!("{path}#one"), system.template().mix.one_alternative.clone());
         if keeps_one == Value::Boolean(true) {

@@ -43,6 +43,7 @@ use self::system::ConfiguredSystem;
 use self::template::{Actions, Episode, Template};
 use super::draw::{Choices, Draws};
 use super::error::Diagnostic;
+use super::rules::MainLength;
 use crate::document::from_toml;
 use crate::document::{self, Table};
 use crate::system::{Affected, Description, DynSystem, Instance, Swarm};
@@ -92,6 +93,7 @@ pub(super) struct Generator<'a> {
     /// The span of `[swarm]`.
     span: Range<usize>,
     choices: Choices,
+    length: MainLength,
     /// The settings that the swarm has chosen: their key paths, and their values as TOML.
     pub made: Vec<(String, String)>,
     /// The kinds of fault and the rules that the swarm leaves out.
@@ -102,9 +104,9 @@ pub(super) struct Generator<'a> {
 
 impl<'a> Generator<'a> {
     /// The generator for a tree that has `[swarm]`.
-    pub(super) fn new(tree: &'a mut Table, choices: Choices) -> Option<Generator<'a>> {
+    pub(super) fn new(tree: &'a mut Table, choices: Choices, length: MainLength) -> Option<Generator<'a>> {
         let span = tree.get("swarm")?.span();
-        Some(Generator { tree, span, choices, made: Vec::new(), faults_off: Vec::new(), problems: Vec::new() })
+        Some(Generator { tree, span, choices, length, made: Vec::new(), faults_off: Vec::new(), problems: Vec::new() })
     }
 
     /// Generates the swarm. `phases` are those whose workloads the scenario specifies.

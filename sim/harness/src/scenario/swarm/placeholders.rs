@@ -10,6 +10,7 @@ use toml::Value;
 use super::faults::kinds;
 use super::{ConfiguredSystem, Generator};
 use crate::scenario::locate::value_at;
+use crate::scenario::rules::MainLength;
 
 /// The values of the placeholders of one rule, by their names without `$`.
 pub(super) type Placeholders = Map<&'static str, Value>;
@@ -107,6 +108,14 @@ impl Generator<'_> {
 
         if !system.runs_programs() {
             all.insert("native", true.into());
+        }
+        if matches!(self.length, MainLength::UpperBound) {
+            all.insert("cluster_test", true.into());
+        }
+        // The fault budget does not apply to faults after which a node is back at once.
+        let max_down = value_at(self.tree, &["run", "max_down"]).and_then(|limit| limit.get_ref().as_str());
+        if max_down == Some("all") {
+            all.insert("all_at_once", "all".into());
         }
         // In a scenario that promises FIFO links, no message may be overtaken.
         let order = value_at(self.tree, &["network", "order"]).and_then(|order| order.get_ref().as_str());

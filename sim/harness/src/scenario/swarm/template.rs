@@ -61,7 +61,16 @@ pub(super) struct Episode {
     pub args: Table,
     /// How operators act, if they do.
     pub actions: Option<Actions>,
+    /// Whether the run never has the usual faults as well.
+    pub is_alone: bool,
     pub faults: Vec<Rule>,
+}
+
+impl Episode {
+    /// Whether a placeholder such as `$lease` must have a value.
+    pub(super) fn needs(&self, placeholder: &str) -> bool {
+        self.needs.as_array().is_some_and(|needs| needs.contains(&placeholder.into()))
+    }
 }
 
 /// How operators act in a run.
@@ -70,7 +79,7 @@ pub(super) struct Episode {
 pub(super) enum Actions {
     /// They perform some of the actions, and faults are aimed at these.
     Usual,
-    /// They perform all actions, and the run has only the faults of its episode.
+    /// They perform all actions, and no fault is aimed at these.
     Undisturbed,
 }
 
@@ -90,8 +99,12 @@ pub(super) struct Rule {
     pub steps: Option<i64>,
     /// In an episode: whether there is an entry for each server in turn.
     pub is_rolling: bool,
-    /// The server of one such entry.
-    pub server: Option<String>,
+    /// In an episode: the system calls, if there is an entry for each of them.
+    pub calls: Option<Vec<String>>,
+    /// The placeholder in which one such entry differs from the others, with its value.
+    pub own_placeholder: Option<(&'static str, String)>,
+    /// Whether some runs keep only one of its alternatives.
+    pub may_narrow: bool,
     /// Whether the drawn pace applies to its `every` and `for`.
     pub is_paced: bool,
     /// The placeholders that must have values, although `keys` does not use them.
@@ -123,7 +136,7 @@ impl Template {
         template.run.extend(file.table("run").table);
         template.faults = file.tables("fault").map(Keys::into_rule).collect();
         // The episodes are written for replicated stores. This one occurs only if the scenario asks for it with `load`.
-        template.episodes.retain(|episode| episode.name == "lag");
+        template.episodes.retain(|episode| episode.needs("$load"));
         file.finish();
         template
     }
@@ -223,6 +236,7 @@ impl Keys {
             main: self.required("main"),
             workload: self.text("workload"),
             actions: self.optional("actions", |mode| mode.clone().try_into().ok()),
+            is_alone: self.optional("alone", Value::as_bool).unwrap_or(false),
             args: self.table("args").table,
             faults: self.tables("fault").map(Keys::into_rule).collect(),
         };
@@ -238,7 +252,9 @@ impl Keys {
             copies: self.optional("copies", Value::as_integer),
             steps: self.optional("steps", Value::as_integer),
             is_rolling: self.optional("rolling", Value::as_bool).unwrap_or(false),
-            server: None,
+            calls: self.optional("calls", |calls| calls.clone().try_into().ok()),
+            own_placeholder: None,
+            may_narrow: self.optional("narrow", Value::as_bool).unwrap_or(true),
             is_paced: self.optional("paced", Value::as_bool).unwrap_or(true),
             needs: self.table.remove("needs").unwrap_or(Value::Array(Vec::new())),
             keys: self.table,

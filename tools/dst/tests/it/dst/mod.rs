@@ -9,6 +9,7 @@ mod client_programs;
 mod crash_states;
 mod detection;
 mod diff;
+mod episodes;
 mod explain;
 mod export;
 mod extends;
