@@ -37,6 +37,11 @@ impl Generator<'_> {
             return None;
         }
 
+        // With the storm, episodes take most seeds of a cluster test. A permanent failure would then be too rare.
+        if self.is_for_cluster_test() && self.draws_permanent_failure(system) {
+            return None;
+        }
+
         for episode in &system.template().episodes {
             if !self.is_possible(system, episode) {
                 continue;

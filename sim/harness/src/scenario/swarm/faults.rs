@@ -93,12 +93,16 @@ impl Generator<'_> {
 
     /// Lets a minority fail forever in some runs, and returns whether this is one of them.
     pub(super) fn add_permanent_failure(&mut self, system: &ConfiguredSystem<'_>) -> bool {
-        let name = format!("{PREFIX}{PERMANENT_FAILURE}");
         let rule = &system.template().permanent_failure;
-        if !self.draw_enabled(&name, rule.chance) {
-            return false;
-        }
-        self.add_rule(system, &name, rule.clone())
+        self.draws_permanent_failure(system)
+            && self.add_rule(system, &format!("{PREFIX}{PERMANENT_FAILURE}"), rule.clone())
+    }
+
+    /// Whether the seed asks for a permanent failure, and the system survives one.
+    pub(super) fn draws_permanent_failure(&mut self, system: &ConfiguredSystem<'_>) -> bool {
+        let chance = system.template().permanent_failure.chance;
+        system.swarm.permanent_failures != Affected::None
+            && self.draw_enabled(&format!("{PREFIX}{PERMANENT_FAILURE}"), chance)
     }
 
     /// Appends rules for a subset of the actions that are possible with these parameters.

@@ -261,6 +261,11 @@ impl<'a> Generator<'a> {
         self.add("run", toml::toml! { point = point });
     }
 
+    /// Only the faults of a cluster test last until a workload ends them.
+    fn is_for_cluster_test(&self) -> bool {
+        matches!(self.length, MainLength::UpperBound)
+    }
+
     /// A top-level value of the scenario, or its default if it is absent. Fails if it is of another type.
     fn read<T: DeserializeOwned + Default>(&self, key: &str) -> Result<T, InvalidScenario> {
         let Some(value) = self.tree.get(key) else { return Ok(T::default()) };

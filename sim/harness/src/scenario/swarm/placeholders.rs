@@ -10,7 +10,6 @@ use toml::Value;
 use super::faults::kinds;
 use super::{ConfiguredSystem, Generator};
 use crate::scenario::locate::value_at;
-use crate::scenario::rules::MainLength;
 
 /// The values of the placeholders of one rule, by their names without `$`.
 pub(super) type Placeholders = Map<&'static str, Value>;
@@ -109,7 +108,7 @@ impl Generator<'_> {
         if !system.runs_programs() {
             all.insert("native", true.into());
         }
-        if matches!(self.length, MainLength::UpperBound) {
+        if self.is_for_cluster_test() {
             all.insert("cluster_test", true.into());
         }
         // The fault budget does not apply to faults after which a node is back at once.
