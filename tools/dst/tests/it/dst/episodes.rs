@@ -1,10 +1,12 @@
 //! Tests of the episodes that only the swarms of programs have. `episodes.c` has a server for each.
 
+use std::fs;
 use std::process::Command;
 use std::sync::LazyLock;
 
 use e2e::{Exit, run};
 
+use super::dst;
 use super::programs::dst_on;
 
 static SERVER: LazyLock<&str> = LazyLock::new(|| {
@@ -26,8 +28,12 @@ fn roles(server: &str) -> String {
 
 /// The signatures of the failures that a swarm with these keys finds in a server.
 fn found(server: &str, keys: &str) -> Vec<String> {
-    let scenario = format!("{}[swarm]\nslow_disks = false\ncrash_states = false\n{keys}", roles(server));
-    let ended = dst_on(&scenario, "sweep FILE --seeds 80 --json");
+    // An episode sets the length of the main phase itself, so the header of `dst_on` would leave no room for one.
+    let swarm = format!("[swarm]\nslow_disks = false\ncrash_states = false\n{keys}");
+    let scenario = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
+    fs::write(&scenario, format!("[system]\nname = 'programs'\n{}{swarm}", roles(server))).unwrap();
+
+    let ended = dst(&format!("sweep {} --seeds 80 --json", scenario.path().display()));
     let summary = ended.last();
     let failures = summary["failures"].as_array().unwrap();
     ended.expect(if failures.is_empty() { Exit::Passed } else { Exit::BugFound });

@@ -86,7 +86,7 @@ fn a_pass_without_acknowledgements_says_what_it_could_hide() {
 #[ignore = "needs Redis: .ci/run applications"]
 fn a_message_that_is_not_acknowledged_must_come_back_but_may_take_its_time() {
     dst_on(&queue("strict", PUSH, LEASE, Consumer::WithAck), "replay FILE 1").expect(Exit::Passed);
-    assert_has(&failure(&queue("eventual", PUSH, POP, Consumer::WithAck)), &["history:not-redelivered"]);
+    assert_has(&failure(&queue("eventual", PUSH, POP, Consumer::WithAck)), &["history:lost"]);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_message_that_is_not_acknowledged_must_come_back_but_may_take_its_time() {
 fn a_queue_that_never_redelivers_passes_if_no_message_is_abandoned() {
     // A dequeue whose reply comes too late would leave its message unacknowledged too.
     let patient = queue("eventual", PUSH, POP, Consumer::WithAck).replace("timeout = '20ms'", "timeout = '1s'");
-    dst_on(&patient, "replay FILE 1").expect(Exit::BugFound);
+    assert_has(&failure(&patient), &["history:not-redelivered"]);
     dst_on(&patient.replace("args.think", "args.abandons = 0\nargs.think"), "replay FILE 1").expect(Exit::Passed);
 }
 
