@@ -199,9 +199,8 @@ fn each_level_adds_a_kind_of_violation() {
 #[test]
 fn a_message_that_is_not_redelivered_hides_no_loss() {
     let kinds = |drained: &str| {
-        let rows = format!(
-            "0 enqueue 1; 0 enqueue 2; 0 enqueue 3; 0 dequeue nil -> 1; 0 ack 1; 0 dequeue nil -> 2; 0 drain nil -> {drained}"
-        );
+        let before = "0 enqueue 1; 0 enqueue 2; 0 enqueue 3; 0 dequeue nil -> 1; 0 ack 1; 0 dequeue nil -> 2";
+        let rows = format!("{before}; 0 drain nil -> {drained}");
         let judgement = judged(&edn(&rows), at_level(Model::Queue, "eventual")).unwrap();
         Vec::from_iter(judgement.violations.into_iter().map(|violation| violation.about)).join(" ")
     };
