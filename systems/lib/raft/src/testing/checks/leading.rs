@@ -6,7 +6,7 @@ use seedbed::event::On;
 use seedbed::{NodeId, violation};
 
 use super::memberships::name_of;
-use crate::events::{Installed, NextIndexDecreased, Restored, TimeoutNowSent, Wrote};
+use crate::events::{Appended, Installed, NextIndexDecreased, Restored, TimeoutNowSent, Wrote};
 
 /// Fast backup (the end of section 5.3): a diverged follower refuses at most once for each term of its log. After a
 /// conflict with one term, the leader does not probe that term of the follower's log again.
@@ -37,7 +37,8 @@ impl Invariant for FastBackup {
 }
 
 /// The receiver of `TimeoutNow` has the leader's whole log on its disk (thesis, section 3.10). Otherwise it would
-/// depose the leader without being able to win.
+/// depose the leader without being able to win. A deposed leader is exempt once its successor has written to the
+/// receiver's log, because it cannot know that the log has become shorter.
 #[derive(Default)]
 pub struct TransferTargetUpToDate {
     /// The last entry that is on each server's disk.
@@ -47,6 +48,10 @@ pub struct TransferTargetUpToDate {
     /// The last entry of each restored log whose entries are still being reported again. These reports replace no
     /// entries, and a crash can end them anywhere.
     restoring: Map<NodeId, u64>,
+    /// The latest term that each server has led.
+    led: Map<NodeId, u64>,
+    /// The latest term of which each server has appended an entry.
+    appended: Map<NodeId, u64>,
 }
 
 impl Invariant for TransferTargetUpToDate {
@@ -59,6 +64,13 @@ impl Invariant for TransferTargetUpToDate {
                 this.durable.insert(moment.node, event.index);
             }
         });
+        on.fold::<Appended>(|this, moment, event| {
+            let latest = this.appended.entry(moment.node).or_default();
+            *latest = event.term.max(*latest);
+            if event.leads != 0 {
+                this.led.insert(moment.node, event.leads);
+            }
+        });
         on.fold::<Installed>(|this, moment, event| {
             this.installed.insert(moment.node, event.index);
         });
@@ -67,10 +79,11 @@ impl Invariant for TransferTargetUpToDate {
             this.installed.remove(&moment.node);
             this.restoring.insert(moment.node, event.last);
         });
-        on.event::<TimeoutNowSent>(|this, _, event| {
+        on.event::<TimeoutNowSent>(|this, moment, event| {
             let target = NodeId::new(event.to as u16);
             let has = this.durable.get(&target).max(this.installed.get(&target)).copied().unwrap_or(0);
-            if has >= event.last {
+            let is_deposed = this.led.get(&moment.node).is_some_and(|led| this.appended.get(&target) > Some(led));
+            if has >= event.last || is_deposed {
                 return Ok(());
             }
             Err(violation!(
@@ -113,6 +126,20 @@ mod tests {
         };
         assert!(violations_of::<TransferTargetUpToDate>(history(7)).is_empty());
         assert_eq!(violations_of::<TransferTargetUpToDate>(history(6)), ["transfer-target-up-to-date"]);
+    }
+
+    #[test]
+    fn a_deposed_leader_cannot_know_that_its_successor_has_shortened_the_log() {
+        let violations = |term| {
+            violations_of::<TransferTargetUpToDate>(vec![
+                at(0, || observe!(Appended { index: 7, term: 2, prev_term: 2, hash: 0, leads: 2 })),
+                at(1, move || observe!(Appended { index: 5, term, prev_term: 2, hash: 0, leads: 0 })),
+                at(1, move || observe!(Wrote { index: 5, term, path: "log".into(), offset: 0, len: 1 })),
+                at(0, || observe!(TimeoutNowSent { to: 1, last: 7 })),
+            ])
+        };
+        assert_eq!(violations(2), ["transfer-target-up-to-date"]);
+        assert!(violations(3).is_empty());
     }
 
     #[test]
