@@ -120,8 +120,8 @@ pub enum Fault<N> {
         /// The nodes at the other end.
         to: N,
     },
-    /// A firewall or NAT between two sets of nodes forgets their TCP connections. It silently drops the packets of these
-    /// in both directions, while new connections work.
+    /// A firewall or NAT between two sets of nodes forgets their TCP connections. It silently drops the packets of
+    /// these in both directions, while new connections work.
     Forget {
         /// The nodes at one end.
         from: N,

@@ -287,7 +287,7 @@ impl Program {
     ///
     /// The server must stay in the foreground, as in a container. Any processes that it leaves behind after `terminate`
     /// also receive `SIGTERM`. If the server terminates because of the `kill_process` fault, it is restarted after 100
-    /// ms alongside its orphaned children. If it then exits while one of them is still running, the whole node restarts.
+    /// ms alongside its orphaned children. If it then exits while one of them is still running, the node restarts.
     pub async fn serve(self) {
         self.serve_watched(|_, _| {}).await;
     }
