@@ -40,10 +40,9 @@ const PIECES: u32 = 4;
 pub async fn boot(params: Rc<Params>) {
     let mut server = Server::<ChunkService>::bind(PORT).expect("the port is free");
     event::note(LeastReplicas(params.min_replicas));
-    let mut incarnation = u64::from(node::incarnation()) << 16;
     storage::restart(async || {
-        incarnation += 1;
         let store = Store::open(params.chunk_bytes, params.block_bytes).await?;
+        let incarnation = register(&params).await;
         let (failed, mut failure) = mpsc::unbounded_channel();
         let here = Rc::new(ChunkServer::new(&params, incarnation, store, failed));
         let mut tasks = Tasks::default();
@@ -60,6 +59,18 @@ pub async fn boot(params: Rc<Params>) {
         }
     })
     .await
+}
+
+/// Asks the master for an incarnation that is higher than all earlier ones. A counter on the server's own disk would
+/// start again when that disk is replaced.
+async fn register(params: &Params) -> u64 {
+    let mut master = rsm::Client::<Master>::new(masters(), params.timeouts());
+    loop {
+        let deadline = time::now() + params.policy().silence;
+        if let Ok(Answer::Incarnation(incarnation)) = master.command(Command::Register, deadline).await {
+            return incarnation;
+        }
+    }
 }
 
 /// A running chunkserver.

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     fn record(number: u64) -> Record {
-        let session = Session { node: seedbed::NodeId::new(1), incarnation: 1, nth: 0 };
+        let session = Session { node: seedbed::NodeId::new(1), boot: 1, nth: 0 };
         Record { request: RequestId { session, number }, body: format!("body {number}") }
     }
 

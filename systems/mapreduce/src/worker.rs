@@ -1,6 +1,6 @@
 //! A worker: it does one task at a time, and keeps the outputs of its map tasks.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -37,7 +37,6 @@ pub async fn boot(params: Rc<Params>) {
         params,
         working: RefCell::new(None),
         news: Notify::new(),
-        reports: Cell::new(u64::from(node::incarnation()) << 32),
     });
     task::spawn(here.clone().report());
     task::spawn(here.clone().collect_garbage());
@@ -55,7 +54,6 @@ struct Worker {
     working: RefCell<Option<(Attempt, JoinHandle<()>)>>,
     /// The task is done.
     news: Notify,
-    reports: Cell<u64>,
 }
 
 /// Why an attempt has failed: on a record, or otherwise.
@@ -72,10 +70,12 @@ impl Worker {
     /// Sends heartbeats to the scheduler, and follows its instructions.
     async fn report(self: Rc<Self>) {
         let mut scheduler = scheduler_client(&self.params);
+        // The scheduler ignores a heartbeat with a lower number than the last one, even that of an earlier boot.
+        let mut number = self.register(&mut scheduler).await << 32;
         loop {
-            self.reports.set(self.reports.get() + 1);
+            number += 1;
             let attempt = self.working.borrow().as_ref().map(|(attempt, _)| *attempt);
-            let report = Command::Report { worker: self.me, number: self.reports.get(), attempt };
+            let report = Command::Report { worker: self.me, number, attempt };
             let deadline = time::now() + self.params.policy().silence;
             let reply = scheduler.command(report, deadline).await;
             sometimes!(reply.is_err(), "mapreduce: a heartbeat times out");
@@ -91,7 +91,7 @@ impl Worker {
                         always!(
                             false,
                             "mapreduce.no-report-is-stale",
-                            number = self.reports.get(),
+                            number,
                             "the scheduler knows a later report than the last"
                         );
                     }
@@ -100,6 +100,16 @@ impl Worker {
                 observe!(Heard { is_working });
             }
             let _ = time::timeout(self.params.report_interval.duration(), self.news.notified()).await;
+        }
+    }
+
+    /// Asks the scheduler for a number that is higher than those of all earlier boots.
+    async fn register(&self, scheduler: &mut rsm::Client<Scheduler>) -> u64 {
+        loop {
+            let deadline = time::now() + self.params.policy().silence;
+            if let Ok(Reply::Incarnation(incarnation)) = scheduler.command(Command::Register, deadline).await {
+                return incarnation;
+            }
         }
     }
 

@@ -35,6 +35,8 @@
 //! | A backup accepts operations only from the primary of its own view | [`server`] | [`ReplicasAgree`](testing::checks::ReplicasAgree) |
 //!
 //! Views name a server by node and incarnation, so a restarted server, which has lost its memory, does not keep a role.
+//! A server gets its incarnation from the view service at each boot, so it needs no disk. If the view service loses its
+//! own disk, it stops for good, because it no longer knows which server has the data.
 //!
 //! # Differences from the labs
 //!

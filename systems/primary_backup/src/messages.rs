@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use seedbed::models::KvRet;
-use seedbed::rpc;
+use seedbed::{NodeId, rpc};
 use serde::{Deserialize, Serialize};
 
 use crate::store::{Request, Store};
@@ -69,6 +69,13 @@ pub struct Stamp {
 /// A request to the view service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ViewRequest {
+    /// A server has booted, and asks for its incarnation: [`ViewReply::last_incarnation`].
+    Register {
+        /// The sender.
+        node: NodeId,
+        /// The sender's boot id, by which a retransmission is recognised.
+        boot: u64,
+    },
     /// A server's heartbeat.
     Ping {
         /// The sender.
@@ -84,13 +91,15 @@ pub enum ViewRequest {
     Get,
 }
 
-/// The reply to both requests.
+/// The reply to all requests.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ViewReply {
     /// The present view.
     pub view: View,
     /// Whether the backup of the view has the whole state.
     pub ready: bool,
+    /// The highest incarnation that any server has been given.
+    pub last_incarnation: u32,
     /// The stamp to echo in the next ping.
     pub stamp: Stamp,
 }

@@ -35,3 +35,6 @@ pub(crate) struct Has {
     /// The request of the last one; none after a state transfer.
     pub id: Option<RequestId>,
 }
+
+/// A server has been given this incarnation.
+pub(crate) struct Registered(pub u32);

@@ -11,14 +11,14 @@ use kit::session::Seen;
 use seedbed::models::{KvOp, KvRet};
 use seedbed::rpc::{CallOptions, Responder};
 use seedbed::sync::{Mutex, Notify};
-use seedbed::{always, node, observe, planted, reachable, rpc, select, sometimes, task, time};
+use seedbed::{Addr, always, node, observe, planted, reachable, rpc, select, sometimes, task, time};
 
 use crate::Params;
 use crate::events::{Applied, BackingOff, BecamePrimary, Completed, Synced};
 use crate::messages::{Answer, Call, PORT, Service, Stamp, VIEW_PORT, ViewRequest, ViewService};
-use crate::notes::{Has, Received, Sent};
+use crate::notes::{Has, Received, Registered, Sent};
 use crate::store::{Request, Store};
-use crate::view::{PING, Server as ServerId, View};
+use crate::view::{FAILURE_TIMEOUT, PING, Server as ServerId, View};
 
 /// The timeout of one attempt to reach the backup. After each attempt the primary checks the view again.
 const ATTEMPT: Duration = Duration::from_millis(100);
@@ -44,7 +44,7 @@ struct Server {
 /// The boot function of a server's node.
 pub async fn boot(_: Rc<Params>) {
     let server = Rc::new(Server {
-        me: ServerId { node: node::this(), incarnation: node::incarnation() },
+        me: ServerId { node: node::this(), incarnation: register().await },
         view: Cell::default(),
         store: RefCell::default(),
         initialised: Cell::new(false),
@@ -69,6 +69,23 @@ pub async fn boot(_: Rc<Params>) {
     }
 }
 
+fn view_service() -> Addr {
+    node::lookup("view-0").expect("there is a view service").port(VIEW_PORT)
+}
+
+/// Asks the view service for this boot's incarnation. A counter on the server's own disk could be lost and start again,
+/// and the server would then pass for one that has the data.
+async fn register() -> u32 {
+    let request = ViewRequest::Register { node: node::this(), boot: node::boot_id() };
+    let options = CallOptions::timeout(FAILURE_TIMEOUT).retry(RETRY);
+    loop {
+        if let Ok(reply) = rpc::call::<ViewService>(view_service(), &request, options).await {
+            seedbed::event::note(Registered(reply.last_incarnation));
+            return reply.last_incarnation;
+        }
+    }
+}
+
 async fn back_off(view: View) {
     observe!(BackingOff { number: view.number });
     time::sleep(RETRY).await;
@@ -78,7 +95,7 @@ impl Server {
     // ---- views ------------------------------------------------------------------------------------------------
 
     async fn send_pings(self: Rc<Self>) {
-        let service = node::lookup("view-0").expect("there is a view service").port(VIEW_PORT);
+        let service = view_service();
         let mut tick = time::interval(PING);
         tick.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
         let mut echo: Option<Stamp> = None;

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     fn append(node: u16, number: u64, value: &str) -> Request {
-        let session = Session { node: seedbed::NodeId::new(node), incarnation: 1, nth: 1 };
+        let session = Session { node: seedbed::NodeId::new(node), boot: 1, nth: 1 };
         Request { id: RequestId { session, number }, op: KvOp::Append { key: "k".into(), value: value.into() } }
     }
 

@@ -21,7 +21,7 @@ pub const ALIVE_WINDOW: Duration = Duration::from_millis(250);
 pub struct Server {
     /// The server's node.
     pub node: NodeId,
-    /// The incarnation of the node, from 1. Memory does not survive the end of an incarnation.
+    /// The number that the view service has given to this boot of the node. A later boot has a higher number.
     pub incarnation: u32,
 }
 
@@ -72,6 +72,8 @@ pub struct Decision {
     pub acked: bool,
     /// Whether the backup has the primary's whole state.
     pub ready: bool,
+    /// The highest incarnation that any server has been given.
+    pub last_incarnation: u32,
 }
 
 impl fmt::Display for Decision {
@@ -96,6 +98,9 @@ pub struct Core {
     acked: bool,
     /// Whether the backup has the primary's whole state. Only a ready backup may take over.
     ready: bool,
+    last_incarnation: u32,
+    /// The boot id in the last registration of each node.
+    registered: Map<NodeId, u64>,
     liveness: Map<NodeId, Liveness>,
     /// The start of this incarnation of the view service. Silence before this time does not count as failure.
     started_at: Duration,
@@ -103,9 +108,9 @@ pub struct Core {
 
 impl Core {
     /// Starts from the durable state.
-    pub fn new(Decision { view, acked, ready }: Decision, now: Duration) -> Core {
+    pub fn new(Decision { view, acked, ready, last_incarnation }: Decision, now: Duration) -> Core {
         let started_at = if planted!("pb.downtime-is-silence") { Duration::ZERO } else { now };
-        Core { view, acked, ready, liveness: Map::new(), started_at }
+        Core { view, acked, ready, last_incarnation, registered: Map::new(), liveness: Map::new(), started_at }
     }
 
     /// The present view.
@@ -115,7 +120,16 @@ impl Core {
 
     /// The state that must be durable before it is announced.
     pub fn decision(&self) -> Decision {
-        Decision { view: self.view, acked: self.acked, ready: self.ready }
+        Decision { view: self.view, acked: self.acked, ready: self.ready, last_incarnation: self.last_incarnation }
+    }
+
+    /// Handles the registration of a server that has booted. Afterwards the last incarnation is higher than any that
+    /// an earlier boot of the node has received.
+    pub fn register(&mut self, node: NodeId, boot: u64, now: Duration) {
+        if self.registered.insert(node, boot) != Some(boot) {
+            self.last_incarnation += 1;
+        }
+        self.decide(now);
     }
 
     /// Handles a ping. The server is in view `number` and was alive at `alive`. `ready` is the primary's declaration

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::node::DiskState;
 use seedbed::{codec, event, fs, node, observe, planted, rpc, select, sometimes, time};
 use storage::StorageError;
 use storage::error::Context;
@@ -20,6 +21,10 @@ const DRAFT: &str = "view.new";
 /// The boot function of the view service's node. After an error of its disk the service starts again from its last
 /// durable view. It does not recognise rotten sectors: the file of the view has no checksum.
 pub async fn boot(_: Rc<Params>) {
+    if node::disk_state() == DiskState::Lost {
+        // Starting over from view 1 could make a server without the data the primary.
+        return tracing::error!("the view service has lost its disk, and will not serve again");
+    }
     storage::restart(serve).await
 }
 
@@ -48,6 +53,10 @@ async fn serve() -> Result<(), StorageError> {
                 observe!(Heard { server: server.node, incarnation: server.incarnation, alive_ns });
                 event::note(Stepped(core.decision()));
             }
+            Some(&ViewRequest::Register { node, boot }) => {
+                core.register(node, boot, clock());
+                event::note(Stepped(core.decision()));
+            }
             Some(ViewRequest::Get) => {}
             None => {
                 core.tick(clock());
@@ -63,7 +72,8 @@ async fn serve() -> Result<(), StorageError> {
         }
         if let Some(call) = call {
             let stamp = Stamp { incarnation: node::incarnation(), at: clock() };
-            call.responder.send(&ViewReply { view: saved.view, ready: saved.ready, stamp });
+            let Decision { view, ready, last_incarnation, .. } = saved;
+            call.responder.send(&ViewReply { view, ready, last_incarnation, stamp });
         }
     }
 }
@@ -111,6 +121,9 @@ async fn load() -> Result<Decision, StorageError> {
     fs::sync_dir("").await.context("sync the directory of", FILE)?;
     let bytes = fs::read(FILE).await.context("read", FILE)?;
     let saved: Decision = codec::decode(&bytes).expect("the view file is written whole");
+    if saved.view.number == 0 {
+        return Ok(saved);
+    }
     if saved.view.number > 1 {
         // The ping that acknowledged the previous view may have caused this one, and neither may have been announced.
         observe!(Acked { number: saved.view.number - 1 });

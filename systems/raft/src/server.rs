@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use raft::driver::{Applies, Apply, EmptyDisk, Options, Raft, StartError};
+use raft::driver::{Applies, Apply, Options, Raft, StartError};
 use raft::leader::ProposeError;
 use raft::membership::{Membership, NewMembers, Overview};
 use raft::notes::Settled;
@@ -122,7 +122,6 @@ pub async fn boot(params: Rc<Params>) {
         config: params.raft.clone(),
         dir: "raft".to_owned(),
         port: PORTS[0],
-        empty_disk: if params.marks_disks { marked(node::incarnation()) } else { EmptyDisk::New },
         members: Membership::of(voters),
     };
     let mut server = Server::<LogService>::bind(PORTS[1]).expect("the port is free");
@@ -137,11 +136,6 @@ pub async fn boot(params: Rc<Params>) {
     loop {
         server.recv().await.responder.send(&Reply::Gone);
     }
-}
-
-/// Whoever starts a server knows whether it has run before.
-fn marked(incarnation: u32) -> EmptyDisk {
-    if incarnation == 1 { EmptyDisk::Marked } else { EmptyDisk::Lost }
 }
 
 /// Serves requests until the disk fails, and returns its error.

@@ -23,11 +23,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::ClientId;
 
-/// An id that no other client of the run has. The first client of a node has the number of the node.
+/// An id that no other client has. Boot ids have 64 random bits, so the ranges of two boots do not overlap.
 pub(super) fn new_client_id() -> ClientId {
-    let session::Session { node, incarnation, nth } = session::Session::begin();
-    assert!(incarnation < 1 << 24 && nth < 1 << 24, "the node has used up its client ids");
-    u64::from(nth) << 40 | u64::from(incarnation - 1) << 16 | node.index() as u64
+    let session::Session { boot, nth, .. } = session::Session::begin();
+    boot.wrapping_add(nth.into())
 }
 
 /// The numbers of a client's commands: microseconds of a clock that never goes back, and is never behind the wall

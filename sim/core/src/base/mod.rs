@@ -6,6 +6,7 @@
 //! | `latency` | how long a link or a disk takes |
 //! | `ids` | nodes, groups and addresses |
 //! | `nodes` | the name, role and group of a node |
+//! | `boot` | what a node knows about its earlier boots |
 //! | `problem` | an invalid setting |
 //! | `phase` | the parts of a run |
 //! | `schema` | JSON schemas of `units`, for editors |
@@ -24,6 +25,7 @@
 //! | `content` | descriptions of encoded messages, for traces |
 //! | [`message_type`] | the types of encoded messages, for triggers |
 
+mod boot;
 pub mod codec;
 pub mod collections;
 pub(crate) mod content;
@@ -47,6 +49,7 @@ pub(crate) mod slab;
 mod units;
 pub mod wait_queue;
 
+pub use boot::{BootRecord, DiskState};
 pub use check::Violation;
 pub use diagnostic::{Diagnostic, Level};
 pub use effects::{Counters, Effects};

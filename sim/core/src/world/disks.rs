@@ -4,7 +4,7 @@ use std::io;
 
 use super::{Config, World, with};
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::base::{NodeId, Stamp};
+use crate::base::{BootRecord, NodeId, Stamp};
 use crate::devices::disk::{ChosenState, Counts, Disk, DiskConfig};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{Kind, Payload};
@@ -94,6 +94,7 @@ impl World {
     /// Replaces the node's disk by an empty one.
     pub(crate) fn wipe_disk(&mut self, node: NodeId) {
         self.disk_of(node).wipe();
+        self.node(node).boot_record = BootRecord::EMPTY;
         self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
     }
 
@@ -104,12 +105,14 @@ impl World {
             self.disks.first_loss_ns.get_or_insert(now);
         }
         self.disk_of(node).take_snapshot(now);
+        self.node(node).snapshot_boot_record = self.node(node).boot_record;
     }
 
     /// Reverts the node's disk to its snapshot.
     pub(super) fn restore_disk(&mut self, node: NodeId) {
         self.effects.reverted += u64::from(self.disk_of(node).has_changed_since_snapshot());
         let taken_ns = self.disk_of(node).restore();
+        self.node(node).boot_record = self.node(node).snapshot_boot_record;
         self.kernel.hash(Tag::Disk, u64::from(node.0), taken_ns);
         self.record_with(node, Kind::Disk, |_| {
             disk_fault("restore lost", format_args!(" all writes since the snapshot at {}", Stamp(taken_ns)))

@@ -132,6 +132,7 @@ pub fn boot(node: NodeId) {
     let incarnation = with(|world| {
         let main = world.node(node).main.clone().filter(|_| !world.kernel.is_up(node))?;
         let incarnation = world.kernel.start_cpu(node);
+        world.node(node).count_boot(incarnation);
         if incarnation > 1 && !world.has_power(node) {
             world.node(node).rebooted_ns = Some(world.kernel.now);
             world.kernel.reboot_clock(node);

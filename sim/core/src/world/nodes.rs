@@ -8,7 +8,7 @@ use super::{DnsAnswer, World};
 use crate::base::collections::Map;
 use crate::base::seed::{Key, Purpose};
 use crate::base::wait_queue::{ANY, WaitQueue};
-use crate::base::{Addr, GroupId, HostNumber, NodeId};
+use crate::base::{Addr, BootRecord, GroupId, HostNumber, NodeId};
 use crate::devices::disk::Disk;
 use crate::devices::net::Sockets;
 use crate::kernel::BoxFuture;
@@ -86,6 +86,11 @@ pub struct Node {
     /// The home group, then the other groups that the node has observed an event of.
     pub groups: Vec<GroupId>,
     pub main: Option<RoleMain>,
+    /// What its disk remembers of its boots, and what the snapshot of its disk remembers.
+    pub boot_record: BootRecord,
+    pub snapshot_boot_record: BootRecord,
+    /// The random id of its latest boot.
+    pub boot_id: u64,
     /// Whether a panic restarts the node instead of failing the run.
     pub is_supervised: bool,
     /// Whether its programs handle their own panics.
@@ -119,6 +124,13 @@ pub struct Node {
 impl Node {
     pub(crate) fn home(&self) -> GroupId {
         self.groups[0]
+    }
+
+    /// Counts a boot, and draws its id. `number` counts all boots of the node in the run.
+    pub(super) fn count_boot(&mut self, number: u32) {
+        self.boot_record.boots += 1;
+        // `seedbed::rand` draws for the entity 0.
+        self.boot_id = self.random.draw(1, number.into()).below(u64::MAX);
     }
 
     /// From now on the boots and crashes of the node concern this group.
@@ -158,6 +170,9 @@ impl World {
             role: role.to_owned(),
             groups: vec![group],
             main: None,
+            boot_record: BootRecord::INITIALISED,
+            snapshot_boot_record: BootRecord::INITIALISED,
+            boot_id: 0,
             is_supervised: false,
             allows_panics: false,
             last_exit: None,

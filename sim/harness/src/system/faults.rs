@@ -44,6 +44,13 @@ pub fn only_actions_since() -> Option<u64> {
     if has_active || has_background { None } else { Some(changed_ns.unwrap_or(0)) }
 }
 
+/// Returns how often the current node has booted in this run, including this boot. Unlike
+/// [`node::incarnation`](seedbed_core::api::node::incarnation), the number survives a wipe, so a restarted workload can
+/// use it to keep its values unique.
+pub fn boot_count() -> u32 {
+    world::with(|world| world.kernel.current.incarnation)
+}
+
 /// Returns the virtual time that remains of the scenario's `quiet` limit, or `None` before the heal.
 pub fn quiet_time_left() -> Option<Duration> {
     FAULTS.get().quiet_ends_ns.map(|ends| Duration::from_nanos(ends.saturating_sub(world::now())))

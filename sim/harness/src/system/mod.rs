@@ -36,7 +36,7 @@ pub use description::{Description, EventInfo, Suggested};
 pub use evidence::{Evidence, TestCounts, Witness};
 pub use excuses::{Excuse, Excuses};
 pub use faults::{
-    extend_quiet, fault_free_since, has_failed_permanently, has_had_disk_fault, only_actions_since, quiet_time_left,
+    boot_count, extend_quiet, fault_free_since, has_failed_permanently, has_had_disk_fault, only_actions_since, quiet_time_left,
 };
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance, Schemas};

@@ -51,7 +51,7 @@ pub struct Swarm {
     /// The nodes of which a minority of each group may lose power, be isolated or be paused forever. The others must
     /// then make progress. Such a run has no actions, corruption or wipes, since these need the missing nodes.
     pub permanent_failures: Affected,
-    /// Whether clients may lose power. They restart their workloads afterwards.
+    /// Whether clients may lose power, and native clients also their disks. They restart their workloads afterwards.
     pub client_restarts: bool,
     /// The maximum drift of a clock, in parts per million, from 0 to 250,000.
     pub drift_ppm: u32,

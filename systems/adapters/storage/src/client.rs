@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::system::boot_count;
 use seedbed::history::{Op, OpClass};
 use seedbed::net::UdpSocket;
 use seedbed::{Client, NoArgs, NodeId, Time, node, rand, rpc};
@@ -69,7 +70,7 @@ seedbed::node_local! {
 /// Binds the service of the database, and resets the clients after a restart.
 pub fn listen() -> rpc::Server<Calls> {
     let calls = rpc::Server::bind(PORT).expect("the port is free");
-    if node::incarnation() > 1 {
+    if boot_count() > 1 {
         let socket = UdpSocket::bind(RESET_PORT).expect("the port is free");
         node::of_role("client").into_iter().for_each(|client| socket.send_to([], client.port(RESET_PORT)));
     }

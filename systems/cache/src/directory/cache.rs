@@ -24,14 +24,12 @@ use crate::{Epoch, LineId, Params};
 struct Copy {
     state: State,
     value: u64,
-    /// The number of the grant.
+    /// The number of the last grant; the default before the first one.
     epoch: Epoch,
     /// The end of the lease.
     until: Instant,
-    /// Grants up to this number are recalled.
-    recalled: Epoch,
-    /// The answer to that recall.
-    answer: Answer,
+    /// The last recall from each boot of the directory: the number up to which grants are recalled, and the answer.
+    recalled: Map<u64, (u64, Answer)>,
     requests: Requests,
 }
 
@@ -39,7 +37,11 @@ impl Copy {
     fn new() -> Copy {
         let now = time::now();
         let requests = Requests::begin();
-        Copy { state: State::Invalid, value: 0, epoch: 0, until: now, recalled: 0, answer: Answer::Clean, requests }
+        Copy { state: State::Invalid, value: 0, epoch: Epoch::default(), until: now, recalled: Map::new(), requests }
+    }
+
+    fn is_recalled(&self, grant: Epoch) -> bool {
+        self.recalled.get(&grant.boot).is_some_and(|(number, _)| *number >= grant.number)
     }
 
     fn is_held(&self) -> bool {
@@ -226,7 +228,7 @@ impl Cache {
         let until = from + self.params.client_lease();
         self.expire(line);
         let is_recalled =
-            self.copies.borrow()[&line].recalled >= grant.epoch && !planted!("cache.recalled-grant-taken");
+            self.copies.borrow()[&line].is_recalled(grant.epoch) && !planted!("cache.recalled-grant-taken");
         sometimes!(is_recalled, "cache: a recall overtakes its grant");
         sometimes!(until <= time::now(), "cache: a grant arrives after its lease");
         if is_recalled || until <= time::now() {
@@ -275,14 +277,23 @@ impl Cache {
         let input = {
             let mut copies = self.copies.borrow_mut();
             let copy = copies.entry(line).or_insert_with(Copy::new);
-            if epoch == copy.recalled && !planted!("cache.duplicate-recall-not-detected") {
+            let (recalled, answer) = copy.recalled.get(&epoch.boot).copied().unwrap_or((0, Answer::Clean));
+            if epoch.number == recalled && !planted!("cache.duplicate-recall-not-detected") {
                 reachable!("cache: a repeated recall gets the first answer");
-                return copy.answer;
+                return answer;
             }
-            if epoch < copy.epoch.max(copy.recalled) {
+            if epoch.number < recalled {
                 return Answer::Clean;
             }
-            copy.recalled = epoch;
+            if epoch.boot != copy.epoch.boot {
+                // Either the recall is late, or the directory has restarted and has waited for this copy to expire.
+                let answer = if copy.epoch == Epoch::default() { Answer::Unknown } else { Answer::Clean };
+                copy.recalled.insert(epoch.boot, (epoch.number, answer));
+                return answer;
+            }
+            if epoch.number < copy.epoch.number {
+                return Answer::Clean;
+            }
             // After a crash the directory may repeat a grant for which nobody waits. Then there is nothing to
             // downgrade.
             match copy.state {
@@ -294,13 +305,12 @@ impl Cache {
         let action = self.step(line, input);
         let mut copies = self.copies.borrow_mut();
         let copy = copies.get_mut(&line).expect("it is there");
-        copy.answer = match action {
-            // A write from before a crash of the directory is lost: others may have seen the line without it.
-            Action::AckWithData if copy.epoch == owned => Answer::Changed(copy.value),
-            _ if copy.epoch == 0 => Answer::Unknown,
+        let answer = match action {
+            Action::AckWithData if owned == Some(copy.epoch) => Answer::Changed(copy.value),
             _ => Answer::Clean,
         };
-        copy.answer
+        copy.recalled.insert(epoch.boot, (epoch.number, answer));
+        answer
     }
 
     /// Renews the leases of exclusive and modified lines, whose writes would be lost otherwise.

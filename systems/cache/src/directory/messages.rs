@@ -90,15 +90,15 @@ pub enum Answer {
     Unknown,
 }
 
-/// Invalidates or downgrades the copies of a line that were granted with this number, or a smaller one.
+/// Invalidates or downgrades the copies of a line that were granted up to this number, by the same boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recall {
     /// The line.
     pub line: LineId,
     /// The number.
     pub epoch: Epoch,
-    /// The number of the grant by which the cache may write the line; 0 if it may not.
-    pub owned: Epoch,
+    /// The number of the grant by which the cache may write the line, if it may.
+    pub owned: Option<Epoch>,
     /// Whether this is a downgrade: the cache may keep a shared copy.
     pub may_share: bool,
 }

@@ -18,7 +18,7 @@
 //! | A write is lost only if its client has crashed, or was not heard of for a lease, or if the directory has crashed | [`LatestValue`](crate::testing::checks::LatestValue) | `crashes`, `evictions` |
 //! | Clients read only what was written, and never again a write that was lost | [`ValidReads`](crate::testing::checks::ValidReads) | `crashes` |
 //! | The directory lists each valid copy, with a lease that outlasts it, and the writer as the owner | [`CopiesListed`](crate::testing::checks::CopiesListed) | `leases`, `directory-crash` |
-//! | The numbers of a line's grants ascend, also across crashes | [`NumbersAscend`](crate::testing::checks::NumbersAscend) | `directory-crash` |
+//! | No two grants of a line have the same number, even after the directory has lost its disk | [`UniqueNumbers`](crate::testing::checks::UniqueNumbers) | `directory-crash` |
 //! | A cache has at most `capacity` lines in stable states | `cache.capacity-is-kept` | `swarm` |
 //! | Other clients go on while one is paused or cut off | `during` in `[expect]` | `leases` |
 //! | No client waits forever for a line | [`each`](crate::testing::workload::each), the final workload | `leases` |

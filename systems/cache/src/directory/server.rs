@@ -5,7 +5,7 @@
 //! it is never too small.
 //!
 //! After a crash it knows nothing. It waits until all leases are over, and begins with lines that are 0. Its grants
-//! have greater numbers than those before the crash, so late messages do no harm.
+//! have the id of its boot, so late messages from before the crash do no harm. It keeps nothing on its disk.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -13,6 +13,7 @@ use std::rc::Rc;
 use kit::session::{Replies, RequestId, Seen};
 use kit::tasks::Tasks;
 use seedbed::collections::Map;
+use seedbed::node::DiskState;
 use seedbed::rpc::{Incoming, Server};
 use seedbed::sync::Mutex;
 use seedbed::time::Instant;
@@ -24,6 +25,14 @@ use super::table::Input;
 use crate::notes::Listed;
 use crate::{Epoch, LineId, Params};
 
+/// One boot of a cache. Nothing tells which of two boots is the later one, so they count as different caches, and a
+/// late request from an earlier boot cannot take a line from the present boot without a recall.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Holder {
+    node: NodeId,
+    boot: u64,
+}
+
 /// What the directory knows of a line.
 #[derive(Default)]
 struct Line {
@@ -31,9 +40,9 @@ struct Line {
     /// The number of the last grant.
     epoch: Epoch,
     /// The cache that may write, the number of its grant, and the end of its lease.
-    owner: Option<(NodeId, Epoch, Instant)>,
+    owner: Option<(Holder, Epoch, Instant)>,
     /// The caches that may read, and the ends of their leases.
-    sharers: Map<NodeId, Instant>,
+    sharers: Map<Holder, Instant>,
     granted: Replies<Grant>,
 }
 
@@ -43,36 +52,28 @@ struct Entry {
     lock: Mutex<()>,
 }
 
-/// The last incarnation of each cache that the directory has heard of.
-type Incarnations = Rc<RefCell<Map<NodeId, u32>>>;
-
 /// Runs the directory.
 pub async fn boot(params: Rc<Params>) {
     let mut server = Server::<Directory>::bind(DIRECTORY_PORT).expect("the port is free");
     let mut lines: Map<LineId, Rc<Entry>> = Map::new();
-    let has_crashed = node::incarnation() > 1;
+    // A directory that has lost its disk may have granted leases too.
+    let has_crashed = node::disk_state() != DiskState::New;
     if has_crashed && !planted!("cache.restarts-at-once") {
         observe!(GracePeriod { left_ns: params.lease().as_nanos() as u64 });
         time::sleep(params.lease()).await;
         reachable!("cache: a restarted directory waits for its leases");
     }
-    let incarnations = Incarnations::default();
     loop {
         let Incoming { from, request, responder, .. } = server.recv().await;
-        if let Request::Get { id: RequestId { session, .. }, .. } = &request {
-            let mut incarnations = incarnations.borrow_mut();
-            let last = incarnations.entry(from.node).or_default();
-            *last = session.incarnation.max(*last);
-        }
         let (Request::Get { line: id, .. } | Request::Put { line: id, .. } | Request::Renew { line: id, .. }) = request;
         let entry = lines.entry(id).or_insert_with(|| {
             if has_crashed {
                 observe!(Recovered { line: id, value: 0, owner: node::this() });
             }
-            let epoch = u64::from(node::incarnation()) << 32;
+            let epoch = Epoch { boot: node::boot_id(), number: 0 };
             Rc::new(Entry { line: RefCell::new(Line { epoch, ..Line::default() }), lock: Mutex::new(()) })
         });
-        let handler = Handler { params: params.clone(), id, entry: entry.clone(), incarnations: incarnations.clone() };
+        let handler = Handler { params: params.clone(), id, entry: entry.clone() };
         task::spawn(async move {
             let reply = handler.serve(from.node, request).await;
             if let Some(reply) = reply.filter(|_| !buggify!("cache.reply-dropped")) {
@@ -88,7 +89,6 @@ struct Handler {
     params: Rc<Params>,
     id: LineId,
     entry: Rc<Entry>,
-    incarnations: Incarnations,
 }
 
 impl Handler {
@@ -97,15 +97,20 @@ impl Handler {
         let reply = self.execute(from, request).await;
         let line = self.entry.line.borrow();
         let sharers = line.sharers.iter().map(|(sharer, until)| (*sharer, *until));
-        let leases = sharers.chain(line.owner.map(|(owner, _, until)| (owner, until)));
-        let leases = leases.map(|(node, until)| (node, until.saturating_duration_since(time::now()))).collect();
-        seedbed::event::note(Listed { line: self.id, owner: line.owner.map(|(owner, ..)| owner), leases });
+        let holders = sharers.chain(line.owner.map(|(owner, _, until)| (owner, until)));
+        let mut leases = Map::new();
+        for (holder, until) in holders {
+            let left = until.saturating_duration_since(time::now());
+            let longest = leases.entry(holder.node).or_insert(left);
+            *longest = left.max(*longest);
+        }
+        seedbed::event::note(Listed { line: self.id, owner: line.owner.map(|(owner, ..)| owner.node), leases });
         reply
     }
 
     async fn execute(&self, from: NodeId, request: Request) -> Option<Reply> {
         match request {
-            Request::Get { id, writes, .. } => self.get(from, id, writes).await.map(Reply::Granted),
+            Request::Get { id, writes, .. } => self.get(id, writes).await.map(Reply::Granted),
             Request::Put { epoch, value, .. } => {
                 let line = &mut *self.entry.line.borrow_mut();
                 sometimes!(
@@ -113,7 +118,7 @@ impl Handler {
                     "cache: a write-back arrives after its recall"
                 );
                 // Else it was recalled in the meantime.
-                if line.owner.is_some_and(|(owner, of, _)| owner == from && of == epoch)
+                if line.owner.is_some_and(|(owner, of, _)| owner.node == from && of == epoch)
                     || planted!("cache.stale-write-back-accepted")
                 {
                     line.value = value;
@@ -123,7 +128,7 @@ impl Handler {
             }
             Request::Renew { epoch, .. } => {
                 let owner = &mut self.entry.line.borrow_mut().owner;
-                let own = owner.as_mut().filter(|(owner, of, _)| *owner == from && *of == epoch)?;
+                let own = owner.as_mut().filter(|(owner, of, _)| owner.node == from && *of == epoch)?;
                 own.2 = time::now() + self.params.lease();
                 Some(Reply::Done)
             }
@@ -131,12 +136,8 @@ impl Handler {
     }
 
     /// None if the request is older than another one of the cache.
-    async fn get(&self, from: NodeId, id: RequestId, writes: bool) -> Option<Grant> {
-        // A late message of an earlier incarnation must not take the line from the present one.
-        if id.session.incarnation < self.incarnations.borrow()[&from] {
-            reachable!("cache: a request of an earlier incarnation is ignored");
-            return None;
-        }
+    async fn get(&self, id: RequestId, writes: bool) -> Option<Grant> {
+        let from = Holder { node: id.session.node, boot: id.session.boot };
         match self.entry.line.borrow().granted.seen(id).copied() {
             Seen::Answered(grant) => return Some(grant),
             Seen::Stale => return None,
@@ -147,7 +148,7 @@ impl Handler {
             self.recall_sharers(from).await;
         }
         let line = &mut *self.entry.line.borrow_mut();
-        line.epoch += 1;
+        line.epoch.number += 1;
         let until = time::now() + self.params.lease();
         let kind = match writes {
             true => Input::Modified,
@@ -169,10 +170,10 @@ impl Handler {
         Some(grant)
     }
 
-    async fn recall_owner(&self, from: NodeId, writes: bool) {
+    async fn recall_owner(&self, from: Holder, writes: bool) {
         let Some((owner, owned, until)) = self.entry.line.borrow().owner else { return };
         if owner != from
-            && let Some(answer @ (Answer::Clean | Answer::Changed(_))) = self.recall(owner, owned, until, !writes).await
+            && let Some(answer @ (Answer::Clean | Answer::Changed(_))) = self.recall(owner.node, Some(owned), until, !writes).await
         {
             let line = &mut *self.entry.line.borrow_mut();
             if let Answer::Changed(value) = answer {
@@ -187,11 +188,11 @@ impl Handler {
         // An owner that requests the line again has lost its copy.
         let line = &mut *self.entry.line.borrow_mut();
         line.owner = None;
-        observe!(Recovered { line: self.id, value: line.value, owner });
+        observe!(Recovered { line: self.id, value: line.value, owner: owner.node });
     }
 
-    async fn recall_sharers(&self, from: NodeId) {
-        let others: Vec<(NodeId, Instant)> = {
+    async fn recall_sharers(&self, from: Holder) {
+        let others: Vec<(Holder, Instant)> = {
             let line = self.entry.line.borrow();
             line.sharers
                 .iter()
@@ -202,7 +203,7 @@ impl Handler {
         let mut tasks = Tasks::default();
         for (sharer, until) in others {
             let handler = self.clone();
-            tasks.spawn(async move { handler.recall(sharer, 0, until, false).await });
+            tasks.spawn(async move { handler.recall(sharer.node, None, until, false).await });
         }
         if !planted!("cache.recalls-not-awaited") {
             tasks.join().await;
@@ -212,7 +213,7 @@ impl Handler {
     }
 
     /// Recalls a copy. None if the lease is over before the cache answers.
-    async fn recall(&self, cache: NodeId, owned: Epoch, until: Instant, may_share: bool) -> Option<Answer> {
+    async fn recall(&self, cache: NodeId, owned: Option<Epoch>, until: Instant, may_share: bool) -> Option<Answer> {
         let recall = Recall { line: self.id, epoch: self.entry.line.borrow().epoch, owned, may_share };
         if time::now() >= until {
             reachable!("cache: a lease has expired before its recall");
@@ -226,8 +227,8 @@ impl Handler {
             }
             reachable!("cache: a recall times out");
         }
-        sometimes!(owned == 0, "cache: the directory waits out the lease of a sharer");
-        sometimes!(owned != 0, "cache: the directory waits out the lease of an owner");
+        sometimes!(owned.is_none(), "cache: the directory waits out the lease of a sharer");
+        sometimes!(owned.is_some(), "cache: the directory waits out the lease of an owner");
         None
     }
 }

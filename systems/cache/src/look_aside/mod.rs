@@ -31,7 +31,7 @@
 //! | A cache server never answers with a value that it has invalidated | [`BoundedStaleness`](crate::testing::checks::BoundedStaleness) | `stale-fills` |
 //! | All clients use the same server of a cluster for a line | [`OneServer`](crate::testing::checks::OneServer) | `gutter` |
 //! | A server has at most `capacity` values | `cache.capacity-is-kept` | `look-aside-swarm` |
-//! | No lease token is given out twice, also across crashes | [`NumbersAscend`](crate::testing::checks::NumbersAscend) | `restarts` |
+//! | No lease token is given out twice, also across crashes | [`UniqueNumbers`](crate::testing::checks::UniqueNumbers) | `restarts` |
 //! | A snapshot restores all rows, each with its last change | `same-state` | `look-aside-swarm` |
 //! | Clients go on while a cache server is away | `during` in `[expect]` | `gutter` |
 //! | After the faults are healed, all clients can read and write, and every invalidation is delivered | [`each`](crate::testing::workload::each), the final workload | `restarts` |

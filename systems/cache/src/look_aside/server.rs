@@ -26,8 +26,8 @@ pub async fn boot(params: Rc<Params>) {
     let is_gutter = group::home().name() == GUTTER;
     let ttl = if is_gutter { params.gutter_ttl() } else { params.ttl() };
     let limits = Limits { capacity: params.capacity, ttl, token: params.token() };
-    // A token of an earlier incarnation is not good.
-    let tokens = if planted!("cache.tokens-repeat") { 0 } else { u64::from(node::incarnation()) << 32 };
+    // A token of an earlier boot must not be valid, so each boot counts from a random number.
+    let tokens = if planted!("cache.tokens-repeat") { 0 } else { node::boot_id() / 2 };
     let mut lines = Lines::new(limits, tokens);
     let warm_at = time::now() + params.cold();
     loop {

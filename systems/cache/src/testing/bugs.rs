@@ -89,7 +89,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("cold-cluster", 15)
         .found_by("look-aside-swarm", 500);
     m.planted("cache.tokens-repeat")
-        .breaks(["numbers-ascend", "bounded-staleness"])
+        .breaks(["unique-numbers", "bounded-staleness"])
         .found_by("restarts", 15)
         .found_by("look-aside-swarm", 50);
     m.planted("cache.restart-unnoticed")

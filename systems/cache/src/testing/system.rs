@@ -7,7 +7,7 @@ use seedbed::system::Swarm;
 use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{
-    BoundedStaleness, CopiesListed, LatestValue, LocksCover, NumbersAscend, OneServer, ReplayedOnce, SingleWriter,
+    BoundedStaleness, CopiesListed, LatestValue, LocksCover, UniqueNumbers, OneServer, ReplayedOnce, SingleWriter,
     ValidReads,
 };
 use super::metrics::Coherent;
@@ -70,7 +70,7 @@ impl System for Caches {
             .invariant::<CopiesListed>()
             .invariant::<LocksCover>()
             .invariant::<OneServer>()
-            .invariant::<NumbersAscend>()
+            .invariant::<UniqueNumbers>()
             .consistency::<Coherent>()
             .work::<Read>()
             .work::<Wrote>()
@@ -101,6 +101,12 @@ impl System for Caches {
     }
 
     fn swarm(&self, params: &Params) -> Swarm {
-        rsm::testing::swarm(&params.raft)
+        // Only the servers on Raft need their disks.
+        let wipes = match params.protocol {
+            Protocol::Directory => DIRECTORY.into(),
+            Protocol::WriteBack => false.into(),
+            Protocol::LookAside => CACHE.into(),
+        };
+        Swarm { wipes, ..rsm::testing::swarm(&params.raft) }
     }
 }

@@ -31,6 +31,8 @@ pub struct Policy {
 /// What changes the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
+    /// A chunkserver has opened its disk: [`Reply::Incarnation`].
+    Register,
     /// Makes an empty file: [`Reply::Done`].
     Create(String),
     /// Deletes a file or a directory: [`Reply::Done`].
@@ -72,6 +74,8 @@ pub enum Command {
 /// The reply to a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
+    /// A number that is higher than any that was given out before.
+    Incarnation(u64),
     /// Done.
     Done,
     /// Not yet: the same command may do it soon.

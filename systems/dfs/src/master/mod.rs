@@ -54,6 +54,7 @@ impl StateMachine for Master {
             Command::Claim { handle, by, has } => Reply::Claimed(self.claim(at, handle, by, has)),
             Command::Complete(handle, version) => self.complete(at, handle, version),
             Command::Resign { handle, version, missing } => self.resign(at, handle, version, &missing),
+            Command::Register => Reply::Incarnation(at.index),
             Command::Report(report) => Reply::Instructions(self.report(at, &report)),
         }
     }

@@ -11,7 +11,7 @@
 use std::cell::Cell;
 
 use seedbed::collections::Map;
-use seedbed::{NodeId, node};
+use seedbed::{NodeId, node, planted};
 use serde::{Deserialize, Serialize};
 
 seedbed::node_local! {
@@ -24,18 +24,21 @@ seedbed::node_local! {
 pub struct Session {
     /// The client's node.
     pub node: NodeId,
-    /// The incarnation of the node, from 1.
-    pub incarnation: u32,
-    /// The number of the session within the incarnation, from 0.
+    /// The [boot id](node::boot_id) of the node.
+    pub boot: u64,
+    /// The number of the session within that boot, from 0.
     pub nth: u32,
 }
 
 impl Session {
-    /// Begins a session of the running client. No other session has the same id, including those of earlier
-    /// incarnations.
+    /// Begins a session of the running client. No other session has the same id, even if the client has lost its disk
+    /// since.
     pub fn begin() -> Session {
         let nth = BEGUN.with(|begun| begun.replace(begun.get() + 1));
-        Session { node: node::this(), incarnation: node::incarnation(), nth }
+        if planted!("kit.sessions-count-boots") {
+            return Session { node: node::this(), boot: node::incarnation().into(), nth };
+        }
+        Session { node: node::this(), boot: node::boot_id(), nth }
     }
 }
 
@@ -149,7 +152,7 @@ mod tests {
     use super::*;
 
     fn id(node: u16, number: u64) -> RequestId {
-        RequestId { session: Session { node: NodeId::new(node), incarnation: 1, nth: 0 }, number }
+        RequestId { session: Session { node: NodeId::new(node), boot: 1, nth: 0 }, number }
     }
 
     #[test]
@@ -170,7 +173,7 @@ mod tests {
         replies.insert(id(1, 5), ());
         assert_eq!(replies.seen(id(2, 5)), Seen::New);
         let first = id(1, 5);
-        for later in [Session { nth: 1, ..first.session }, Session { incarnation: 2, ..first.session }] {
+        for later in [Session { nth: 1, ..first.session }, Session { boot: 2, ..first.session }] {
             replies.insert(RequestId { session: later, number: 1 }, ());
             assert_eq!(replies.seen(first), Seen::Answered(&()));
         }

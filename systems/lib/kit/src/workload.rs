@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use seedbed::history::Op;
 use seedbed::scenario::Diagnostic;
-use seedbed::system::quiet_time_left;
-use seedbed::{Client, OpError, Time, node, rand, time};
+use seedbed::system::{boot_count, quiet_time_left};
+use seedbed::{Client, OpError, Time, rand, time};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
@@ -36,7 +36,7 @@ impl Pace {
     pub async fn run<P>(&self, cx: &Client<P>, mut operation: impl AsyncFnMut(u64)) {
         // Values are unique by these numbers, so a restarted client continues far above the numbers of earlier
         // incarnations. They stay below 2^32, since some workloads put the number of the client above that.
-        let before = u64::from(node::incarnation() - 1) << 20;
+        let before = u64::from(boot_count() - 1) << 20;
         let mut number = 0;
         cx.await_arrival().await;
         while cx.running() && (self.ops == 0 || number < self.ops) {

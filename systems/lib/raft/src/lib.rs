@@ -24,8 +24,8 @@
 //! | A transfer blocks proposals for one timeout at most | `transfer-ends`, `no-proposals-during-transfer` | `transfers` |
 //! | Appends and uncommitted commands keep their limits | `appends-are-limited`, `back-pressure-is-exact` | `swarm` |
 //!
-//! An empty disk looks the same on a new server and on a server that lost its disk, so whoever starts the server must
-//! tell the two apart ([`driver::EmptyDisk`]).
+//! A server that has [lost its disk](seedbed::node::disk_state) has forgotten its votes, so it does not start. Replace
+//! it by a new server, with a membership change.
 //!
 //! # Modules
 //!

@@ -77,7 +77,6 @@ impl Options {
             config,
             dir: dir.to_owned(),
             port: RAFT_PORT,
-            empty_disk: driver::EmptyDisk::New,
             members: Membership::of(nodes.into_iter().take(voters).map(id)),
         };
         let reads = Reads::Index;

@@ -86,6 +86,8 @@ pub enum Reason {
 pub enum Command {
     /// Begins a job: [`Reply::Submitted`], or [`Reply::Taken`].
     Submit(Spec),
+    /// A worker has booted: [`Reply::Incarnation`].
+    Register,
     /// A worker's heartbeat: [`Reply::Instruction`].
     Report {
         /// The worker.
@@ -113,6 +115,8 @@ pub enum Command {
 pub enum Reply {
     /// Done.
     Done,
+    /// A number that is higher than any that was given out before.
+    Incarnation(u64),
     /// The number of the job.
     Submitted(JobId),
     /// Another job writes its output there.

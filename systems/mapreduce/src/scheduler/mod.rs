@@ -134,6 +134,7 @@ impl StateMachine for Scheduler {
                 observe!(Submitted { index: at.index });
                 return Reply::Submitted(at.index);
             }
+            Command::Register => return Reply::Incarnation(at.index),
             Command::Report { worker, number, attempt } => {
                 return Reply::Instruction(self.report(at, worker, number, attempt));
             }

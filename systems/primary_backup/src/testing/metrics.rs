@@ -11,11 +11,11 @@ use crate::events::ViewDecided;
 use crate::notes::{Begun, Has};
 
 fn key(RequestId { session, number }: RequestId) -> u64 {
-    let mut bytes = [0; 18];
+    let mut bytes = [0; 22];
     bytes[..2].copy_from_slice(&(session.node.index() as u16).to_le_bytes());
-    bytes[2..6].copy_from_slice(&session.incarnation.to_le_bytes());
-    bytes[6..10].copy_from_slice(&session.nth.to_le_bytes());
-    bytes[10..].copy_from_slice(&number.to_le_bytes());
+    bytes[2..10].copy_from_slice(&session.boot.to_le_bytes());
+    bytes[10..14].copy_from_slice(&session.nth.to_le_bytes());
+    bytes[14..].copy_from_slice(&number.to_le_bytes());
     kit::hash::of(&bytes)
 }
 

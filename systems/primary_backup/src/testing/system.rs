@@ -59,6 +59,7 @@ impl System for PrimaryBackup {
     fn swarm(&self, _: &Params) -> Swarm {
         Swarm {
             full_disks: "view".into(),
+            wipes: "server".into(),
             client_restarts: true,
             // No guarantee depends on a clock.
             drift_ppm: 250_000,

@@ -15,6 +15,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
 }
 
 fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
+    m.planted("raft.wiped-server-is-new")
+        .breaks(["durability", "durable-vote", "monotonic"])
+        .found_by("wipe", 5)
+        .found_by("swarm", 300);
     m.planted("raft.vote-not-persisted")
         .breaks(["durable-vote", "election-safety"])
         .found_by("voters", 5)

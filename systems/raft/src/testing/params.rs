@@ -26,10 +26,6 @@ pub struct Params {
     /// The number of entries between two snapshots; 0 is never.
     #[schemars(extend("limits" = [5, 1_000]))]
     pub snapshot_every: u64,
-    /// Whether servers mark their disks, to tell a lost disk from a new one. A server writes the mark when it first
-    /// starts; if the mark is gone later, the server does not take part any more. For scenarios that wipe disks. If a
-    /// server crashes before it has written the mark, it counts as wiped.
-    pub marks_disks: bool,
     /// The approximate number of bytes of a snapshot.
     #[schemars(range(max = 1_073_741_824))]
     #[schemars(extend("limits" = [0, 3_000]))]
@@ -44,7 +40,6 @@ impl Default for Params {
             clients: 3,
             raft: Config::default(),
             snapshot_every: 50,
-            marks_disks: false,
             snapshot_bytes: 100,
         }
     }

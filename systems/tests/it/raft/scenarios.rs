@@ -5,24 +5,6 @@
 use seedbed::{RunOptions, Scenario, run};
 use testkit::latency::{measured, p50_ms, slow};
 
-/// A server that lost its disk and starts as a new one would vote twice, and not have what it said it has.
-#[test]
-fn a_wiped_server_that_takes_part_as_a_new_one_is_noticed() {
-    let text = std::fs::read_to_string("../../scenarios/raft/wipe.toml").expect("it is there");
-    let text = text.replace("marks_disks = true", "marks_disks = false");
-    let scenario = Scenario::parse("wipe.toml", &text).unwrap_or_else(|error| panic!("{error}"));
-    for seed in 0..5 {
-        let report =
-            run(&*raft_log::system(), &scenario, seed, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
-        let failure = report.failure.unwrap_or_else(|| panic!("seed {seed} passed"));
-        assert!(
-            ["durability", "durable-vote", "monotonic"].contains(&failure.signature.as_str()),
-            "{}",
-            failure.signature
-        );
-    }
-}
-
 /// Without pre-votes a server that comes back has a higher term, and deposes the leader.
 #[test]
 fn a_server_that_comes_back_deposes_the_leader_without_pre_votes() {

@@ -57,7 +57,6 @@ async fn replica(name: &str, port: u16) {
         config: Config::default(),
         dir: name.to_owned(),
         port,
-        empty_disk: driver::EmptyDisk::New,
         members: Membership::of(members(group).into_iter().map(|node| Id(node.index() as u64))),
     };
     let reads = Reads::Index;

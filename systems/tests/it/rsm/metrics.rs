@@ -53,7 +53,6 @@ async fn server(_: Rc<Params>) {
         config: Config { segment: 64 << 10, ..Config::default() },
         dir: "raft".to_owned(),
         port: 1,
-        empty_disk: driver::EmptyDisk::New,
         members: Membership::of((0..3).map(Id)),
         group: group::home(),
     };

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::system::boot_count;
 use seedbed::{OpError, Time, history, node, time};
 use serde_json::Value as Json;
 
@@ -23,7 +24,7 @@ pub(super) const RETRY: Duration = Duration::from_millis(100);
 
 seedbed::node_local! {
     /// The last `msg_id`. Each incarnation has a range of its own, so that a late reply to an earlier one cannot match.
-    static MSG_ID: Cell<u64> = Cell::new(u64::from(node::incarnation() - 1) * 10_000_000);
+    static MSG_ID: Cell<u64> = Cell::new(u64::from(boot_count() - 1) * 10_000_000);
 }
 
 pub(super) struct Connection {

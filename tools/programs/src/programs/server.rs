@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::sync::mpsc;
-use seedbed::system::{
+use seedbed::system::{boot_count, 
     Excuse, fail_as_not_ready, has_failed_permanently, has_had_disk_fault, note_excuse, note_hint, quiet_time_left,
     setup_time_left,
 };
@@ -138,7 +138,7 @@ pub(crate) async fn serve(params: Rc<Params>) {
     }
 
     // As with Docker, a restart does not wait for the dependencies.
-    if node::incarnation() == 1 {
+    if boot_count() == 1 {
         setup::wait_for_dependencies(&params).await;
     }
     setup::prepare(&params).await;

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use seedbed::system::boot_count;
 use seedbed::models::{RegisterOp, RegisterRet};
 use seedbed::{Client, NoArgs, OpError, Time, node, rand, rpc, time};
 use serde::{Deserialize, Serialize};
@@ -47,7 +48,7 @@ async fn ask<P>(cx: &Client<P>, server: ServerId, reads: bool, timeout: Duration
     seedbed::node_local! {
         static COUNT: Cell<i64> = Cell::new(0);
     }
-    let writer = i64::from(node::incarnation() - 1) * 100 + node::this().index() as i64;
+    let writer = i64::from(boot_count() - 1) * 100 + node::this().index() as i64;
     let value = writer * 1_000_000 + COUNT.with(|count| count.replace(count.get() + 1));
     let (op, request) =
         if reads { (RegisterOp::Read, Request::Read) } else { (RegisterOp::Write { value }, Request::Write(value)) };

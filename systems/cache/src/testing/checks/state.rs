@@ -1,5 +1,6 @@
 //! The checks of the servers' state. They fail as soon as the state is wrong, whether or not a client notices.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rsm::testing::FirstApply;
@@ -197,33 +198,26 @@ impl Invariant for OneServer {
     }
 }
 
-/// The numbers of a directory's grants of a line ascend, and so do the lease tokens of a cache server, also across
-/// crashes. So no late message passes for a current one.
+/// No two grants of a line have the same number, and a cache server never repeats a lease token, even across crashes.
+/// So no late message passes for a current one.
 #[derive(Default)]
-pub struct NumbersAscend {
-    grants: Map<LineId, Epoch>,
-    tokens: Map<NodeId, u64>,
+pub struct UniqueNumbers {
+    grants: BTreeSet<(LineId, u64, u64)>,
+    tokens: BTreeSet<(NodeId, u64)>,
 }
 
-impl Invariant for NumbersAscend {
-    const NAME: &'static str = "numbers-ascend";
+impl Invariant for UniqueNumbers {
+    const NAME: &'static str = "unique-numbers";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<Granted>(|this, _, Granted { line, epoch }| {
-            let last = this.grants.insert(*line, *epoch).unwrap_or(0);
-            ensure!(last < *epoch, about = "grant", line, "grants line {line} with the number {epoch} after {last}");
+        on.event::<Granted>(|this, _, &Granted { line, epoch: Epoch { boot, number } }| {
+            let is_new = this.grants.insert((line, boot, number));
+            ensure!(is_new, about = "grant", line, "grants line {line} with the number {number} again");
             Ok(())
         });
         on.note::<Issued>(|this, moment, Issued(token)| {
-            let last = this.tokens.insert(moment.node, token.0).unwrap_or(0);
-            ensure!(
-                last < token.0,
-                about = "token",
-                token,
-                token = last,
-                "gives out the token {} after {last}",
-                token.0
-            );
+            let is_new = this.tokens.insert((moment.node, token.0));
+            ensure!(is_new, about = "token", token, "gives out the token {} again", token.0);
             Ok(())
         });
     }
@@ -269,8 +263,8 @@ mod tests {
 
     #[test]
     fn a_grant_has_a_new_number() {
-        let grants = |epoch| at(0, move || observe!(Granted { line: 1, epoch }));
-        assert_eq!(violations_of::<NumbersAscend>(vec![grants(1), grants(2)]), [""; 0]);
-        assert_eq!(violations_of::<NumbersAscend>(vec![grants(2), grants(2)]), ["numbers-ascend:grant"]);
+        let grants = |number| at(0, move || observe!(Granted { line: 1, epoch: Epoch { boot: 7, number } }));
+        assert_eq!(violations_of::<UniqueNumbers>(vec![grants(1), grants(2)]), [""; 0]);
+        assert_eq!(violations_of::<UniqueNumbers>(vec![grants(2), grants(2)]), ["unique-numbers:grant"]);
     }
 }

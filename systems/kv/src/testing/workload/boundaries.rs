@@ -5,6 +5,7 @@
 //! keys, so this client must be the only writer.
 
 use kit::workload::record_retried;
+use seedbed::system::boot_count;
 use seedbed::collections::Map;
 use seedbed::models::{StoreOp, StoreRet};
 use seedbed::scenario::Diagnostic;
@@ -123,7 +124,7 @@ pub async fn boundaries(cx: seedbed::Client<Params>, args: Boundaries) {
     let pace = args.pace();
     let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
     // After a restart of the client, the store has keys that the model does not know.
-    let mut is_exact = seedbed::node::incarnation() == 1;
+    let mut is_exact = boot_count() == 1;
     let one = async |_| {
         let op = model.draw();
         let within = pace.deadline();

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
+use seedbed::node::{self, DiskState};
 use seedbed::{GroupId, codec, observe, reachable, sometimes};
 use serde::{Deserialize, Serialize};
 use storage::checkpointed::{Checkpointed, Opened};
@@ -14,7 +15,6 @@ use storage::snapshot::{Skipped, Snapshot};
 use storage::wal::{Finding, Location, Marking, Read};
 use storage::{StorageError, wal};
 
-use super::EmptyDisk;
 use super::snapshots::SnapshotFile;
 use crate::core::{Persist, Restored};
 use crate::events;
@@ -67,12 +67,11 @@ pub(super) struct Found {
 
 impl Disk {
     /// Reads the disk. `first` is the snapshot of a server that has none yet: it has the initial members.
-    pub(super) async fn open(
-        dir: &str,
-        segment: u64,
-        first: SnapshotMeta,
-        empty_disk: EmptyDisk,
-    ) -> Result<Found, StartError> {
+    pub(super) async fn open(dir: &str, segment: u64, first: SnapshotMeta) -> Result<Found, StartError> {
+        // An empty log would pass for that of a new server, which is free to vote for anybody.
+        if node::disk_state() == DiskState::Lost && !seedbed::planted!("raft.wiped-server-is-new") {
+            return Err(StartError::DataLoss { first: 0, last: 0 });
+        }
         let options = wal::Options {
             dir: format!("{dir}/log"),
             segment,
@@ -99,16 +98,6 @@ impl Disk {
         };
         let mut disk = Disk { store, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
         let wal = disk.store.wal().clone();
-        if !has_snapshot && wal.last() < wal.first() {
-            match empty_disk {
-                EmptyDisk::New => {}
-                EmptyDisk::Marked => {
-                    let mark = wal.append(&encode(&Record::State(HardState::default())))?;
-                    wal.sync(mark).await?;
-                }
-                EmptyDisk::Lost => return Err(StartError::DataLoss { first: 0, last: 0 }),
-            }
-        }
         let entries = disk.replay(kept.meta.last, &skipped).await?;
         disk.store.discard(&skipped).await;
         let restored = Restored { hard_state: disk.hard_state, snapshot: kept.meta.clone(), entries };
@@ -255,7 +244,7 @@ mod tests {
     }
 
     async fn open() -> Found {
-        Disk::open("raft", 8192, SnapshotMeta::default(), EmptyDisk::New).await.expect("the disk is sound")
+        Disk::open("raft", 8192, SnapshotMeta::default()).await.expect("the disk is sound")
     }
 
     async fn save(disk: &mut Disk, index: Index) {

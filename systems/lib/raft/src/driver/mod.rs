@@ -56,24 +56,8 @@ pub struct Options {
     pub dir: String,
     /// The port for messages of other servers.
     pub port: u16,
-    /// The meaning of an empty disk.
-    pub empty_disk: EmptyDisk,
     /// The members of a new cluster.
     pub members: Membership,
-}
-
-/// The meaning of an empty disk when a server starts. The disk itself cannot tell a new server from one that lost its
-/// disk, but whoever starts the server knows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum EmptyDisk {
-    /// The server is new.
-    #[default]
-    New,
-    /// The server is new, and writes a mark to its disk before it does anything else. If the disk is empty again later,
-    /// it was lost.
-    Marked,
-    /// The server has run before, and has lost its persistent state. It cannot start.
-    Lost,
 }
 
 /// The next step of the state machine.
@@ -173,7 +157,7 @@ impl Raft {
     pub async fn start(options: Options) -> Result<(Raft, Applies), StartError> {
         let first = SnapshotMeta { membership: options.members.clone(), ..SnapshotMeta::default() };
         let Found { disk, restored, kept, state } =
-            Disk::open(&options.dir, options.config.segment, first, options.empty_disk).await?;
+            Disk::open(&options.dir, options.config.segment, first).await?;
         let core = starting::start(options.id, options.config.clone(), restored);
         events::restored(options.group, &core);
         for entry in core.log().entries_from(core.log().snapshot().last.index + 1) {

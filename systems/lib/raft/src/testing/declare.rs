@@ -47,13 +47,13 @@ pub fn swarm(config: &crate::Config) -> Swarm {
     Swarm { full_disks: true.into(), drift_ppm, clock_offset: Time::from_secs(60), ..Swarm::default() }
 }
 
-/// Adds the corruption of one disk to the swarm of a system whose only group is `server`.
+/// Adds the corruption or the loss of one disk to the swarm of a system whose only group is `server`.
 ///
 /// A server that has lost data stops taking part, and a change of the membership could then leave no quorum. So the
-/// corruption replaces the action `SYSTEM.members`, in large groups without spares.
+/// damage replaces the action `SYSTEM.members`, in large groups without spares.
 pub fn with_corruption(swarm: Swarm, system: &str, servers: usize, spares: usize) -> Swarm {
     match servers > 3 && spares == 0 {
-        true => Swarm { corruption: "server-0".into(), actions: Some(vec![format!("{system}.transfer")]), ..swarm },
+        true => Swarm { corruption: "server-0".into(), wipes: "server-0".into(), actions: Some(vec![format!("{system}.transfer")]), ..swarm },
         false => swarm,
     }
 }

@@ -29,7 +29,7 @@ fn clock(node: NodeId) -> Duration {
 }
 
 impl Failover {
-    fn judge(&mut self, now: Duration, Decision { view, acked, ready }: Decision) -> Result<(), Violation> {
+    fn judge(&mut self, now: Duration, Decision { view, acked, ready, .. }: Decision) -> Result<(), Violation> {
         let before = std::mem::replace(&mut self.view, view);
         let may_wait = std::mem::take(&mut self.is_outdated);
         let heard = |server: Server| {

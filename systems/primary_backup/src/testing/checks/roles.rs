@@ -6,6 +6,7 @@ use seedbed::system::{Protect, Selector};
 use seedbed::{NodeId, time};
 
 use crate::events::{Heard, Proposed, Ready, ViewDecided};
+use crate::notes::Registered;
 use crate::view::{ALIVE_WINDOW, FAILURE_TIMEOUT};
 
 /// The primary of the latest view.
@@ -57,7 +58,9 @@ pub struct LastCopy {
     service: Option<NodeId>,
     /// The primary of the proposed view, which is not durable yet.
     proposed: Option<(NodeId, u32)>,
-    /// The last crashed incarnation of each node.
+    /// The latest incarnation of each server.
+    registered: Map<NodeId, u32>,
+    /// The last crashed incarnation of each server.
     lost: Map<NodeId, u32>,
     alive_ns: Map<NodeId, u64>,
 }
@@ -82,8 +85,14 @@ impl Protect for LastCopy {
             let known = this.alive_ns.entry(event.server).or_default();
             *known = event.alive_ns.max(*known);
         });
-        on.fold::<Crashed>(|this, moment, event| {
-            this.lost.insert(moment.node, event.incarnation);
+        on.note::<Registered>(|this, moment, &Registered(incarnation)| {
+            this.registered.insert(moment.node, incarnation);
+            Ok(())
+        });
+        on.fold::<Crashed>(|this, moment, _| {
+            if let Some(&incarnation) = this.registered.get(&moment.node) {
+                this.lost.insert(moment.node, incarnation);
+            }
             if this.service == Some(moment.node) {
                 // The proposed view was not durable.
                 this.proposed = None;

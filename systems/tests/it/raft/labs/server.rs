@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use raft::driver::{Apply, EmptyDisk, Options, Raft};
+use raft::driver::{Apply, Options, Raft};
 use raft::membership::{Membership, NewMembers};
 use raft::{Config, Id, Index, Term};
 use seedbed::rpc::{Server, Service};
@@ -85,7 +85,6 @@ pub(crate) async fn boot(setup: Rc<Setup>, record: Rc<RefCell<Record>>) {
         config: setup.config.clone(),
         dir: "raft".to_owned(),
         port: RAFT,
-        empty_disk: EmptyDisk::New,
         members: Membership::of((0..setup.voters as u64).map(Id)),
         group: group::home(),
     };

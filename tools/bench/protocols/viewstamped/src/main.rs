@@ -35,8 +35,7 @@ const VIEW_FILE: &str = "view";
 async fn server(_: Rc<Params>) {
     let mut inbox = rpc::Server::<Protocol>::bind(PORT).expect("nothing else has the port");
     let mut replica = Replica::new();
-    // The incarnation stands in for the operator, who knows whether the group is new.
-    if node::incarnation() == 1 {
+    if node::disk_state() == node::DiskState::New {
         replica.found_group();
     } else {
         replica.start_recovery(load_view().await.expect("no scenario damages the disk"));

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::scenario::Diagnostic;
-use seedbed::system::{Excuse, note_excuse, note_hint, refuse, setup_time_left};
+use seedbed::system::{boot_count, Excuse, note_excuse, note_hint, refuse, setup_time_left};
 use seedbed::{NodeId, fs, node, time};
 
 use super::cache::Recipe;
@@ -44,7 +44,7 @@ pub(crate) async fn prepare(params: &Rc<Params>) {
     }
 
     PREPARED.with_borrow_mut(|prepared| prepared.remove(&this));
-    let is_first_boot = node::incarnation() == 1 && setup_time_left().is_some();
+    let is_first_boot = boot_count() == 1 && setup_time_left().is_some();
     while let Err(error) = try_prepare(params, is_first_boot).await {
         if is_first_boot {
             refuse(error);
@@ -59,7 +59,7 @@ pub(crate) async fn prepare(params: &Rc<Params>) {
 
 /// Runs the steps of `before_restart` on the running server until they succeed, unless this is its first boot.
 pub(crate) async fn prepare_restart(params: &Rc<Params>) {
-    if node::incarnation() == 1 {
+    if boot_count() == 1 {
         return;
     }
     let role = &params.this().role;
