@@ -32,12 +32,7 @@ const STEP: usize = 8;
 /// Runs a worker.
 pub async fn boot(params: Rc<Params>) {
     storage::restart(intermediate::open).await;
-    let here = Rc::new(Worker {
-        me: node::this(),
-        params,
-        working: RefCell::new(None),
-        news: Notify::new(),
-    });
+    let here = Rc::new(Worker { me: node::this(), params, working: RefCell::new(None), news: Notify::new() });
     task::spawn(here.clone().report());
     task::spawn(here.clone().collect_garbage());
     let mut server = Server::<WorkerService>::bind(PORT).expect("the port is free");

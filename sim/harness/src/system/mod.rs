@@ -21,6 +21,7 @@ mod named;
 mod names;
 pub(crate) mod obligations;
 mod planted;
+mod protect;
 mod read;
 pub(crate) mod recording;
 mod release;
@@ -36,7 +37,8 @@ pub use description::{Description, EventInfo, Suggested};
 pub use evidence::{Evidence, TestCounts, Witness};
 pub use excuses::{Excuse, Excuses};
 pub use faults::{
-    boot_count, extend_quiet, fault_free_since, has_failed_permanently, has_had_disk_fault, only_actions_since, quiet_time_left,
+    boot_count, extend_quiet, fault_free_since, has_failed_permanently, has_had_disk_fault, only_actions_since,
+    quiet_time_left,
 };
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance, Schemas};
@@ -51,6 +53,8 @@ pub use obligations::{
     ObligationKind, note_attempts, note_effects, note_excuse, note_required, note_skipped, with_evidence,
 };
 pub use planted::{Planted, PlantedInfo, Search};
+pub(crate) use protect::Protected;
+pub use protect::{Keep, Protect};
 #[doc(hidden)]
 pub use recording::with_recording;
 pub(crate) use release::releases;
@@ -65,8 +69,7 @@ pub use shared::PerGroup;
 pub(crate) use shared::{NamedSelector, Protections};
 pub use swarm::{Affected, Swarm};
 use topology::{MAX_NODES, Topology};
-pub(crate) use traits::Protected;
+pub use traits::Selector;
 use traits::System;
-pub use traits::{Protect, Selector};
 
 pub use crate::document::ReadError;

@@ -10,7 +10,7 @@ use seedbed_core::world;
 
 use super::description::Description;
 use super::obligations::with_ledger;
-use super::{Protect, Protected, Selector};
+use super::{Keep, Protect, Protected, Selector};
 use crate::metric::{self, Consistency, Outcomes, Watch};
 
 /// A [`Selector`] that is subscribed to the events of a run.
@@ -63,7 +63,7 @@ impl Shared {
             let folds = Folds::<T>::new(scope);
             T::subscribe(&mut On::new(folds.clone(), "protected"));
             Rc::new(move || {
-                let flat = |of: fn(&T) -> Vec<Vec<NodeId>>| folds.each(of).into_iter().flatten().collect();
+                let flat = |of: fn(&T) -> Vec<Keep>| folds.each(of).into_iter().flatten().collect();
                 Protected { memories: flat(T::memories), disks: flat(T::disks) }
             })
         }));

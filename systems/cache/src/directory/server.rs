@@ -173,7 +173,8 @@ impl Handler {
     async fn recall_owner(&self, from: Holder, writes: bool) {
         let Some((owner, owned, until)) = self.entry.line.borrow().owner else { return };
         if owner != from
-            && let Some(answer @ (Answer::Clean | Answer::Changed(_))) = self.recall(owner.node, Some(owned), until, !writes).await
+            && let Some(answer @ (Answer::Clean | Answer::Changed(_))) =
+                self.recall(owner.node, Some(owned), until, !writes).await
         {
             let line = &mut *self.entry.line.borrow_mut();
             if let Answer::Changed(value) = answer {

@@ -7,7 +7,7 @@ use seedbed::system::Swarm;
 use seedbed::{DynSystem, Manifest, Phase, System, Topology};
 
 use super::checks::{
-    BoundedStaleness, CopiesListed, LatestValue, LocksCover, UniqueNumbers, OneServer, ReplayedOnce, SingleWriter,
+    BoundedStaleness, CopiesListed, LatestValue, LocksCover, OneServer, ReplayedOnce, SingleWriter, UniqueNumbers,
     ValidReads,
 };
 use super::metrics::Coherent;

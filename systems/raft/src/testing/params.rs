@@ -34,13 +34,6 @@ pub struct Params {
 
 impl Default for Params {
     fn default() -> Self {
-        Params {
-            servers: 3,
-            spares: 0,
-            clients: 3,
-            raft: Config::default(),
-            snapshot_every: 50,
-            snapshot_bytes: 100,
-        }
+        Params { servers: 3, spares: 0, clients: 3, raft: Config::default(), snapshot_every: 50, snapshot_bytes: 100 }
     }
 }

@@ -10,9 +10,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::sync::mpsc;
-use seedbed::system::{boot_count, 
-    Excuse, fail_as_not_ready, has_failed_permanently, has_had_disk_fault, note_excuse, note_hint, quiet_time_left,
-    setup_time_left,
+use seedbed::system::{
+    Excuse, boot_count, fail_as_not_ready, has_failed_permanently, has_had_disk_fault, note_excuse, note_hint,
+    quiet_time_left, setup_time_left,
 };
 use seedbed::trace::OutputStream;
 use seedbed::{NodeId, event, history, node, task, time};

@@ -70,13 +70,10 @@ pub(super) fn disabled_by(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
 
 /// The reason, if the fault would permanently destroy protected data.
 fn loses(fault: &Fault<Vec<NodeId>>, protected: &Protected) -> Option<&'static str> {
-    let destroyed = fault.destroys();
-    let damaged = fault.damages();
-    let dies = |group: &Vec<NodeId>| !group.is_empty() && group.iter().all(|node| destroyed.contains(node));
-    if protected.memories.iter().any(dies) {
+    if protected.memories.iter().any(|keep| keep.forbids(fault.destroys(), |_| false)) {
         return Some("it would destroy the last copy");
     }
-    let is_damaged = |node: &NodeId| damaged.contains(node) || world::with(|world| world.disk_of(*node).is_damaged());
-    let ruined = |group: &Vec<NodeId>| group.iter().any(|node| damaged.contains(node)) && group.iter().all(is_damaged);
-    protected.disks.iter().any(ruined).then_some("it would damage the last intact disk")
+    let is_damaged = |node| world::with(|world| world.disk_of(node).is_damaged());
+    let is_ruined = protected.disks.iter().any(|keep| keep.forbids(fault.damages(), is_damaged));
+    is_ruined.then_some("it would damage the last intact disk")
 }

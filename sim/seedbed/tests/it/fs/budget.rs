@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use seedbed::event::{Crashed, On};
 use seedbed::history::Op;
-use seedbed::system::Protect;
+use seedbed::system::{Keep, Protect};
 use seedbed::{Client, Manifest, NodeId, Report, RunOptions, Scenario, System, Topology, fs, node, observe, time};
 use serde::{Deserialize, Serialize};
 
@@ -69,20 +69,10 @@ impl Protect for Holders {
             }
         });
     }
-    fn memories(&self) -> Vec<Vec<NodeId>> {
-        Vec::new()
-    }
-    fn disks(&self) -> Vec<Vec<NodeId>> {
+    fn disks(&self) -> Vec<Keep> {
         let has = |node: &NodeId| !self.wiped.contains(node);
         let nodes: Vec<NodeId> = node::of_role("copy").into_iter().filter(has).collect();
-        match self.whole {
-            // Of each two, one: two of three.
-            2 => (0..nodes.len())
-                .flat_map(|i| (0..i).map(move |j| (i, j)))
-                .map(|(i, j)| vec![nodes[i], nodes[j]])
-                .collect(),
-            _ => vec![nodes],
-        }
+        vec![Keep::any(self.whole, nodes)]
     }
 }
 

@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use seedbed::event::On;
 use seedbed::models::{RegisterOp, RegisterRet};
 use seedbed::scenario::{Diagnostic, Draft, FaultRule, Plan, Source, examine};
-use seedbed::system::{Protect, Swarm};
+use seedbed::system::{Keep, Protect, Swarm};
 use seedbed::{Client, DynSystem, Manifest, NoArgs, NodeId, Outcome, Phase, RunOptions, Topology};
 use seedbed::{Scenario, System, Time, node, observe, time};
 use serde::{Deserialize, Serialize};
@@ -88,8 +88,8 @@ impl Protect for OnlyCopy {
         });
     }
 
-    fn memories(&self) -> Vec<Vec<NodeId>> {
-        vec![self.0.clone()]
+    fn memories(&self) -> Vec<Keep> {
+        vec![Keep::any(1, self.0.clone())]
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedbed::check::{Check, Finished, Invariant, Verdict, Violation};
 use seedbed::event::{Booted, Crashed, On};
 use seedbed::history::Op;
-use seedbed::system::{Protect, Selector, has_failed_permanently};
+use seedbed::system::{Keep, Protect, Selector, has_failed_permanently};
 use seedbed::time::SystemTime;
 use seedbed::{
     Client, Manifest, NodeId, Report, RunOptions, Scenario, System, Topology, buggify, fs, node, observe, planted,
@@ -244,8 +244,8 @@ impl Protect for Holders {
             holders.0.remove(&moment.node);
         });
     }
-    fn memories(&self) -> Vec<Vec<NodeId>> {
-        vec![self.0.iter().copied().collect()]
+    fn memories(&self) -> Vec<Keep> {
+        vec![Keep::any(1, self.0.iter().copied())]
     }
 }
 

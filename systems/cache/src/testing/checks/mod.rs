@@ -9,7 +9,7 @@ use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::{Crashed, Moment, On};
 use seedbed::{NodeId, ensure};
-pub use state::{CopiesListed, LocksCover, UniqueNumbers, OneServer};
+pub use state::{CopiesListed, LocksCover, OneServer, UniqueNumbers};
 
 use crate::directory::events::{Read, Recovered, Wrote};
 use crate::events::Holds;

@@ -8,7 +8,7 @@ use seedbed::check::{Invariant, Violation};
 use seedbed::collections::{Map, Set};
 use seedbed::event::{Crashed, On};
 use seedbed::fs::{self, Loss};
-use seedbed::system::Protect;
+use seedbed::system::{Keep, Protect};
 use seedbed::{NodeId, violation};
 
 use crate::events::{Acked, CloneFailed, Cloning, Dropped, GarbageCollected, Members, Replicas};
@@ -181,11 +181,7 @@ impl Protect for LastReplica {
         on.fold::<GarbageCollected>(|this, _, event| _ = this.members.insert(event.handle, (u64::MAX, Vec::new())));
     }
 
-    fn memories(&self) -> Vec<Vec<NodeId>> {
-        Vec::new()
-    }
-
-    fn disks(&self) -> Vec<Vec<NodeId>> {
+    fn disks(&self) -> Vec<Keep> {
         let mut sets = Set::new();
         let nobody = Holders::default();
         for (handle, (_, members)) in self.members.iter().filter(|(_, (_, members))| !members.is_empty()) {
@@ -193,26 +189,15 @@ impl Protect for LastReplica {
             // The other holders may become members, but the chunk cannot rely on them yet.
             let all: Set<NodeId> =
                 members.iter().chain(holders.stored.keys()).chain(&holders.cloning).copied().collect();
-            for pool in [members.clone(), all.into_iter().collect()] {
-                for mut kept in subsets(&pool, self.least.min(pool.len())) {
-                    kept.retain(|node| !holders.former.contains(node));
-                    sets.insert(kept);
-                }
+            for mut pool in [members.clone(), all.into_iter().collect()] {
+                // The chunk may come to rely on any `least` of them, so fewer than that may be damaged.
+                let intact = pool.len().saturating_sub(self.least) + 1;
+                pool.retain(|node| !holders.former.contains(node));
+                sets.insert(Keep::any(intact, pool));
             }
         }
-        sets.into_iter().filter(|set| !set.is_empty()).collect()
+        sets.into_iter().collect()
     }
-}
-
-/// All ways to choose `count` of the nodes.
-fn subsets(nodes: &[NodeId], count: usize) -> Vec<Vec<NodeId>> {
-    if count == 0 {
-        return vec![Vec::new()];
-    }
-    let ending_with = |last: usize| {
-        subsets(&nodes[..last], count - 1).into_iter().map(move |others| [others, vec![nodes[last]]].concat())
-    };
-    (0..nodes.len()).flat_map(ending_with).collect()
 }
 
 #[cfg(test)]

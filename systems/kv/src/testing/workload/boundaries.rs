@@ -5,10 +5,10 @@
 //! keys, so this client must be the only writer.
 
 use kit::workload::record_retried;
-use seedbed::system::boot_count;
 use seedbed::collections::Map;
 use seedbed::models::{StoreOp, StoreRet};
 use seedbed::scenario::Diagnostic;
+use seedbed::system::boot_count;
 use seedbed::{OpError, Time, always, rand, sometimes, time};
 
 use crate::Params;

@@ -156,8 +156,7 @@ impl Raft {
     #[boxed(?Send)]
     pub async fn start(options: Options) -> Result<(Raft, Applies), StartError> {
         let first = SnapshotMeta { membership: options.members.clone(), ..SnapshotMeta::default() };
-        let Found { disk, restored, kept, state } =
-            Disk::open(&options.dir, options.config.segment, first).await?;
+        let Found { disk, restored, kept, state } = Disk::open(&options.dir, options.config.segment, first).await?;
         let core = starting::start(options.id, options.config.clone(), restored);
         events::restored(options.group, &core);
         for entry in core.log().entries_from(core.log().snapshot().last.index + 1) {

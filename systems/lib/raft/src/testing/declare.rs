@@ -53,7 +53,12 @@ pub fn swarm(config: &crate::Config) -> Swarm {
 /// damage replaces the action `SYSTEM.members`, in large groups without spares.
 pub fn with_corruption(swarm: Swarm, system: &str, servers: usize, spares: usize) -> Swarm {
     match servers > 3 && spares == 0 {
-        true => Swarm { corruption: "server-0".into(), wipes: "server-0".into(), actions: Some(vec![format!("{system}.transfer")]), ..swarm },
+        true => Swarm {
+            corruption: "server-0".into(),
+            wipes: "server-0".into(),
+            actions: Some(vec![format!("{system}.transfer")]),
+            ..swarm
+        },
         false => swarm,
     }
 }

@@ -2,7 +2,7 @@
 
 use seedbed::collections::Map;
 use seedbed::event::{Crashed, On};
-use seedbed::system::{Protect, Selector};
+use seedbed::system::{Keep, Protect, Selector};
 use seedbed::{NodeId, time};
 
 use crate::events::{Heard, Proposed, Ready, ViewDecided};
@@ -102,10 +102,10 @@ impl Protect for LastCopy {
         });
     }
 
-    fn memories(&self) -> Vec<Vec<NodeId>> {
+    fn memories(&self) -> Vec<Keep> {
         let keeps = |node: NodeId, incarnation: u32| self.lost.get(&node).is_none_or(|&lost| lost < incarnation);
         if let Some((node, incarnation)) = self.proposed {
-            return if keeps(node, incarnation) { vec![vec![node]] } else { Vec::new() };
+            return if keeps(node, incarnation) { vec![Keep::any(1, [node])] } else { Vec::new() };
         }
         let Some(view) = &self.view else { return Vec::new() };
         let primary = Some(view.primary).filter(|&node| keeps(node, view.primary_incarnation));
@@ -117,12 +117,12 @@ impl Protect for LastCopy {
         let sure_of = |node: NodeId| now - self.alive_ns.get(&node).copied().unwrap_or(0) <= margin;
         match (primary, backup) {
             (Some(primary), Some(backup)) => {
-                let mut groups = vec![vec![primary, backup]];
-                groups.extend(Some(vec![primary]).filter(|_| !sure_of(backup)));
-                groups.extend(Some(vec![backup]).filter(|_| !sure_of(primary)));
-                groups
+                let mut kept = vec![Keep::any(1, [primary, backup])];
+                kept.extend((!sure_of(backup)).then(|| Keep::any(1, [primary])));
+                kept.extend((!sure_of(primary)).then(|| Keep::any(1, [backup])));
+                kept
             }
-            (one, other) => one.or(other).into_iter().map(|last| vec![last]).collect(),
+            (one, other) => vec![Keep::any(1, one.or(other))],
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::check::Invariant;
 use seedbed::event::{Crashed, On};
-use seedbed::system::{Protect, Selector};
+use seedbed::system::{Keep, Protect, Selector};
 use seedbed::{NodeId, ensure, event};
 
 event! {
@@ -113,13 +113,7 @@ impl Protect for QuorumSurvives {
         });
     }
 
-    /// Returns every smallest set of replicas whose loss would leave less than a quorum.
-    fn memories(&self) -> Vec<Vec<NodeId>> {
-        let fatal = self.joined.len().saturating_sub(self.quorum) + 1;
-        let members = |set: u32| self.joined.iter().enumerate().filter(move |(i, _)| set >> i & 1 == 1);
-        (0..1u32 << self.joined.len())
-            .filter(|set| set.count_ones() as usize == fatal)
-            .map(|set| members(set).map(|(_, &node)| node).collect())
-            .collect()
+    fn memories(&self) -> Vec<Keep> {
+        vec![Keep::any(self.quorum, self.joined.iter().copied())]
     }
 }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::scenario::Diagnostic;
-use seedbed::system::{boot_count, Excuse, note_excuse, note_hint, refuse, setup_time_left};
+use seedbed::system::{Excuse, boot_count, note_excuse, note_hint, refuse, setup_time_left};
 use seedbed::{NodeId, fs, node, time};
 
 use super::cache::Recipe;

@@ -2,7 +2,7 @@
 
 use seedbed::collections::Set;
 use seedbed::event::On;
-use seedbed::system::Protect;
+use seedbed::system::{Keep, Protect};
 use seedbed::{GroupId, NodeId};
 
 use crate::events::{LogLost, Members};
@@ -39,38 +39,16 @@ impl Protect for MajorityOfDisks {
         });
     }
 
-    fn memories(&self) -> Vec<Vec<NodeId>> {
-        Vec::new()
-    }
-
-    fn disks(&self) -> Vec<Vec<NodeId>> {
+    fn disks(&self) -> Vec<Keep> {
         if self.changed {
             let mut all: Set<NodeId> = self.members.iter().map(|&id| NodeId::new(id as u16)).collect();
             all.extend(self.group.map(GroupId::nodes).unwrap_or_default());
-            return all.into_iter().map(|server| vec![server]).collect();
+            return vec![Keep::any(all.len(), all)];
         }
-        let voters: Vec<NodeId> = self.voters.iter().map(|&id| NodeId::new(id as u16)).collect();
-        // Each subset of `spare + 1` disks must keep an intact one. Lost servers count as damaged, whatever their disks
-        // show.
-        let spare = (voters.len().saturating_sub(1) / 2).saturating_sub(self.lost.len());
-        let left: Vec<NodeId> = voters.into_iter().filter(|voter| !self.lost.contains(voter)).collect();
-        subsets(&left, spare + 1)
+        // A server that has lost its log counts as damaged, whatever its disk shows.
+        let voters = self.voters.iter().map(|&id| NodeId::new(id as u16));
+        vec![Keep::any(self.voters.len() / 2 + 1, voters.filter(|voter| !self.lost.contains(voter)))]
     }
-}
-
-/// All subsets of that size.
-fn subsets(of: &[NodeId], size: usize) -> Vec<Vec<NodeId>> {
-    if size == 0 {
-        return vec![Vec::new()];
-    }
-    let mut all = Vec::new();
-    for (at, &first) in of.iter().enumerate() {
-        for mut rest in subsets(&of[at + 1..], size - 1) {
-            rest.insert(0, first);
-            all.push(rest);
-        }
-    }
-    all
 }
 
 #[cfg(test)]
@@ -78,14 +56,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_five_disks_any_three_have_one_that_is_whole() {
+    fn a_server_that_has_lost_its_log_is_not_part_of_the_majority() {
         let mut protect = MajorityOfDisks { voters: (0..5).collect(), ..MajorityOfDisks::default() };
-        assert_eq!(protect.disks().len(), 10);
-        assert!(protect.disks().iter().all(|group| group.len() == 3));
-        // One is lost: one more may be damaged.
+        assert_eq!(protect.disks(), [Keep::any(3, (0..5).map(NodeId::new))]);
         protect.lost.insert(NodeId::new(0));
-        assert!(protect.disks().iter().all(|group| group.len() == 2 && !group.contains(&NodeId::new(0))));
-        protect.lost.insert(NodeId::new(1));
-        assert_eq!(protect.disks(), [2, 3, 4].map(|id| vec![NodeId::new(id)]));
+        assert_eq!(protect.disks(), [Keep::any(3, (1..5).map(NodeId::new))]);
     }
 }
