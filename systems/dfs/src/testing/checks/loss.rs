@@ -147,7 +147,11 @@ impl Invariant for ChunksStay {
         });
         on.event::<Dropped>(|this, _, event| this.stays(event.handle));
         on.event::<CloneFailed>(|this, _, event| this.stays(event.handle));
-        on.event::<Crashed>(|this, _, _| this.all_stay());
+        on.event::<Crashed>(|this, moment, crash| {
+            // File numbers start again on an empty disk, so a new replica may have the metadata of a corrupt one.
+            this.corrupt.retain(|(_, node), _| !crash.wiped || *node != moment.node);
+            this.all_stay()
+        });
         on.note::<Recovered>(|this, _, _| this.all_stay());
     }
 }
@@ -266,10 +270,10 @@ mod tests {
     fn any_replicas_that_the_master_may_keep_have_an_intact_one() {
         let nodes = |ids: &[u16]| -> Vec<NodeId> { ids.iter().copied().map(NodeId::new).collect() };
         let mut budget = LastReplica { least: 2, members: Map::from([(7, (1, nodes(&[0, 1])))]), ..<_>::default() };
-        assert_eq!(budget.disks(), [nodes(&[0, 1])]);
+        assert_eq!(budget.disks(), [Keep::any(1, nodes(&[0, 1]))]);
         budget.stores.of(7).cloning.insert(NodeId::new(2));
-        assert_eq!(budget.disks(), [nodes(&[0, 1]), nodes(&[0, 2]), nodes(&[1, 2])]);
+        assert_eq!(budget.disks(), [Keep::any(1, nodes(&[0, 1])), Keep::any(2, nodes(&[0, 1, 2]))]);
         budget.stores.of(7).former.insert(NodeId::new(0));
-        assert_eq!(budget.disks(), [nodes(&[1]), nodes(&[1, 2]), nodes(&[2])]);
+        assert_eq!(budget.disks(), [Keep::any(1, nodes(&[1])), Keep::any(2, nodes(&[1, 2]))]);
     }
 }
