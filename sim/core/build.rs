@@ -8,7 +8,8 @@ Cargo ignores that key if RUSTFLAGS is set, or if a `[target]` table of any conf
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    if std::env::var_os("CARGO_CFG_MADSIM").is_none() {
+    // The real back end has no simulator, and does not need the flag.
+    if ["CARGO_CFG_MADSIM", "CARGO_CFG_SEEDBED_REAL"].iter().all(|flag| std::env::var_os(flag).is_none()) {
         HELP.lines().for_each(|line| println!("cargo::error={line}"));
     }
 }

@@ -12,7 +12,8 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-use crate::observation::history::{AnyOp, OpError, Value};
+use crate::base::OpError;
+use crate::observation::history::{AnyOp, Value};
 pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpClass};
 use crate::observation::occurrence::Occurrence;
 use crate::trace::digest::{Tag, ValueHasher};

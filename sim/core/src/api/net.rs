@@ -71,11 +71,13 @@ mod tcp;
 use std::future::Future;
 use std::task::{Context, Poll};
 
-pub use tcp::{KeepAlive, TcpListener, TcpStream};
+pub use tcp::{TcpListener, TcpStream};
 
+use crate::base::ports::REPLY_PORT;
+pub use crate::base::ports::{BindError, Datagram, KeepAlive};
 use crate::base::{Addr, codec};
-use crate::devices::net::{Arrived, REPLY_PORT};
-pub use crate::devices::net::{BindError, LinkConfig, LinkPatch, Order};
+use crate::devices::net::Arrived;
+pub use crate::devices::net::{LinkConfig, LinkPatch, Order};
 use crate::trace::RecordId;
 use crate::world::{self, World};
 
@@ -86,16 +88,6 @@ use crate::world::{self, World};
 /// number, so the code under test must not depend on it.
 pub fn accepted(at: Addr) -> u64 {
     world::with(|world| world.node(at.node).accepted.get(&at.port).copied().unwrap_or(0))
-}
-
-/// A received datagram.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Datagram {
-    /// The sender's address.
-    pub from: Addr,
-    /// The payload.
-    pub payload: Vec<u8>,
 }
 
 /// A bound port that sends and receives datagrams. The socket belongs to the incarnation that bound it. Using it after

@@ -12,7 +12,9 @@
 //! To order the boots of a node that may lose its disk, let each boot ask another node for a number.
 
 pub use crate::base::DiskState;
-use crate::base::{HostNumber, NodeId};
+#[cfg(not(seedbed_real))]
+use crate::base::HostNumber;
+use crate::base::NodeId;
 use crate::world;
 
 impl NodeId {
@@ -23,6 +25,7 @@ impl NodeId {
 
     /// Returns the node's present address, or outside a simulation its first one.
     #[doc(hidden)]
+    #[cfg(not(seedbed_real))]
     pub fn host(self) -> HostNumber {
         let present = world::try_with(|world| world.nodes.get(self.index()).map(|node| node.host));
         present.flatten().unwrap_or(HostNumber::first_of(self))

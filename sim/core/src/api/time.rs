@@ -26,7 +26,6 @@ pub use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::NodeId;
 use crate::kernel::TimerId;
 use crate::world::{self, Mutation, World};
 
@@ -122,24 +121,10 @@ impl Sub for Instant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SystemTime(i64);
 
-/// What the wall clock of the running node shows, in nanoseconds since 1970.
-#[inline]
-#[doc(hidden)]
-pub fn wall_clock(world: &mut world::World) -> i64 {
-    let here = world.kernel.here();
-    let now = world.kernel.now;
-    world.date.nanos().saturating_add(now as i64).saturating_add(world.kernel.clock(here).wall_error(now))
-}
-
 impl SystemTime {
     /// Returns the current time on the node's wall clock.
     pub fn now() -> SystemTime {
-        world::with(|world| {
-            let half_seconds = world.kernel.now / 500_000_000;
-            let is_due = (half_seconds + world.kernel.here().index() as u64) % 2 == 1;
-            let step = if is_due && world.mutates(Mutation::ClockStepsBack) { 10_000_000_000 } else { 0 };
-            SystemTime(wall_clock(world).saturating_sub(step))
-        })
+        SystemTime(world::with(World::system_time))
     }
 
     /// 1970-01-01T00:00:00Z.
@@ -201,7 +186,8 @@ pub fn nanos(duration: Duration) -> u64 {
 
 /// Returns the current time on the monotonic clock of `node`. This function is intended for oracles; the code under
 /// test should read only its own node's clock.
-pub fn now_on(node: NodeId) -> Instant {
+#[cfg(not(seedbed_real))]
+pub fn now_on(node: crate::base::NodeId) -> Instant {
     Instant(world::with(|world| world.kernel.clock(node).monotonic(world.kernel.now)))
 }
 
@@ -213,6 +199,7 @@ pub fn now() -> Instant {
 
 /// Returns the date and time at which the run began. Unlike [`SystemTime::now`], the result is the same on all nodes
 /// throughout the run.
+#[cfg(not(seedbed_real))]
 pub fn date() -> crate::base::Date {
     world::with(|world| world.date)
 }

@@ -7,6 +7,8 @@
 //! | `ids` | nodes, groups and addresses |
 //! | `nodes` | the name, role and group of a node |
 //! | `boot` | what a node knows about its earlier boots |
+//! | `ports` | datagrams, and the other types of the network API |
+//! | `op_error` | the ways in which a client operation can fail |
 //! | `problem` | an invalid setting |
 //! | `phase` | the parts of a run |
 //! | `schema` | JSON schemas of `units`, for editors |
@@ -39,8 +41,10 @@ mod intern;
 mod latency;
 pub mod message_type;
 mod nodes;
+mod op_error;
 mod per_second;
 mod phase;
+pub(crate) mod ports;
 mod problem;
 mod schema;
 mod secrets;
@@ -59,6 +63,7 @@ pub use ids::{Addr, GroupId, HostNumber, NodeId};
 pub use intern::intern;
 pub use latency::Latency;
 pub use nodes::{NodeSpec, OPERATOR, ZONES, of_role};
+pub use op_error::OpError;
 pub use per_second::PerSecond;
 pub use phase::Phase;
 pub use platform::errno::Errno;

@@ -5,9 +5,9 @@ use std::task::Waker;
 
 use super::events::announce;
 use super::{RoleMain, World, drop_deferred, with};
+use crate::base::ports::REPLY_PORT;
 use crate::base::{NodeId, Phase};
 use crate::devices::disk::ChosenState;
-use crate::devices::net::REPLY_PORT;
 use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
 use crate::trace::digest::Tag;

@@ -10,6 +10,7 @@
 //! | `progress`, `profile` | the signs of life that a watchdog reads, and where the CPU time goes |
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
+//! | `clock` | the wall clock of the running node |
 //! | `addresses` | the addresses of nodes, and the faults of their name servers |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `occurrences`, `interception` | what triggers see besides events, and the faults that act on one message |
@@ -40,6 +41,7 @@
 
 mod addresses;
 pub(crate) mod caller;
+mod clock;
 mod context;
 mod disk_error;
 mod disks;
@@ -69,6 +71,7 @@ mod transport;
 mod waker;
 
 pub use addresses::DnsAnswer;
+pub use clock::wall_clock;
 pub use context::{Passthrough, try_with, with};
 pub(crate) use context::{context, enter, with_if_released};
 pub(crate) use disks::{DataChange, announce_disk_change};

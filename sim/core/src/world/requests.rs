@@ -9,9 +9,10 @@ use std::net::SocketAddr;
 
 use super::mutation::{REPEAT_WITHIN_NS, REPEATED};
 use super::{Mutation, World};
+use crate::base::ports::REPLY_PORT;
 use crate::base::{Addr, Errno, NodeId};
 use crate::devices::net::tcp::{Socket, SocketId};
-use crate::devices::net::{Loss, Message, REPLY_PORT};
+use crate::devices::net::{Loss, Message};
 
 /// A stream that is never answered is one endless request, of which only this many bytes are kept.
 const MAX_REQUEST: usize = 1 << 20;

@@ -14,10 +14,10 @@ use std::rc::Rc;
 use libc::{F_SEAL_FUTURE_WRITE, F_SEAL_GROW, F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_WRITE, S_IFMT, S_IFREG};
 use loader::{LoadError, PAGE};
 use seedbed_core::api::fs::Metadata;
-use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;
 use seedbed_core::devices::disk::{Attributes, Caller, Rename, path_from_bytes};
 use seedbed_core::world;
+use seedbed_core::world::wall_clock;
 
 use super::metadata::of_tmpfs_root;
 use crate::abi::errno::*;

@@ -6,9 +6,9 @@ use std::cell::Ref;
 use std::rc::Rc;
 
 use libc::{S_ISGID, S_ISUID, S_IXGRP};
-use seedbed_core::api::time::wall_clock;
 use seedbed_core::devices::disk::{Attributes, Caller, Owner};
 use seedbed_core::world;
+use seedbed_core::world::wall_clock;
 
 use super::Thread;
 use crate::abi::USER;

@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use super::open::{Access, OpenOptions};
 use super::{on_disk, request};
-use crate::api::time::wall_clock;
 use crate::base::NodeId;
 use crate::base::seed::Purpose;
 use crate::base::seed::{GOLDEN_RATIO, fold};
@@ -15,6 +14,7 @@ use crate::devices::disk::{
     Attributes, Content, Entry, Handle, Inode, Metadata, SyncKind, Synced, WriteStamp, os_error,
 };
 use crate::trace::digest::hash_bytes;
+use crate::world::wall_clock;
 use crate::world::{DataChange, Mutation, World};
 
 /// An open file. The handle belongs to the incarnation that opened it. In any other incarnation, every operation on it

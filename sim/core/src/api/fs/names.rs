@@ -4,9 +4,9 @@ use std::io;
 use std::path::Path;
 
 use super::{File, on_disk, request};
-use crate::api::time::wall_clock;
 use crate::devices::disk::{Attributes, Caller, Dentry, DirNo, Disk, Follow, Metadata, Rename, Synced, os_error, path};
 use crate::trace::digest::hash_bytes;
+use crate::world::wall_clock;
 use crate::world::{DataChange, Mutation, World};
 
 /// Native code runs as root.

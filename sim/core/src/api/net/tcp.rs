@@ -10,6 +10,7 @@ use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::socket::{Family, Protocol, Socket};
+use crate::base::ports::KeepAlive;
 use crate::base::wait_queue::{Events, IN, OUT};
 use crate::base::{Addr, Errno};
 use crate::devices::net::options::Setting;
@@ -86,17 +87,6 @@ impl TcpListener {
     pub fn local_addr(&self) -> Addr {
         addr_of(&self.0, self.0.local_addr())
     }
-}
-
-/// The keep-alive settings of a connection: `TCP_KEEPIDLE`, `TCP_KEEPINTVL` and `TCP_KEEPCNT`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeepAlive {
-    /// The idle time before the first probe, in whole seconds from 1 to 32,767.
-    pub idle: Duration,
-    /// The time between probes, in whole seconds from 1 to 32,767.
-    pub interval: Duration,
-    /// The number of unanswered probes after which the connection is aborted, from 1 to 127.
-    pub probes: u32,
 }
 
 /// A TCP connection, which is read and written through tokio's [`AsyncRead`] and [`AsyncWrite`]. Dropping the stream

@@ -4,8 +4,8 @@ use std::task::{Poll, Waker};
 
 use super::wire::{self, CallId, Frame};
 use crate::base::NodeId;
+use crate::base::ports::Port;
 use crate::base::slab::{Id, Slab};
-use crate::devices::net::Port;
 use crate::world;
 
 enum Reply {

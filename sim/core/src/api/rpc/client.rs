@@ -9,7 +9,7 @@ use crate::api::net::send_from;
 use crate::api::time::{self, Instant};
 use crate::base::Addr;
 use crate::base::codec::{self, CodecError};
-use crate::devices::net::REPLY_PORT;
+use crate::base::ports::REPLY_PORT;
 use crate::world::{self, Mutation};
 
 /// The reason why a call failed.

@@ -7,8 +7,8 @@ use serde::Serialize;
 use super::Service;
 use super::wire::{self, CallId, Frame};
 use crate::api::net::{BindError, UdpSocket, send_from};
+use crate::base::ports::REPLY_PORT;
 use crate::base::{Addr, codec};
-use crate::devices::net::REPLY_PORT;
 
 /// Receives the requests of a service at a port.
 pub struct Server<S: Service> {

@@ -43,10 +43,10 @@ macro_rules! violation {
         $crate::violation!(@ $calls $name = $name $(, $($rest)*)?)
     };
     (@ [$($calls:tt)*]) => {
-        $crate::check::Violation::new("") $($calls)*
+        $crate::base::Violation::new("") $($calls)*
     };
     (@ [$($calls:tt)*] $($explanation:tt)+) => {
-        $crate::check::Violation::new(::std::format!($($explanation)+)) $($calls)*
+        $crate::base::Violation::new(::std::format!($($explanation)+)) $($calls)*
     };
     ($($arguments:tt)*) => {
         $crate::violation!(@ [] $($arguments)*)

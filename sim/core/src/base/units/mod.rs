@@ -82,6 +82,13 @@ impl Time {
     }
 }
 
+impl From<Duration> for Time {
+    /// Saturates at the longest time, which is 584 years.
+    fn from(duration: Duration) -> Time {
+        Time::from_nanos(duration.as_nanos().try_into().unwrap_or(u64::MAX))
+    }
+}
+
 impl fmt::Display for Time {
     /// Uses the largest exact unit, so that the text parses back. With `#`, a time with a fraction of a microsecond is
     /// shown in seconds: `1.891249949s`.

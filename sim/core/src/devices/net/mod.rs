@@ -15,8 +15,7 @@ use std::num::NonZeroU32;
 use ip::IpHeader;
 use link::Link;
 pub use link::{LinkConfig, LinkPatch, Order};
-pub use sockets::BindError;
-pub(crate) use sockets::{Arrived, Port, REPLY_PORT, Sockets};
+pub(crate) use sockets::{Arrived, Sockets};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

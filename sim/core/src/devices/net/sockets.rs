@@ -5,24 +5,10 @@ use std::collections::VecDeque;
 use std::task::Waker;
 
 use super::udp::Udp;
+use crate::base::ports::{BindError, Port, REPLY_PORT};
 use crate::base::slab::Slab;
 use crate::base::{Addr, PerSecond};
 use crate::trace::RecordId;
-
-/// The port on which replies to this node's calls arrive; never bound by a socket.
-pub(crate) const REPLY_PORT: u16 = 0;
-
-/// A socket could not be bound.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum BindError {
-    /// Another socket on the node is already bound to the port.
-    #[error("port {0} is in use on this node")]
-    InUse(u16),
-    /// Port 0 is reserved for RPC replies.
-    #[error("port 0 is reserved")]
-    Reserved,
-}
 
 /// A datagram that waits in a mailbox, and the record of its arrival, if there is one.
 pub(crate) struct Arrived {
@@ -35,15 +21,6 @@ pub(crate) struct Mailbox {
     port: u16,
     pub queue: VecDeque<Arrived>,
     pub waker: Option<Waker>,
-}
-
-/// A receiver in place of a mailbox, such as a table of open calls.
-pub(crate) trait Port: Any {
-    /// Takes a datagram. Returns the waker of the task that awaits it.
-    fn receive(&mut self, payload: Vec<u8>) -> Option<Waker>;
-
-    /// Closes the port after a crash. Returns the wakers of the waiting tasks, in order.
-    fn close(&mut self) -> Vec<Waker>;
 }
 
 /// The sockets of one incarnation.

@@ -1,0 +1,89 @@
+//! The real back end: one node in one process, on tokio's current-thread runtime.
+//!
+//! It is compiled in place of the simulator under `--cfg seedbed_real`. Most modules of `api`, such as `time`, `task`
+//! and `rpc`, are the same files in both builds, and find a [`world`] and a [`kernel`] with the same methods. The other
+//! modules have a second implementation here.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `world`, `kernel` | the cluster as this node sees it; tasks, timers and clocks |
+//! | `fs`, `net`, `tcp` | the API for files, datagrams and streams |
+//! | `event`, `probe` | events become log lines, and only `always!` is still checked |
+//! | `transport` | carries datagrams between processes, over TCP |
+//! | `wire` | the handshake and the frames of those connections |
+
+pub mod event;
+pub mod fs;
+pub mod kernel;
+pub mod net;
+pub mod probe;
+mod tcp;
+mod transport;
+mod wire;
+pub mod world;
+
+use std::io;
+use std::path::PathBuf;
+
+pub use transport::foreign_peer;
+
+use crate::base::{BootRecord, NodeId, NodeSpec};
+
+/// A node of the cluster.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// Its name, role and group.
+    pub spec: NodeSpec,
+    /// The `HOST:PORT` at which it listens. A client has none, and is answered over its own connections.
+    pub address: Option<String>,
+}
+
+/// Everything that a process needs in order to run a node.
+#[derive(Debug)]
+pub struct Config {
+    /// Identifies the cluster. Peers with another value are refused.
+    pub fingerprint: u64,
+    /// All nodes, in the order of their ids.
+    pub members: Vec<Member>,
+    /// The node that this process runs.
+    pub this: NodeId,
+    /// The directory that stands for the node's disk.
+    pub files: PathBuf,
+    /// The record of boots, which includes this boot and is already durable.
+    pub boot_record: BootRecord,
+}
+
+/// Runs `main` as the first task of the node, and exits the process with the code that it returns.
+///
+/// Every exit is like the fault `kill`, so no destructor runs. A panic in any task exits with the code 101.
+///
+/// # Errors
+///
+/// Returns only if the node cannot listen at its address.
+pub fn run(config: Config, main: impl Future<Output = u8> + 'static) -> io::Error {
+    // In the simulator a panic crashes the whole node, whereas tokio would let the other tasks go on.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::exit(101);
+    }));
+
+    let address = config.members[config.this.index()].address.clone();
+    world::enter(config);
+    let node = async {
+        if let Some(address) = address {
+            match tokio::net::TcpListener::bind(&address).await {
+                Ok(listener) => drop(tokio::task::spawn_local(transport::accept(listener))),
+                Err(error) => return error,
+            }
+            tracing::info!("listening on {address}, without TLS or authentication (process {})", std::process::id());
+        }
+        let main = Box::pin(async { std::process::exit(main.await.into()) });
+        world::with(|world| world.kernel.spawn(main, std::panic::Location::caller()));
+        kernel::fire_timers().await
+    };
+    match tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(fs::SYNC_THREADS).build() {
+        Ok(runtime) => tokio::task::LocalSet::new().block_on(&runtime, node),
+        Err(error) => error,
+    }
+}
