@@ -8,53 +8,45 @@
 //!
 //! | layer | directories | contents |
 //! |---|---|---|
+//! | 6 | `simulated` | the exports that exist only with the simulator |
 //! | 5 | `testing` | the tests of `cargo test`: seeds, verdicts, commands that repeat a failure |
 //! | 4 | `tally` | the sums of many runs, and whether they have tested enough |
 //! | 3 | `run`, `plugin` | the run of a scenario, with its phases, faults and report; the interface to programs |
-//! | 2 | `scenario` | scenario files |
-//! | 1 | `system` | the interface of a system under test |
-//! | 0 | `metric`, `document` | the metrics of a run; a parsed TOML file, and its deserializer |
+//! | 2 | `scenario`, `key_value` | scenario files; ready-made clients for key/value stores |
+//! | 1 | `system`, `real` | the interface of a system under test; its counterpart for real processes |
+//! | 0 | `metric`, `document`, `topology` | the metrics of a run; TOML and its deserializer; the list of nodes |
+//!
+//! With `--cfg seedbed_real`, only `document`, `topology`, `real` and a part of `key_value` are compiled.
+
+#![cfg_attr(
+    seedbed_real,
+    allow(unused_imports, unreachable_pub, reason = "`document` has items that only scenarios use")
+)]
 
 mod document;
+pub mod key_value;
+#[cfg(not(seedbed_real))]
 pub mod metric;
+#[cfg(not(seedbed_real))]
 mod plugin;
+#[cfg(seedbed_real)]
+pub mod real;
+#[cfg(not(seedbed_real))]
 mod run;
+#[cfg(not(seedbed_real))]
 pub mod scenario;
+#[cfg(not(seedbed_real))]
+mod simulated;
+#[cfg(not(seedbed_real))]
 pub mod system;
 #[doc(hidden)]
+#[cfg(not(seedbed_real))]
 pub mod tally;
+#[cfg(not(seedbed_real))]
 pub mod testing;
+mod topology;
 
-#[doc(hidden)]
-pub use plugin::ProgramsPlugin;
-#[doc(hidden)]
-pub use run::branch::{Branch, BreakAt, Unreached};
-pub use run::obligations::Obligation;
-pub use run::options::RunOptions;
-#[doc(hidden)]
-pub use run::report::Measured;
-pub use run::report::{Outcome, ProgramsReport, Report};
-#[doc(hidden)]
-pub use run::reseed::{Reseed, Stream};
-#[doc(hidden)]
-pub use run::snapshots::{Snapshots, Usage};
-#[doc(hidden)]
-pub use run::timeline::{Planned, main_begins, timeline};
-#[doc(hidden)]
-pub use run::vacuous::is_mostly_vacuous;
-pub use run::{RunError, run, validate};
-#[doc(hidden)]
-pub use run::{attempt, control, failpoints, fault_points};
-pub use scenario::parse::Scenario;
-pub use system::client::Client;
-pub use system::instance::DynSystem;
-pub use system::manifest::Manifest;
-pub use system::topology::Topology;
-pub use system::traits::{NoArgs, System};
-
-/// Support for the macros of `seedbed`. It is not part of the public interface.
-#[doc(hidden)]
-pub mod private {
-    pub use crate::testing::function::{TIMEOUT, TestAttributes, TestResult, on_a_node};
-    pub use crate::testing::scenario::package;
-}
+pub use document::NoArgs;
+#[cfg(not(seedbed_real))]
+pub use simulated::*;
+pub use topology::Topology;

@@ -6,6 +6,7 @@
 
 mod de;
 mod error;
+mod read;
 mod write;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,8 @@ use std::sync::Arc;
 pub(crate) use de::{from_table, from_toml, from_value};
 pub(crate) use error::ErrorKind;
 pub use error::ReadError;
+pub use read::NoArgs;
+pub(crate) use read::{complete, deserialize, overlay, read};
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 pub(crate) use write::{quoted_key, write};

@@ -27,8 +27,9 @@ use super::schema;
 use super::target::Targets;
 use super::when::{Edge, Trigger, Until, When};
 use super::window::{WindowTable, is_occurrence_of};
+use crate::document::overlay;
 use crate::system::Witness;
-use crate::system::{Description, Instance, NodeSpec, Swarm, overlay};
+use crate::system::{Description, Instance, NodeSpec, Swarm};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]

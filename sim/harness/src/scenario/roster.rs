@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     fn roster() -> Roster {
-        let mut cluster = crate::system::topology::Topology::default();
+        let mut cluster = crate::topology::Topology::default();
         cluster.group("shard-1", "shard", 3).group("shard-2", "shard", 2).nodes("client", 1).nodes(OPERATOR, 1);
         Roster::new(cluster.list().to_vec(), 2)
     }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use seedbed_core::api::arrivals::Arrivals;
 use seedbed_core::api::history::{self, Call, Op};
-use seedbed_core::observation::history::OpError;
+use seedbed_core::base::OpError;
 
 /// The context that is passed to a workload on a client, or to an action on an operator.
 pub struct Client<P> {

@@ -11,9 +11,9 @@ use seedbed_core::world::RoleMain;
 
 use super::crash_states::Opener;
 use super::manifest::{Manifest, NamedCheck, Task};
-use super::read::{deserialize, read};
 use super::shared::{NamedSelector, Protections};
 use super::{Client, Description, NodeSpec, OPERATOR, ReadError, Swarm, System, Topology, names};
+use crate::document::{deserialize, overlay, read};
 use crate::metric::Measures;
 
 /// Captures a check of crash states as it is now. The argument has the parameters that faults have replaced on a node.
@@ -277,16 +277,6 @@ pub(crate) fn check_replaced(
 ) -> Result<(), ReadError> {
     overlay(&mut params, with);
     system.instantiate(params).map(drop)
-}
-
-/// Merges `with` into `table`, recursively.
-pub(crate) fn overlay(table: &mut toml::Table, with: &toml::Table) {
-    for (key, value) in with {
-        match (table.get_mut(key), value) {
-            (Some(toml::Value::Table(inner)), toml::Value::Table(with)) => overlay(inner, with),
-            _ => _ = table.insert(key.clone(), value.clone()),
-        }
-    }
 }
 
 /// `None` if there is no task of that name.

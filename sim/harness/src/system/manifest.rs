@@ -21,9 +21,9 @@ use super::crash_states::{self, InstalledCheck};
 use super::description::Suggested;
 use super::obligations::{ObligationKind, note_attempts, note_effects, note_excuse};
 use super::planted::{Planted, PlantedInfo};
-use super::read::{complete, deserialize};
 use super::shared::{Install, PerGroup, Shared};
 use super::{Client, Excuse, OPERATOR, Protect, ReadError, Selector, System};
+use crate::document::{complete, deserialize};
 use crate::metric::{self, Consistency, Outcomes};
 
 /// [`crash_states::install`] for one type of check.
@@ -286,7 +286,7 @@ impl<S: System> Manifest<S> {
     }
 
     /// Declares a workload, which is the code that clients run. `start` receives the workload's `args` from the
-    /// scenario. Use [`NoArgs`](crate::system::traits::NoArgs) if the workload takes no arguments.
+    /// scenario. Use [`NoArgs`](crate::NoArgs) if the workload takes no arguments.
     pub fn workload<A, F, Fut>(&mut self, name: &str, start: F) -> &mut Self
     where
         A: Serialize + DeserializeOwned + JsonSchema + 'static,

@@ -22,13 +22,11 @@ mod names;
 pub(crate) mod obligations;
 mod planted;
 mod protect;
-mod read;
 pub(crate) mod recording;
 mod release;
 pub(crate) mod setup;
 mod shared;
 mod swarm;
-pub(crate) mod topology;
 pub(crate) mod traits;
 
 use client::Client;
@@ -42,7 +40,7 @@ pub use faults::{
 };
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance, Schemas};
-pub(crate) use instance::{DynSystem, MakeOpener, check_replaced, overlay};
+pub(crate) use instance::{DynSystem, MakeOpener, check_replaced};
 use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
 #[doc(hidden)]
@@ -68,8 +66,8 @@ pub use setup::{
 pub use shared::PerGroup;
 pub(crate) use shared::{NamedSelector, Protections};
 pub use swarm::{Affected, Swarm};
-use topology::{MAX_NODES, Topology};
 pub use traits::Selector;
 use traits::System;
 
 pub use crate::document::ReadError;
+use crate::topology::{MAX_NODES, Topology};

@@ -5,8 +5,8 @@ use std::any::Any;
 use schemars::JsonSchema;
 use seedbed_core::api::event::On;
 use seedbed_core::base::{Date, Diagnostic, NodeId};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use super::{Manifest, Swarm, Topology};
 
@@ -15,8 +15,8 @@ use super::{Manifest, Swarm, Topology};
 /// An implementation declares the system's roles, workloads and checks in [`describe`](System::describe), and creates
 /// its nodes in [`build`](System::build). See [`Manifest`] for an example.
 pub trait System: Send + Sync + Sized + 'static {
-    /// The keys of a scenario's `[system]` table, or [`NoArgs`]. `dst list` and editors show their documentation,
-    /// defaults and bounds.
+    /// The keys of a scenario's `[system]` table, or [`NoArgs`](crate::NoArgs). `dst list` and editors show their
+    /// documentation, defaults and bounds.
     ///
     /// Use `#[schemars(range(min = 1, max = 100))]` to restrict a number, here or in the arguments of workloads and
     /// actions. A value outside the bounds is an error in the scenario. Use [`Topology::refuse`] for constraints that
@@ -68,11 +68,6 @@ pub trait System: Send + Sync + Sized + 'static {
         Swarm::default()
     }
 }
-
-/// Empty parameters or arguments, for a system, workload or action that has none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct NoArgs {}
 
 /// Selects nodes by their current state, such as the leader or the primary, so that faults can target them. A selector
 /// is a fold: a state that events update.

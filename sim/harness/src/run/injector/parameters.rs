@@ -7,7 +7,7 @@ use seedbed_core::base::NodeId;
 use seedbed_core::fault::Fault;
 
 use super::Injector;
-use crate::system::overlay;
+use crate::document::overlay;
 
 /// The replaced parameters of a node, after a `reconfigure` of it has begun or ended.
 pub(super) struct Reconfiguration {

@@ -13,8 +13,8 @@ mod suggested;
 mod warnings;
 
 use super::Scenario;
-use crate::system::topology::Topology;
 use crate::system::{Description, EventInfo, NodeSpec};
+use crate::topology::Topology;
 
 /// The smallest valid scenario.
 const HEADER: &str = "[system]\nname = \"primary_backup\"\n";

@@ -12,7 +12,7 @@ use crate::scenario::{Draft, Level, ScenarioError, Source, examine};
 use crate::system::Selector;
 use crate::system::client::Client;
 use crate::system::manifest::Manifest;
-use crate::system::topology::Topology;
+use crate::topology::Topology;
 
 /// A system that is described but never run.
 pub(super) struct System;

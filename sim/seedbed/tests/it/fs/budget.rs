@@ -72,7 +72,7 @@ impl Protect for Holders {
     fn disks(&self) -> Vec<Keep> {
         let has = |node: &NodeId| !self.wiped.contains(node);
         let nodes: Vec<NodeId> = node::of_role("copy").into_iter().filter(has).collect();
-        vec![Keep::any(self.whole, nodes)]
+        vec![Keep::any(self.whole.max(1), nodes)]
     }
 }
 

@@ -10,11 +10,26 @@ use std::rc::Rc;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use seedbed_core::base::{Diagnostic, Time};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::document::{self, ReadError, Step, Value};
+use super::{ReadError, Step, Value, from_toml, from_value, with_span};
+
+/// Empty parameters or arguments, for a system, workload or action that has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NoArgs {}
+
+/// Merges `with` into `table`, recursively.
+pub(crate) fn overlay(table: &mut toml::Table, with: &toml::Table) {
+    for (key, value) in with {
+        match (table.get_mut(key), value) {
+            (Some(toml::Value::Table(inner)), toml::Value::Table(with)) => overlay(inner, with),
+            _ => _ = table.insert(key.clone(), value.clone()),
+        }
+    }
+}
 
 /// Reads a table. Its numbers and durations must be within the bounds of the type's schema:
 /// `#[schemars(range(min = 1, max = 100))]` for a number, and as [`Time`] describes for a duration.
@@ -22,11 +37,11 @@ use crate::document::{self, ReadError, Step, Value};
 /// # Errors
 ///
 /// If a value has the wrong type, or is out of bounds.
-pub(super) fn read<T: DeserializeOwned + JsonSchema + 'static>(table: toml::Table) -> Result<T, ReadError> {
+pub(crate) fn read<T: DeserializeOwned + JsonSchema + 'static>(table: toml::Table) -> Result<T, ReadError> {
     // Most actions have no arguments, and then need no schema.
     let has_values = !table.is_empty();
-    let table = document::with_span(table.into(), &(0..0));
-    let typed = document::from_value(&table);
+    let table = with_span(table.into(), &(0..0));
+    let typed = from_value(&table);
     // A type's own objection to a combination of values may only follow from one that is out of bounds.
     if has_values && typed.as_ref().err().is_none_or(ReadError::is_objection) {
         check_bounds(table.get_ref(), schema_of(TypeId::of::<T>(), SchemaGenerator::subschema_for::<T>).as_value())?;
@@ -43,8 +58,8 @@ fn schema_of(id: TypeId, generate: fn(&mut SchemaGenerator) -> Schema) -> Rc<Sch
 }
 
 /// Reads a table whose bounds were checked before.
-pub(super) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, ReadError> {
-    document::from_toml(table)
+pub(crate) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, ReadError> {
+    from_toml(table)
 }
 
 /// Reads a table and fills in its defaults. A table whose defaults TOML cannot express stays unchanged.
@@ -52,7 +67,7 @@ pub(super) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, 
 /// # Errors
 ///
 /// As [`read`].
-pub(super) fn complete<T: DeserializeOwned + Serialize + JsonSchema + 'static>(
+pub(crate) fn complete<T: DeserializeOwned + Serialize + JsonSchema + 'static>(
     table: toml::Table,
 ) -> Result<toml::Table, ReadError> {
     let typed: T = read(table.clone())?;

@@ -4,7 +4,7 @@ use seedbed_core::base::{Diagnostic, NodeSpec};
 
 /// The maximum size of a cluster. Each ordered pair of nodes has a link of about 300 bytes, so more nodes would exceed
 /// a run's memory.
-pub(super) const MAX_NODES: usize = 2_000;
+pub(crate) const MAX_NODES: usize = 2_000;
 
 /// The nodes of a cluster, which [`System::build`](crate::System::build) adds in order. A cluster can have at most
 /// 2,000 nodes.
@@ -21,12 +21,12 @@ pub(super) const MAX_NODES: usize = 2_000;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Topology {
-    pub(super) nodes: Vec<NodeSpec>,
-    pub(super) operators: Option<usize>,
+    pub(crate) nodes: Vec<NodeSpec>,
+    pub(crate) operators: Option<usize>,
     /// The number of requested nodes, which may exceed the maximum.
-    pub(super) asked: usize,
+    pub(crate) asked: usize,
     /// Why the parameters are invalid.
-    pub(super) refused: Option<Diagnostic>,
+    pub(crate) refused: Option<Diagnostic>,
 }
 
 impl Topology {
