@@ -17,24 +17,24 @@ pub mod directory;
 pub mod events;
 pub mod look_aside;
 mod notes;
+mod params;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 pub mod write_back;
 
+pub use params::Params;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-pub use testing::{Params, system};
+pub use system::Caches;
+#[cfg(not(seedbed_real))]
+pub use testing::system;
 
 /// The number of a line.
 pub type LineId = u32;
 
-/// The number of a grant. Only the grants of one boot of the directory are ordered, since it keeps nothing on its disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Epoch {
-    /// The [boot id](seedbed::node::boot_id) of the directory.
-    pub boot: u64,
-    /// Counts the grants of the line in that boot, from 1.
-    pub number: u64,
-}
+/// The number of a grant. It increases with each grant of a line.
+pub type Epoch = u64;
 
 /// Clocks may run fast or slow by this share.
 pub const CLOCK_DRIFT: f64 = 0.05;

@@ -72,15 +72,23 @@ mod maintenance;
 pub mod master;
 pub mod messages;
 pub mod namespace;
+mod params;
 pub mod placement;
 mod primary;
 pub mod record;
 pub mod server;
 pub mod store;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
+#[cfg(seedbed_real)]
+pub mod transfer;
 
 pub use client::Client;
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::Dfs;
+#[cfg(not(seedbed_real))]
+pub use testing::system;
 
 /// A chunk handle: the index of the entry in the master's log that created the chunk.
 pub type Handle = u64;

@@ -10,6 +10,8 @@ use crate::master::Master;
 
 /// The role of the master's servers, and their group.
 pub const MASTER: &str = "master";
+/// The role of the chunkservers.
+pub const CHUNKSERVER: &str = "chunkserver";
 
 /// The master's servers.
 pub fn masters() -> GroupId {

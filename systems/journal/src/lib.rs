@@ -39,9 +39,15 @@ pub mod client;
 pub mod events;
 pub mod messages;
 mod notes;
+mod params;
 pub mod recovery;
 pub mod server;
 pub mod state;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::Journal;
+#[cfg(not(seedbed_real))]
+pub use testing::system;

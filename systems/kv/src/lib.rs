@@ -35,8 +35,14 @@
 //! Ongaro's thesis, chapter 6.
 
 pub mod client;
+mod params;
 pub mod server;
 pub mod store;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::Kv;
+#[cfg(not(seedbed_real))]
+pub use testing::system;

@@ -24,8 +24,12 @@
 
 pub mod client;
 pub mod events;
+mod system;
 pub mod table;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 
 pub use rsm::Params;
+pub use system::Lock;
+#[cfg(not(seedbed_real))]
 pub use testing::system;

@@ -97,12 +97,18 @@ pub mod job;
 pub mod jobs;
 pub mod messages;
 mod notes;
+mod params;
 pub mod scheduler;
 pub mod server;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 pub mod worker;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::MapReduce;
+#[cfg(not(seedbed_real))]
+pub use testing::system;
 
 /// The number of a job: the entry of the scheduler's log that submitted it.
 pub type JobId = u64;

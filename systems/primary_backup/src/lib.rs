@@ -53,10 +53,16 @@ pub mod client;
 pub mod events;
 pub mod messages;
 mod notes;
+mod params;
 pub mod server;
 pub mod store;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 pub mod view;
 pub mod view_service;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::PrimaryBackup;
+#[cfg(not(seedbed_real))]
+pub use testing::system;

@@ -23,7 +23,8 @@ const DRAFT: &str = "view.new";
 pub async fn boot(_: Rc<Params>) {
     if node::disk_state() == DiskState::Lost {
         // Starting over from view 1 could make a server without the data the primary.
-        return tracing::error!("the view service has lost its disk, and will not serve again");
+        tracing::error!("the view service has lost its disk, and will not serve again");
+        return std::future::pending().await;
     }
     storage::restart(serve).await
 }

@@ -14,7 +14,13 @@
 //! ```
 
 pub mod events;
+mod params;
 pub mod server;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::RaftLog;
+#[cfg(not(seedbed_real))]
+pub use testing::system;

@@ -21,6 +21,9 @@ use storage::StorageError;
 use crate::Params;
 use crate::events::Acked;
 
+/// The role of the servers, and their group.
+pub const GROUP: &str = "server";
+
 /// The port for messages of Raft, and the port for clients.
 pub const PORTS: [u16; 2] = [1, 2];
 

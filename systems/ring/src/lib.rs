@@ -76,12 +76,18 @@ pub mod merkle;
 pub mod messages;
 mod monitor;
 mod notes;
+mod params;
 mod rebalancing;
 pub mod server;
 pub mod store;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 mod tombstones;
 pub mod version;
 pub mod view;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::RingStore;
+#[cfg(not(seedbed_real))]
+pub use testing::system;

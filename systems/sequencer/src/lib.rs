@@ -24,8 +24,14 @@
 //! Balakrishnan et al., "CORFU: A Shared Log Design for Flash Clusters", 2012, has such a service, without replicas.
 
 mod callers;
+mod params;
 mod server;
 mod state;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::Sequencer;
+#[cfg(not(seedbed_real))]
+pub use testing::system;

@@ -77,13 +77,19 @@ pub mod group;
 pub mod groups;
 pub mod load;
 mod notes;
+mod params;
 pub mod server;
 pub mod session;
 pub mod shard;
+mod system;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 mod transfer;
 
-pub use testing::{Params, system};
+pub use params::Params;
+pub use system::ShardKv;
+#[cfg(not(seedbed_real))]
+pub use testing::system;
 
 /// The number of a replica group, from 1: its nodes are the group `shard-1`, and so on.
 pub type Gid = u16;

@@ -64,14 +64,20 @@ pub mod groups;
 pub mod messages;
 pub mod mvcc;
 mod notes;
+mod params;
 pub mod participant;
+mod system;
 pub mod termination;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 pub mod variants;
 
+pub use params::Params;
 use seedbed::check::transactions::Key;
 use serde::{Deserialize, Serialize};
-pub use testing::{Params, system};
+pub use system::Txns;
+#[cfg(not(seedbed_real))]
+pub use testing::system;
 
 /// The number of a participant, from 1.
 pub type ShardId = u16;

@@ -14,18 +14,18 @@ use seedbed::time::Instant;
 use seedbed::{NodeId, OpError, always, buggify, node, observe, planted, rand, reachable, rpc, sometimes, task, time};
 
 use super::events::{Lapsed, Read, Step, Wrote};
-use super::messages::{Answer, CACHE_PORT, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
+use super::messages::{Answer, CACHE_PORT, DIRECTORY_PORT, Directory, Grant, GrantId, Recall, Reply, Request};
 use super::table::{Action, Input, State};
 use super::{DIRECTORY, table};
 use crate::events::Holds;
-use crate::{Epoch, LineId, Params};
+use crate::{LineId, Params};
 
 /// A copy of a line.
 struct Copy {
     state: State,
     value: u64,
     /// The number of the last grant; the default before the first one.
-    epoch: Epoch,
+    epoch: GrantId,
     /// The end of the lease.
     until: Instant,
     /// The last recall from each boot of the directory: the number up to which grants are recalled, and the answer.
@@ -37,10 +37,10 @@ impl Copy {
     fn new() -> Copy {
         let now = time::now();
         let requests = Requests::begin();
-        Copy { state: State::Invalid, value: 0, epoch: Epoch::default(), until: now, recalled: Map::new(), requests }
+        Copy { state: State::Invalid, value: 0, epoch: GrantId::default(), until: now, recalled: Map::new(), requests }
     }
 
-    fn is_recalled(&self, grant: Epoch) -> bool {
+    fn is_recalled(&self, grant: GrantId) -> bool {
         self.recalled.get(&grant.boot).is_some_and(|(number, _)| *number >= grant.number)
     }
 
@@ -287,7 +287,7 @@ impl Cache {
             }
             if epoch.boot != copy.epoch.boot {
                 // Either the recall is late, or the directory has restarted and has waited for this copy to expire.
-                let answer = if copy.epoch == Epoch::default() { Answer::Unknown } else { Answer::Clean };
+                let answer = if copy.epoch == GrantId::default() { Answer::Unknown } else { Answer::Clean };
                 copy.recalled.insert(epoch.boot, (epoch.number, answer));
                 return answer;
             }
@@ -321,7 +321,7 @@ impl Cache {
                 let is_own = matches!(copy.state, State::Exclusive | State::Modified);
                 (is_own && copy.until < time::now() + self.params.client_lease() / 2).then_some((*line, copy.epoch))
             };
-            let own: Vec<(LineId, Epoch)> = self.copies.borrow().iter().filter_map(own).collect();
+            let own: Vec<(LineId, GrantId)> = self.copies.borrow().iter().filter_map(own).collect();
             // Concurrently: the renewal of a recalled line gets no answer, and must not delay the others.
             for (line, epoch) in own {
                 task::spawn(self.clone().renew_line(line, epoch));
@@ -329,7 +329,7 @@ impl Cache {
         }
     }
 
-    async fn renew_line(self: Rc<Self>, line: LineId, epoch: Epoch) {
+    async fn renew_line(self: Rc<Self>, line: LineId, epoch: GrantId) {
         let sent = time::now();
         // Sent once: the renewal of a recalled line gets no reply.
         let directory = self.directory.port(DIRECTORY_PORT);

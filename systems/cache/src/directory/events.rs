@@ -2,8 +2,9 @@
 
 use seedbed::{NodeId, event};
 
+use super::messages::GrantId;
 use super::table::{Input, State};
-use crate::{Epoch, LineId};
+use crate::LineId;
 
 event! {
     /// A client has read a line.
@@ -43,7 +44,7 @@ event! {
         /// The line.
         pub line: LineId,
         /// The number of the grant.
-        pub epoch: Epoch,
+        pub epoch: GrantId,
     }
 
     /// The directory has given up on an owner, whose copy may have been dirty: its own value is the latest again.

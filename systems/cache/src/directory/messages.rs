@@ -5,13 +5,22 @@ use seedbed::rpc::Service;
 use serde::{Deserialize, Serialize};
 
 use super::table::Input;
-use crate::{Epoch, LineId};
+use crate::LineId;
 
 /// The port of the directory.
 pub const DIRECTORY_PORT: u16 = 1;
 
 /// The port of each cache.
 pub const CACHE_PORT: u16 = 2;
+
+/// Identifies a grant. Only the grants of one boot of the directory are ordered, since it keeps nothing on its disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct GrantId {
+    /// The [boot id](seedbed::node::boot_id) of the directory.
+    pub boot: u64,
+    /// Counts the grants of the line in that boot, from 1.
+    pub number: u64,
+}
 
 /// The service of the directory.
 pub struct Directory;
@@ -38,7 +47,7 @@ pub enum Request {
         /// The line.
         line: LineId,
         /// The number of the grant.
-        epoch: Epoch,
+        epoch: GrantId,
         /// The value.
         value: u64,
     },
@@ -47,7 +56,7 @@ pub enum Request {
         /// The line.
         line: LineId,
         /// The number of the grant.
-        epoch: Epoch,
+        epoch: GrantId,
     },
 }
 
@@ -64,7 +73,7 @@ pub enum Reply {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// Its number.
-    pub epoch: Epoch,
+    pub epoch: GrantId,
     /// The value of the line.
     pub value: u64,
     /// What the cache may do with it: [`Input::Shared`], [`Input::Exclusive`] or [`Input::Modified`].
@@ -96,9 +105,9 @@ pub struct Recall {
     /// The line.
     pub line: LineId,
     /// The number.
-    pub epoch: Epoch,
+    pub epoch: GrantId,
     /// The number of the grant by which the cache may write the line, if it may.
-    pub owned: Option<Epoch>,
+    pub owned: Option<GrantId>,
     /// Whether this is a downgrade: the cache may keep a shared copy.
     pub may_share: bool,
 }

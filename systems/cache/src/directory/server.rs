@@ -20,10 +20,10 @@ use seedbed::time::Instant;
 use seedbed::{NodeId, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
 
 use super::events::{GracePeriod, Granted, Recalled, Recovered};
-use super::messages::{Answer, CACHE_PORT, Cache, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
+use super::messages::{Answer, CACHE_PORT, Cache, DIRECTORY_PORT, Directory, Grant, GrantId, Recall, Reply, Request};
 use super::table::Input;
 use crate::notes::Listed;
-use crate::{Epoch, LineId, Params};
+use crate::{LineId, Params};
 
 /// One boot of a cache. Nothing tells which of two boots is the later one, so they count as different caches, and a
 /// late request from an earlier boot cannot take a line from the present boot without a recall.
@@ -38,9 +38,9 @@ struct Holder {
 struct Line {
     value: u64,
     /// The number of the last grant.
-    epoch: Epoch,
+    epoch: GrantId,
     /// The cache that may write, the number of its grant, and the end of its lease.
-    owner: Option<(Holder, Epoch, Instant)>,
+    owner: Option<(Holder, GrantId, Instant)>,
     /// The caches that may read, and the ends of their leases.
     sharers: Map<Holder, Instant>,
     granted: Replies<Grant>,
@@ -70,7 +70,7 @@ pub async fn boot(params: Rc<Params>) {
             if has_crashed {
                 observe!(Recovered { line: id, value: 0, owner: node::this() });
             }
-            let epoch = Epoch { boot: node::boot_id(), number: 0 };
+            let epoch = GrantId { boot: node::boot_id(), number: 0 };
             Rc::new(Entry { line: RefCell::new(Line { epoch, ..Line::default() }), lock: Mutex::new(()) })
         });
         let handler = Handler { params: params.clone(), id, entry: entry.clone() };
@@ -214,7 +214,7 @@ impl Handler {
     }
 
     /// Recalls a copy. None if the lease is over before the cache answers.
-    async fn recall(&self, cache: NodeId, owned: Option<Epoch>, until: Instant, may_share: bool) -> Option<Answer> {
+    async fn recall(&self, cache: NodeId, owned: Option<GrantId>, until: Instant, may_share: bool) -> Option<Answer> {
         let recall = Recall { line: self.id, epoch: self.entry.line.borrow().epoch, owned, may_share };
         if time::now() >= until {
             reachable!("cache: a lease has expired before its recall");

@@ -14,8 +14,10 @@
 // `args!` names the crate in an attribute, where `$crate` cannot stand.
 extern crate self as kit;
 
+mod args;
 pub mod hash;
 pub mod retry;
 pub mod session;
 pub mod tasks;
+#[cfg(not(seedbed_real))]
 pub mod workload;

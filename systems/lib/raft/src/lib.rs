@@ -84,6 +84,7 @@ pub mod progress;
 pub mod quorum;
 pub mod read;
 pub mod snapshot;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 pub mod waiting;
 

@@ -93,6 +93,7 @@ mod replica;
 pub mod service;
 mod session;
 mod session_table;
+#[cfg(not(seedbed_real))]
 pub mod testing;
 mod watchdog;
 

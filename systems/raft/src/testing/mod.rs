@@ -1,11 +1,9 @@
-//! What tests the protocol: the system as `seedbed` sees it, with its parameters, workloads, checks, metrics and
-//! planted bugs.
+//! What tests the protocol in the simulator: workloads, checks, metrics and planted bugs.
 
 mod bugs;
 pub mod checks;
-mod params;
-mod system;
+mod declare;
 mod workload;
 
-pub use params::Params;
-pub use system::system;
+pub use declare::system;
+pub(crate) use declare::{declare, swarm};

@@ -14,7 +14,7 @@ use seedbed::{Client, GroupId, NoArgs, NodeId, OpError, Time, group, rand, time}
 use serde::Serialize;
 
 use crate::Params;
-use crate::server::{LogService, PORTS, Reply, Request};
+use crate::server::{GROUP, LogService, PORTS, Reply, Request};
 
 /// How long a client waits for one answer at first.
 const ATTEMPT: Duration = Duration::from_millis(500);
@@ -143,9 +143,6 @@ fn command(id: u64, bytes: u64) -> Vec<u8> {
     command.resize(bytes.max(8) as usize, 0);
     command
 }
-
-/// The role of the servers, and their group.
-pub(super) const GROUP: &str = "server";
 
 fn servers() -> GroupId {
     group::lookup(GROUP).expect("the system has servers")

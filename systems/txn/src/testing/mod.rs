@@ -1,11 +1,10 @@
-//! What tests the protocol: the `seedbed::System`, with its parameters, workloads, checks, metrics and planted bugs.
+//! What tests the protocol in the simulator: workloads, checks, metrics and planted bugs.
 
 mod bugs;
 pub mod checks;
+mod declare;
 pub mod metrics;
-mod params;
-mod system;
 pub mod workload;
 
-pub use params::Params;
-pub use system::system;
+pub use declare::system;
+pub(crate) use declare::{declare, swarm};

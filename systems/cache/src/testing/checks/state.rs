@@ -11,11 +11,12 @@ use seedbed::{GroupId, NodeId, ensure};
 
 use super::{Copies, end};
 use crate::directory::events::{Granted, Wrote};
+use crate::directory::messages::GrantId;
 use crate::events::Holds;
 use crate::notes::{Asked, Issued, Listed, Locked, Stored};
 use crate::write_back::events::Renewed;
 use crate::write_back::locks::Mode;
-use crate::{CLOCK_DRIFT, Epoch, LineId};
+use crate::{CLOCK_DRIFT, LineId};
 
 /// The earliest moment at which a lease may end at the server that has granted it: its clock may be fast. A microsecond
 /// allows for rounding.
@@ -210,7 +211,7 @@ impl Invariant for UniqueNumbers {
     const NAME: &'static str = "unique-numbers";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<Granted>(|this, _, &Granted { line, epoch: Epoch { boot, number } }| {
+        on.event::<Granted>(|this, _, &Granted { line, epoch: GrantId { boot, number } }| {
             let is_new = this.grants.insert((line, boot, number));
             ensure!(is_new, about = "grant", line, "grants line {line} with the number {number} again");
             Ok(())
@@ -263,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_grant_has_a_new_number() {
-        let grants = |number| at(0, move || observe!(Granted { line: 1, epoch: Epoch { boot: 7, number } }));
+        let grants = |number| at(0, move || observe!(Granted { line: 1, epoch: GrantId { boot: 7, number } }));
         assert_eq!(violations_of::<UniqueNumbers>(vec![grants(1), grants(2)]), [""; 0]);
         assert_eq!(violations_of::<UniqueNumbers>(vec![grants(2), grants(2)]), ["unique-numbers:grant"]);
     }

@@ -12,10 +12,10 @@ use seedbed::scenario::Diagnostic;
 use seedbed::{Client as Context, OpError, Time, always, event, node, observe, rand, time};
 
 use super::checks::{Audit, NameOp, NameRet};
-use super::system::CHUNKSERVER;
 use crate::Params;
 use crate::client::{Client, Error};
 use crate::events::Verified;
+use crate::server::CHUNKSERVER;
 
 kit::args! {
     /// Arguments of `mixed`.

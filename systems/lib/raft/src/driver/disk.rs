@@ -91,13 +91,11 @@ impl Disk {
                 return Err(StartError::DataLoss { first, last });
             }
         }
-        let has_snapshot = snapshot.is_some();
         let (kept, state) = match snapshot {
             None => (SnapshotFile { meta: first, start: 0, len: 0 }, None),
             Some(mut snapshot) => (SnapshotFile::read(&mut snapshot).await?, Some(snapshot)),
         };
         let mut disk = Disk { store, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
-        let wal = disk.store.wal().clone();
         let entries = disk.replay(kept.meta.last, &skipped).await?;
         disk.store.discard(&skipped).await;
         let restored = Restored { hard_state: disk.hard_state, snapshot: kept.meta.clone(), entries };

@@ -19,6 +19,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 pub use disk::StartError;
+#[cfg(not(seedbed_real))]
 pub(super) use disk::position_in;
 use disk::{Disk, Found};
 use jobs::Job;

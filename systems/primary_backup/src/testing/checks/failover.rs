@@ -132,7 +132,8 @@ mod tests {
             let view = |number, (primary, backup)| View { number, primary: server(primary), backup: server(backup) };
             let heard = nodes.into_iter().zip(seen.map(|ms| (1, Some(Duration::from_millis(ms))))).collect();
             let mut check = Failover { view: view(2, (0, 1)), heard, ..Failover::default() };
-            let step = Decision { view: next.map_or(check.view, |roles| view(3, roles)), acked: true, ready: true };
+            let view = next.map_or(check.view, |roles| view(3, roles));
+            let step = Decision { view, acked: true, ready: true, ..Decision::default() };
             check.judge(Duration::from_secs(1), step).err().map(|violation| violation.about).unwrap_or_default()
         });
         run.expect("the world runs").value
