@@ -15,5 +15,5 @@ jobs:
     with:
       shards: 4
       # The sweep fails unless it finds the canary, a planted bug. When you replace the example, use one of your own.
-      sweep: --for 10m --canary first_lock.token-in-memory
+      sweep: --for 10m --canary first_store.no-write-back
       timeout-minutes: 20

@@ -81,5 +81,5 @@ fn a_scenario_from_a_pipe_is_not_passed_on() {
 #[test]
 fn a_new_crate_says_how_to_plug_programs_in() {
     let project = project();
-    assert_refused(run(&mut project.command_of(example("first_lock"), "sweep program.toml")), "plug_in");
+    assert_refused(run(&mut project.command_of(example("first_store"), "sweep program.toml")), "plug_in");
 }

@@ -192,9 +192,9 @@ impl Example {
             args.iter_mut().for_each(|arg| *arg = arg.replace('-', "_").replace("__", "--").replace("../", "beside/"));
         }
         // What a new system can do is shown by the example that it is made from.
-        if args.iter().any(|arg| arg.starts_with("my_lock.")) {
-            args.iter_mut().for_each(|arg| *arg = arg.replace("my_lock", "first_lock"));
-            args.push("scenarios/first_lock".to_owned());
+        if args.iter().any(|arg| arg.starts_with("my_store.")) {
+            args.iter_mut().for_each(|arg| *arg = arg.replace("my_store", "first_store"));
+            args.push("scenarios/first_store".to_owned());
             return Example { args, into };
         }
         // In prose a command is often named without what it takes.
@@ -283,8 +283,8 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
 
 /// Runs it, and returns what it printed. It may find a bug where that is what it is for, and nothing else may be wrong.
 fn run_shown(directory: &Path, args: &[String], shown: &str) -> String {
-    let project = match args.iter().any(|arg| arg == "scenarios/first_lock") {
-        true => Project::at(root().join("tools/dst/template"), example("first_lock")),
+    let project = match args.iter().any(|arg| arg == "scenarios/first_store") {
+        true => Project::at(root().join("tools/dst/template"), example("first_store")),
         false if args[0] == "test" => Project::at(root().join("tools/dst/tests/suite"), DST),
         false => Project::at(directory, DST),
     };

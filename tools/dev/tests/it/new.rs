@@ -215,27 +215,27 @@ fn new_workflows_need_programs_and_a_source_of_dst_and_replace_nothing() {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn the_system_of_a_new_crate_passes_and_its_planted_bug_is_found() {
-    let template = Project::at(root().join("tools/dst/template"), example("first_lock"));
+    let template = Project::at(root().join("tools/dst/template"), example("first_store"));
     template.dst("check --deny-warnings scenarios --json").expect(Exit::Passed).expect_json(json!({ "scenarios": 2 }));
     template.dst("sweep --seeds 50 --strict").expect(Exit::Passed);
-    let planted = template.dst("sweep --seeds 20 --planted first_lock.token-in-memory").expect(Exit::BugFound);
-    planted.prints("first_lock.token-in-memory  FOUND after 1 seed");
+    let planted = template.dst("sweep --seeds 20 --planted first_store.no-write-back").expect(Exit::BugFound);
+    planted.prints("first_store.no-write-back  FOUND after 1 seed");
 }
 
 #[test]
 fn a_new_system_has_its_own_name_everywhere() {
     let project = Project::new(DST_PROGRAMS);
-    project.dst("new system my_lock").expect(Exit::Passed).prints("--planted my_lock.token-in-memory");
-    assert!(project.path("my_lock/scenarios/my_lock/swarm.toml").exists());
-    assert!(project.read("my_lock/src/main.rs").contains("struct MyLock;"));
-    project.shell("! grep -r --exclude Cargo.lock -e first_lock -e FirstLock my_lock");
+    project.dst("new system my_store").expect(Exit::Passed).prints("--planted my_store.no-write-back");
+    assert!(project.path("my_store/scenarios/my_store/swarm.toml").exists());
+    assert!(project.read("my_store/src/main.rs").contains("struct MyStore;"));
+    project.shell("! grep -r --exclude Cargo.lock -e first_store -e FirstStore my_store");
 }
 
 #[test]
 fn an_installed_dst_refers_to_cargo_in_the_crate_of_a_new_system() {
     let project = Project::new(DST_PROGRAMS);
-    project.dst("new system my_lock").expect(Exit::Passed);
-    let swept = Project::at(project.path("my_lock"), DST_PROGRAMS).dst("sweep").expect(Exit::BadInput);
+    project.dst("new system my_store").expect(Exit::Passed);
+    let swept = Project::at(project.path("my_store"), DST_PROGRAMS).dst("sweep").expect(Exit::BadInput);
     swept.says("run `cargo dst` in place of `dst`");
 }
 
@@ -268,7 +268,7 @@ fn a_new_system_has_the_harness_from_a_directory_or_from_git() {
     assert_eq!(manifest(&project, "here")["dependencies"]["seedbed"]["path"].as_str(), path.to_str());
     assert!(project.path("here/Cargo.lock").exists());
 
-    let url = "https://example.com/first_lock.git";
+    let url = "https://example.com/first_store.git";
     project.dst(&format!("new system anywhere --git {url}")).expect(Exit::Passed);
     assert_eq!(manifest(&project, "anywhere")["dependencies"]["seedbed"]["git"].as_str(), Some(url));
     assert!(!project.read("anywhere/Cargo.toml").contains("path ="));

@@ -20,16 +20,17 @@ use crate::{DST_PROGRAMS, root};
 const NIGHTLY: &str = ".github/workflows/nightly.yml";
 const PULL_REQUEST: &str = ".github/workflows/pull-request.yml";
 
-/// A scenario in which the lock has a bug: it loses its last token with its disk.
-const WIPES: &str = r#"
+/// A scenario in which the store has a bug: a server does not notice that its disk was restored from a backup.
+const RESTORES: &str = r#"
 [system]
-name = "first_lock"
+name = "first_store"
+[[fault]]
+at = "100ms"
+do = { snapshot_disk = "server-0" }
 [[fault]]
 every = "2s"
 for = "100ms"
-do = { wipe = "server" }
-[run]
-max_down = "all"
+do = { restore_disk = "server-0" }
 "#;
 
 fn git(directory: &Path, args: &[&str]) {
@@ -43,9 +44,9 @@ fn new_crate(flags: &[&str]) -> GitHub {
     let repository = tempfile::tempdir().unwrap();
     fs::remove_dir(&repository).unwrap();
     let mut new = Command::new(DST_PROGRAMS);
-    new.args(["new", "system", "first_lock", "--into"]).arg(repository.path()).args(flags);
+    new.args(["new", "system", "first_store", "--into"]).arg(repository.path()).args(flags);
     run(&mut new).expect(Exit::Passed);
-    let github = GitHub::new(repository, example("first_lock"));
+    let github = GitHub::new(repository, example("first_store"));
     github.edit(NIGHTLY, "shards: 4", "shards: 2");
     github.edit(NIGHTLY, "--for 10m", "--seeds 10");
     github
@@ -92,11 +93,11 @@ impl GitHub {
 fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     let mut github = new_crate_from_git();
     github.run(NIGHTLY, &[], &[]);
-    assert_has(&github.summary, &["# Passed", "20 runs", "first_lock.token-in-memory"]);
+    assert_has(&github.summary, &["# Passed", "20 runs", "first_store.no-write-back"]);
 
-    github.commit("scenarios/first_lock/wipes.toml", WIPES);
+    github.commit("scenarios/first_store/restores.toml", RESTORES);
     github.run(NIGHTLY, &[], &["merge"]);
-    assert_has(&github.summary, &["30 runs", "`tokens-ascend` in `first_lock`: new"]);
+    assert_has(&github.summary, &["30 runs", "`versions-ascend` in `first_store`: new"]);
     assert_eq!(github.remembered(), 2);
     // A bundle has hidden files, such as its own marker, or programs below `.venv`.
     assert!(github.storage.artifacts["sweep-report-1"].keys().any(|path| path.ends_with(".dst-bundle")));
@@ -105,16 +106,16 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
     actions::write(&directory, &github.storage.artifacts["sweep-report-1"]);
     let replays: Vec<&str> = github.summary.lines().filter_map(|line| line.strip_prefix("cargo dst replay ")).collect();
     assert!(replays.iter().any(|line| line.starts_with("target/sweep/bugs/")), "{}", github.summary);
-    let checkout = Project::at(github.repository.path(), example("first_lock"));
+    let checkout = Project::at(github.repository.path(), example("first_store"));
     for line in replays {
         checkout.dst(&format!("replay {line}")).expect(Exit::BugFound);
     }
-    assert_has(&fs::read_to_string(directory.join("junit.xml")).unwrap(), &["<failure", "wipes.toml"]);
+    assert_has(&fs::read_to_string(directory.join("junit.xml")).unwrap(), &["<failure", "restores.toml"]);
     assert_has(&fs::read_to_string(directory.join("report.html")).unwrap(), &["<html"]);
 
     github.commit("NOTES.md", "The bug is not fixed yet.\n");
     github.run(NIGHTLY, &[], &["merge"]);
-    assert_has(&github.summary, &["`tokens-ascend` in `first_lock`: ongoing"]);
+    assert_has(&github.summary, &["`versions-ascend` in `first_store`: ongoing"]);
     assert_eq!(github.remembered(), 3);
 }
 
@@ -147,17 +148,17 @@ fn a_pull_request_is_red_for_a_warning_for_the_corpus_and_for_a_bug() {
     assert_has(&github.log, &["2 scenarios: all right", "20 runs, 20 passed"]);
     let first = seeds(&github);
 
-    github.commit("seeds/wipes.toml", &format!("[replay]\nseed = 1\ndigest = \"{:032}\"\n{WIPES}", 0));
+    github.commit("seeds/restores.toml", &format!("[replay]\nseed = 1\ndigest = \"{:032}\"\n{RESTORES}", 0));
     github.run(PULL_REQUEST, &[], &["check"]);
-    assert_has(&github.log, &["replay seeds/wipes.toml"]);
+    assert_has(&github.log, &["replay seeds/restores.toml"]);
     assert_eq!(seeds(&github), first);
 
-    git(github.repository.path(), &["rm", "seeds/wipes.toml"]);
+    git(github.repository.path(), &["rm", "seeds/restores.toml"]);
     let without_effect = "[expect.sweep]\npause = { max = 0 }\n";
-    github.commit("scenarios/first_lock/wipes.toml", &format!("{WIPES}{without_effect}"));
+    github.commit("scenarios/first_store/restores.toml", &format!("{RESTORES}{without_effect}"));
     github.run(PULL_REQUEST, &[], &["check", "merge"]);
     assert_has(&github.log, &["warnings are treated as errors"]);
-    assert_has(&github.summary, &["`tokens-ascend` in `first_lock`"]);
+    assert_has(&github.summary, &["`versions-ascend` in `first_store`"]);
 }
 
 #[test]
@@ -203,9 +204,9 @@ fn bad_input_is_red_and_says_why() {
     assert_has(&github.log, &["::error::expected from 1 to 256 shards, found 0"]);
 
     github.edit(NIGHTLY, "shards: 0", "shards: 1");
-    github.edit(NIGHTLY, "token-in-memory", "no-such-bug");
+    github.edit(NIGHTLY, "no-write-back", "no-such-bug");
     github.run(NIGHTLY, &[], &["merge", "shard 1"]);
-    assert_has(&github.log, &["first_lock.no-such-bug"]);
+    assert_has(&github.log, &["first_store.no-such-bug"]);
 }
 
 #[test]

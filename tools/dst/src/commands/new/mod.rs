@@ -118,8 +118,8 @@ Examples:
   # run these scenarios on GitHub Actions; use the URL from which you obtained Seedbed
   cargo dst new workflows --git https://example.com/seedbed.git
 
-  # create the crate my_lock, as a starting point for your own Rust protocol; in a clone, it builds in seconds
-  cargo dst new system my_lock
+  # create the crate my_store, as a starting point for your own Rust protocol; in a clone, it builds in seconds
+  cargo dst new system my_store
 
   # create a crate that GitHub Actions can build; use the URL from which you cloned Seedbed
   cargo dst new system my_store --into ../my_store --git https://example.com/seedbed.git
@@ -266,8 +266,8 @@ fn write_preset(name: &str, console: &Console) -> Result<Exit> {
 fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     let NewSystemArgs { name, directory, .. } = args;
     if !system::is_name(name) {
-        let help = "the name is also used for the crate, so use lower-case letters, digits and `_`, as in my_lock, and \
-                    avoid reserved words";
+        let help = "the name is also used for the crate, so use lower-case letters, digits and `_`, as in my_store, \
+                    and avoid reserved words";
         return Err(BadInput::error(format!("{name:?} is not a valid system name"), help));
     }
     let harness = find_harness(args)?;
@@ -304,8 +304,8 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
          the crate is ready to run, and has a planted bug to find:\n  \
          cd {directory}\n  \
          cargo dst sweep --seeds 200\n  \
-         cargo dst sweep --seeds 20 --planted {name}.token-in-memory\n\n\
-         then edit src/main.rs\n\
+         cargo dst sweep --seeds 20 --planted {name}.no-write-back\n\n\
+         then replace the store in src with your own system\n\
          {remarks}\n"
     ))?;
     Ok(Exit::Passed)

@@ -4,7 +4,7 @@
 //! clone's workspace, and elsewhere it is a workspace of its own. The files are otherwise the same, so a member can be
 //! moved out as it is. Its profiles are in `.cargo/config.toml`, since Cargo ignores those of a member's manifest.
 //!
-//! The template is `tools/dst/template`. The tests of `tools/dev` build and run it as the example `first_lock`.
+//! The template is `tools/dst/template`. The tests of `tools/dev` build and run it as the example `first_store`.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::base::exit::BadInput;
 use crate::base::files;
 
 /// The name of the system in the example.
-const NAME: &str = "first_lock";
+const NAME: &str = "first_store";
 /// The start of the path to a crate of the harness, in `Cargo.toml`.
 const SOURCE: &str = "path = \"SOURCE";
 /// The directory of a clone whose subdirectories are members of its workspace.
@@ -127,18 +127,21 @@ pub(super) fn check_git_url(url: &str) -> Result<()> {
 }
 
 /// The templates, each with its path in the new directory.
-const FILES: [(&str, &str); 11] = [
+const FILES: [(&str, &str); 14] = [
     ("Cargo.toml", include_str!("../../../template/Cargo.toml.in")),
     (".cargo/config.toml", include_str!("../../../template/config.toml.in")),
     ("clippy.toml", include_str!("../../../template/clippy.toml.in")),
-    (".gitignore", "target/\n/results/\n/report.html\n/run.html\n"),
+    (".gitignore", "target/\n/results/\n/report.html\n/run.html\n/first_store.data/\n"),
     (".github/workflows/nightly.yml", include_str!("../../../template/nightly.yml")),
     (".github/workflows/pull-request.yml", include_str!("../../../template/pull-request.yml")),
     (".github/workflows/sweep.yml", include_str!("../../../template/sweep.yml")),
     ("README.md", include_str!("../../../template/README.md")),
-    ("src/main.rs", include_str!("../../../template/main.rs")),
-    ("scenarios/first_lock/crashes.toml", include_str!("../../../template/scenarios/first_lock/crashes.toml")),
-    ("scenarios/first_lock/swarm.toml", include_str!("../../../template/scenarios/first_lock/swarm.toml")),
+    ("src/main.rs", include_str!("../../../template/src/main.rs")),
+    ("src/server.rs", include_str!("../../../template/src/server.rs")),
+    ("src/client.rs", include_str!("../../../template/src/client.rs")),
+    ("src/testing.rs", include_str!("../../../template/src/testing.rs")),
+    ("scenarios/first_store/crashes.toml", include_str!("../../../template/scenarios/first_store/crashes.toml")),
+    ("scenarios/first_store/swarm.toml", include_str!("../../../template/scenarios/first_store/swarm.toml")),
 ];
 
 /// Whether `name` is valid for both a crate and a system.
@@ -150,17 +153,17 @@ pub(crate) fn is_name(name: &str) -> bool {
         && !clashes(name)
 }
 
-/// Whether the type of the system would have the name of another one in the same file.
+/// Whether the type of the system would have the name of another one in the crate.
 fn clashes(name: &str) -> bool {
-    let (_, source) = FILES.into_iter().find(|(place, _)| *place == "src/main.rs").expect("it has a source");
-    let code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
+    let sources = FILES.into_iter().filter(|(place, _)| place.ends_with(".rs"));
+    let code = sources.flat_map(|(_, source)| source.lines()).filter(|line| !line.trim_start().starts_with("//"));
     let mut words = code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
     let name = type_name(name);
     name != type_name(NAME) && words.any(|word| word == name)
 }
 
 /// The names that are reserved by Rust, by Cargo, by our command, or by the dependencies of the new crate.
-const TAKEN: [&str; 58] = [
+const TAKEN: [&str; 59] = [
     "abstract",
     "as",
     "async",
@@ -219,6 +222,7 @@ const TAKEN: [&str; 58] = [
     "seedbed",
     "serde",
     "seedbed_tools",
+    "tracing",
 ];
 
 /// The path and the text of each file of a new system with this name.
@@ -240,7 +244,7 @@ pub(super) fn crate_files(
     })
 }
 
-/// Converts the name of a system to that of its type: `first_lock` becomes `FirstLock`.
+/// Converts the name of a system to that of its type: `first_store` becomes `FirstStore`.
 fn type_name(name: &str) -> String {
     let words = name.split('_').filter_map(|word| Some((word.get(..1)?, &word[1..])));
     words.map(|(first, rest)| first.to_uppercase() + rest).collect()
@@ -260,7 +264,7 @@ mod tests {
 
     #[test]
     fn names_are_those_of_crates() {
-        assert!(is_name("my_lock") && is_name("kv2"));
+        assert!(is_name("my_store") && is_name("kv2"));
         // The last are types of the harness, and of the example itself.
         for name in [
             "", "My", "2kv", "a-b", "self", "while", "seedbed", "serde", "a/b", "..", "été", "system", "manifest",

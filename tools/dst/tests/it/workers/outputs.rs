@@ -48,7 +48,7 @@ const DIRECTORIES: [&str; 5] = [
     "sweep panics.toml --seeds 2 --bundles OUT",
     "sweep calm.toml --seeds 1 --results OUT",
     "merge results --bundles OUT",
-    "new system my_lock --git https://example.com/seedbed.git --into OUT/my_lock",
+    "new system my_store --git https://example.com/seedbed.git --into OUT/my_store",
     "man OUT",
 ];
 
