@@ -29,6 +29,7 @@ jobs:
           - slow
           - readme
           - presets
+          - real
           - shop
           - applications
           - tutorials
@@ -83,6 +84,7 @@ jobs:
           - cpython
           - psutil
           - filesystems
+          - real_systems
           - template
           - package
           - msrv

@@ -13,6 +13,7 @@
 //! | [`one_build`] | the installation and a new crate reuse the build of the clone |
 //! | [`programs`] | the example programs, the presets and the published failures, with what `.ci/run` installs |
 //! | [`reference`] | the pages of the book that are generated from the code |
+//! | [`real`] | the real back end, on this host and as a program |
 //! | [`repository`] | every unit test is run; the layout of the packages |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`stamp`] | the commit that the build script puts into `dst` |
@@ -38,6 +39,7 @@ mod minimal;
 mod new;
 mod one_build;
 mod programs;
+mod real;
 mod reference;
 mod repository;
 mod schema;
@@ -46,7 +48,7 @@ mod stamp;
 #[path = "../../src/systems.rs"]
 mod systems;
 #[allow(dead_code, reason = "it has a `main`")]
-#[path = "../../../dst/template/main.rs"]
+#[path = "../../../dst/template/src/main.rs"]
 mod template;
 
 use std::fs;

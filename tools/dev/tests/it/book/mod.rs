@@ -9,6 +9,7 @@
 //! | `toml`, `c` | The block is written to the file that its first line names, for later commands. |
 //! | `console installed`, `go installed` and so on | The same, with the installed `dst` in an empty directory. |
 //! | `console shop` | This block of the README is run after the tutorial on the example shop. |
+//! | `console real` | Like `console`, in a copy of the clone in which Cargo builds the real back end. |
 //! | `rust`, `yaml` | The block must be an excerpt of a file: see [`source_of_excerpt`]. |
 //! | `sh` | The command is too slow as shown, so [`crate::examples`] runs it with fewer seeds. |
 //! | `text` | The block is a diagram, and is not checked. |
@@ -37,6 +38,7 @@ const BOOK: &str = "tools/book";
 const SHOP: &str = "tools/book/tutorial/compose.md";
 const COURSE: &str = "tools/book/guides/course.md";
 const NEW_CRATE: &str = "tools/book/tutorial/protocol.md";
+const REAL: &str = "tools/book/guides/real.md";
 
 // The texts that mark a command which only an ignored test runs.
 const APPS: &str = "scenarios/apps/";
@@ -108,10 +110,24 @@ fn tutorial_blocks_of_an_installed_dst_are_real() {
 #[ignore = "sweeps 600 seeds: .ci/run tutorials"]
 fn tutorial_blocks_of_a_new_crate_are_real() {
     let clone = built_clone();
-    let mut shell =
-        Shell::new(clone.directory(), format!("export CARGO_TARGET_DIR='{}'; ", target_directory().display()));
+    let mut shell = shell_in_built(clone.directory());
     let text = fs::read_to_string(root().join(NEW_CRATE)).unwrap();
     assert!(shell.check_installed_blocks(&text.replace("~/seedbed", clone.directory().to_str().unwrap())) >= 8);
+}
+
+#[test]
+#[ignore = "builds twelve executables: .ci/run real_systems"]
+fn real_processes_print_what_the_book_shows() {
+    let clone = built_clone();
+    let mut shell = shell_in_built(clone.directory());
+    let text = fs::read_to_string(root().join(REAL)).unwrap();
+    let consoles = blocks(&text).filter(|(kind, _)| *kind == "console real");
+    assert!(consoles.map(|(_, body)| shell.check_block(body)).sum::<usize>() >= 10);
+}
+
+/// A shell in a copy of the clone, in which Cargo reuses the build of this one.
+fn shell_in_built(clone: &Path) -> Shell {
+    Shell::new(clone, format!("export CARGO_TARGET_DIR='{}'; ", target_directory().display()))
 }
 
 /// Checks the `installed` blocks of a page in an empty directory, and returns the number of commands.
@@ -282,7 +298,7 @@ fn check_page(text: &str) -> usize {
                 let real = fs::read_to_string(root().join(file)).unwrap();
                 assert_shows(file, &real, body, |line| line.trim().to_owned());
             }
-            ("sh" | "console shop" | "text", _) => {}
+            ("sh" | "console shop" | "console real" | "text", _) => {}
             (kind, _) => panic!("no test for a block of the kind `{kind}`"),
         }
     }
@@ -302,7 +318,10 @@ fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
         "rust" if body.contains("Times(") => "sim/cluster/tests/it/windows.rs",
         "rust" if body.contains("has_failed_permanently(") => "sim/cluster/tests/it/permanent.rs",
         "rust" if page.starts_with("# Writing cluster tests") => "sim/cluster/tests/it/nodes.rs",
-        "rust" => "tools/dst/template/main.rs",
+        "rust" if body.contains("impl System") || body.contains("fn main") => "tools/dst/template/src/main.rs",
+        "rust" if body.contains("impl KeyValueClient") => "tools/dst/template/src/client.rs",
+        "rust" if body.contains("rpc::") || body.contains("event!") => "tools/dst/template/src/server.rs",
+        "rust" => "tools/dst/template/src/testing.rs",
         _ => "tools/dst/template/nightly.yml",
     }
 }

@@ -1,0 +1,231 @@
+//! Starting and stopping real nodes, and what they refuse.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::thread::sleep;
+use std::time::Duration;
+
+use e2e::{Exit, Project, assert_has};
+use seedbed::seed::{Seed, Sequence};
+
+use super::{Cluster, build, wait_until};
+use crate::DST;
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn the_api_suite_passes_on_the_host() {
+    let cluster = Cluster::new("api_suite");
+    let _peer = cluster.start("peer-0");
+    cluster.run("run").expect(Exit::Passed).prints("the suite has passed");
+}
+
+/// The simulator's test in `sim/testing/api` expects the same answers.
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn a_node_knows_only_what_its_directory_remembers() {
+    let cluster = Cluster::new("api_suite");
+    let mut boot_ids = BTreeSet::new();
+    let mut expect = |cluster: &Cluster, expected: &str| {
+        let _peer = cluster.start("peer-0");
+        let boot = cluster.run("boot").expect(Exit::Passed).out;
+        let (found, boot_id) = boot.rsplit_once(' ').unwrap();
+        assert_eq!(found, expected);
+        assert!(boot_ids.insert(boot_id.to_owned()));
+    };
+    expect(&cluster, "New 1");
+    expect(&cluster, "Kept 2");
+    cluster.remove("peer-0");
+    expect(&cluster, "Lost 1");
+    expect(&cluster, "Lost 2");
+
+    let cluster = Cluster::new("api_suite");
+    cluster.remove("peer-0/files");
+    expect(&cluster, "Lost 1");
+}
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn up_runs_all_servers_and_leaves_none_behind() {
+    let cluster = Cluster::new("kv");
+    let are_ports_free = || (0..3).all(|nth| TcpListener::bind(("127.0.0.1", cluster.first_port + nth)).is_ok());
+    let mut value = String::new();
+    for signal in ["INT", "TERM", "KILL"] {
+        let mut up = cluster.spawn("up", "up");
+        assert_eq!(cluster.run("get last-signal").expect(Exit::Passed).out.trim_end(), value);
+        cluster.run(&format!("put last-signal {signal}")).expect(Exit::Passed);
+        value = signal.to_owned();
+        wait_until(|| (0..3).all(|nth| cluster.log("up").contains(&format!("server-{nth}: listening on 127.0.0.1:"))));
+
+        up.signal(signal);
+        if up.wait().success() {
+            assert!(are_ports_free());
+        } else {
+            assert_eq!(signal, "KILL");
+            wait_until(are_ports_free);
+        }
+    }
+}
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn a_directory_serves_only_one_process_of_one_node() {
+    let cluster = Cluster::new("kv");
+    let servers = cluster.start_all();
+    cluster.run("put colour green").expect(Exit::Passed);
+    let refused = |line: &str, problem: &str| {
+        assert_eq!(cluster.run(line).expect(Exit::BadInput).says(problem).times_said("error:"), 1);
+    };
+    refused("node server-0", "locked by another process");
+    refused("init", "expected a new node");
+    drop(servers);
+
+    let file = cluster.project.read("kv.toml");
+    for (old, new, problem) in
+        [("name = \"", "name = \"other-", "found that of"), ("servers = 3", "servers = 5", "list")]
+    {
+        cluster.project.edit("kv.toml", old, new);
+        refused("node server-0", problem);
+        cluster.project.write("kv.toml", &file);
+    }
+    cluster.project.shell("cd kv.data; mv server-0 away; cp -r server-1 server-0");
+    refused("node server-0", "found that of server-1");
+    cluster.remove("server-0/node.toml");
+    refused("node server-0", "found files without");
+    cluster.project.shell("cd kv.data; rm -r server-0; mv away server-0");
+
+    let squatter = TcpListener::bind(("127.0.0.1", cluster.first_port)).unwrap();
+    refused("up", "cannot listen");
+    drop(squatter);
+    let _servers = cluster.start_all();
+    cluster.run("get colour").expect(Exit::Passed).prints("green");
+}
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn a_bad_cluster_file_is_one_error_and_nothing_is_written() {
+    let project = Project::new(build("kv"));
+    project.dst("up").expect(Exit::BadInput).says("`init`");
+    for (text, problem) in [
+        ("name = ", "line 1"),
+        ("nmae = 'a'", "nmae"),
+        ("name = 'a'\nsystem.servers = 0", "expected 1 to 100"),
+        ("name = 'a'\nsystem.sevrers = 3", "unknown key `sevrers`"),
+        ("name = 'a'\nsystem.raft.heartbeat_ticks = 50", "must be below"),
+        ("name = 'a'\nfirst_port = 65535", "first_port"),
+        ("name = 'a'\naddresses.server-3 = 'host:1'", "found `server-3`"),
+        ("name = 'a'\naddresses.server-0 = 'host'", "HOST:PORT"),
+        ("name = 'a'\naddresses.server-0 = '127.0.0.1:7101'", "the same address"),
+    ] {
+        project.write("kv.toml", text);
+        project.dst("init").expect(Exit::BadInput).says(problem).says("help:");
+    }
+    project.write("kv.toml", "name = 'a'");
+    project.dst("init server-0 server-9").expect(Exit::BadInput).says("server-9");
+    project.dst("up").expect(Exit::BadInput).says("`init`");
+    assert!(!project.path("kv.data").exists());
+}
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn a_peer_of_another_cluster_is_refused() {
+    let cluster = Cluster::new("kv");
+    let _servers = cluster.start_all();
+    cluster.run("put colour green").expect(Exit::Passed);
+
+    cluster.project.write("other.toml", cluster.project.read("kv.toml").replace("name = \"", "name = \"other-"));
+    for _ in 0..3 {
+        cluster.run("put colour red --cluster other.toml").expect(Exit::BadInput).says("another cluster");
+    }
+    let complaints = |server: &String| cluster.log(server).matches("another cluster").count();
+    wait_until(|| cluster.servers().iter().any(|server| complaints(server) > 0));
+    assert!(cluster.servers().iter().all(|server| complaints(server) <= 1));
+    cluster.run("get colour").expect(Exit::Passed).prints("green");
+}
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn malformed_bytes_close_only_their_connection() {
+    let cluster = Cluster::new("kv");
+    let mut servers = cluster.start_all();
+    cluster.run("put colour green").expect(Exit::Passed);
+
+    // The greeting of the node 50, which is a client, to the node 0.
+    let record: toml::Table = cluster.project.read("kv.data/server-0/node.toml").parse().unwrap();
+    let fingerprint = u64::from_str_radix(record["owner"]["fingerprint"].as_str().unwrap(), 16).unwrap();
+    let greeting = [*b"seedbed1", fingerprint.to_be_bytes(), [0, 50, 0, 0, 0, 0, 0, 0]].concat();
+    let connect = || TcpStream::connect(("127.0.0.1", cluster.first_port)).unwrap();
+    let _silent = Vec::from_iter((0..100).map(|_| connect()));
+
+    let mut random = Sequence::of(Seed(1));
+    for nth in 0..300 {
+        let noise = Vec::from_iter((0..64).map(|_| random.draw().below(256) as u8));
+        // Noise in place of the greeting, in place of a frame, and in a frame of a plausible length.
+        let bytes = [&[][..], &greeting, &[&greeting[..], &[0, 0, 0, 20]].concat()][nth % 3].to_vec();
+        let mut stream = connect();
+        stream.write_all(&[bytes, noise].concat()).unwrap();
+        // This returns only once the server has closed the connection.
+        _ = stream.read_to_end(&mut Vec::new());
+    }
+
+    assert!(servers.iter_mut().all(|server| server.is_running()));
+    let log = cluster.log("server-0");
+    assert_has(&log, &["greeting", "a longer one", "wrong checksum"]);
+    assert_eq!(log.matches("ERROR").count(), 3, "{log}");
+    cluster.run("get colour").expect(Exit::Passed).prints("green");
+}
+
+/// The third server is down, and lacks the write. If the empty one voted for it, the write would be lost.
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn a_server_that_has_lost_its_directory_does_not_vote() {
+    let cluster = Cluster::new("kv");
+    let first_two = ["server-0", "server-1"].map(|server| cluster.start(server));
+    cluster.run("put colour green").expect(Exit::Passed);
+    drop(first_two);
+    cluster.remove("server-1");
+
+    let _last_two = ["server-1", "server-2"].map(|server| cluster.start(server));
+    assert_eq!(cluster.run("get colour").status.code(), Some(1));
+    let _first = cluster.start("server-0");
+    cluster.run("get colour").expect(Exit::Passed).prints("green");
+}
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn kv_is_linearizable_under_a_hundred_kills_and_pauses() {
+    let cluster = Cluster::new("kv");
+    let names = cluster.servers();
+    let mut servers = cluster.start_all();
+    let mut load = cluster.spawn("load", "load --for 1h --sessions 8 --keys 10 --think 5ms");
+    let successes = || cluster.project.read("load.out").matches(r#""ok""#).count();
+
+    let mut random = Sequence::of(Seed(1));
+    for _ in 0..100 {
+        let victim = random.draw().below(3) as usize;
+        let downtime = Duration::from_millis(random.draw().below(600));
+        match random.draw().below(10) {
+            0 => {
+                servers.iter_mut().for_each(|server| server.kill());
+                servers = cluster.start_all();
+            }
+            1..6 => {
+                servers[victim].kill();
+                sleep(downtime);
+                servers[victim] = cluster.start(&names[victim]);
+            }
+            _ => {
+                servers[victim].signal("STOP");
+                sleep(downtime);
+                servers[victim].signal("CONT");
+            }
+        }
+        // Each fault must meet a cluster that has done something since the last one.
+        let before = successes();
+        wait_until(|| successes() >= before + 20);
+    }
+
+    assert!(load.is_running() && servers.iter_mut().all(|server| server.is_running()));
+    load.kill();
+    Project::at(cluster.project.directory(), DST).dst("check-history load.out --model kv").expect(Exit::Passed);
+}
