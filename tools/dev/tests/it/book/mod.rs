@@ -307,6 +307,7 @@ fn check_page(text: &str) -> usize {
 
 /// The file from which a block of Rust or YAML on this page is taken.
 fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
+    let has_any = |texts: &[&str]| texts.iter().any(|text| body.contains(text));
     match kind {
         "rust" if body.contains("Program::") => "tools/dst/examples/ticking.rs",
         "rust" if body.contains("#[cluster]") => "tools/book/tutorial/rust-service.md",
@@ -318,9 +319,9 @@ fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
         "rust" if body.contains("Times(") => "sim/cluster/tests/it/windows.rs",
         "rust" if body.contains("has_failed_permanently(") => "sim/cluster/tests/it/permanent.rs",
         "rust" if page.starts_with("# Writing cluster tests") => "sim/cluster/tests/it/nodes.rs",
-        "rust" if body.contains("impl System") || body.contains("fn main") => "tools/dst/template/src/main.rs",
+        "rust" if has_any(&["impl System", "struct Params", "fn main"]) => "tools/dst/template/src/main.rs",
         "rust" if body.contains("impl KeyValueClient") => "tools/dst/template/src/client.rs",
-        "rust" if body.contains("rpc::") || body.contains("event!") => "tools/dst/template/src/server.rs",
+        "rust" if has_any(&["rpc::", "fs::", "event!"]) => "tools/dst/template/src/server.rs",
         "rust" => "tools/dst/template/src/testing.rs",
         _ => "tools/dst/template/nightly.yml",
     }
