@@ -76,8 +76,15 @@ async fn put(client: &mut Client, local: &Path, path: &str) -> Result<(), Error>
     let source = transfer::open(local)?;
     client.check_free(path, TIMEOUT).await.map_err(|error| explain(path, error))?;
     let draft = format!("uploads-in-progress/{:016x}", node::boot_id());
-    transfer::upload(client, source, &draft).await?;
-    client.rename(&draft, path, TIMEOUT).await.map_err(|error| explain(path, error))
+    let result = async {
+        transfer::upload(client, source, &draft).await?;
+        client.rename(&draft, path, TIMEOUT).await.map_err(|error| explain(path, error))
+    };
+    let result = result.await;
+    if result.is_err() {
+        _ = client.delete(&draft, TIMEOUT).await;
+    }
+    result
 }
 
 /// The local file is replaced only once the copy is complete.

@@ -60,6 +60,13 @@ async fn run(params: Rc<Params>, Command::WordCount { files, reduces }: Command)
     files.iter().try_for_each(|file| transfer::open(file).map(drop))?;
     let mut client = Client::new(&params);
     let directory = format!("word-count-{:016x}", node::boot_id());
+    let counted = count_words(&mut client, &files, reduces.get().into(), &directory).await;
+    let deleted = client.files.delete(&directory, TIMEOUT).await.map_err(|error| explain(&directory, error));
+    counted.and(deleted)
+}
+
+/// Uploads the files to a directory, runs the job there, and prints its output.
+async fn count_words(client: &mut Client, files: &[PathBuf], reduces: u32, directory: &str) -> Result<(), Error> {
     let mut input = Vec::new();
     for (number, file) in files.iter().enumerate() {
         let path = format!("{directory}/input/{number}");
@@ -68,15 +75,14 @@ async fn run(params: Rc<Params>, Command::WordCount { files, reduces }: Command)
     }
 
     let output = format!("{directory}/output");
-    let reduces = reduces.get().into();
     let submission = Submission { job: "word-count", argument: "", input: &input, reduces, output: &output };
     let job = client.submit(&submission, TIMEOUT).await.map_err(Error::failed)?;
-    follow(&mut client, job).await?;
+    follow(client, job).await?;
 
     for path in client.files.list(&output, TIMEOUT).await.map_err(|error| explain(&output, error))? {
         transfer::download(&mut client.files, &path, io::stdout()).await?;
     }
-    client.files.delete(&directory, TIMEOUT).await.map_err(|error| explain(&directory, error))
+    Ok(())
 }
 
 /// Logs the progress of a job until it is finished.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use tokio::task::yield_now;
 
-use super::world;
+use super::{RESERVED_PREFIX, world};
 
 /// The most syncs that run at the same time.
 pub(super) const SYNC_THREADS: usize = 16;
@@ -90,7 +90,13 @@ pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
 }
 
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
-    on_host(path).read_dir()?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    let directory = on_host(path);
+    let names = directory.read_dir()?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    let mut names: Vec<String> = names.collect::<io::Result<_>>()?;
+    if directory == on_host("") {
+        names.retain(|name| !name.starts_with(RESERVED_PREFIX));
+    }
+    Ok(names)
 }
 
 pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {

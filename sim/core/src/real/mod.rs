@@ -25,9 +25,12 @@ pub mod world;
 use std::io;
 use std::path::PathBuf;
 
-pub use transport::foreign_peer;
+pub use transport::foreign_cluster;
 
 use crate::base::{BootRecord, NodeId, NodeSpec};
+
+/// Files whose names begin with this belong to the back end. `fs::read_dir` does not list them in the disk's root.
+pub const RESERVED_PREFIX: &str = "seedbed-node.";
 
 /// A node of the cluster.
 #[derive(Clone, Debug)]
@@ -47,6 +50,8 @@ pub struct Config {
     pub members: Vec<Member>,
     /// The node that this process runs.
     pub this: NodeId,
+    /// The socket at the node's address, unless it is a client.
+    pub listener: Option<std::net::TcpListener>,
     /// The directory that stands for the node's disk.
     pub files: PathBuf,
     /// The record of boots, which includes this boot and is already durable.
@@ -59,8 +64,8 @@ pub struct Config {
 ///
 /// # Errors
 ///
-/// Returns only if the node cannot listen at its address.
-pub fn run(config: Config, main: impl Future<Output = u8> + 'static) -> io::Error {
+/// Returns only if the runtime cannot start.
+pub fn run(mut config: Config, main: impl Future<Output = u8> + 'static) -> io::Error {
     // In the simulator a panic crashes the whole node, whereas tokio would let the other tasks go on.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -68,15 +73,11 @@ pub fn run(config: Config, main: impl Future<Output = u8> + 'static) -> io::Erro
         std::process::exit(101);
     }));
 
-    let address = config.members[config.this.index()].address.clone();
+    let listener = config.listener.take();
     world::enter(config);
     let node = async {
-        if let Some(address) = address {
-            match tokio::net::TcpListener::bind(&address).await {
-                Ok(listener) => drop(tokio::task::spawn_local(transport::accept(listener))),
-                Err(error) => return error,
-            }
-            tracing::info!("listening on {address}, without TLS or authentication (process {})", std::process::id());
+        if let Some(Err(error)) = listener.map(transport::start_accepting) {
+            return error;
         }
         let main = Box::pin(async { std::process::exit(main.await.into()) });
         world::with(|world| world.kernel.spawn(main, std::panic::Location::caller()));

@@ -8,17 +8,16 @@
 //! of 30 s. Both sides therefore send heartbeats, and replace a connection that has been silent for a second.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio::task::{AbortHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
@@ -56,12 +55,18 @@ pub(super) struct Links {
     /// The problems that have been logged. A peer that tries again and again must not flood the log.
     problems: BTreeSet<String>,
     foreign_peer: Rc<Notify>,
+    /// Whether a server of this cluster has ever answered a connection.
+    has_reached_server: bool,
 }
 
-/// Completes once this node has connected to an address that belongs to another cluster, or to no node at all. The log
-/// has the details.
-pub async fn foreign_peer() {
+/// Completes if this node has found something other than its own cluster at a server's address, and has not reached any
+/// real server soon afterwards. The log has the details.
+pub async fn foreign_cluster() {
     world::with(|world| world.links.foreign_peer.clone()).notified().await;
+    sleep(2 * TIMEOUT).await;
+    if world::with(|world| world.links.has_reached_server) {
+        std::future::pending().await
+    }
 }
 
 /// Logs a problem with a peer once, unless the connection has merely failed.
@@ -128,7 +133,7 @@ fn greeting(from_port: u16, to: Addr) -> Greeting {
 fn check(theirs: Greeting) -> io::Result<()> {
     let problem = world::with(|world| {
         if theirs.fingerprint != world.fingerprint || theirs.from.node.index() >= world.nodes.len() {
-            return Some("it belongs to another cluster, or lists other nodes".to_owned());
+            return Some("it belongs to another cluster, or has other settings".to_owned());
         }
         let [meant, this] = [theirs.to.node, world.kernel.here()].map(|node| world.name_of(node));
         (meant != this).then(|| format!("it expected {meant} at this address, found {this}"))
@@ -149,24 +154,42 @@ pub(super) async fn connect(from_port: u16, to: Addr) -> io::Result<(TcpStream, 
         let problem = format!("found {found} there; all nodes need the same cluster file");
         return Err(io::Error::new(ErrorKind::InvalidData, problem));
     }
+    world::with(|world| world.links.has_reached_server = true);
     Ok((stream, theirs))
 }
 
-/// Accepts the connections of other nodes, forever.
-pub(super) async fn accept(listener: TcpListener) {
-    let ungreeted = Arc::new(Semaphore::new(MAX_UNGREETED));
-    while let Ok(permit) = ungreeted.clone().acquire_owned().await {
+/// Starts the task that accepts the connections of other nodes.
+pub(super) fn start_accepting(listener: std::net::TcpListener) -> io::Result<()> {
+    let address = listener.local_addr()?;
+    listener.set_nonblocking(true)?;
+    spawn_local(accept(TcpListener::from_std(listener)?));
+    tracing::info!("listening on {address}, without TLS or authentication (process {})", std::process::id());
+    Ok(())
+}
+
+async fn accept(listener: TcpListener) {
+    let mut ungreeted = VecDeque::<AbortHandle>::new();
+    loop {
         let Ok((stream, source)) = listener.accept().await else {
             // The process may be out of descriptors.
             sleep(RECONNECT_DELAY).await;
             continue;
         };
-        spawn_local(async move {
+        // The oldest connection makes room, so that silent ones cannot lock the peers out.
+        ungreeted.retain(|task| !task.is_finished());
+        if ungreeted.len() == MAX_UNGREETED
+            && let Some(oldest) = ungreeted.pop_front()
+        {
+            oldest.abort();
+        }
+        let task = spawn_local(async move {
             if let Err(error) = welcome(stream).await {
                 report(&source.ip().to_string(), &error);
             }
-            drop(permit);
         });
+        ungreeted.push_back(task.abort_handle());
+        // A burst of connections must not displace those whose greetings have already arrived.
+        tokio::task::yield_now().await;
     }
 }
 

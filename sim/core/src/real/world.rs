@@ -71,7 +71,7 @@ pub(crate) fn try_with<R>(f: impl FnOnce(&mut World) -> R) -> Option<R> {
 }
 
 /// Makes this thread the thread of the node.
-pub(super) fn enter(Config { fingerprint, members, this, files, boot_record }: Config) {
+pub(super) fn enter(Config { fingerprint, members, this, files, boot_record, .. }: Config) {
     // The keys of std's hasher come from the operating system's random bytes.
     let entropy = RandomState::new();
     let boot_id = entropy.hash_one("boot id");

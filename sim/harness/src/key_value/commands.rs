@@ -71,7 +71,7 @@ pub async fn run_command<C: KeyValueClient>(params: Rc<C::Params>, command: Comm
         Ok(KvRet::Value(value)) => Ok(writeln!(io::stdout(), "{value}")?),
         Ok(KvRet::Done) => Ok(()),
         Err(OpError::Failed) => {
-            Err(Error::failed("the operation has failed, without effect; are the servers running?"))
+            Err(Error::failed("the operation had no effect: the servers are down, or it exceeds a limit in [system]"))
         }
         Err(OpError::Unknown) => Err(Error::failed("no answer in time, so the put may or may not take effect")),
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -34,7 +34,7 @@ struct ClusterFile {
 pub(super) fn new_file(system: &str, settings: &str) -> String {
     let random = RandomState::new().hash_one(system) as u32;
     format!(
-        "# A node refuses the peers and the data directories of a cluster with another name.\n\
+        "# A node refuses the peers and the data directories of a cluster with another name or other settings.\n\
          name = \"{system}-{random:08x}\"\n\
          # The servers listen on 127.0.0.1, at consecutive ports.\n\
          first_port = {FIRST_PORT}\n\n\
@@ -51,8 +51,8 @@ pub(super) struct Cluster<P> {
     pub path: PathBuf,
     pub params: Rc<P>,
     pub members: Vec<Member>,
-    /// A hash of everything that must never change: the cluster's name, its system and its servers. Nodes store each
-    /// other's ids, which are positions in the list of nodes.
+    /// A hash of everything that must never change: the cluster's name, its system and its settings. The settings
+    /// determine the nodes' ids, who may vote, and the layout of the data.
     pub fingerprint: u64,
     name: String,
 }
@@ -77,9 +77,11 @@ impl<P> Cluster<P> {
             invalid(error.to_string().trim_end().to_owned(), help)
         })?;
 
+        let manifest = Manifest::<S>::new();
         let mut defaults: BTreeMap<String, toml::Table> = toml::from_str(default_settings).expect("valid settings");
         let mut settings = defaults.remove("system").unwrap_or_default();
         overlay(&mut settings, &file.system);
+        let fingerprint = XxHash3_64::oneshot(format!("{}\n{}\n{settings}", file.name, manifest.name).as_bytes());
         let invalid_settings = |error: ReadError| invalid(format!("in [system], {error}"), &help_for(&error));
         let params: P = read(settings).map_err(invalid_settings)?;
         let mut topology = Topology::default();
@@ -91,10 +93,8 @@ impl<P> Cluster<P> {
             return Err(invalid_settings(problem.into()));
         }
 
-        let manifest = Manifest::<S>::new();
         let members = assign_addresses(topology, manifest.client_role.as_deref(), &file)
             .map_err(|problem| invalid(problem, "give each server its own address, such as \"10.0.0.1:7100\""))?;
-        let fingerprint = fingerprint(&file.name, &manifest.name, &members);
         Ok(Cluster { path: path.to_owned(), params: Rc::new(params), members, fingerprint, name: file.name })
     }
 
@@ -120,6 +120,19 @@ impl<P> Cluster<P> {
             let names = Vec::from_iter(candidates.iter().map(|node| self.name_of(*node)));
             let problem = format!("expected the name of a node in `{}`, found `{name}`", self.path.display());
             Error::bad_input(problem, format!("use one of {}", names.join(", ")))
+        })
+    }
+
+    /// Binds the address of a server.
+    pub(super) fn listen(&self, server: NodeId) -> Result<TcpListener, Error> {
+        let address = self.members[server.index()].address.as_deref().expect("a server has an address");
+        TcpListener::bind(address).map_err(|error| {
+            let problem = format!("{} cannot listen on {address}: {error}", self.name_of(server));
+            let help = format!(
+                "change `first_port` or [addresses] in `{}`, or use `node` on each machine",
+                self.path.display()
+            );
+            Error::bad_input(problem, help)
         })
     }
 
@@ -172,12 +185,4 @@ fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let is_host = text.parse::<SocketAddr>().is_ok() || !host.is_empty() && !host.contains([':', '/', ' ']);
     is_host && port.parse::<u16>().is_ok_and(|port| port != 0)
-}
-
-fn fingerprint(cluster: &str, system: &str, members: &[Member]) -> u64 {
-    let mut text = format!("{cluster}\n{system}\n");
-    for (id, Member { spec, .. }) in members.iter().enumerate().filter(|(_, member)| member.address.is_some()) {
-        text += &format!("{id} {} {}\n", spec.name, spec.role);
-    }
-    XxHash3_64::oneshot(text.as_bytes())
 }

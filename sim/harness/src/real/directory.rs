@@ -1,22 +1,20 @@
-//! The data directory of a node.
+//! The data directory of a node, which is the node's disk as `seedbed::fs` shows it.
 //!
-//! | entry | contents |
-//! |---|---|
-//! | `files` | the node's disk, as `seedbed::fs` shows it |
-//! | `node.toml` | the node and the cluster that own the directory, and the record of their boots |
-//! | `lock` | nothing; the running process holds a lock on it |
+//! One hidden file in it records the directory's owner, and counts its boots. Whatever empties the directory therefore
+//! removes the record too, and the node knows that it has lost its disk.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use seedbed_core::base::BootRecord;
+use seedbed_core::real::RESERVED_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use super::Error;
 
-const FILES: &str = "files";
-const RECORD: &str = "node.toml";
+/// Its name begins with `RESERVED_PREFIX`.
+const RECORD: &str = "seedbed-node.toml";
 
 /// The owner of a directory.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -26,7 +24,7 @@ pub(super) struct Identity {
     pub node: String,
 }
 
-/// The contents of `node.toml`.
+/// The contents of the file [`RECORD`].
 #[derive(Serialize, Deserialize)]
 struct Record {
     boots: u32,
@@ -51,15 +49,10 @@ impl Directory {
         Directory { path, identity }
     }
 
-    /// Whether a node has been initialised or started in the directory.
-    pub(super) fn is_used(&self) -> bool {
-        self.path.join(RECORD).exists()
-    }
-
     /// Creates the directory if necessary, and locks it. Returns `None` if another process has the lock.
     pub(super) fn try_lock(self) -> Result<Option<Locked>, Error> {
         fs::create_dir_all(&self.path).map_err(|error| self.unusable(error))?;
-        let lock = File::create(self.path.join("lock")).map_err(|error| self.unusable(error))?;
+        let lock = File::open(&self.path).map_err(|error| self.unusable(error))?;
         match lock.try_lock() {
             Ok(()) => Ok(Some(Locked { directory: self, _lock: lock })),
             Err(TryLockError::WouldBlock) => Ok(None),
@@ -74,37 +67,9 @@ impl Directory {
         self.try_lock()?.ok_or_else(|| Error::bad_input(problem, help))
     }
 
-    fn unusable(&self, error: io::Error) -> Error {
-        let problem = format!("cannot use the data directory `{}`: {error}", self.path.display());
-        Error::bad_input(problem, "check its permissions, and the free space on its disk")
-    }
-}
-
-impl Locked {
-    /// The directory that stands for the node's disk.
-    pub(super) fn files(&self) -> PathBuf {
-        self.directory.path.join(FILES)
-    }
-
-    /// Marks an unused directory as that of a new node.
-    pub(super) fn initialise(&self) -> Result<(), Error> {
-        if self.read()?.is_some() {
-            return Err(already_used(&self.directory));
-        }
-        self.write(BootRecord::INITIALISED)
-    }
-
-    /// Counts a boot durably, and returns the new record. Without its files, the node has lost its disk.
-    pub(super) fn count_boot(&self) -> Result<BootRecord, Error> {
-        let mut record = self.read()?.filter(|_| self.files().exists()).unwrap_or(BootRecord::EMPTY);
-        record.boots += 1;
-        self.write(record)?;
-        Ok(record)
-    }
-
     /// Reads the record, and refuses a directory that belongs to anybody else. Returns `None` for an unused one.
-    fn read(&self) -> Result<Option<BootRecord>, Error> {
-        let Directory { path, identity } = &self.directory;
+    pub(super) fn read(&self) -> Result<Option<BootRecord>, Error> {
+        let Directory { path, identity } = self;
         let help = "use the cluster file that belongs to the directory, or move the directory away";
         let refuse = |found: String| {
             let expected = format!("the data of {} in the cluster `{}`", identity.node, identity.cluster);
@@ -113,8 +78,8 @@ impl Locked {
 
         let text = match fs::read_to_string(path.join(RECORD)) {
             Ok(text) => text,
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(self.directory.unusable(error)),
-            Err(_) if has_entries(&self.files()) => return Err(refuse(format!("files without `{RECORD}`"))),
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(self.unusable(error)),
+            Err(_) if has_files(path) => return Err(refuse(format!("files without `{RECORD}`"))),
             Err(_) => return Ok(None),
         };
         let Record { boots, initialised, owner } =
@@ -123,9 +88,44 @@ impl Locked {
             return Err(refuse(format!("that of {} in the cluster `{}`", owner.node, owner.cluster)));
         }
         if owner.fingerprint != identity.fingerprint {
-            return Err(refuse("data that was written with another system or another list of servers".to_owned()));
+            return Err(refuse("data that was written with another system or other settings".to_owned()));
         }
         Ok(Some(BootRecord { boots, is_initialised: initialised }))
+    }
+
+    /// Refuses the directory of a node that has run.
+    pub(super) fn check_never_booted(&self) -> Result<(), Error> {
+        if self.read()?.is_none_or(|record| record.boots == 0) {
+            return Ok(());
+        }
+        let problem = format!("expected a new cluster, but a server has run in `{}`", self.path.display());
+        let help = "start the cluster with `up` or `node`, or remove the data of all nodes to begin a new one";
+        Err(Error::bad_input(problem, help))
+    }
+
+    fn unusable(&self, error: io::Error) -> Error {
+        let problem = format!("cannot use the data directory `{}`: {error}", self.path.display());
+        Error::bad_input(problem, "check its permissions, and the free space on its disk")
+    }
+}
+
+impl Locked {
+    pub(super) fn path(&self) -> &Path {
+        &self.directory.path
+    }
+
+    /// Marks the directory as that of a new node, unless a node has run in it.
+    pub(super) fn initialise(&self) -> Result<(), Error> {
+        self.directory.check_never_booted()?;
+        self.write(BootRecord::INITIALISED)
+    }
+
+    /// Counts a boot durably, and returns the new record.
+    pub(super) fn count_boot(&self) -> Result<BootRecord, Error> {
+        let mut record = self.directory.read()?.unwrap_or(BootRecord::EMPTY);
+        record.boots += 1;
+        self.write(record)?;
+        Ok(record)
     }
 
     fn write(&self, BootRecord { boots, is_initialised }: BootRecord) -> Result<(), Error> {
@@ -133,24 +133,12 @@ impl Locked {
         let record = Record { boots, initialised: is_initialised, owner: identity.clone() };
         let text = toml::to_string(&record).expect("TOML can express the record");
         let write = || {
-            // If the files are missing, the record must say so before an empty directory takes their place. An
-            // initialisation that ends between the two steps counts as a lost disk, which is the safe side.
             replace_file(&path.join(RECORD), &text)?;
-            fs::create_dir_all(self.files())?;
             // The node's directory, and the cluster's directory above it, may both be new.
-            std::path::absolute(path)?.ancestors().take(3).try_for_each(sync_directory)
+            std::path::absolute(path)?.ancestors().skip(1).take(2).try_for_each(sync_directory)
         };
         write().map_err(|error| self.directory.unusable(error))
     }
-}
-
-/// The error for initialising a directory a second time.
-pub(super) fn already_used(directory: &Directory) -> Error {
-    let problem = format!("expected a new node, found the data directory `{}`", directory.path.display());
-    Error::bad_input(
-        problem,
-        "start it with `up` or `node`; to begin a new cluster, remove the data of all nodes first",
-    )
 }
 
 /// Writes a file atomically and durably.
@@ -167,6 +155,8 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-fn has_entries(directory: &Path) -> bool {
-    directory.read_dir().is_ok_and(|mut entries| entries.next().is_some())
+fn has_files(directory: &Path) -> bool {
+    let mut names = directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
+    // The root of a new ext4 file system has `lost+found`.
+    names.any(|name| name != "lost+found" && !name.to_string_lossy().starts_with(RESERVED_PREFIX))
 }

@@ -1,7 +1,7 @@
 //! The errors of commands, and their exit codes.
 
 use std::fmt::Display;
-use std::io;
+use std::io::{self, Write};
 
 /// The reason why a command has not succeeded.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +33,7 @@ impl Error {
 
     /// Prints the error, and returns its exit code.
     pub(super) fn report(self) -> u8 {
-        eprintln!("error: {self}");
+        _ = writeln!(io::stderr(), "error: {self}");
         match self {
             Error::Failed(_) => 1,
             Error::BadInput { .. } => BAD_INPUT,

@@ -1,6 +1,7 @@
 //! The command line of a system's real executable.
 
 use std::io;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -13,6 +14,9 @@ use super::cluster::{self, Cluster};
 use super::directory::{self, Locked};
 use super::error::BAD_INPUT;
 use super::{Error, Manifest, System, log, up};
+
+/// The exit code that shells give to a command that Ctrl-C has ended.
+const INTERRUPTED: u8 = 130;
 
 const TRUST: &str = "\
 Peers are trusted: there is no TLS or authentication, so whoever can connect to a server can read and change all data.
@@ -40,7 +44,7 @@ enum Command<C: Subcommand> {
         #[arg(value_name = "NODE")]
         nodes: Vec<String>,
     },
-    /// Run all servers on this machine, until Ctrl-C
+    /// Run the whole cluster on this machine, until Ctrl-C
     #[command(after_help = TRUST)]
     Up,
     /// Run one server
@@ -120,7 +124,7 @@ impl<S: System> Executable<S> {
                 log::init(cluster.name_of(node), verbose);
                 let params = cluster.params.clone();
                 let main = run_client(async { client(params, command).await });
-                Err(run_node(&cluster, node, &directory, directory.count_boot()?, main))
+                Err(run_node(&cluster, node, None, &directory, directory.count_boot()?, main))
             }),
         };
         result.unwrap_or_else(Error::report).into()
@@ -135,10 +139,9 @@ impl<S: System> Executable<S> {
             let named = names.iter().map(|name| cluster.find(name, &servers)).collect::<Result<Vec<_>, _>>()?;
             servers.retain(|server| named.contains(server));
         }
-        let directories = Vec::from_iter(servers.into_iter().map(|server| cluster.directory(server)));
-        if let Some(used) = directories.iter().find(|directory| directory.is_used()) {
-            return Err(directory::already_used(used));
-        }
+        // Once any server has run, a missing directory may have been lost, and its server must not pass for a new one.
+        cluster.servers().into_iter().try_for_each(|server| cluster.directory(server).check_never_booted())?;
+        cluster.clients().into_iter().try_for_each(|client| cluster.directory(client).read().map(drop))?;
 
         if is_new {
             directory::replace_file(path, &text).map_err(|error| {
@@ -149,10 +152,10 @@ impl<S: System> Executable<S> {
             })?;
             println!("wrote {}", path.display());
         }
-        for directory in directories {
-            let place = directory.path.clone();
-            directory.lock()?.initialise()?;
-            println!("initialised {}", place.display());
+        for server in servers {
+            let directory = cluster.directory(server).lock()?;
+            directory.initialise()?;
+            println!("initialised {}", directory.path().display());
         }
         Ok(())
     }
@@ -183,11 +186,12 @@ fn run_server<S: System>(cluster: &Cluster<S::Params>, manifest: Manifest<S>, na
     let (_, boot) = manifest.roles.into_iter().find(|(known, _)| known == role).expect("`describe` declares each role");
 
     let directory = cluster.directory(node).lock()?;
+    let listener = cluster.listen(node)?;
     let boot_record = directory.count_boot()?;
     if boot_record.disk_state() == DiskState::Lost {
         tracing::warn!(
-            "the data directory was empty and had not been initialised, so this node has lost its disk; if it has \
-             never run, remove the directory and use `init {name}`"
+            "`{}` has been empty without `init`, so this node has lost its disk",
+            directory.path().display()
         );
     }
     let params = cluster.params.clone();
@@ -196,7 +200,7 @@ fn run_server<S: System>(cluster: &Cluster<S::Params>, manifest: Manifest<S>, na
         // As in the simulator, the tasks that the function has spawned go on.
         std::future::pending().await
     };
-    Err(run_node(cluster, node, &directory, boot_record, main))
+    Err(run_node(cluster, node, Some(listener), &directory, boot_record, main))
 }
 
 /// Locks the directory of the named client, or else of the first client that is not running.
@@ -212,15 +216,16 @@ fn lock_client<P>(cluster: &Cluster<P>, name: Option<&str>) -> Result<(NodeId, L
         }
     }
     let problem = format!("all {} clients of `{}` are running", clients.len(), cluster.path.display());
-    Err(Error::bad_input(problem, "wait for one to end, or raise their number in [system] and restart the servers"))
+    Err(Error::bad_input(problem, "wait for one to end"))
 }
 
-/// Runs a client command, and returns its exit code.
+/// Runs a client command, and returns its exit code. Ctrl-C drops the command, so that it can remove temporary files.
 async fn run_client(command: impl Future<Output = Result<(), Error>>) -> u8 {
     seedbed_core::select! {
-        result = command => result.map_or_else(Error::report, |()| 0),
+        _ = tokio::signal::ctrl_c() => INTERRUPTED,
         // The log line is the error message.
-        () = real::foreign_peer() => BAD_INPUT,
+        () = real::foreign_cluster() => BAD_INPUT,
+        result = command => result.map_or_else(Error::report, |()| 0),
     }
 }
 
@@ -228,14 +233,12 @@ async fn run_client(command: impl Future<Output = Result<(), Error>>) -> u8 {
 fn run_node<P>(
     cluster: &Cluster<P>,
     this: NodeId,
+    listener: Option<TcpListener>,
     directory: &Locked,
     boot_record: BootRecord,
     main: impl Future<Output = u8> + 'static,
 ) -> Error {
     let members = cluster.members.clone();
-    let address = members[this.index()].address.clone().unwrap_or_default();
-    let config = Config { fingerprint: cluster.fingerprint, members, this, files: directory.files(), boot_record };
-    let error = real::run(config, main);
-    let problem = format!("{} cannot listen on {address}: {error}", cluster.name_of(this));
-    Error::bad_input(problem, format!("change `first_port` or [addresses] in `{}`", cluster.path.display()))
+    let files = directory.path().to_owned();
+    real::run(Config { fingerprint: cluster.fingerprint, members, this, listener, files, boot_record }, main).into()
 }

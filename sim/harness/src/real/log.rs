@@ -27,5 +27,7 @@ where
 pub(super) fn init(label: &str, is_verbose: bool) {
     let level = if is_verbose { Level::DEBUG } else { Level::INFO };
     let format = Labelled(label.to_owned());
-    tracing_subscriber::fmt().with_max_level(level).with_writer(std::io::stderr).event_format(format).init();
+    // By default, the subscriber panics if standard error is closed or full. That must not end a node.
+    let subscriber = tracing_subscriber::fmt().log_internal_errors(false);
+    subscriber.with_max_level(level).with_writer(std::io::stderr).event_format(format).init();
 }

@@ -17,12 +17,31 @@ use super::error::BAD_INPUT;
 /// A server that exits is not restarted, so that the user can watch the others cope. If it has refused its input, it
 /// has printed the error, and the whole cluster stops.
 pub(super) fn run<P>(cluster: &Cluster<P>, is_verbose: bool) -> Result<u8, Error> {
-    if !cluster.servers().into_iter().any(|server| cluster.directory(server).is_used()) {
-        let problem = format!("found no data directory for any server of `{}`", cluster.path.display());
-        return Err(Error::bad_input(problem, "if the cluster is new, run `init` first"));
-    }
+    check_servers(cluster)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     Ok(runtime.block_on(supervise(cluster, is_verbose))?)
+}
+
+/// Finds what the servers would refuse before any of them starts, so that a mistake is one error and changes nothing.
+fn check_servers<P>(cluster: &Cluster<P>) -> Result<(), Error> {
+    let mut missing = None;
+    let mut has_run = false;
+    for server in cluster.servers() {
+        match cluster.directory(server).read()? {
+            Some(record) => {
+                cluster.directory(server).lock()?;
+                has_run |= record.boots > 0;
+            }
+            None => missing = missing.or(Some(server)),
+        }
+        cluster.listen(server)?;
+    }
+    if let Some(server) = missing.filter(|_| !has_run) {
+        let problem =
+            format!("found no data directory for {} of `{}`", cluster.name_of(server), cluster.path.display());
+        return Err(Error::bad_input(problem, "if the cluster is new, run `init` first"));
+    }
+    Ok(())
 }
 
 async fn supervise<P>(cluster: &Cluster<P>, is_verbose: bool) -> io::Result<u8> {

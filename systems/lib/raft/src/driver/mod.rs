@@ -157,7 +157,11 @@ impl Raft {
     #[boxed(?Send)]
     pub async fn start(options: Options) -> Result<(Raft, Applies), StartError> {
         let first = SnapshotMeta { membership: options.members.clone(), ..SnapshotMeta::default() };
-        let Found { disk, restored, kept, state } = Disk::open(&options.dir, options.config.segment, first).await?;
+        let found = Disk::open(&options.dir, options.config.segment, first).await;
+        if let Err(StartError::DataLoss { .. }) = found {
+            tracing::error!("this server has lost a part of its Raft log, so it can never take part again");
+        }
+        let Found { disk, restored, kept, state } = found?;
         let core = starting::start(options.id, options.config.clone(), restored);
         events::restored(options.group, &core);
         for entry in core.log().entries_from(core.log().snapshot().last.index + 1) {

@@ -1,15 +1,16 @@
 //! Starting and stopping real nodes, and what they refuse.
 
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::process::Stdio;
 use std::thread::sleep;
 use std::time::Duration;
 
 use e2e::{Exit, Project, assert_has};
 use seedbed::seed::{Seed, Sequence};
 
-use super::{Cluster, build, wait_until};
+use super::{Cluster, Process, build, free_ports, wait_until};
 use crate::DST;
 
 #[test]
@@ -40,7 +41,7 @@ fn a_node_knows_only_what_its_directory_remembers() {
     expect(&cluster, "Lost 2");
 
     let cluster = Cluster::new("api_suite");
-    cluster.remove("peer-0/files");
+    cluster.remove("peer-0/*");
     expect(&cluster, "Lost 1");
 }
 
@@ -77,12 +78,17 @@ fn a_directory_serves_only_one_process_of_one_node() {
         assert_eq!(cluster.run(line).expect(Exit::BadInput).says(problem).times_said("error:"), 1);
     };
     refused("node server-0", "locked by another process");
-    refused("init", "expected a new node");
+    refused("up", "locked by another process");
+    refused("init", "expected a new cluster");
     drop(servers);
+    // A server that has lost its directory must not be made new.
+    cluster.project.shell("mv kv.data/server-2 away");
+    refused("init server-2", "expected a new cluster");
+    cluster.project.shell("mv away kv.data/server-2");
 
     let file = cluster.project.read("kv.toml");
     for (old, new, problem) in
-        [("name = \"", "name = \"other-", "found that of"), ("servers = 3", "servers = 5", "list")]
+        [("name = \"", "name = \"other-", "found that of"), ("servers = 3", "servers = 1\nspares = 2", "settings")]
     {
         cluster.project.edit("kv.toml", old, new);
         refused("node server-0", problem);
@@ -90,7 +96,7 @@ fn a_directory_serves_only_one_process_of_one_node() {
     }
     cluster.project.shell("cd kv.data; mv server-0 away; cp -r server-1 server-0");
     refused("node server-0", "found that of server-1");
-    cluster.remove("server-0/node.toml");
+    cluster.remove("server-0/seedbed-node.toml");
     refused("node server-0", "found files without");
     cluster.project.shell("cd kv.data; rm -r server-0; mv away server-0");
 
@@ -105,6 +111,7 @@ fn a_directory_serves_only_one_process_of_one_node() {
 #[ignore = "builds the real back end: .ci/run real"]
 fn a_bad_cluster_file_is_one_error_and_nothing_is_written() {
     let project = Project::new(build("kv"));
+    let valid = format!("name = 'a'\nfirst_port = {}", free_ports());
     project.dst("up").expect(Exit::BadInput).says("`init`");
     for (text, problem) in [
         ("name = ", "line 1"),
@@ -120,27 +127,55 @@ fn a_bad_cluster_file_is_one_error_and_nothing_is_written() {
         project.write("kv.toml", text);
         project.dst("init").expect(Exit::BadInput).says(problem).says("help:");
     }
-    project.write("kv.toml", "name = 'a'");
+    project.write("kv.toml", valid);
     project.dst("init server-0 server-9").expect(Exit::BadInput).says("server-9");
     project.dst("up").expect(Exit::BadInput).says("`init`");
     assert!(!project.path("kv.data").exists());
+
+    // An initialisation that was cut short can be repeated.
+    project.dst("init server-0").expect(Exit::Passed);
+    project.dst("up").expect(Exit::BadInput).says("`init`");
+    project.dst("init").expect(Exit::Passed);
 }
 
 #[test]
 #[ignore = "builds the real back end: .ci/run real"]
 fn a_peer_of_another_cluster_is_refused() {
     let cluster = Cluster::new("kv");
-    let _servers = cluster.start_all();
+    let mut servers = cluster.start_all();
     cluster.run("put colour green").expect(Exit::Passed);
 
     cluster.project.write("other.toml", cluster.project.read("kv.toml").replace("name = \"", "name = \"other-"));
-    for _ in 0..3 {
+    for _ in 0..2 {
         cluster.run("put colour red --cluster other.toml").expect(Exit::BadInput).says("another cluster");
     }
     let complaints = |server: &String| cluster.log(server).matches("another cluster").count();
     wait_until(|| cluster.servers().iter().any(|server| complaints(server) > 0));
     assert!(cluster.servers().iter().all(|server| complaints(server) <= 1));
     cluster.run("get colour").expect(Exit::Passed).prints("green");
+
+    // One wrong address is like one server that is down.
+    servers.remove(0);
+    cluster.run("init server-0 --cluster other.toml").expect(Exit::Passed);
+    let _stranger = cluster.spawn("stranger", "node server-0 --cluster other.toml");
+    wait_until(|| cluster.log("stranger").contains("listening on"));
+    for _ in 0..10 {
+        cluster.run("get colour").expect(Exit::Passed).prints("green");
+    }
+}
+
+#[test]
+#[ignore = "builds the real back end: .ci/run real"]
+fn a_node_outlives_its_log() {
+    let cluster = Cluster::new("api_suite");
+    let mut peer = Process(cluster.project.command("node peer-0").stderr(Stdio::piped()).spawn().unwrap());
+    BufReader::new(peer.0.stderr.take().unwrap()).read_line(&mut String::new()).unwrap();
+
+    // The node logs an error, to a pipe that is now closed.
+    let mut stream = TcpStream::connect(("127.0.0.1", cluster.first_port)).unwrap();
+    stream.write_all(&[0; 64]).unwrap();
+    _ = stream.read_to_end(&mut Vec::new());
+    cluster.run("boot").expect(Exit::Passed);
 }
 
 #[test]
@@ -151,7 +186,7 @@ fn malformed_bytes_close_only_their_connection() {
     cluster.run("put colour green").expect(Exit::Passed);
 
     // The greeting of the node 50, which is a client, to the node 0.
-    let record: toml::Table = cluster.project.read("kv.data/server-0/node.toml").parse().unwrap();
+    let record: toml::Table = cluster.project.read("kv.data/server-0/seedbed-node.toml").parse().unwrap();
     let fingerprint = u64::from_str_radix(record["owner"]["fingerprint"].as_str().unwrap(), 16).unwrap();
     let greeting = [*b"seedbed1", fingerprint.to_be_bytes(), [0, 50, 0, 0, 0, 0, 0, 0]].concat();
     let connect = || TcpStream::connect(("127.0.0.1", cluster.first_port)).unwrap();
@@ -183,10 +218,11 @@ fn a_server_that_has_lost_its_directory_does_not_vote() {
     let first_two = ["server-0", "server-1"].map(|server| cluster.start(server));
     cluster.run("put colour green").expect(Exit::Passed);
     drop(first_two);
-    cluster.remove("server-1");
+    cluster.remove("server-1/*");
 
     let _last_two = ["server-1", "server-2"].map(|server| cluster.start(server));
     assert_eq!(cluster.run("get colour").status.code(), Some(1));
+    assert_has(&cluster.log("server-1"), &["WARN", "ERROR"]);
     let _first = cluster.start("server-0");
     cluster.run("get colour").expect(Exit::Passed).prints("green");
 }
