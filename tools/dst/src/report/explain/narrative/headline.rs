@@ -124,6 +124,8 @@ fn describe_damage(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
     }
 
     let write_line = match describe_reply(facts, write, precision) {
+        // It is no fault to miss a write that is still in progress, unless something shows that it had taken effect.
+        Some(_) if write.ended_ns > Some(read.invoked_ns) => format!("{} took effect before its reply,", name(write)),
         Some(reply) => format!("{} was acknowledged {reply},", name(write)),
         None => format!("{} took effect without a reply,", name(write)),
     };
