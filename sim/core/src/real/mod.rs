@@ -52,7 +52,7 @@ pub struct Config {
     pub this: NodeId,
     /// The socket at the node's address, unless it is a client.
     pub listener: Option<std::net::TcpListener>,
-    /// The directory that stands for the node's disk.
+    /// The absolute path of the directory that stands for the node's disk.
     pub files: PathBuf,
     /// The record of boots, which includes this boot and is already durable.
     pub boot_record: BootRecord,

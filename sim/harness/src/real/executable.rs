@@ -239,6 +239,6 @@ fn run_node<P>(
     main: impl Future<Output = u8> + 'static,
 ) -> Error {
     let members = cluster.members.clone();
-    let files = directory.path().to_owned();
+    let files = std::path::absolute(directory.path()).expect("the directory has been opened");
     real::run(Config { fingerprint: cluster.fingerprint, members, this, listener, files, boot_record }, main).into()
 }
