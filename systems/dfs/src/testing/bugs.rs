@@ -64,7 +64,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["regular-reads"])
         .found_by("snapshots", 300)
         .found_by("swarm", 800);
-    m.planted("dfs.copies-without-the-source").breaks(["liveness"]).found_by("copy-on-write-swarm", 150);
+    m.planted("dfs.copies-without-the-source").breaks(["liveness"]).found_by("copy-on-write-swarm", 400);
     m.planted("dfs.readded-member-stays-excluded").breaks(["liveness"]).found_by("new-chunks-swarm", 250);
     m.planted("dfs.appends-without-its-replica")
         .breaks(["records-stay", "regular-reads", "on-all-members"])

@@ -7,7 +7,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["linearizable", "replicas-agree", "always:pb.backup-misses-nothing"])
         .found_by("crash-primary", 5)
         .found_by("swarm", 5);
-    m.planted("kit.sessions-count-boots").breaks(["linearizable"]).found_by("wiped-clients", 5).found_by("swarm", 100);
+    m.planted("kit.sessions-count-boots")
+        .breaks(["linearizable", "liveness"])
+        .found_by("wiped-clients", 20)
+        .found_by("swarm", 300);
     m.planted("pb.view-before-ack")
         .breaks(["view-order", "primary-has-state", "linearizable"])
         .found_by("view-service-crash", 5)

@@ -361,7 +361,7 @@ fn each_key_has_its_own_kinds_of_fault() {
         // The disks are empty, so nothing can rot.
         ("corruption", "true", &["disk"]),
         ("wipes", "true", &["wipe"]),
-        ("client_restarts", "true", &["crash"]),
+        ("client_restarts", "true", &["crash", "wipe"]),
         ("drift_ppm", "1000", &["clock"]),
         ("clock_offset", "'1s'", &["clock"]),
         ("actions", "['grow']", &["action"]),
