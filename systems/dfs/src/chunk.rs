@@ -171,8 +171,11 @@ impl Chunk {
 
     /// Adds members to a chunk that has never been complete, so that no replica of it can be stale.
     pub fn include(&mut self, servers: &[NodeId]) {
-        self.leaving.retain(|server| !servers.contains(server) || planted!("dfs.readded-member-stays-excluded"));
         self.members.extend(servers.iter().map(|server| (*server, 0)));
+        if planted!("dfs.readded-member-stays-excluded") {
+            return;
+        }
+        self.leaving.retain(|server| !servers.contains(server));
     }
 
     /// Excludes a member; `least` must remain. It may serve the chunk until its next heartbeat, or until its heartbeats

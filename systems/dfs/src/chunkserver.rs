@@ -224,7 +224,10 @@ impl ChunkServer {
             was_confirmed && is_expired && !leads,
             "dfs: a read is refused after a heartbeat's lease has expired"
         );
-        was_confirmed && !is_expired || leads || planted!("dfs.stale-replicas-served")
+        if planted!("dfs.stale-replicas-served") {
+            return true;
+        }
+        was_confirmed && !is_expired || leads
     }
 
     fn has(&self, handle: Handle, version: Version) -> bool {
@@ -318,8 +321,11 @@ impl ChunkServer {
                 let kept = listed.keys().copied().filter(|handle| !instructions.drop.contains(handle));
                 let handles: Vec<Handle> = kept.collect();
                 *self.confirmed.borrow_mut() = handles.iter().copied().collect();
-                let since = if planted!("dfs.heartbeat-lease-from-reply") { time::now() } else { sent };
-                let until = since + drift_adjusted(silence);
+                let mut from = sent;
+                if planted!("dfs.heartbeat-lease-from-reply") {
+                    from = time::now();
+                }
+                let until = from + drift_adjusted(silence);
                 self.serves_until.set(until);
                 let left = until.saturating_duration_since(time::now());
                 observe!(Confirmed { handles, left_ns: left.as_nanos() as u64 });

@@ -318,9 +318,14 @@ impl Client {
     /// Where the chunk of that number is. None if nothing was written there.
     async fn locate(&mut self, path: &str, nth: u32, deadline: Instant) -> Result<Option<Located>, Error> {
         let key = (path.to_owned(), nth);
-        let is_fresh = |until: &Instant| time::now() < *until || planted!("dfs.location-cache-never-expires");
-        if let Some((_, located)) = self.located.get(&key).filter(|(until, _)| is_fresh(until)) {
-            return Ok(Some(located.clone()));
+        if let Some((until, located)) = self.located.get(&key) {
+            let mut is_fresh = time::now() < *until;
+            if planted!("dfs.location-cache-never-expires") {
+                is_fresh = true;
+            }
+            if is_fresh {
+                return Ok(Some(located.clone()));
+            }
         }
         seedbed::sometimes!(self.located.contains_key(&key), "dfs: a cached chunk location expires");
         let until = time::now() + self.params.location_ttl.duration();

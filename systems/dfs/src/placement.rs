@@ -83,15 +83,20 @@ impl Servers {
 
     /// Whether the replicas on these servers are spread more evenly over the zones if one moves to that server.
     pub fn spreads(&self, server: NodeId, of: &[NodeId]) -> bool {
+        if planted!("dfs.placement-never-repaired") {
+            return false;
+        }
         let there = self.beside(server, of);
-        of.iter().any(|member| self.beside(*member, of) > there + 1) && !planted!("dfs.placement-never-repaired")
+        of.iter().any(|member| self.beside(*member, of) > there + 1)
     }
 
     /// The one of these servers whose replica is best deleted: the fullest in a zone with the most replicas.
     pub fn surplus(&self, of: &[NodeId]) -> Option<NodeId> {
         let used = |server: &NodeId| self.0.get(server).map_or(0, |server| server.used);
-        let beside = |server: &NodeId| if planted!("dfs.surplus-ignores-zones") { 0 } else { self.beside(*server, of) };
-        of.iter().copied().max_by_key(|server| (beside(server), used(server), *server))
+        if planted!("dfs.surplus-ignores-zones") {
+            return of.iter().copied().max_by_key(|server| (used(server), *server));
+        }
+        of.iter().copied().max_by_key(|server| (self.beside(*server, of), used(server), *server))
     }
 }
 

@@ -65,7 +65,10 @@ impl ChunkServer {
         }
         let Some(data) = self.pushed(id) else { return Reply::NoData };
         // The master may have had the replica deleted since it granted the lease. Then its length is unknown.
-        let len = self.store.len_of(handle).or(planted!("dfs.appends-without-its-replica").then_some(0));
+        let mut len = self.store.len_of(handle);
+        if len.is_none() && planted!("dfs.appends-without-its-replica") {
+            len = Some(0);
+        }
         sometimes!(len.is_none(), "dfs: a primary has lost its replica");
         let Some(len) = len else { return Reply::Failed };
         let (offset, content, reply) = match offset {
@@ -85,13 +88,19 @@ impl ChunkServer {
         primary.serial += 1;
         let serial = primary.serial;
         let apply = Request::Apply { handle, version, serial, offset, content };
-        if let Err(missing) = self.call_members(&primary.members, |_| apply.clone()).await
-            && !planted!("dfs.acked-without-a-member")
-        {
+        let mut missing = self.call_members(&primary.members, |_| apply.clone()).await.err();
+        if planted!("dfs.acked-without-a-member") {
+            missing = None;
+        }
+        if let Some(missing) = missing {
             self.give_up(handle, &mut primary, missing).await;
             return Reply::Failed;
         }
-        if self.end_of(handle) <= time::now() && !planted!("dfs.writes-after-its-lease") {
+        let mut has_expired = self.end_of(handle) <= time::now();
+        if has_expired && planted!("dfs.writes-after-its-lease") {
+            has_expired = false;
+        }
+        if has_expired {
             reachable!("dfs: a lease ends during a write");
             return Reply::Failed;
         }
@@ -110,9 +119,15 @@ impl ChunkServer {
         let sent = time::now();
         let lease = drift_adjusted(self.params.policy().lease);
         let until = self.end_of(handle);
-        let leads = primary.version > 0 && (sent < until || planted!("dfs.writes-after-its-lease"));
+        let mut leads = primary.version > 0 && sent < until;
+        if planted!("dfs.writes-after-its-lease") {
+            leads = primary.version > 0;
+        }
         sometimes!(primary.version > 0 && !leads, "dfs: a primary finds its lease expired");
-        if leads && (sent + lease / 2 < until || planted!("dfs.writes-after-its-lease")) {
+        if leads && sent + lease / 2 < until {
+            return Ok(());
+        }
+        if leads && planted!("dfs.writes-after-its-lease") {
             return Ok(());
         }
         let claim = Command::Claim { handle, by: (self.me, self.incarnation), has: primary.version };

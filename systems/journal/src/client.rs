@@ -48,7 +48,10 @@ impl Client {
     /// was refused: the network may have duplicated a request, and the journal may have kept the other copy.
     pub async fn append(&self, record: &Record, within: Duration) -> Result<u64, OpError> {
         let call = Call::Append(record.clone());
-        let mut outcome = if planted!("journal.refused-is-failed") { OpError::Failed } else { OpError::Unknown };
+        let mut outcome = OpError::Unknown;
+        if planted!("journal.refused-is-failed") {
+            outcome = OpError::Failed;
+        }
         let index = self.backoff.retry(time::now() + within, PAUSE, async |attempt| match ask(attempt, &call).await {
             Some(Answer::Appended(index)) => ControlFlow::Break(Ok(index)),
             Some(Answer::TooLarge) => ControlFlow::Break(Err(OpError::Failed)),

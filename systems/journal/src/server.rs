@@ -149,7 +149,11 @@ impl Server {
                     observe!(Appended { index, record: id });
                     index
                 }
-                Err(StorageError::TooLarge { .. }) if !planted!("journal.large-record-closes") => {
+                Err(error @ StorageError::TooLarge { .. }) if planted!("journal.large-record-closes") => {
+                    self.give_up(&open, &error);
+                    return Some(Answer::Refused);
+                }
+                Err(StorageError::TooLarge { .. }) => {
                     sometimes!(true, "journal: a record is too large");
                     return Some(Answer::TooLarge);
                 }
@@ -174,7 +178,11 @@ impl Server {
     fn compact_if_due(self: &Rc<Self>, open: &Rc<Open>) {
         // A record may be acknowledged after a later batch has failed. Nothing would stop that compaction before the
         // next recovery.
-        if !self.is_present(open) && !planted!("journal.compact-after-failure") {
+        let mut may_compact = self.is_present(open);
+        if !may_compact && planted!("journal.compact-after-failure") {
+            may_compact = true;
+        }
+        if !may_compact {
             return;
         }
         let last = open.state.borrow().last();
@@ -203,12 +211,11 @@ impl Server {
             (state.last(), state.encode())
         };
         observe!(Snapshotting { index });
-        let before = if planted!("journal.delete-before-snapshot") {
+        let mut before = open.store.newest().unwrap_or(0);
+        if planted!("journal.delete-before-snapshot") {
             let _ = open.store.wal().truncate_prefix(index + 1).await;
-            index
-        } else {
-            open.store.newest().unwrap_or(0)
-        };
+            before = index;
+        }
         match open.save(index, &bytes).await {
             Ok(()) => {
                 observe!(Snapshotted { index });

@@ -205,7 +205,10 @@ impl StateMachine for Store {
             Command::Delete(key) => {
                 let removed = self.map.remove(&key);
                 if let Some(value) = &removed {
-                    self.bytes -= key.len() + value.len() + if planted!("kv.delete-keeps-overhead") { 0 } else { PAIR };
+                    self.bytes -= key.len() + value.len() + PAIR;
+                    if planted!("kv.delete-keeps-overhead") {
+                        self.bytes += PAIR;
+                    }
                     self.hash ^= hash(&key, value);
                     self.check_size("deleting", &key);
                 }

@@ -35,7 +35,10 @@ pub async fn acquire(
     let asked = time::now();
     let granted = client.execute(Command::Acquire(name.to_owned(), lease), asked + within).await?;
     let Some(token) = granted else { return Ok(None) };
-    let from = if planted!("lock.lease-from-reply") { time::now() } else { asked };
+    let mut from = asked;
+    if planted!("lock.lease-from-reply") {
+        from = time::now();
+    }
     let until = from + lease.mul_f64((1.0 - CLOCK_DRIFT) / (1.0 + CLOCK_DRIFT));
     let left = until.duration_since(time::now());
     if left.is_zero() {

@@ -41,10 +41,10 @@ impl StateMachine for Table {
         match command {
             Command::Acquire(name, _) if self.0.contains_key(&name) => None,
             Command::Acquire(name, lease) => {
-                let token = match planted!("lock.tokens-reused") {
-                    true => self.0.values().map(|(token, _)| *token).max().unwrap_or(0) + 1,
-                    false => at.index,
-                };
+                let mut token = at.index;
+                if planted!("lock.tokens-reused") {
+                    token = self.0.values().map(|(token, _)| *token).max().unwrap_or(0) + 1;
+                }
                 self.0.insert(name, (token, at.now + lease));
                 Some(token)
             }
@@ -53,7 +53,11 @@ impl StateMachine for Table {
                     self.query(&name).is_some_and(|held| held != token),
                     "lock: a release arrives after the next grant"
                 );
-                if self.query(&name) == Some(token) || planted!("lock.anyone-releases") {
+                let mut may_release = self.query(&name) == Some(token);
+                if planted!("lock.anyone-releases") {
+                    may_release = true;
+                }
+                if may_release {
                     self.0.remove(&name);
                 }
                 None

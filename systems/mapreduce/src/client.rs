@@ -107,8 +107,10 @@ impl Client {
             output: submission.output.to_owned(),
             finished,
         };
-        let reply = self.scheduler.execute(Command::Submit(spec), deadline).await;
-        let reply = if planted!("mapreduce.unknown-is-failed") { reply.map_err(|_| OpError::Failed) } else { reply };
+        let mut reply = self.scheduler.execute(Command::Submit(spec), deadline).await;
+        if reply.is_err() && planted!("mapreduce.unknown-is-failed") {
+            reply = Err(OpError::Failed);
+        }
         match reply.map_err(Error::from)? {
             Reply::Submitted(job) => Ok(job),
             Reply::Taken => Err(Error::from(NameError::Exists).into()),

@@ -80,7 +80,11 @@ async fn clean_up(client: &mut Client, replica: &Replica<Scheduler>) {
     let files = temp_files(client, TIMEOUT).await;
     sometimes!(files.is_err(), "mapreduce: the listing of temporary files times out");
     for (job, file) in files.unwrap_or_default() {
-        if replica.peek(|state| state.state().is_finished(job)) && !planted!("mapreduce.late-files-stay") {
+        let is_late = replica.peek(|state| state.state().is_finished(job));
+        if is_late && planted!("mapreduce.late-files-stay") {
+            continue;
+        }
+        if is_late {
             reachable!("mapreduce: the file of a late attempt is removed");
             let _ = client.delete(&file, TIMEOUT).await;
         }

@@ -19,7 +19,10 @@ pub(super) async fn lines(
     // Whether a line begins with the split, the byte before it says.
     let from = begin.saturating_sub(1);
     let mut bytes = client.read(&split.file, from, (end - from) as usize, within).await?.to_vec();
-    while !bytes.ends_with(b"\n") && from + (bytes.len() as u64) < split.len && !planted!("mapreduce.records-cut") {
+    while !bytes.ends_with(b"\n") && from + (bytes.len() as u64) < split.len {
+        if planted!("mapreduce.records-cut") {
+            break;
+        }
         let at = from + bytes.len() as u64;
         let more = client.read(&split.file, at, (split.len - at).min(chunk / 4) as usize, within).await?;
         let until = more.iter().position(|byte| *byte == b'\n').map_or(more.len(), |at| at + 1);

@@ -34,14 +34,18 @@ pub(super) async fn write(attempt: Attempt, mapped: &Mapped) -> Result<(), Stora
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
     let path = path_of(attempt);
     // There is one temporary file, so the next output replaces what a crash leaves.
-    let draft =
-        if planted!("mapreduce.temp-files-leak") { path.replace('/', "/draft-") } else { format!("{DIR}/draft") };
+    let mut draft = format!("{DIR}/draft");
+    if planted!("mapreduce.temp-files-leak") {
+        draft = path.replace('/', "/draft-");
+    }
     let file = File::create(&draft).await.context("create", &draft)?;
     file.write_all_at(&bytes, 0).await.context("write", &draft)?;
-    match planted!("mapreduce.outputs-not-synced") {
-        true => fs::rename(&draft, &path).await.context("rename", &draft)?,
-        false => replace(&file, &draft, &path).await?,
+    if planted!("mapreduce.outputs-not-synced") {
+        fs::rename(&draft, &path).await.context("rename", &draft)?;
+        note(Written { job: attempt.task.job, path, len: bytes.len() as u64 });
+        return Ok(());
     }
+    replace(&file, &draft, &path).await?;
     note(Written { job: attempt.task.job, path, len: bytes.len() as u64 });
     Ok(())
 }
@@ -50,7 +54,11 @@ pub(super) async fn write(attempt: Attempt, mapped: &Mapped) -> Result<(), Stora
 pub(super) async fn read(attempt: Attempt, part: u32) -> Option<Vec<Pair>> {
     let bytes = fs::read(path_of(attempt)).await.ok()?;
     let (content, sum) = bytes.split_at_checked(bytes.len().checked_sub(4)?)?;
-    if crc32c::crc32c(content).to_le_bytes() != sum && !planted!("mapreduce.damaged-outputs-used") {
+    let mut is_intact = crc32c::crc32c(content).to_le_bytes() == sum;
+    if !is_intact && planted!("mapreduce.damaged-outputs-used") {
+        is_intact = true;
+    }
+    if !is_intact {
         return None;
     }
     let mut parts: Vec<Vec<Pair>> = codec::decode(content).ok()?;

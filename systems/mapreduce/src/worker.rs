@@ -243,7 +243,10 @@ impl Worker {
                 }
             }
         }
-        if is_whole || planted!("mapreduce.missing-outputs-left-out") { Ok(pairs) } else { Err(Failed(None)) }
+        if planted!("mapreduce.missing-outputs-left-out") {
+            return Ok(pairs);
+        }
+        if is_whole { Ok(pairs) } else { Err(Failed(None)) }
     }
 
     /// Reports a worker as slow once a fetch from it is overdue. Completes only if the scheduler blacklists it.

@@ -123,7 +123,10 @@ impl Server {
     /// Whether the present view has a backup with the state.
     fn backup_is_ready(&self) -> bool {
         let view = self.view.get();
-        view.backup.is_some() && (self.transferred.get() == view.number || planted!("pb.ready-before-transfer"))
+        if planted!("pb.ready-before-transfer") {
+            return view.backup.is_some();
+        }
+        view.backup.is_some() && self.transferred.get() == view.number
     }
 
     fn adopt(self: &Rc<Self>, view: View) {
@@ -147,14 +150,17 @@ impl Server {
 
     /// Transfers the state to the view's backup, and blocks operations meanwhile.
     async fn transfer(self: Rc<Self>, view: View) {
-        let op_lock = match planted!("pb.transfer-beside-operations") {
-            true => None,
-            false => Some(self.op_lock.lock().await),
-        };
+        if planted!("pb.transfer-beside-operations") {
+            return self.send_until_transferred(view).await;
+        }
+        let _op_lock = self.op_lock.lock().await;
+        self.send_until_transferred(view).await;
+    }
+
+    async fn send_until_transferred(&self, view: View) {
         while self.view.get() == view && self.transferred.get() < view.number {
             self.send_state(view).await;
         }
-        drop(op_lock);
     }
 
     /// Makes one attempt to send the whole state to the view's backup.
@@ -192,15 +198,18 @@ impl Server {
         {
             return responder.send(&Answer::Done(self.store.borrow().peek(key)));
         }
-        let op_lock = match planted!("pb.operations-side-by-side") {
-            true => None,
-            false => Some(self.op_lock.lock().await),
-        };
-        let answer = self.run(&request).await;
-        drop(op_lock);
+        let answer = self.run_exclusively(&request).await;
         if let Some(answer) = answer {
             responder.send(&answer);
         }
+    }
+
+    async fn run_exclusively(&self, request: &Request) -> Option<Answer> {
+        if planted!("pb.operations-side-by-side") {
+            return self.run(request).await;
+        }
+        let _op_lock = self.op_lock.lock().await;
+        self.run(request).await
     }
 
     /// Executes a request once the backup has confirmed it. `None` for an outdated request of a session that has moved
@@ -208,7 +217,10 @@ impl Server {
     async fn run(&self, request: &Request) -> Option<Answer> {
         loop {
             let view = self.view.get();
-            let serves = view.is_primary(self.me) || view.is_backup(self.me) && planted!("pb.backup-serves");
+            let mut serves = view.is_primary(self.me);
+            if view.is_backup(self.me) && planted!("pb.backup-serves") {
+                serves = true;
+            }
             if !serves || !self.initialised.get() {
                 return Some(Answer::NotPrimary);
             }
@@ -229,14 +241,12 @@ impl Server {
             }
             let confirmed = match view.backup.filter(|_| view.is_primary(self.me)) {
                 None => true,
+                Some(_) if self.transferred.get() < view.number && planted!("pb.transfer-beside-operations") => true,
                 Some(_) if self.transferred.get() < view.number => {
-                    if !planted!("pb.transfer-beside-operations") {
-                        // The view began while this operation held the lock, and the transfer waits for the lock.
-                        sometimes!(true, "pb: an operation transfers the state to a new backup");
-                        self.send_state(view).await;
-                        continue;
-                    }
-                    true
+                    // The view began while this operation held the lock, and the transfer waits for the lock.
+                    sometimes!(true, "pb: an operation transfers the state to a new backup");
+                    self.send_state(view).await;
+                    continue;
                 }
                 Some(backup) => self.forward(view, backup, request).await,
             };

@@ -28,7 +28,10 @@ pub struct Server {
 impl Server {
     /// Whether both are the same incarnation of the same server.
     pub fn is(self, other: Server) -> bool {
-        self.node == other.node && (self.incarnation == other.incarnation || planted!("pb.empty-keeps-role"))
+        if planted!("pb.empty-keeps-role") {
+            return self.node == other.node;
+        }
+        self.node == other.node && self.incarnation == other.incarnation
     }
 }
 
@@ -109,7 +112,10 @@ pub struct Core {
 impl Core {
     /// Starts from the durable state.
     pub fn new(Decision { view, acked, ready, last_incarnation }: Decision, now: Duration) -> Core {
-        let started_at = if planted!("pb.downtime-is-silence") { Duration::ZERO } else { now };
+        let mut started_at = now;
+        if planted!("pb.downtime-is-silence") {
+            started_at = Duration::ZERO;
+        }
         Core { view, acked, ready, last_incarnation, registered: Map::new(), liveness: Map::new(), started_at }
     }
 
@@ -143,7 +149,10 @@ impl Core {
             return false;
         }
         if server.incarnation > liveness.incarnation {
-            let last_seen = liveness.last_seen.filter(|_| planted!("pb.empty-keeps-role"));
+            let mut last_seen = None;
+            if planted!("pb.empty-keeps-role") {
+                last_seen = liveness.last_seen;
+            }
             *liveness = Liveness { incarnation: server.incarnation, last_seen };
         }
         liveness.last_seen = liveness.last_seen.max(alive);
@@ -167,8 +176,12 @@ impl Core {
     /// Whether the server is considered failed: it was silent for too long, or a later incarnation has started.
     fn has_failed(&self, server: Server, now: Duration) -> bool {
         // After a start of the view service, the first ping of a node may be a delayed one of an earlier incarnation.
-        let counts =
-            |liveness: &&Liveness| liveness.incarnation >= server.incarnation || planted!("pb.old-ping-deposes");
+        let counts = |liveness: &&Liveness| {
+            if planted!("pb.old-ping-deposes") {
+                return true;
+            }
+            liveness.incarnation >= server.incarnation
+        };
         match self.liveness.get(&server.node).filter(counts) {
             Some(liveness) if !server.is(Server { node: server.node, incarnation: liveness.incarnation }) => true,
             liveness => {
@@ -209,7 +222,11 @@ impl Core {
             }
             return;
         };
-        if number > 0 && !self.acked && !planted!("pb.view-before-ack") {
+        let mut awaits_ack = number > 0 && !self.acked;
+        if planted!("pb.view-before-ack") {
+            awaits_ack = false;
+        }
+        if awaits_ack {
             sometimes!(self.has_failed(current, now), "pb: a silent primary has not acknowledged its view");
             return;
         }

@@ -85,7 +85,11 @@ async fn save_and_announce(before: Decision, now: Decision, acknowledged: bool) 
     if is_new {
         observe!(Proposed::new(&now.view));
     }
-    save(&Decision { ready: now.ready && !planted!("pb.ready-not-saved"), ..now }).await?;
+    let mut durable = now;
+    if planted!("pb.ready-not-saved") {
+        durable.ready = false;
+    }
+    save(&durable).await?;
     event::note(Announced);
     if is_new && acknowledged {
         // The same ping acknowledged the previous view and caused the next one.
@@ -113,7 +117,10 @@ fn clock() -> Duration {
 async fn load() -> Result<Decision, StorageError> {
     // On a file system that a failed commit has made read-only, the syncs may succeed without writing anything.
     // Then this open fails.
-    let options = fs::OpenOptions::new().read(true).write(!planted!("pb.trusts-read-only"));
+    let mut options = fs::OpenOptions::new().read(true).write(true);
+    if planted!("pb.trusts-read-only") {
+        options = options.write(false);
+    }
     let file = match options.open(FILE).await {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Decision::default()),
         file => file.context("open", FILE)?,

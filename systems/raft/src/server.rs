@@ -174,8 +174,11 @@ async fn serve(raft: Raft, mut applies: Applies, server: &mut Server<LogService>
 impl Host {
     async fn apply(self: &Rc<Self>, apply: Apply) -> Result<(), StorageError> {
         let (index, term) = match apply {
-            Apply::Snapshot { index, state, .. } => {
-                let loaded = match state.filter(|_| !planted!("raft.snapshot-state-ignored")) {
+            Apply::Snapshot { index, mut state, .. } => {
+                if planted!("raft.snapshot-state-ignored") {
+                    state = None;
+                }
+                let loaded = match state {
                     None => State::default(),
                     Some(mut snapshot) => {
                         let state = snapshot.get().await?;
@@ -219,7 +222,10 @@ impl Host {
         let every = self.params.snapshot_every;
         let under_way = self.compacting.get() > self.raft.snapshot_index();
         if term.is_some() && every > 0 && index.is_multiple_of(every) && !under_way {
-            let last = if planted!("raft.snapshot-index-off-by-one") { index - 1 } else { index };
+            let mut last = index;
+            if planted!("raft.snapshot-index-off-by-one") {
+                last = index - 1;
+            }
             self.compacting.set(last);
             let state = self.state.borrow().clone();
             task::spawn(self.clone().make_snapshot(last, state));

@@ -49,7 +49,10 @@ impl Admission {
     }
 
     fn sheds_load(&self) -> bool {
-        self.params.load_shedding && !planted!("ring.admits-everything")
+        if planted!("ring.admits-everything") {
+            return false;
+        }
+        self.params.load_shedding
     }
 
     /// Decides whether a request that has just arrived gets a task, which must begin with [`Admission::admit`].

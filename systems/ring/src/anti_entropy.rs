@@ -44,9 +44,10 @@ impl Node {
                         let mut mine = self.store.within(span, usize::MAX);
                         mine.retain(|key, versions| theirs.get(key) != Some(versions));
                         differing += mine.keys().filter(|key| !theirs.contains_key(*key)).count();
-                        if !planted!("ring.anti-entropy-only-pulls") {
-                            self.send_entries(other, mine).await?;
+                        if planted!("ring.anti-entropy-only-pulls") {
+                            continue;
                         }
+                        self.send_entries(other, mine).await?;
                     }
                 }
             }

@@ -172,12 +172,10 @@ impl Client {
                     if !matches!(reply, Some(Reply::Written(..))) {
                         self.silent.insert(node, time::now() + AVOIDED);
                     }
-                    let is_done = planted!("ring.unknown-reported-as-done");
-                    return ControlFlow::Break(if is_done {
-                        Ok(value.into_iter().collect())
-                    } else {
-                        Err(OpError::Unknown)
-                    });
+                    if planted!("ring.unknown-reported-as-done") {
+                        return ControlFlow::Break(Ok(value.into_iter().collect()));
+                    }
+                    return ControlFlow::Break(Err(OpError::Unknown));
                 }
             }
             ControlFlow::Continue(())

@@ -39,7 +39,10 @@ impl Node {
         let rings = self.view.rings();
         let partition = rings.layout.partition_of(key);
         let [now, next] = rings.owners(partition);
-        let is_joint = !self.params.sloppy && !planted!("ring.reads-skip-next-owners");
+        let mut is_joint = !self.params.sloppy;
+        if planted!("ring.reads-skip-next-owners") {
+            is_joint = false;
+        }
         let (owners, next) = if is_joint { (rings.writers(partition), next) } else { (now.to_vec(), now) };
         let own = self.store.get(key);
         let mut found: Map<NodeId, Versions> = Map::new();
@@ -65,7 +68,10 @@ impl Node {
             let Some(Reply::Versions(versions)) = reply else { return };
             all.merge(&versions, self.params.conflicts);
             found.insert(owner, versions);
-            let needs_all = confirm_absence && all.is_empty() || planted!("ring.reads-wait-for-all");
+            if planted!("ring.reads-wait-for-all") {
+                return;
+            }
+            let needs_all = confirm_absence && all.is_empty();
             if has_quorum(&found) && !needs_all {
                 reply_once(&found, &all);
             }
@@ -153,7 +159,10 @@ impl Node {
             respond(responder, &Reply::Written(versions.clone(), is_done));
         };
         let on_stored = |stored: &[NodeId]| {
-            if has_quorum(stored) && !planted!("ring.writes-wait-for-all") {
+            if planted!("ring.writes-wait-for-all") {
+                return;
+            }
+            if has_quorum(stored) {
                 reply_once(true);
             }
         };
@@ -183,7 +192,11 @@ impl Node {
         };
         self.ask_each(&self.reachable(owners), &merge, on_reply).await;
         let lacks = owners.iter().filter(|owner| !stored.contains(owner)).count();
-        if self.params.sloppy || planted!("ring.strict-quorum-counts-fallbacks") {
+        let mut uses_fallbacks = self.params.sloppy;
+        if planted!("ring.strict-quorum-counts-fallbacks") {
+            uses_fallbacks = true;
+        }
+        if uses_fallbacks {
             let mut others = others.into_iter().filter(|other| *other != self.me && !owners.contains(other));
             for _ in 0..lacks {
                 for other in others.by_ref().filter(|other| self.view.members().is_alive(*other)) {

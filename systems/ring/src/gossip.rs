@@ -82,7 +82,11 @@ impl Node {
     fn declare_dead(&self, suspects: &mut Map<NodeId, (Member, Instant)>) {
         for (node, member) in self.view.members().iter().filter(|(_, member)| member.health == Health::Suspect) {
             let (suspected, since) = suspects.entry(node).or_insert((member, time::now()));
-            if *suspected != member && !planted!("ring.old-suspicion-counts") {
+            let mut is_new_suspicion = *suspected != member;
+            if planted!("ring.old-suspicion-counts") {
+                is_new_suspicion = false;
+            }
+            if is_new_suspicion {
                 reachable!("ring: a node is suspected again in a later incarnation");
                 *suspected = member;
                 *since = time::now();
@@ -113,7 +117,10 @@ impl Node {
     /// Supersedes this node's own entry if that calls it suspect or dead, and says whether it has done so.
     fn refute(&self) -> bool {
         let Some(own) = self.view.members().get(self.me) else { return false };
-        let refutes = own.health != Health::Alive && !planted!("ring.suspicion-never-refuted");
+        if planted!("ring.suspicion-never-refuted") {
+            return false;
+        }
+        let refutes = own.health != Health::Alive;
         if refutes {
             observe!(Refuted { incarnation: own.incarnation + 1 });
             self.view.change(|all| all.update(self.me, own.superseded(own.status)));

@@ -42,7 +42,9 @@ impl Node {
                     have_it &= self.send_entries(owner, entries.clone()).await.is_some();
                 }
                 sometimes!(!have_it, "ring: a hint is kept because an owner is silent");
-                have_it |= planted!("ring.hint-dropped");
+                if planted!("ring.hint-dropped") {
+                    have_it = true;
+                }
                 // More hints for the same owners may arrive meanwhile.
                 if buggify!("ring.keeps-hints-longer") {
                     time::sleep(self.params.attempt()).await;

@@ -112,7 +112,10 @@ impl HashRing {
         let count = self.layout.replicas.min(self.nodes);
         let zone = |node| self.layout.zone(node);
         let left = self.layout.partitions - partition;
-        let mut reserved = if planted!("ring.load-bound-exceeded") { 0 } else { loads.reserved(left, count) };
+        let mut reserved = loads.reserved(left, count);
+        if planted!("ring.load-bound-exceeded") {
+            reserved = 0;
+        }
         // Those that are in the zone of another owner come only if there are no others.
         let mut owners = Vec::with_capacity(count);
         let mut passed = Vec::new();
@@ -120,7 +123,11 @@ impl HashRing {
             if owners.len() == count || owners.len() + passed.len() == self.nodes {
                 break;
             }
-            if (owners.contains(&node) || passed.contains(&node)) && !planted!("ring.virtual-nodes-counted") {
+            let mut is_repeated = owners.contains(&node) || passed.contains(&node);
+            if is_repeated && planted!("ring.virtual-nodes-counted") {
+                is_repeated = false;
+            }
+            if is_repeated {
                 continue;
             }
             let is_zone_taken = self.layout.zones > 1 && owners.iter().any(|owner| zone(*owner) == zone(node));

@@ -134,8 +134,10 @@ impl Node {
         let mut partitions = 0;
         for partition in 0..self.params.partitions {
             let [now, next] = rings.owners(partition);
-            let is_due = changing == self.me || !planted!("ring.only-the-changing-node-transfers");
-            if now.contains(&self.me) && now != next && is_due {
+            if changing != self.me && planted!("ring.only-the-changing-node-transfers") {
+                continue;
+            }
+            if now.contains(&self.me) && now != next {
                 partitions += 1;
                 for other in next.iter().filter(|other| **other != self.me) {
                     by_node.entry(*other).or_default().push(partition);

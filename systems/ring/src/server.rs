@@ -114,7 +114,12 @@ impl Node {
     /// Replies if this node has the sender's view, before the request and after it.
     async fn reply_in_view(&self, theirs: &Members, from: NodeId, request: &Request) -> Option<Reply> {
         self.merge_members(theirs).await?;
-        let is_in_view = || self.view.members().has_view_of(theirs) || planted!("ring.old-views-accepted");
+        let is_in_view = || {
+            if planted!("ring.old-views-accepted") {
+                return true;
+            }
+            self.view.members().has_view_of(theirs)
+        };
         if is_in_view() {
             let reply = monitor::answer(self, from, request).await;
             if is_in_view() {

@@ -203,15 +203,20 @@ impl Store {
     /// Errors of the disk. The write may be there after the next start.
     pub async fn write(&self, key: &str, id: RequestId, write: &Write) -> Result<Option<Versions>, StorageError> {
         let _changing = self.changing.lock().await;
-        let is_new = matches!(self.contents.borrow().served.seen(id), Seen::New);
-        if !is_new && !planted!("ring.executes-again") {
+        let mut is_new = matches!(self.contents.borrow().served.seen(id), Seen::New);
+        if planted!("ring.executes-again") {
+            is_new = true;
+        }
+        if !is_new {
             return Ok(None);
         }
         let place = place(key);
         let mut copy = self.contents.borrow().copies.get(&place).cloned().unwrap_or_default();
-        let actor = *copy.actor.get_or_insert_with(|| match planted!("ring.dots-reused") {
-            true => seedbed::node::this().index() as u64,
-            false => rand::between(1, u64::MAX),
+        let actor = *copy.actor.get_or_insert_with(|| {
+            if planted!("ring.dots-reused") {
+                return seedbed::node::this().index() as u64;
+            }
+            rand::between(1, u64::MAX)
         });
         let at = SystemTime::now().as_nanos() as u64;
         copy.versions.write(actor, write, at, self.conflicts);
@@ -243,23 +248,26 @@ impl Store {
     /// Errors of the disk. Some of it may be there after the next start.
     pub async fn merge(&self, entries: &Entries) -> Result<(), StorageError> {
         let _changing = self.changing.lock().await;
-        let replaces = planted!("ring.repair-replaces");
         let mut records = Vec::new();
         for (key, theirs) in entries {
             let place = place(key);
             let copy = self.contents.borrow().copies.get(&place).cloned().unwrap_or_default();
-            let mut versions = copy.versions.clone();
-            if replaces {
-                versions = theirs.clone();
-            } else {
-                versions.merge(theirs, self.conflicts);
-            }
+            let versions = self.merged(&copy.versions, theirs);
             monitor::versions::merged(key, &[&copy.versions, theirs], &versions, self.conflicts);
             if versions != copy.versions {
                 records.push(Record::Set(place, Copy { versions, ..copy }, None));
             }
         }
         self.log(records).await
+    }
+
+    fn merged(&self, mine: &Versions, theirs: &Versions) -> Versions {
+        if planted!("ring.repair-replaces") {
+            return theirs.clone();
+        }
+        let mut versions = mine.clone();
+        versions.merge(theirs, self.conflicts);
+        versions
     }
 
     /// Removes those of these keys whose versions are still the given ones, if that `is_due` after all changes that

@@ -114,9 +114,9 @@ impl Versions {
     /// Adds a write, at this time by the clock of the node.
     pub fn write(&mut self, actor: Actor, write: &Write, at: u64, conflicts: Conflicts) {
         let Write { context, value } = write;
-        let replaces_all = planted!("ring.write-replaces-all");
         match conflicts {
-            Conflicts::Siblings => self.siblings.retain(|dot, _| !context.has(*dot) && !replaces_all),
+            Conflicts::Siblings if planted!("ring.write-replaces-all") => self.siblings.clear(),
+            Conflicts::Siblings => self.siblings.retain(|dot, _| !context.has(*dot)),
             Conflicts::LastWriterWins => {}
         }
         self.seen.merge(context);

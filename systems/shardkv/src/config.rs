@@ -73,7 +73,10 @@ impl Config {
     /// The configuration after this one, in which these groups own the shards, balanced by number.
     pub fn rebalanced(&self, cause: Cause, groups: Map<Gid, u32>) -> Config {
         let owners = balance(&self.owners, &groups);
-        let pinned = if planted!("shardkv.pins-outlive-join") { self.pinned.clone() } else { Set::new() };
+        let mut pinned = Set::new();
+        if planted!("shardkv.pins-outlive-join") {
+            pinned.clone_from(&self.pinned);
+        }
         Config { number: self.number + 1, cause, groups, owners, pinned }
     }
 
@@ -98,7 +101,7 @@ pub fn share(shards: usize, weight: u32, total: u64) -> (usize, bool) {
 /// Gives each shard to one of the groups, such that each group owns its share by weight, rounded up or down, and as few
 /// shards as possible change their owner. Depends on nothing but its arguments.
 fn balance(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> Vec<Option<Gid>> {
-    let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
+    let mut total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
     if total == 0 {
         return vec![None; owners.len()];
     }
@@ -112,9 +115,12 @@ fn balance(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> Vec<Option<Gid>> {
     // moves then.
     let mut quota: Map<Gid, usize> = Map::new();
     let mut may_own_more: Vec<(bool, std::cmp::Reverse<u64>, Gid)> = Vec::new();
-    let equal = planted!("shardkv.weights-ignored").then_some((1, groups.len() as u64));
-    for (&gid, &weight) in groups {
-        let (weight, total) = equal.unwrap_or((weight, total));
+    for (&gid, weight) in groups {
+        let mut weight = *weight;
+        if planted!("shardkv.weights-ignored") {
+            weight = 1;
+            total = groups.len() as u64;
+        }
         let (least, is_rounded) = share(owners.len(), weight, total);
         quota.insert(gid, least);
         if is_rounded {

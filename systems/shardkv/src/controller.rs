@@ -157,7 +157,11 @@ impl Controller {
     /// The configuration that a change makes of the latest.
     fn change(&self, change: Change, after: Option<u64>) -> Result<Config, Refusal> {
         let latest = self.latest();
-        if after.is_some_and(|after| after != latest.number) && !planted!("shardkv.lost-update") {
+        let mut is_overtaken = after.is_some_and(|after| after != latest.number);
+        if planted!("shardkv.lost-update") {
+            is_overtaken = false;
+        }
+        if is_overtaken {
             reachable!("shardkv: an operator's change is overtaken");
             return Err(Refusal::Overtaken(latest.number));
         }

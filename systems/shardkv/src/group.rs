@@ -130,17 +130,16 @@ enum Held {
 
 /// Writes the shards into a snapshot.
 fn save<S: Serializer>(held: &Map<ShardId, Held>, to: S) -> Result<S::Ok, S::Error> {
-    let is_arriving = |held: &Held| matches!(held, Held::Arriving(..));
-    if !held.values().any(is_arriving) || !planted!("shardkv.snapshot-without-migration") {
-        return held.serialize(to);
-    }
-    let mut wrong = held.clone();
-    for held in wrong.values_mut() {
-        if let Held::Arriving(contents, _) = held {
-            *held = Held::Serving(contents.clone());
+    if held.values().any(|held| matches!(held, Held::Arriving(..))) && planted!("shardkv.snapshot-without-migration") {
+        let mut wrong = held.clone();
+        for held in wrong.values_mut() {
+            if let Held::Arriving(contents, _) = held {
+                *held = Held::Serving(contents.clone());
+            }
         }
+        return wrong.serialize(to);
     }
-    wrong.serialize(to)
+    held.serialize(to)
 }
 
 /// The state of a group.
@@ -218,11 +217,13 @@ impl Group {
     /// The shard, if it is served.
     fn serving(&mut self, shard: ShardId) -> Result<&mut Shard, NotServed> {
         match self.not_served(shard) {
-            Some(not_served) if !planted!("shardkv.ownership-checked-when-proposed") => Err(not_served),
-            _ => match self.held.get_mut(&shard) {
-                Some(Held::Serving(shard) | Held::Arriving(shard, _) | Held::Leaving(shard, _)) => Ok(shard),
-                None => Err(NotServed::WrongGroup(self.config.number)),
-            },
+            Some(_) if planted!("shardkv.ownership-checked-when-proposed") => {}
+            Some(not_served) => return Err(not_served),
+            None => {}
+        }
+        match self.held.get_mut(&shard) {
+            Some(Held::Serving(shard) | Held::Arriving(shard, _) | Held::Leaving(shard, _)) => Ok(shard),
+            None => Err(NotServed::WrongGroup(self.config.number)),
         }
     }
 
@@ -251,9 +252,14 @@ impl Group {
     }
 
     fn adopt(&mut self, at: &At, next: Config) -> Reply {
-        let is_next = next.number == self.config.number + 1
-            || next.number > self.config.number && planted!("shardkv.configuration-skipped");
-        let is_settled = self.is_settled() || planted!("shardkv.adopted-in-the-middle");
+        let mut is_next = next.number == self.config.number + 1;
+        if planted!("shardkv.configuration-skipped") {
+            is_next = next.number > self.config.number;
+        }
+        let mut is_settled = self.is_settled();
+        if planted!("shardkv.adopted-in-the-middle") {
+            is_settled = true;
+        }
         if !is_next || !is_settled {
             return Reply::Adopted(self.config.number);
         }
@@ -274,7 +280,10 @@ impl Group {
     fn give_up(&mut self, at: &At, shard: ShardId, to: Option<Gid>, config: u64) {
         let (Some(to), Some(Held::Serving(contents))) = (to, self.held.remove(&shard)) else { return };
         observe!(Released { index: at.index, config, shard, to, hash: contents.hash() });
-        let to = if planted!("shardkv.sent-to-the-wrong-group") { 1 } else { to };
+        if planted!("shardkv.sent-to-the-wrong-group") {
+            self.held.insert(shard, Held::Leaving(contents, 1));
+            return;
+        }
         self.held.insert(shard, Held::Leaving(contents, to));
     }
 
@@ -323,10 +332,10 @@ impl Group {
     /// `Installed` is final, even if the shard moves on later.
     fn progress(&self, config: u64, shard: ShardId) -> Progress {
         if config > self.config.number {
-            return match planted!("shardkv.behind-taken-for-installed") {
-                true => Progress::Installed,
-                false => Progress::Behind,
-            };
+            if planted!("shardkv.behind-taken-for-installed") {
+                return Progress::Installed;
+            }
+            return Progress::Behind;
         }
         match self.held.get(&shard) {
             Some(Held::Arriving(_, next)) if config == self.config.number => Progress::At(next.clone()),
@@ -335,8 +344,11 @@ impl Group {
     }
 
     fn forget(&mut self, at: &At, config: u64, shard: ShardId) -> Reply {
+        if planted!("shardkv.never-forgotten") {
+            return Reply::Forgotten;
+        }
         let is_leaving = matches!(self.held.get(&shard), Some(Held::Leaving(..)));
-        if is_leaving && config == self.config.number && !planted!("shardkv.never-forgotten") {
+        if is_leaving && config == self.config.number {
             observe!(GarbageCollected { index: at.index, config, shard });
             self.held.remove(&shard);
         }
@@ -398,10 +410,11 @@ impl StateMachine for Group {
         match query {
             Query::Get(key) => {
                 let shard = shard_of(key, self.config.shards());
-                let is_here = self.held.contains_key(&shard);
-                if let Some(not_served) = self.not_served(shard)
-                    && !(is_here && planted!("shardkv.reads-after-giving-up"))
-                {
+                let mut refusal = self.not_served(shard);
+                if self.held.contains_key(&shard) && planted!("shardkv.reads-after-giving-up") {
+                    refusal = None;
+                }
+                if let Some(not_served) = refusal {
                     return Answer::NotServed(not_served);
                 }
                 observe!(ReadServed { config: self.config.number, shard });

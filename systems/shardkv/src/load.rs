@@ -134,12 +134,19 @@ impl Loads {
     /// by enough.
     pub fn best_move(&self, config: &Config, policy: Policy, now: Duration) -> Option<(ShardId, Gid)> {
         let recent = self.moved.iter().filter(|at| now.saturating_sub(**at) < Duration::from_secs(60)).count();
-        if recent >= policy.moves_per_minute && !planted!("shardkv.moves-without-bound") {
+        let mut is_budget_spent = recent >= policy.moves_per_minute;
+        if planted!("shardkv.moves-without-bound") {
+            is_budget_spent = false;
+        }
+        if is_budget_spent {
             return None;
         }
         let is_settled = |gid: &Gid| self.settled.get(gid).copied().flatten() == Some(config.number);
         let is_known = |shard| self.rates.get(&shard).is_some_and(|rate| rate.reports >= ENOUGH);
-        let is_moving = !config.groups.keys().all(is_settled) && !planted!("shardkv.moves-while-unsettled");
+        let mut is_moving = !config.groups.keys().all(is_settled);
+        if planted!("shardkv.moves-while-unsettled") {
+            is_moving = false;
+        }
         if is_moving || !(0..config.shards()).all(is_known) {
             return None;
         }

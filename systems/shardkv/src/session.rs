@@ -80,7 +80,8 @@ impl Sessions {
     pub(crate) fn seen(&self, client: ClientId, number: u64) -> Seen<Reply> {
         match self.table.get(client) {
             Some(session) => Latest::seen(session.latest.as_ref(), number).copied(),
-            None if number > self.floor || planted!("shardkv.ended-session-comes-back") => Seen::New,
+            None if number > self.floor => Seen::New,
+            None if planted!("shardkv.ended-session-comes-back") => Seen::New,
             None => {
                 reachable!("shardkv: a command of an ended session is refused");
                 Seen::Stale
@@ -117,7 +118,10 @@ impl Sessions {
     pub(crate) fn end_oldest(&mut self) {
         let Some(session) = self.table.oldest().and_then(|(_, client)| self.table.get(client)) else { return };
         let number = number_of(session.latest.as_ref());
-        self.floor = if planted!("shardkv.floor-goes-back") { number } else { self.floor.max(number) };
+        self.floor = self.floor.max(number);
+        if planted!("shardkv.floor-goes-back") {
+            self.floor = number;
+        }
         self.table.end_oldest();
     }
 
@@ -136,10 +140,12 @@ impl Sessions {
 
     /// The sessions from this client on, in ascending order.
     pub(crate) fn moving(&self, first: ClientId, now: Duration) -> impl Iterator<Item = Moved> {
-        self.table.from(first).map(move |(client, session)| Moved {
-            client,
-            idle: now.saturating_sub(session.used),
-            latest: session.latest.clone().filter(|_| !planted!("shardkv.sessions-not-moved")),
+        self.table.from(first).map(move |(client, session)| {
+            let mut latest = session.latest.clone();
+            if planted!("shardkv.sessions-not-moved") {
+                latest = None;
+            }
+            Moved { client, idle: now.saturating_sub(session.used), latest }
         })
     }
 

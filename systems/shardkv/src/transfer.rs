@@ -55,14 +55,17 @@ async fn follow(params: &Rc<Params>, replica: &Replica<Group>) {
 
 /// Proposes the next configuration, if there is one. Whether the group has adopted it.
 async fn adopt_next(controller: &mut rsm::Client<Controller>, replica: &Replica<Group>) -> bool {
-    let (number, is_settled) = replica.peek(|state| (state.state().config().number, state.state().is_settled()));
-    if !is_settled && !planted!("shardkv.adopted-in-the-middle") {
+    let (number, mut is_settled) = replica.peek(|state| (state.state().config().number, state.state().is_settled()));
+    if planted!("shardkv.adopted-in-the-middle") {
+        is_settled = true;
+    }
+    if !is_settled {
         return false;
     }
-    let query = match planted!("shardkv.configuration-skipped") {
-        true => controller::Query::Latest,
-        false => controller::Query::Numbered(number + 1),
-    };
+    let mut query = controller::Query::Numbered(number + 1);
+    if planted!("shardkv.configuration-skipped") {
+        query = controller::Query::Latest;
+    }
     match controller.query(query, time::now() + STEP).await {
         Ok(controller::Answer::Config(Some(config))) if config.number > number => {
             submit(replica, group::Command::Adopt(config)).await;

@@ -226,8 +226,8 @@ impl Transaction<'_> {
                 }
                 Some(messages::Reply::Outcome(Outcome::Aborted)) => Some(false),
                 Some(messages::Reply::Outcome(Outcome::Undecided)) => return ControlFlow::Continue(()),
-                Some(_) => planted!("txn.forgotten-is-aborted").then_some(false),
-                None => None,
+                Some(_) if planted!("txn.forgotten-is-aborted") => Some(false),
+                Some(_) | None => None,
             })
         });
         is_committed.await.flatten()

@@ -144,7 +144,10 @@ impl Leader {
     /// transactions that clients have abandoned.
     async fn work(self: Rc<Self>) {
         let commits = self.replica.peek(|state| state.state().commits().clone());
-        for (txn, commit) in commits.into_iter().filter(|_| !planted!("txn.earlier-commits-never-end")) {
+        for (txn, commit) in commits {
+            if planted!("txn.earlier-commits-never-end") {
+                continue;
+            }
             reachable!("txn: a new coordinator finishes a commit of an earlier one");
             task::spawn(self.clone().finish(txn, commit));
         }
@@ -165,7 +168,10 @@ impl Leader {
     /// Commit wait: no commit is visible before its timestamp has passed on all clocks. So a transaction that begins
     /// later has a later timestamp.
     async fn commit_wait(&self, ts: Ts) {
-        if self.params.timestamps == Timestamps::Clocks && !planted!("txn.no-commit-wait") {
+        if planted!("txn.no-commit-wait") {
+            return;
+        }
+        if self.params.timestamps == Timestamps::Clocks {
             self.clock.wait_until_after(ts).await;
         }
     }
@@ -228,7 +234,11 @@ impl Leader {
         if let Some(ts) = self.replica.peek(|state| Some(state.state().commits().get(&txn)?.ts)) {
             return Some(Outcome::Committed(ts));
         }
-        if self.open.borrow().contains_key(&txn) && !planted!("txn.undecided-is-aborted") {
+        let mut is_undecided = self.open.borrow().contains_key(&txn);
+        if planted!("txn.undecided-is-aborted") {
+            is_undecided = false;
+        }
+        if is_undecided {
             return Some(Outcome::Undecided);
         }
         let recent = self.recent.borrow().get(&txn).copied();

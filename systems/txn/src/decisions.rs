@@ -129,6 +129,13 @@ impl StateMachine for Decisions {
 }
 
 impl Decisions {
+    fn is_deposed(&self, incarnation: u64) -> bool {
+        if planted!("txn.deposed-commits") {
+            return false;
+        }
+        incarnation < self.incarnation
+    }
+
     fn change(&mut self, at: &At, command: Command) -> Reply {
         match command {
             Command::Begin => {
@@ -136,7 +143,7 @@ impl Decisions {
                 observe!(Begun { incarnation: at.index });
                 Reply::Incarnation(at.index)
             }
-            Command::Commit(txn, ..) if txn.incarnation < self.incarnation && !planted!("txn.deposed-commits") => {
+            Command::Commit(txn, ..) if self.is_deposed(txn.incarnation) => {
                 reachable!("txn: a deposed coordinator cannot commit");
                 Reply::TooLate
             }

@@ -66,8 +66,9 @@ impl Versions {
     /// The result of a read at a timestamp by a transaction with these changes. Writes return themselves.
     pub fn read(&self, access: &Access, ts: Ts, own: &Changes) -> Access {
         let values = |key: Key| match own.get(&key) {
-            Some(change) if !planted!("txn.own-writes-not-read") => change.apply(self.at(key, ts)),
-            _ => self.at(key, ts).to_vec(),
+            Some(_) if planted!("txn.own-writes-not-read") => self.at(key, ts).to_vec(),
+            Some(change) => change.apply(self.at(key, ts)),
+            None => self.at(key, ts).to_vec(),
         };
         match access {
             Access::List { key, .. } => Access::List { key: *key, found: Some(values(*key)) },
@@ -101,8 +102,10 @@ impl Versions {
     /// Garbage-collects the versions that no reader at or after the horizon needs.
     pub fn prune(&mut self, horizon: Ts) {
         for (key, versions) in &mut self.0 {
-            let needed = versions.iter().rposition(|(ts, _)| *ts <= horizon).unwrap_or(0);
-            let needed = if planted!("txn.needed-version-forgotten") { versions.len() - 1 } else { needed };
+            let mut needed = versions.iter().rposition(|(ts, _)| *ts <= horizon).unwrap_or(0);
+            if planted!("txn.needed-version-forgotten") {
+                needed = versions.len() - 1;
+            }
             versions.drain(..needed);
             let oldest = versions.first().map_or(0, |(ts, _)| *ts);
             always!(

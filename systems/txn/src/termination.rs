@@ -52,7 +52,11 @@ pub async fn boot(params: Rc<Params>) {
 
 async fn lead(params: Rc<Params>, replica: Replica<Participant>) {
     let work = async || {
-        if params.protocol == Protocol::ThreePhase && !planted!("txn.crash-forgotten") {
+        let mut records_crash = params.protocol == Protocol::ThreePhase;
+        if planted!("txn.crash-forgotten") {
+            records_crash = false;
+        }
+        if records_crash {
             replica.execute(Command::Recover).await;
         }
         READY.with(|ready| ready.set(true));
@@ -204,13 +208,12 @@ impl Leader {
         let decision = match (decided(&states), pre_committed) {
             _ if !has_own || is_fenced(&states) => return,
             (Some(decision), _) => decision,
-            (None, Some(ts)) if !planted!("txn.pre-committed-aborts") => {
-                match self.pre_commit(txn, ts, number, &states).await {
-                    Some(decision) => decision,
-                    None => return,
-                }
-            }
-            (None, _) => None,
+            (None, Some(_)) if planted!("txn.pre-committed-aborts") => None,
+            (None, Some(ts)) => match self.pre_commit(txn, ts, number, &states).await {
+                Some(decision) => decision,
+                None => return,
+            },
+            (None, None) => None,
         };
         self.broadcast_decision(txn, decision, &participants).await;
     }

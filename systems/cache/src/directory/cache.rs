@@ -162,9 +162,13 @@ impl Cache {
     fn expire(self: &Rc<Self>, line: LineId) {
         let is_over = |copy: &Copy| {
             let has_lease = copy.is_held() || copy.state == State::Upgrades;
-            has_lease && copy.until <= time::now() && !planted!("cache.lease-ignored")
+            has_lease && copy.until <= time::now()
         };
-        if self.copies.borrow().get(&line).is_some_and(is_over) {
+        let mut expires = self.copies.borrow().get(&line).is_some_and(is_over);
+        if expires && planted!("cache.lease-ignored") {
+            expires = false;
+        }
+        if expires {
             reachable!("cache: the lease of a copy expires");
             if self.copies.borrow()[&line].state == State::Modified {
                 reachable!("cache: the lease of a dirty copy expires");
@@ -224,11 +228,16 @@ impl Cache {
 
     /// Installs a grant that was requested at `sent`. False if it is recalled or expired by now.
     fn take(self: &Rc<Self>, line: LineId, grant: Grant, sent: Instant) -> bool {
-        let from = if planted!("cache.lease-from-reply") { time::now() } else { sent };
+        let mut from = sent;
+        if planted!("cache.lease-from-reply") {
+            from = time::now();
+        }
         let until = from + self.params.client_lease();
         self.expire(line);
-        let is_recalled =
-            self.copies.borrow()[&line].is_recalled(grant.epoch) && !planted!("cache.recalled-grant-taken");
+        let mut is_recalled = self.copies.borrow()[&line].is_recalled(grant.epoch);
+        if is_recalled && planted!("cache.recalled-grant-taken") {
+            is_recalled = false;
+        }
         sometimes!(is_recalled, "cache: a recall overtakes its grant");
         sometimes!(until <= time::now(), "cache: a grant arrives after its lease");
         if is_recalled || until <= time::now() {
@@ -278,7 +287,11 @@ impl Cache {
             let mut copies = self.copies.borrow_mut();
             let copy = copies.entry(line).or_insert_with(Copy::new);
             let (recalled, answer) = copy.recalled.get(&epoch.boot).copied().unwrap_or((0, Answer::Clean));
-            if epoch.number == recalled && !planted!("cache.duplicate-recall-not-detected") {
+            let mut is_repeated = epoch.number == recalled;
+            if is_repeated && planted!("cache.duplicate-recall-not-detected") {
+                is_repeated = false;
+            }
+            if is_repeated {
                 reachable!("cache: a repeated recall gets the first answer");
                 return answer;
             }

@@ -58,7 +58,11 @@ pub async fn boot(params: Rc<Params>) {
     let mut lines: Map<LineId, Rc<Entry>> = Map::new();
     // A directory that has lost its disk may have granted leases too.
     let has_crashed = node::disk_state() != DiskState::New;
-    if has_crashed && !planted!("cache.restarts-at-once") {
+    let mut waits_for_leases = has_crashed;
+    if has_crashed && planted!("cache.restarts-at-once") {
+        waits_for_leases = false;
+    }
+    if waits_for_leases {
         observe!(GracePeriod { left_ns: params.lease().as_nanos() as u64 });
         time::sleep(params.lease()).await;
         reachable!("cache: a restarted directory waits for its leases");
@@ -118,9 +122,11 @@ impl Handler {
                     "cache: a write-back arrives after its recall"
                 );
                 // Else it was recalled in the meantime.
-                if line.owner.is_some_and(|(owner, of, _)| owner.node == from && of == epoch)
-                    || planted!("cache.stale-write-back-accepted")
-                {
+                let mut is_owner = line.owner.is_some_and(|(owner, of, _)| owner.node == from && of == epoch);
+                if planted!("cache.stale-write-back-accepted") {
+                    is_owner = true;
+                }
+                if is_owner {
                     line.value = value;
                     line.owner = None;
                 }
@@ -206,11 +212,11 @@ impl Handler {
             let handler = self.clone();
             tasks.spawn(async move { handler.recall(sharer.node, None, until, false).await });
         }
-        if !planted!("cache.recalls-not-awaited") {
-            tasks.join().await;
-        } else {
+        if planted!("cache.recalls-not-awaited") {
             time::sleep(self.params.cache_attempt() / 10).await;
+            return;
         }
+        tasks.join().await;
     }
 
     /// Recalls a copy. None if the lease is over before the cache answers.

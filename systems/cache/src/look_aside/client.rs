@@ -68,7 +68,10 @@ impl Client {
         let index = self.database.execute((line, value), time::now() + within).await?;
         self.written.set(index.max(self.written.get()));
         // If the server does not answer, the invalidation that follows does it.
-        let hashed = if planted!("cache.delete-at-another-server") { line + 1 } else { line };
+        let mut hashed = line;
+        if planted!("cache.delete-at-another-server") {
+            hashed = line + 1;
+        }
         let _ = self.call(server_of(self.cluster, hashed), &Request::Delete { line }).await;
         Ok(())
     }

@@ -87,9 +87,15 @@ impl Lines {
         let given = line.token.filter(|(of, _)| *of == token).map(|(_, given)| given);
         let has_expired = given.is_some_and(|given| now >= given + self.limits.token);
         sometimes!(has_expired, "cache: a fill arrives after its lease token has expired");
-        let given = given.filter(|_| !has_expired).or_else(|| planted!("cache.stale-fill").then_some(now));
+        let mut given = given.filter(|_| !has_expired);
+        if given.is_none() && planted!("cache.stale-fill") {
+            given = Some(now);
+        }
         // The other server may lack an invalidation that this one has.
-        let is_fresh = copied.is_none_or(|copied| copied.position >= line.changed) || planted!("cache.old-copy-taken");
+        let mut is_fresh = copied.is_none_or(|copied| copied.position >= line.changed);
+        if planted!("cache.old-copy-taken") {
+            is_fresh = true;
+        }
         let Some(given) = given.filter(|_| is_fresh) else { return observe!(FillRefused { line: id }) };
         // The value was the latest after the token was given: the time counts from there.
         let until = given + copied.map_or(self.limits.ttl, |copied| copied.left);

@@ -27,7 +27,10 @@ pub async fn boot(params: Rc<Params>) {
     let ttl = if is_gutter { params.gutter_ttl() } else { params.ttl() };
     let limits = Limits { capacity: params.capacity, ttl, token: params.token() };
     // A token of an earlier boot must not be valid, so each boot counts from a random number.
-    let tokens = if planted!("cache.tokens-repeat") { 0 } else { node::boot_id() / 2 };
+    let mut tokens = node::boot_id() / 2;
+    if planted!("cache.tokens-repeat") {
+        tokens = 0;
+    }
     let mut lines = Lines::new(limits, tokens);
     let warm_at = time::now() + params.cold();
     loop {
@@ -103,7 +106,11 @@ async fn stream(
     loop {
         let since = positions[nth].get();
         let (upto, lines) = replica.peek(|state| (replica.applied(), state.state().changed_since(since)));
-        if lines.is_empty() && (idle < IDLE || planted!("cache.restart-unnoticed")) {
+        let mut asks_position = idle >= IDLE;
+        if asks_position && planted!("cache.restart-unnoticed") {
+            asks_position = false;
+        }
+        if lines.is_empty() && !asks_position {
             idle += 1;
             time::sleep(params.stream()).await;
             continue;

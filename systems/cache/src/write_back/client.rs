@@ -217,7 +217,10 @@ impl Cache {
         let mut is_done = true;
         for (id, line) in lines {
             let _guard = line.lock.lock().await;
-            is_done &= planted!("cache.trimmed-before-flushed") || self.flush(id, &line).await.is_some();
+            if planted!("cache.trimmed-before-flushed") {
+                continue;
+            }
+            is_done &= self.flush(id, &line).await.is_some();
         }
         if is_done && self.sessions.current().is_some_and(|current| current.id == session) {
             let within = time::now() + self.params.client_lease();
@@ -290,9 +293,8 @@ impl Cache {
         if copy.is_some_and(|copy| copy.epoch > epoch) {
             return;
         }
-        let is_flushed = planted!("cache.released-before-flushed") || self.flush(id, &line).await.is_some();
-        if !is_flushed {
-            return;
+        if !planted!("cache.released-before-flushed") {
+            let Some(()) = self.flush(id, &line).await else { return };
         }
         // The lock service may know a later grant, of which the client has never heard.
         let keeps_shared = may_share && copy.is_some_and(|copy| copy.epoch == epoch);

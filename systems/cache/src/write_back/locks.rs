@@ -87,8 +87,10 @@ struct Session {
 
 /// Writes the end of a lease into a snapshot.
 fn save_lease<S: Serializer>(until: &Duration, to: S) -> Result<S::Ok, S::Error> {
-    if planted!("cache.snapshot-rounds-leases") { Duration::from_millis(until.as_millis() as u64) } else { *until }
-        .serialize(to)
+    if planted!("cache.snapshot-rounds-leases") {
+        return Duration::from_millis(until.as_millis() as u64).serialize(to);
+    }
+    until.serialize(to)
 }
 
 /// The sessions and their locks.

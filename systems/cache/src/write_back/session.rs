@@ -137,7 +137,10 @@ impl Sessions {
                 task::spawn(self.clone().replay(id, failed));
             }
         }
-        let from = if planted!("cache.session-from-reply") { time::now() } else { asked };
+        let mut from = asked;
+        if planted!("cache.session-from-reply") {
+            from = time::now();
+        }
         let until = from + self.params.client_lease();
         observe!(Renewed { left_ns: until.saturating_duration_since(time::now()).as_nanos() as u64 });
         Some(until)

@@ -111,7 +111,11 @@ impl Storage {
             Command::Append(session, record) => return self.append(session, record),
             Command::Write(Record { line, version, value }) => {
                 let held = self.lines.entry(line).or_default();
-                if version > held.0 || planted!("cache.versions-ignored") {
+                let mut is_newer = version > held.0;
+                if planted!("cache.versions-ignored") {
+                    is_newer = true;
+                }
+                if is_newer {
                     *held = (version, value);
                 }
             }

@@ -153,7 +153,11 @@ impl Reporting<'_> {
     /// Whether this server's replica is the clone that was asked for, and is not stale.
     fn joins(&self, chunk: &Chunk, listed: &ReportedReplica) -> bool {
         let is_asked = self.has_copied(chunk) && !chunk.leaving.contains(&self.me);
-        is_asked && (listed.version == chunk.version || planted!("dfs.stale-copy-joins")) && !listed.is_damaged
+        let mut is_current = listed.version == chunk.version;
+        if !is_current && planted!("dfs.stale-copy-joins") {
+            is_current = true;
+        }
+        is_asked && is_current && !listed.is_damaged
     }
 
     /// Whether the chunk is over-replicated, and this member's replica is the one to delete.
@@ -200,7 +204,10 @@ impl Reporting<'_> {
             // After each attempt writers get a turn. A dead server's attempt ends at once.
             let is_late = now > joining.since + 3 * freeze;
             let is_over = is_late || !self.servers.is_live(joining.server, now);
-            if is_over && (is_mine || !planted!("dfs.copies-never-given-up")) {
+            if is_over && !is_mine && planted!("dfs.copies-never-given-up") {
+                continue;
+            }
+            if is_over {
                 reachable!("dfs: the master abandons a clone");
                 sometimes!(is_late, "dfs: a clone times out");
                 sometimes!(!is_late, "dfs: the heartbeats of a cloning server time out");
@@ -223,7 +230,10 @@ impl Reporting<'_> {
     }
 
     fn order_copy(&mut self, handle: Handle, chunk: &mut Chunk, until: Duration) {
-        let is_frozen = chunk.freeze(self.at, handle, until, self.servers) || planted!("dfs.copies-while-written");
+        let mut is_frozen = chunk.freeze(self.at, handle, until, self.servers);
+        if planted!("dfs.copies-while-written") {
+            is_frozen = true;
+        }
         if is_frozen {
             let mut servers = chunk.good(self.servers, self.at.now);
             servers.extend(chunk.damaged.iter().filter(|member| self.servers.is_live(**member, self.at.now)));

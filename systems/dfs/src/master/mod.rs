@@ -119,7 +119,10 @@ impl Master {
             let chunk = self.chunks.get_mut(handle).expect("a file's chunks are known");
             is_frozen &= chunk.freeze(at, *handle, until, &self.servers);
         }
-        if !is_frozen && !planted!("dfs.snapshot-without-revoking") {
+        if planted!("dfs.snapshot-without-revoking") {
+            is_frozen = true;
+        }
+        if !is_frozen {
             return Ok(Reply::Later);
         }
         for copy in self.names.copy(from, to, at.index * FILES) {
@@ -144,7 +147,11 @@ impl Master {
             None if nth > chunks.len() => return Ok(Reply::TooFar(chunks.len() as u32)),
             None => None,
             Some(&handle) => {
-                if self.chunks[&handle].owners.len() == 1 || planted!("dfs.copy-on-write-forgotten") {
+                let mut writes_in_place = self.chunks[&handle].owners.len() == 1;
+                if planted!("dfs.copy-on-write-forgotten") {
+                    writes_in_place = true;
+                }
+                if writes_in_place {
                     self.replace_members(at, handle);
                     return Ok(Reply::Located(self.located(id, handle)));
                 }
@@ -222,8 +229,13 @@ impl Master {
         let mut good = chunk.good(&self.servers, at.now);
         if let Origin::CopyOf(source) = chunk.origin {
             // Only members of the source can make the copy, and those may have changed since.
-            let has_source = |member: &NodeId| self.chunks[&source].members.contains_key(member);
-            good.retain(|member| has_source(member) || planted!("dfs.copies-without-the-source"));
+            good.retain(|member| {
+                let mut has_source = self.chunks[&source].members.contains_key(member);
+                if planted!("dfs.copies-without-the-source") {
+                    has_source = true;
+                }
+                has_source
+            });
         }
         if good.len() >= least {
             return;
@@ -289,7 +301,11 @@ impl Master {
                 true => {}
             }
         }
-        if chunk.owners.len() > 1 && !planted!("dfs.copy-on-write-forgotten") {
+        let mut is_shared = chunk.owners.len() > 1;
+        if is_shared && planted!("dfs.copy-on-write-forgotten") {
+            is_shared = false;
+        }
+        if is_shared {
             return Claimed::Shared;
         }
         sometimes!(chunk.lease.is_some_and(|lease| lease.holder != by), "dfs: another server claims an expired lease");
@@ -357,7 +373,10 @@ impl Master {
             }
             _ => Vec::new(),
         };
-        let is_enough = left + others.len() >= policy.least || planted!("dfs.too-few-members-left");
+        let mut is_enough = left + others.len() >= policy.least;
+        if planted!("dfs.too-few-members-left") {
+            is_enough = true;
+        }
         if is_enough && !missing.is_empty() {
             chunk.include(&others);
             missing.iter().for_each(|member| chunk.exclude(at, handle, *member, policy.least));

@@ -60,7 +60,8 @@ impl Store {
                     }
                     replay(&mut replicas, &mut changes, record);
                 }
-                Read::Lost { .. } => is_lost = !planted!("dfs.lost-records-ignored"),
+                Read::Lost { .. } if planted!("dfs.lost-records-ignored") => is_lost = false,
+                Read::Lost { .. } => is_lost = true,
             }
         }
         drop(reader);
@@ -71,7 +72,10 @@ impl Store {
         let mut damaged = Vec::new();
         for (handle, replica) in &mut replicas {
             if let Some(changes) = changes.get(&replica.file) {
-                replica.volatile.is_dirty = !planted!("dfs.replayed-not-synced");
+                replica.volatile.is_dirty = true;
+                if planted!("dfs.replayed-not-synced") {
+                    replica.volatile.is_dirty = false;
+                }
                 if !redo(replica.file, changes).await? {
                     observe!(Damaged { handle: *handle, lasts: true });
                     damaged.push(*handle);

@@ -150,7 +150,10 @@ impl Config {
     /// run fast by `clock_drift` while the leader's clock runs slow by it. One tick is subtracted because the
     /// follower's next tick may come immediately.
     pub fn lease_ticks(&self) -> u64 {
-        let drift = if planted!("raft.lease-ignores-drift") { 0.0 } else { self.clock_drift };
+        let mut drift = self.clock_drift;
+        if planted!("raft.lease-ignores-drift") {
+            drift = 0.0;
+        }
         let slowest = (1.0 - drift) / (1.0 + drift);
         (((self.election_ticks.saturating_sub(1)) as f64) * slowest).max(0.0) as u64
     }

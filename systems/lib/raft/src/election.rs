@@ -51,10 +51,11 @@ impl Core {
         let last = self.log.last();
         for to in self.other_voters() {
             let request = Body::RequestVote { last, transfer: cause == Cause::Transfer };
-            match planted!("raft.candidate-before-sync") {
-                true => self.send(to, request),
-                false => self.send_after_sync(to, request),
+            if planted!("raft.candidate-before-sync") {
+                self.send(to, request);
+                continue;
             }
+            self.send_after_sync(to, request);
         }
         // The candidate's own vote counts once it is durable, like every other vote.
         self.send_after_sync(self.id, Body::RequestVoteReply { granted: true });
@@ -68,9 +69,12 @@ impl Core {
     /// within the minimum election timeout. With lease reads, a server that started within that time refuses votes too,
     /// because it cannot know when it last heard from a leader.
     pub(super) fn in_leader_lease(&self) -> bool {
+        if self.leader.is_none() && planted!("raft.lease-forgotten-by-restart") {
+            return false;
+        }
         self.config.stickiness
             && (self.is_leader() || self.now - self.leader_heard_at < self.config.election_ticks)
-            && (self.leader.is_some() || self.config.lease_reads && !planted!("raft.lease-forgotten-by-restart"))
+            && (self.leader.is_some() || self.config.lease_reads)
     }
 
     pub(super) fn on_pre_vote(&mut self, from: Id, term: Term, last: Position) {
@@ -107,9 +111,11 @@ impl Core {
 
     /// Figure 2, RequestVote RPC, receiver implementation.
     pub(super) fn on_request_vote(&mut self, from: Id, term: Term, last: Position) {
-        let granted = term == self.term
-            && (self.voted_for.is_none_or(|voted_for| voted_for == from) || planted!("raft.votes-twice"))
-            && last.is_up_to_date(self.log.last());
+        let mut may_vote = self.voted_for.is_none_or(|voted_for| voted_for == from);
+        if planted!("raft.votes-twice") {
+            may_vote = true;
+        }
+        let granted = term == self.term && may_vote && last.is_up_to_date(self.log.last());
         sometimes!(
             term == self.term && self.voted_for.is_some_and(|voted_for| voted_for != from),
             "raft: a second candidate of a term is refused"
@@ -118,13 +124,20 @@ impl Core {
             self.voted_for = Some(from);
         }
         // Only a granted vote resets the timer: a candidate that cannot win must not delay the others' elections.
-        if granted && !planted!("raft.grant-keeps-the-timer") || planted!("raft.denied-vote-resets-the-timer") {
+        let mut resets_timer = granted;
+        if planted!("raft.grant-keeps-the-timer") {
+            resets_timer = false;
+        }
+        if planted!("raft.denied-vote-resets-the-timer") {
+            resets_timer = true;
+        }
+        if resets_timer {
             self.reset_election_timer();
         }
-        match planted!("raft.vote-before-sync") {
-            true => self.send(from, Body::RequestVoteReply { granted }),
-            false => self.send_after_sync(from, Body::RequestVoteReply { granted }),
+        if planted!("raft.vote-before-sync") {
+            return self.send(from, Body::RequestVoteReply { granted });
         }
+        self.send_after_sync(from, Body::RequestVoteReply { granted });
     }
 
     pub(super) fn on_request_vote_reply(&mut self, from: Id, granted: bool) {

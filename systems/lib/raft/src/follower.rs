@@ -73,7 +73,11 @@ impl Pipeline {
 
 impl Core {
     pub(super) fn on_append_entries(&mut self, from: Id, term: Term, append: Append) {
-        if term < self.term && !planted!("raft.stale-leader-accepted") {
+        let mut is_stale = term < self.term;
+        if planted!("raft.stale-leader-accepted") {
+            is_stale = false;
+        }
+        if is_stale {
             if planted!("raft.stale-append-resets-the-timer") {
                 self.reset_election_timer();
             }
@@ -90,9 +94,11 @@ impl Core {
         }
         let Append { prev, mut round, .. } = append;
         // Entries within the snapshot are committed, so every leader's log has the same entries there.
-        let agrees = prev.index < self.log.snapshot().last.index || self.log.contains(prev);
-        let unchecked = append.entries.is_empty() && planted!("raft.heartbeat-without-log-check");
-        if !agrees && !unchecked {
+        let mut agrees = prev.index < self.log.snapshot().last.index || self.log.contains(prev);
+        if append.entries.is_empty() && planted!("raft.heartbeat-without-log-check") {
+            agrees = true;
+        }
+        if !agrees {
             return self.on_gap(from, append);
         }
         self.accept(append);
@@ -101,10 +107,10 @@ impl Core {
             round = round.max(next.round);
             self.accept(next);
         }
-        let matched = match planted!("raft.acks-unmatched-entries") {
-            true => self.log.last().index,
-            false => self.pipeline.matched.max(self.log.snapshot().last.index),
-        };
+        let mut matched = self.pipeline.matched.max(self.log.snapshot().last.index);
+        if planted!("raft.acks-unmatched-entries") {
+            matched = self.log.last().index;
+        }
         self.reply_to_append(from, Ok(matched), round);
     }
 
@@ -157,10 +163,10 @@ impl Core {
     }
 
     fn reply_to_append(&mut self, to: Id, result: Result<Index, Conflict>, round: u64) {
-        match planted!("raft.append-before-sync") {
-            true => self.send(to, Body::AppendEntriesReply { result, round }),
-            false => self.send_after_sync(to, Body::AppendEntriesReply { result, round }),
+        if planted!("raft.append-before-sync") {
+            return self.send(to, Body::AppendEntriesReply { result, round });
         }
+        self.send_after_sync(to, Body::AppendEntriesReply { result, round });
     }
 }
 

@@ -70,11 +70,18 @@ impl Core {
                 leader => ProposeError::NotLeader { leader },
             });
         };
-        if leader.transfer.is_some() && !planted!("raft.proposes-during-transfer") {
+        let mut is_transferring = leader.transfer.is_some();
+        if planted!("raft.proposes-during-transfer") {
+            is_transferring = false;
+        }
+        if is_transferring {
             return Err(ProposeError::Transferring);
         }
         // Only an entry of this term can commit the entries of earlier terms, and so make room.
-        let is_first = self.log.last().term < self.term && !planted!("raft.inherited-entries-block-proposals");
+        let mut is_first = self.log.last().term < self.term;
+        if planted!("raft.inherited-entries-block-proposals") {
+            is_first = false;
+        }
         if !is_first && leader.uncommitted_bytes > 0 && leader.uncommitted_bytes + command.len() > limit {
             return Err(ProposeError::Full);
         }
@@ -148,12 +155,13 @@ impl Core {
     fn send_timeout_now_if_caught_up(&mut self) {
         let last = self.log.last().index;
         let Role::Leader(leader) = &self.role else { return };
-        if let Some((to, _)) = leader.transfer
-            && leader
-                .progress
-                .get(to)
-                .is_some_and(|of| of.match_index == last || planted!("raft.transfer-before-caught-up"))
-        {
+        let Some((to, _)) = leader.transfer else { return };
+        let Some(of) = leader.progress.get(to) else { return };
+        let mut is_caught_up = of.match_index == last;
+        if planted!("raft.transfer-before-caught-up") {
+            is_caught_up = true;
+        }
+        if is_caught_up {
             if let Role::Leader(leader) = &mut self.role {
                 leader.timeout_now_sent = true;
             }
@@ -343,11 +351,13 @@ impl Core {
     /// Handles the acknowledgement of `round`. The sender accepted this server as the leader after the round was sent.
     pub(super) fn on_round_acked(&mut self, from: Id, round: u64) {
         let Role::Leader(leader) = &mut self.role else { return };
-        let sent = leader.rounds.iter().rfind(|(of, _)| *of == round).map(|(_, at)| *at);
+        let mut sent = leader.rounds.iter().rfind(|(of, _)| *of == round).map(|(_, at)| *at);
         let Some(of) = leader.progress.get_mut(from) else { return };
         sometimes!(round > 0 && sent.is_none(), "raft: a round is acknowledged after the leader has forgotten it");
         of.acked_round = of.acked_round.max(round);
-        let sent = if planted!("raft.lease-from-reply-time") { Some(self.now) } else { sent };
+        if planted!("raft.lease-from-reply-time") {
+            sent = Some(self.now);
+        }
         of.round_sent_at = of.round_sent_at.max(sent.unwrap_or(0));
         self.answer_reads();
     }
@@ -359,8 +369,10 @@ impl Core {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(of) = leader.progress.get_mut(from) else { return };
         match result {
-            Ok(matched) => {
-                let matched = if planted!("raft.match-index-from-next-index") { of.next_index - 1 } else { matched };
+            Ok(mut matched) => {
+                if planted!("raft.match-index-from-next-index") {
+                    matched = of.next_index - 1;
+                }
                 // A follower cannot match entries that the leader's log does not have.
                 assert!(matched <= last, "{matched} of {last} entries");
                 if of.accepted(matched) {
@@ -382,16 +394,21 @@ impl Core {
     /// 5.4.2, Figure 8).
     pub(super) fn advance_commit_index(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        let own = if planted!("raft.leader-counts-unsynced") { self.log.last().index } else { self.log.durable() };
+        let mut own = self.log.durable();
+        if planted!("raft.leader-counts-unsynced") {
+            own = self.log.last().index;
+        }
         let matched = |id| if id == self.id { own } else { leader.progress.get(id).map_or(0, |of| of.match_index) };
-        let reached = match planted!("raft.learners-count") {
-            true => self.membership().members().collect::<Majority>().reached(matched),
-            false => self.membership().voters.reached(matched),
-        };
+        let mut reached = self.membership().voters.reached(matched);
+        if planted!("raft.learners-count") {
+            reached = self.membership().members().collect::<Majority>().reached(matched);
+        }
         let before = self.log.commit_index();
-        let own_term = self.log.term(reached) == Some(self.term);
+        let mut own_term = self.log.term(reached) == Some(self.term);
         sometimes!(reached > before && !own_term, "raft: a quorum has an entry of an earlier term, not yet committed");
-        let own_term = own_term || planted!("raft.commits-earlier-terms");
+        if planted!("raft.commits-earlier-terms") {
+            own_term = true;
+        }
         if reached > before && own_term && self.log.commit(reached) {
             let bytes: usize =
                 self.log.entries_from(before + 1)[..(reached - before) as usize].iter().map(command_bytes).sum();

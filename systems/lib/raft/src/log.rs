@@ -193,9 +193,12 @@ impl Log {
     pub fn truncate_from(&mut self, from: Index) {
         assert!(from > self.commit_index, "entry {from} is committed and cannot be replaced");
         self.remove(self.slot(from).expect("after the snapshot")..);
-        self.memberships.retain(|(index, _)| *index < from || planted!("raft.members-not-rolled-back"));
         self.durable = self.durable.min(from - 1);
         self.handed_out = self.handed_out.min(from - 1);
+        if planted!("raft.members-not-rolled-back") {
+            return;
+        }
+        self.memberships.retain(|(index, _)| *index < from);
     }
 
     /// Takes the entries that have not been handed out for writing.
@@ -250,8 +253,10 @@ impl Log {
         if planted!("raft.snapshot-forgets-term") {
             last.term = self.snapshot.last.term;
         }
-        let as_of = if planted!("raft.snapshot-forgets-members") { 0 } else { index };
-        SnapshotMeta { last, membership: self.membership_at(as_of).clone() }
+        if planted!("raft.snapshot-forgets-members") {
+            return SnapshotMeta { last, membership: self.membership_at(0).clone() };
+        }
+        SnapshotMeta { last, membership: self.membership_at(index).clone() }
     }
 
     /// Installs a leader's snapshot. Later entries stay if the log has the snapshot's last entry; otherwise all entries

@@ -92,7 +92,10 @@ impl Membership {
         let learners: Set<Id> = target.learners.difference(&target.voters).copied().collect();
         let incoming: Majority = target.voters.iter().copied().collect();
         // A change of learners alone leaves the quorums as they are, so it needs no joint membership.
-        let one_step = incoming == self.voters.incoming || planted!("raft.members-change-in-one-step");
+        let mut one_step = incoming == self.voters.incoming;
+        if planted!("raft.members-change-in-one-step") {
+            one_step = true;
+        }
         let outgoing = if one_step { Majority::default() } else { self.voters.incoming.clone() };
         let (demoted, learners) = learners.into_iter().partition(|id| outgoing.voters().contains(id));
         Ok(Membership { voters: Joint { incoming, outgoing }, learners, demoted })

@@ -82,17 +82,25 @@ impl Core {
         let committed = self.log.commit_index();
         let leased = self.holds_leader_lease();
         let Role::Leader(leader) = &mut self.role else { return };
-        if committed < leader.term_start && !planted!("raft.read-before-own-commit") {
+        let mut knows_commit_index = committed >= leader.term_start;
+        if planted!("raft.read-before-own-commit") {
+            knows_commit_index = true;
+        }
+        if !knows_commit_index {
             return reachable!("raft: a read waits for the first commit of the term");
         }
         let new = std::mem::take(&mut leader.reads.new);
         if leased {
             reachable!("raft: a read is answered within the leader lease");
-        }
-        if leased || planted!("raft.read-without-quorum") {
             return new.into_iter().for_each(|requester| self.answer(requester, Some(committed)));
         }
-        let round = leader.round + u64::from(!planted!("raft.read-joins-an-earlier-round"));
+        if planted!("raft.read-without-quorum") {
+            return new.into_iter().for_each(|requester| self.answer(requester, Some(committed)));
+        }
+        let mut round = leader.round + 1;
+        if planted!("raft.read-joins-an-earlier-round") {
+            round = leader.round;
+        }
         leader.reads.waiting.extend(new.into_iter().map(|requester| (round, committed, requester)));
         self.heartbeat();
         self.answer_reads();
@@ -121,9 +129,11 @@ impl Core {
     /// most [`clock_drift`](super::Config::clock_drift).
     fn holds_leader_lease(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        let may_hold = self.config.lease_reads
-            && self.config.stickiness
-            && (!leader.timeout_now_sent && leader.transfer.is_none() || planted!("raft.lease-survives-transfer"));
+        let mut has_begun_transfer = leader.timeout_now_sent || leader.transfer.is_some();
+        if planted!("raft.lease-survives-transfer") {
+            has_begun_transfer = false;
+        }
+        let may_hold = self.config.lease_reads && self.config.stickiness && !has_begun_transfer;
         let holds = may_hold && self.now < self.quorum_contact() + self.config.lease_ticks();
         sometimes!(may_hold && !holds && self.quorum_contact() > 0, "raft: a read finds the leader lease expired");
         holds

@@ -27,7 +27,10 @@ impl Receiving {
     fn round(&self, term: Term) -> u64 {
         let (of, round) = self.sent_in;
         sometimes!(of < term, "raft: the term changes while a chunk of a snapshot is stored");
-        if of == term || planted!("raft.snapshot-reply-echoes-old-round") { round } else { 0 }
+        if planted!("raft.snapshot-reply-echoes-old-round") {
+            return round;
+        }
+        if of == term { round } else { 0 }
     }
 }
 
@@ -61,7 +64,11 @@ impl Core {
         }
         self.accept_leader(from);
         // A delayed message: installing an older snapshot would take the server back.
-        if last.index <= self.log.commit_index() && !planted!("raft.stale-snapshot-taken") {
+        let mut is_old = last.index <= self.log.commit_index();
+        if planted!("raft.stale-snapshot-taken") {
+            is_old = false;
+        }
+        if is_old {
             reachable!("raft: a chunk of a snapshot that the receiver no longer needs is ignored");
             return self
                 .send_after_sync(from, Body::InstallSnapshotReply { last, received: Received::Installed, round });
@@ -73,7 +80,11 @@ impl Core {
         let Some(receiving) = &mut self.receiving else { return };
         receiving.from = from;
         receiving.sent_in = (term, round);
-        if receiving.storing && !planted!("raft.snapshot-part-stored-twice") {
+        let mut is_busy = receiving.storing;
+        if planted!("raft.snapshot-part-stored-twice") {
+            is_busy = false;
+        }
+        if is_busy {
             return;
         }
         if chunk.offset == receiving.stored {
@@ -105,7 +116,10 @@ impl Core {
             let round = receiving.round(self.term);
             self.send_after_sync(to, Body::InstallSnapshotReply { last, received: Received::Installed, round });
         }
-        let is_newer = last.index > self.log.commit_index() || planted!("raft.stale-snapshot-taken");
+        let mut is_newer = last.index > self.log.commit_index();
+        if planted!("raft.stale-snapshot-taken") {
+            is_newer = true;
+        }
         sometimes!(!is_newer, "raft: the log has overtaken a snapshot that was received");
         if is_newer {
             self.log.install(meta);

@@ -64,13 +64,15 @@ const SNAPSHOT_BYTES: usize = 4_000;
 impl Options {
     /// The replica of this node in its home group, of which the first `voters` nodes vote at the beginning. The replica
     /// keeps its files in `dir`. Its id is the node's number.
-    pub fn of_home_group(dir: &str, config: Config, voters: usize) -> Options {
+    pub fn of_home_group(dir: &str, config: Config, mut voters: usize) -> Options {
         let id = |node: NodeId| Id(node.index() as u64);
         let group = group::home();
         let nodes = group.nodes();
         // As a server of etcd that is to join a cluster, and is started with `--initial-cluster-state new`.
         let is_spare = !nodes.iter().take(voters).any(|node| *node == node::this());
-        let voters = if is_spare && planted!("rsm.spare-founds-a-cluster") { nodes.len() } else { voters };
+        if is_spare && planted!("rsm.spare-founds-a-cluster") {
+            voters = nodes.len();
+        }
         let raft = driver::Options {
             id: id(node::this()),
             group,

@@ -306,7 +306,10 @@ impl<S: StateMachine> Replica<S> {
         if behind() {
             observe!(group: self.0.raft.group(), QueryWaiting { index });
         }
-        while behind() && !planted!("rsm.answers-before-it-has-applied") {
+        while behind() {
+            if planted!("rsm.answers-before-it-has-applied") {
+                break;
+            }
             if self.0.raft.stopped().is_some() {
                 return Err(SubmitError::NotLeader { leader: None });
             }
@@ -326,9 +329,11 @@ impl<S: StateMachine> Replica<S> {
     }
 
     async fn apply_all(self, mut applies: Applies) {
-        if let Err(error) = self.apply_until_it_fails(&mut applies).await
-            && !planted!("rsm.disk-error-ends-applying")
-        {
+        let mut result = self.apply_until_it_fails(&mut applies).await;
+        if planted!("rsm.disk-error-ends-applying") {
+            result = Ok(());
+        }
+        if let Err(error) = result {
             self.0.raft.fail(error);
         }
         always!(
@@ -359,9 +364,11 @@ impl<S: StateMachine> Replica<S> {
         let inner = &*self.0;
         let mut command_of = None;
         let (index, term, outcome) = match apply {
-            Apply::Snapshot { index, term, state } => {
-                let ignored = inner.applied.get() > 0 && planted!("rsm.installed-state-ignored");
-                if let Some(mut snapshot) = state.filter(|_| !ignored) {
+            Apply::Snapshot { index, term, mut state } => {
+                if inner.applied.get() > 0 && planted!("rsm.installed-state-ignored") {
+                    state = None;
+                }
+                if let Some(mut snapshot) = state {
                     watchdog::watch(&inner.raft, self.load(&mut snapshot)).await?;
                 }
                 note_of(inner.raft.group(), self.peek(|state| Loaded::new(index, state)));
@@ -438,7 +445,12 @@ impl<S: StateMachine> Replica<S> {
 
     /// Completes the requests whose outcome an applied entry decides. An entry without a request has no outcome.
     fn complete(&self, index: Index, term: Term, outcome: Option<Outcome<S>>) {
-        let is_same = |of, term| of == term || planted!("rsm.replies-by-index");
+        let is_same = |of: Term, term: Term| {
+            if planted!("rsm.replies-by-index") {
+                return true;
+            }
+            of == term
+        };
         let Decided { applied, overwritten } = self.0.waiting.borrow_mut().applied(index, term, is_same);
         sometimes!(
             !overwritten.is_empty() || applied.is_some() && outcome.is_none(),
@@ -455,8 +467,10 @@ impl<S: StateMachine> Replica<S> {
     fn is_snapshot_due(&self) -> bool {
         let inner = &*self.0;
         let (log, snapshot) = inner.raft.size();
-        let in_progress = inner.compacting.get() > inner.raft.snapshot_index()
-            || inner.compacting.get() < inner.raft.snapshot_index() && planted!("rsm.loaded-snapshot-is-under-way");
+        let in_progress = inner.compacting.get() > inner.raft.snapshot_index();
+        if inner.compacting.get() < inner.raft.snapshot_index() && planted!("rsm.loaded-snapshot-is-under-way") {
+            return false;
+        }
         let due = inner.snapshot_bytes.max(snapshot * inner.expansion_percent / 100);
         inner.snapshot_bytes > 0
             && !in_progress

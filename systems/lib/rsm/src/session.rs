@@ -182,8 +182,11 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Applies the entry at `index`, whose bytes in the log are `encoded`.
     pub(super) fn apply(&mut self, index: Index, Stamped { at, request }: Stamped<S>, encoded: &[u8]) -> Outcome<S> {
-        self.head.now =
-            self.head.now.max(if planted!("rsm.sessions-end-by-local-clock") { time::now().as_nanos() } else { at });
+        let mut now = at;
+        if planted!("rsm.sessions-end-by-local-clock") {
+            now = time::now().as_nanos();
+        }
+        self.head.now = self.head.now.max(now);
         self.end_idle();
         let at = At { index, now: Duration::from_nanos(self.head.now) };
         let outcome = self.apply_request(&at, request);
@@ -201,7 +204,10 @@ impl<S: StateMachine> Sessions<S> {
     fn apply_request(&mut self, at: &At, request: Request<S>) -> Outcome<S> {
         match request {
             Request::Open => {
-                let id = if planted!("rsm.session-ids-reused") { self.sessions.len() as u64 } else { at.index };
+                let mut id = at.index;
+                if planted!("rsm.session-ids-reused") {
+                    id = self.sessions.len() as u64;
+                }
                 self.sessions.open(id, self.head.now);
                 if self.sessions.len() > self.head.limits.sessions.max(1) {
                     reachable!("rsm: the least recently used session expires");
@@ -226,19 +232,26 @@ impl<S: StateMachine> Sessions<S> {
             reachable!("rsm: a command of an expired session is refused");
             return Outcome::Expired;
         };
-        match Latest::seen(session.latest.as_ref(), number) {
-            Seen::Answered(_) if planted!("rsm.reply-recomputed") => {
-                Outcome::Executed(self.state.clone().apply(at, command))
-            }
-            Seen::Answered(reply) if !planted!("rsm.executes-again") => {
+        let mut seen = Latest::seen(session.latest.as_ref(), number);
+        if matches!(seen, Seen::Answered(_)) && planted!("rsm.reply-recomputed") {
+            return Outcome::Executed(self.state.clone().apply(at, command));
+        }
+        if matches!(seen, Seen::Answered(_)) && planted!("rsm.executes-again") {
+            seen = Seen::New;
+        }
+        if matches!(seen, Seen::Stale) && planted!("rsm.late-command-executed") {
+            seen = Seen::New;
+        }
+        match seen {
+            Seen::Answered(reply) => {
                 reachable!("rsm: a duplicate command gets its stored reply");
                 Outcome::Executed(reply.clone())
             }
-            Seen::Stale if !planted!("rsm.late-command-executed") => {
+            Seen::Stale => {
                 reachable!("rsm: a command arrives after a later command of its session");
                 Outcome::Superseded
             }
-            _ => {
+            Seen::New => {
                 let reply = self.state.apply(at, command);
                 session.latest = Some(Latest::new(number, reply.clone()));
                 self.head.executed += 1;

@@ -515,12 +515,15 @@ impl Snapshot {
         let mut named = false;
         for _ in 0..TRIES {
             named |= self.window.at(0, INDEX).await?.starts_with(&self.index.to_le_bytes());
-            if named || planted!("snapshot.no-checksum") {
+            if planted!("snapshot.no-checksum") {
+                named = true;
+            }
+            if named {
                 break;
             }
             self.window.invalidate();
         }
-        if !named && !planted!("snapshot.no-checksum") {
+        if !named {
             return Err(StorageError::Corrupt { path: self.path.clone(), offset: 0, why: "the index is wrong" });
         }
         while self.next_frame().await? {}

@@ -109,8 +109,10 @@ impl StateMachine for Scheduler {
         match command {
             Command::Submit(spec) => {
                 let is_taken = |job: &JobState| {
-                    let is_later =
-                        job.finished.is_none_or(|nth| nth > spec.finished && !planted!("mapreduce.output-shared"));
+                    let mut is_later = job.finished.is_none_or(|nth| nth > spec.finished);
+                    if is_later && planted!("mapreduce.output-shared") {
+                        is_later = job.finished.is_none();
+                    }
                     is_later && job.spec.output == spec.output
                 };
                 if self.jobs.values().any(is_taken) {
@@ -140,6 +142,7 @@ impl StateMachine for Scheduler {
             }
             Command::Complete(worker, attempt, counters) => self.complete(at, worker, attempt, counters),
             Command::Fail(attempt, record) => self.fail(at, attempt, record),
+            Command::Lost(_) if planted!("mapreduce.lost-outputs-ignored") => {}
             Command::Lost(Attempt { task, number }) => {
                 // When all reduce tasks are done, an attempt that is late may still look for outputs. Nobody needs
                 // them.
@@ -147,7 +150,7 @@ impl StateMachine for Scheduler {
                 let is_needed = !self.jobs.get(&task.job).is_some_and(is_reduced);
                 let task = self.task(task).filter(|_| is_needed);
                 let is_done = |task: &&mut Task| task.done.as_ref().is_some_and(|done| done.attempt == number);
-                if let Some(task) = task.filter(is_done).filter(|_| !planted!("mapreduce.lost-outputs-ignored")) {
+                if let Some(task) = task.filter(is_done) {
                     reachable!("mapreduce: the output of a map task is lost");
                     task.done = None;
                 }
@@ -219,8 +222,10 @@ impl JobState {
         let tasks = (0..).zip(&self.reduces).filter(|(_, task)| !task.is_renamed);
         tasks.filter_map(move |(nth, task)| {
             let task_id = TaskId { job: id, is_map: false, nth };
-            let number = task.done.as_ref()?.attempt;
-            let number = if planted!("mapreduce.newest-attempt-named") { task.attempts } else { number };
+            let mut number = task.done.as_ref()?.attempt;
+            if planted!("mapreduce.newest-attempt-named") {
+                number = task.attempts;
+            }
             Some((Attempt { task: task_id, number }, self.spec.output.clone()))
         })
     }
@@ -313,8 +318,12 @@ impl Scheduler {
             }
             let is_there = |task: &Task| !task.is_open(true, usable);
             let is_idle = |task: &Task| task.running.is_empty() && !is_there(task);
-            let is_local =
-                |nth: usize| job.spec.splits[nth].hosts.contains(&worker) && !planted!("mapreduce.locality-ignored");
+            let is_local = |nth: usize| {
+                if planted!("mapreduce.locality-ignored") {
+                    return false;
+                }
+                job.spec.splits[nth].hosts.contains(&worker)
+            };
             let idle = (0..job.maps.len()).filter(|nth| is_idle(&job.maps[*nth]));
             let map = idle.min_by_key(|nth| (!is_local(*nth), *nth));
             let all_mapped = job.maps.iter().all(is_there);
@@ -378,9 +387,14 @@ impl Scheduler {
         let since = task.running.iter().find(|(running, ..)| *running == number).map(|(.., since)| *since);
         task.running.retain(|(running, ..)| *running != number);
         let is_kept = |done: &Done| !id.is_map || usable.contains(&done.worker);
-        let is_there =
-            task.done.as_ref().is_some_and(|done| is_kept(done) || planted!("mapreduce.dead-workers-trusted"));
-        if is_there && !planted!("mapreduce.both-attempts-committed") {
+        let mut is_there = task.done.as_ref().is_some_and(is_kept);
+        if planted!("mapreduce.dead-workers-trusted") {
+            is_there = task.done.is_some();
+        }
+        if is_there && planted!("mapreduce.both-attempts-committed") {
+            is_there = false;
+        }
+        if is_there {
             reachable!("mapreduce: a second attempt completes a task");
             let is_done = task.done.as_ref().is_some_and(is_kept) || !usable.contains(&worker);
             always!(

@@ -74,8 +74,11 @@ impl JobState {
 
     /// Blacklists a slow worker, unless a quarter of the live workers are blacklisted already.
     pub(super) fn avoid(&mut self, worker: NodeId, live: &Set<NodeId>) {
+        if planted!("mapreduce.slow-workers-used") {
+            return;
+        }
         let has_room = 4 * self.blacklist.intersection(live).count() < live.len();
-        if has_room && !planted!("mapreduce.slow-workers-used") {
+        if has_room {
             reachable!("mapreduce: a job blacklists a slow worker");
             self.blacklist.insert(worker);
         }

@@ -49,7 +49,10 @@ struct Work {
 
 /// Writes the shared locks into a snapshot.
 fn save_reads<S: Serializer>(reads: &[Range<Key>], to: S) -> Result<S::Ok, S::Error> {
-    if planted!("txn.snapshot-without-read-locks") { &[] } else { reads }.serialize(to)
+    if planted!("txn.snapshot-without-read-locks") {
+        return reads[..0].serialize(to);
+    }
+    reads.serialize(to)
 }
 
 /// The state of a prepared transaction.
@@ -152,9 +155,8 @@ impl Participant {
             // A reader of a snapshot waits only for commits that may belong to it.
             let matters = match (snapshot, promise) {
                 (None, _) => true,
-                (Some(snapshot), Some(promise)) => {
-                    promise.after < snapshot && !planted!("txn.snapshot-ignores-prepared")
-                }
+                (Some(_), Some(_)) if planted!("txn.snapshot-ignores-prepared") => false,
+                (Some(snapshot), Some(promise)) => promise.after < snapshot,
                 (Some(_), None) => false,
             };
             let is_read = writes && work.reads.iter().any(|range| range.start < wanted.end && wanted.start < range.end);
@@ -169,15 +171,17 @@ impl Participant {
         let mut must_wait = false;
         for (other, age, is_prepared) in self.holders(txn, access) {
             // Equal ages: the holder is an abandoned attempt of the same client.
-            let is_older = if planted!("txn.retry-loses-its-age") { txn.id <= age } else { txn.age <= age };
+            let mut is_older = txn.age <= age;
+            if planted!("txn.retry-loses-its-age") {
+                is_older = txn.id <= age;
+            }
             match self.deadlock {
                 // Prepared transactions wait for nobody, so a snapshot read that waits for them cannot deadlock.
                 _ if txn.snapshot.is_some() && is_read => must_wait = true,
                 Deadlock::WaitDie if is_older => must_wait = true,
                 Deadlock::WaitDie => return Conflict::Die(age),
-                Deadlock::WoundWait if is_older && (!is_prepared || planted!("txn.prepared-is-wounded")) => {
-                    wounded.push((other, age));
-                }
+                Deadlock::WoundWait if is_older && !is_prepared => wounded.push((other, age)),
+                Deadlock::WoundWait if is_older && planted!("txn.prepared-is-wounded") => wounded.push((other, age)),
                 Deadlock::WoundWait => must_wait = true,
             }
         }
@@ -275,7 +279,11 @@ impl Participant {
             }
         };
         let is_overtaken = |snapshot| work.writes.keys().any(|key| self.versions.newest(*key) > snapshot);
-        if work.txn.snapshot.is_some_and(is_overtaken) && !planted!("txn.last-committer-wins") {
+        let mut has_write_conflict = work.txn.snapshot.is_some_and(is_overtaken);
+        if planted!("txn.last-committer-wins") {
+            has_write_conflict = false;
+        }
+        if has_write_conflict {
             reachable!("txn: the first committer wins");
             self.abort(at, txn);
             return Vote::No;
@@ -335,7 +343,11 @@ impl Participant {
             self.watermarks.floor = watermarks.floor;
             self.txns.retain(|txn, local| *txn >= watermarks.floor || !matches!(local, Local::Finished(_)));
         }
-        if watermarks.horizon > self.watermarks.horizon || planted!("txn.horizon-goes-back") {
+        let mut adopts_horizon = watermarks.horizon > self.watermarks.horizon;
+        if planted!("txn.horizon-goes-back") {
+            adopts_horizon = true;
+        }
+        if adopts_horizon {
             self.watermarks.horizon = watermarks.horizon;
             self.versions.prune(watermarks.horizon);
         }
@@ -361,9 +373,11 @@ impl Participant {
     }
 
     fn expire(&mut self, at: &At) {
-        let may_expire = |work: &Work| !(work.writes.is_empty() && planted!("txn.readers-never-expire"));
-        let is_idle =
-            |local: &Local| matches!(local, Local::Active(work) if work.used + self.idle < at.now && may_expire(work));
+        let is_idle = |local: &Local| match local {
+            Local::Active(work) if work.writes.is_empty() && planted!("txn.readers-never-expire") => false,
+            Local::Active(work) => work.used + self.idle < at.now,
+            Local::Prepared(..) | Local::Finished(_) => false,
+        };
         let idle: Vec<TxnId> = self.txns.iter().filter(|(_, local)| is_idle(local)).map(|(txn, _)| *txn).collect();
         for txn in idle {
             reachable!("txn: an idle transaction is aborted");
@@ -373,7 +387,11 @@ impl Participant {
 
     fn pre_commit(&mut self, at: &At, txn: TxnId, ts: Ts, coordinator: u64) -> State {
         if let Some(Local::Prepared(_, promise)) = self.txns.get_mut(&txn) {
-            if promise.coordinator > coordinator && !planted!("txn.earlier-coordinator-obeyed") {
+            let mut is_fenced = promise.coordinator > coordinator;
+            if planted!("txn.earlier-coordinator-obeyed") {
+                is_fenced = false;
+            }
+            if is_fenced {
                 return State::Fenced(promise.coordinator);
             }
             promise.coordinator = coordinator;

@@ -75,7 +75,10 @@ impl Route {
         let silent = self.next;
         self.eject(self.next());
         self.anywhere();
-        if self.next == silent && remembers() {
+        if planted!("retry.silence-forgotten") {
+            return;
+        }
+        if self.next == silent {
             self.next = (silent + 1) % self.servers.len();
         }
     }
@@ -87,10 +90,11 @@ impl Route {
 
     /// Adopts what another client of the same servers knows: the leader, and the ejections.
     pub fn learn_from(&mut self, other: &Route) {
-        if remembers() {
-            self.next = other.next;
-            self.ejected.clone_from(&other.ejected);
+        if planted!("retry.silence-forgotten") {
+            return;
         }
+        self.next = other.next;
+        self.ejected.clone_from(&other.ejected);
     }
 
     /// `first` and the other servers that may be chosen, in cyclic order.
@@ -112,10 +116,11 @@ impl Route {
     }
 
     pub(super) fn eject(&mut self, server: Addr) {
-        if remembers() {
-            self.ejected.retain(|(other, _)| *other != server);
-            self.ejected.push((server, time::now() + self.ejection));
+        if planted!("retry.silence-forgotten") {
+            return;
         }
+        self.ejected.retain(|(other, _)| *other != server);
+        self.ejected.push((server, time::now() + self.ejection));
     }
 
     fn is_ejected(&self, server: Addr) -> bool {
@@ -134,10 +139,6 @@ impl Route {
         let nth = rand::below(candidates.clone().count() as u64);
         candidates.nth(nth as usize).expect("the draw is below their number")
     }
-}
-
-fn remembers() -> bool {
-    !planted!("retry.silence-forgotten")
 }
 
 fn id_of(server: Addr) -> u64 {

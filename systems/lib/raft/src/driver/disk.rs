@@ -69,7 +69,11 @@ impl Disk {
     /// Reads the disk. `first` is the snapshot of a server that has none yet: it has the initial members.
     pub(super) async fn open(dir: &str, segment: u64, first: SnapshotMeta) -> Result<Found, StartError> {
         // An empty log would pass for that of a new server, which is free to vote for anybody.
-        if node::disk_state() == DiskState::Lost && !seedbed::planted!("raft.wiped-server-is-new") {
+        let mut is_wiped = node::disk_state() == DiskState::Lost;
+        if seedbed::planted!("raft.wiped-server-is-new") {
+            is_wiped = false;
+        }
+        if is_wiped {
             return Err(StartError::DataLoss { first: 0, last: 0 });
         }
         let options = wal::Options {

@@ -51,7 +51,11 @@ impl Raft {
                     other => {
                         // A snapshot must not be durable without the term in which it arrived.
                         let mut done = self.finish(batch.take(), &mut written).await;
-                        if done.is_ok() || planted!("raft.snapshot-after-failed-sync") {
+                        let mut may_store = done.is_ok();
+                        if planted!("raft.snapshot-after-failed-sync") {
+                            may_store = true;
+                        }
+                        if may_store {
                             done = done.and(self.snapshot(other).await);
                         }
                         if let Err(error) = done {

@@ -152,6 +152,14 @@ struct State {
     committed: Index,
 }
 
+/// A reply to a request of an earlier incarnation may still arrive. It must not match a request of this one.
+fn first_read_number() -> u64 {
+    if planted!("raft.read-numbers-reused") {
+        return 0;
+    }
+    rand::below(u64::MAX)
+}
+
 impl Raft {
     /// Starts a server from its disk.
     #[boxed(?Send)]
@@ -182,8 +190,7 @@ impl Raft {
             incoming: None,
             wanted: Wanted::new(),
             reads: Map::new(),
-            // A reply to a request of an earlier incarnation may still arrive. It must not match a request of this one.
-            next_read: if planted!("raft.read-numbers-reused") { 0 } else { rand::below(u64::MAX) },
+            next_read: first_read_number(),
             unconfirmed_reads: 0,
             traffic: Traffic::default(),
             buffers: Vec::new(),

@@ -158,8 +158,11 @@ impl Raft {
     async fn store_received(&self, mut new: NewSnapshot) -> Result<(), StorageError> {
         let kept = new.kept();
         let meta = new.meta.clone();
-        let is_old = meta.last.index <= self.0.state.borrow().kept.meta.last.index;
-        if is_old && !planted!("raft.stale-snapshot-taken") {
+        let mut is_old = meta.last.index <= self.0.state.borrow().kept.meta.last.index;
+        if planted!("raft.stale-snapshot-taken") {
+            is_old = false;
+        }
+        if is_old {
             new.state.discard().await;
             self.with(|core| core.installed(meta));
             return Ok(());
@@ -170,11 +173,11 @@ impl Raft {
             let snapshot = new.state.reader().await?;
             self.install(kept, snapshot).await?;
             store.commit(new.state).await?;
-        } else {
-            store.commit(new.state).await?;
-            let snapshot = store.snapshots().open_verified(meta.last.index).await?;
-            self.install(kept, snapshot).await?;
+            return self.truncate_log(meta.last, store.older()).await;
         }
+        store.commit(new.state).await?;
+        let snapshot = store.snapshots().open_verified(meta.last.index).await?;
+        self.install(kept, snapshot).await?;
         self.truncate_log(meta.last, store.older()).await
     }
 

@@ -36,7 +36,10 @@ impl Raft {
     pub(super) fn catch_up(&self) {
         let State { clock, monitor, core, .. } = &mut *self.0.state.borrow_mut();
         let now = time::now();
-        while clock.next_tick <= now && !planted!("raft.missed-ticks-ignored") {
+        if planted!("raft.missed-ticks-ignored") {
+            return;
+        }
+        while clock.next_tick <= now {
             clock.next_tick += clock.tick;
             monitor.tick(core);
         }
@@ -51,15 +54,17 @@ impl Raft {
     }
 
     pub(super) async fn ticks(self) {
-        let mut each = planted!("raft.missed-ticks-ignored").then(|| time::interval(self.0.options.config.tick()));
-        while self.stopped().is_none() {
-            if let Some(each) = &mut each {
+        if planted!("raft.missed-ticks-ignored") {
+            let mut each = time::interval(self.0.options.config.tick());
+            while self.stopped().is_none() {
                 each.tick().await;
                 self.with(|core| core.tick());
-            } else {
-                self.sleep().await;
-                self.with(|_| ());
             }
+            return;
+        }
+        while self.stopped().is_none() {
+            self.sleep().await;
+            self.with(|_| ());
         }
     }
 

@@ -36,7 +36,10 @@ impl Joint {
 
     /// The highest number that a majority of both sets has reached.
     pub fn reached(&self, mut reached: impl FnMut(Id) -> u64) -> u64 {
-        if !self.is_joint() || planted!("raft.joint-is-one-majority") {
+        if planted!("raft.joint-is-one-majority") {
+            return self.incoming.reached(&mut reached);
+        }
+        if !self.is_joint() {
             return self.incoming.reached(&mut reached);
         }
         self.incoming.reached(&mut reached).min(self.outgoing.reached(&mut reached))

@@ -212,7 +212,10 @@ async fn write(shared: &Shared) -> Result<(), StorageError> {
     let sync = async || {
         let records = async { segment.file.sync_data().await.context("sync", &segment.path) };
         let name = async {
-            match batch.unnamed && !planted!("wal.no-dir-sync") {
+            if planted!("wal.no-dir-sync") {
+                return Ok(());
+            }
+            match batch.unnamed {
                 true => {
                     let dir = shared.log.borrow().options.dir.clone();
                     directory::sync(&dir).await
@@ -236,9 +239,10 @@ async fn write(shared: &Shared) -> Result<(), StorageError> {
     if !planted!("wal.trust-read-only") {
         OpenOptions::new().write(true).open(&*segment.path).await.context("open", &segment.path)?;
     }
-    if !planted!("wal.ack-before-sync") {
-        apply(shared, &batch);
+    if planted!("wal.ack-before-sync") {
+        return Ok(());
     }
+    apply(shared, &batch);
     Ok(())
 }
 

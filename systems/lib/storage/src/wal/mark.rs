@@ -199,7 +199,9 @@ async fn read(window: &mut Window, salt: u64) -> Result<Marks, StorageError> {
         marks.sound &= newest.is_some();
         marks.newest = newer(marks.newest, newest);
     }
-    marks.sound |= marks.newest.is_some() && planted!("wal.one-slot-is-sound");
+    if marks.newest.is_some() && planted!("wal.one-slot-is-sound") {
+        marks.sound = true;
+    }
     sometimes!(!marks.sound, "wal: both copies of a mark are lost");
     sometimes!(marks.newest.is_none(), "wal: all marks are lost");
     Ok(marks)

@@ -214,5 +214,8 @@ async fn rewrite(window: &mut Window, segment: &Segment, synced: u64, last: u64)
         segment.file.write_all_at(&record, place.offset).await.context("write", &segment.path)?;
     }
     let synced = segment.file.sync_data().await.context("sync", &segment.path);
-    if planted!("wal.ignore-sync-error") { Ok(()) } else { synced }
+    if planted!("wal.ignore-sync-error") {
+        return Ok(());
+    }
+    synced
 }

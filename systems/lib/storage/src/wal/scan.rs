@@ -47,7 +47,17 @@ pub(super) struct Scan {
 }
 
 fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
-    if planted!("wal.trust-length") { Header::decode_unchecked(bytes) } else { Header::decode(bytes, name, offset) }
+    if planted!("wal.trust-length") {
+        return Header::decode_unchecked(bytes);
+    }
+    Header::decode(bytes, name, offset)
+}
+
+fn is_intact(header: &Header, payload_crc: u32) -> bool {
+    if planted!("wal.trust-length") {
+        return true;
+    }
+    payload_crc == header.payload
 }
 
 /// Whether a writer could have put this header at `at`, after the records found so far. Even a header with a matching
@@ -65,7 +75,7 @@ pub(super) async fn validate(window: &mut Window, segment: &Segment, offset: u64
             let mut crc = 0;
             let add = |piece: &[u8]| crc = crc32c::crc32c_append(crc, piece);
             let whole = window.pieces(offset + HEADER as u64, header.len as usize, add).await?;
-            if whole && (crc == header.payload || planted!("wal.trust-length")) {
+            if whole && is_intact(&header, crc) {
                 sometimes!(best != Validity::NoHeader, "wal: a payload is valid when it is read again");
                 return Ok(Validity::Valid(header));
             }
@@ -88,7 +98,7 @@ pub(super) async fn fetch(
         let mut payload = Vec::with_capacity(header.len as usize);
         let add = |piece: &[u8]| payload.extend_from_slice(piece);
         window.pieces(offset + HEADER as u64, header.len as usize, add).await?;
-        if crc32c::crc32c(&payload) == header.payload || planted!("wal.trust-length") {
+        if is_intact(&header, crc32c::crc32c(&payload)) {
             return Ok(Some((header, payload)));
         }
         window.invalidate();
@@ -168,9 +178,11 @@ async fn search(
             });
             match hit {
                 Some(step) => {
+                    if planted!("wal.last-search-wins") {
+                        found = None;
+                    }
                     // This search may have missed the header that an earlier search has found.
-                    let earlier = found.filter(|_| !planted!("wal.last-search-wins"));
-                    found = Some((at + step as u64 * ALIGN).min(earlier.unwrap_or(u64::MAX)));
+                    found = Some((at + step as u64 * ALIGN).min(found.unwrap_or(u64::MAX)));
                     break;
                 }
                 None if steps == 0 => break,

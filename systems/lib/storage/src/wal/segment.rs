@@ -108,9 +108,10 @@ impl Segment {
     /// Begins a segment that truncates the log at its first record. The truncation is durable when this returns.
     pub(super) async fn cut(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
         let segment = Segment::begin(dir, name, ambiguous).await?;
-        if !planted!("wal.cut-without-sync") {
-            directory::sync(dir).await?;
+        if planted!("wal.cut-without-sync") {
+            return Ok(segment);
         }
+        directory::sync(dir).await?;
         Ok(segment)
     }
 
