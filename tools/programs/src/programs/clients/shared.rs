@@ -20,7 +20,7 @@ use super::mixed::Burst;
 use super::refusals::Refusals;
 use super::values::ValueFormat;
 use super::watch::ConfirmedWatch;
-use super::{restart, suite};
+use super::restart;
 use crate::programs::base::record;
 use crate::programs::base::template::{CLIENT, Node};
 use crate::programs::config::history::CheckSettings;
@@ -51,8 +51,6 @@ pub(crate) struct SharedState {
     pub(super) custom: OnceCell<Vec<String>>,
     /// The progress of the workload `restart`.
     pub(super) restarts: RefCell<restart::Progress>,
-    /// The results of a test suite so far.
-    pub(super) suite: RefCell<suite::Progress>,
     /// The subscriptions that servers have confirmed.
     pub(super) watches: RefCell<Vec<ConfirmedWatch>>,
     /// Tells the clients to close their subscriptions for good.
@@ -100,7 +98,6 @@ impl SharedState {
             next_due_ns: Cell::default(),
             custom: OnceCell::new(),
             restarts: RefCell::default(),
-            suite: RefCell::default(),
             watches: RefCell::default(),
             ends_watches: Notify::new(),
             final_readers: Cell::new(0),

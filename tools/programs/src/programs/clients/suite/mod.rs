@@ -54,7 +54,6 @@ use crate::programs::config::suite::Suite;
 use crate::programs::setup;
 use crate::programs::wire::stream::get_accepted;
 pub(crate) use execution::Tests;
-pub(super) use workloads::Progress;
 pub(crate) use workloads::{after_heal, during_faults};
 
 /// The default of `points` in `[swarm]`. A mix of faults that costs as much as five attempts then gets a quarter of

@@ -3,6 +3,7 @@
 //! It must pass at the end of the setup. During the faults it is repeated as the load, and only its `tolerant` tests
 //! must pass. After the heal, all tests must pass again.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,7 +17,6 @@ use super::traffic::Known;
 use super::verdict::{self, Usual};
 use super::{suite, traffic};
 use crate::programs::base::PAUSE;
-use crate::programs::clients::shared::SharedState;
 use crate::programs::config::params::Params;
 
 /// The bound of the pause after each execution during the faults, in milliseconds. The last one is repeated. They grow
@@ -25,7 +25,7 @@ const MAX_PAUSES_MS: [u64; 7] = [500, 500, 500, 1000, 2000, 4000, 8000];
 
 /// The earlier results of the suite in this run, against which later executions are judged.
 #[derive(Default)]
-pub(crate) struct Progress {
+struct Progress {
     /// When the setup has ended, in virtual nanoseconds.
     set_up_ns: u64,
     /// The results of the two selections of tests in the setup.
@@ -33,6 +33,11 @@ pub(crate) struct Progress {
     after_heal: Usual,
     /// The first message of each test that has failed during the faults.
     interrupted: BTreeMap<String, String>,
+}
+
+thread_local! {
+    // Each run has a thread of its own, so this survives a crash of the client.
+    static PROGRESS: RefCell<Progress> = RefCell::default();
 }
 
 /// Runs both selections of tests at the end of the setup. If they are the same, the second execution shows that the
@@ -58,18 +63,17 @@ pub(super) async fn try_without_faults(params: &Rc<Params>) {
     during_faults.note_evidence();
     after_heal.note_evidence();
     let progress = Progress { set_up_ns: history::now_ns(), during_faults, after_heal, ..Progress::default() };
-    *SharedState::current(params).suite.borrow_mut() = progress;
+    PROGRESS.set(progress);
 }
 
 /// The workload `tests`: it repeats the suite until its phase ends. The last execution may finish, and so clean up.
 pub(crate) async fn during_faults(cx: Client<Params>, _: NoArgs) {
     let suite = suite(&cx.params);
-    let shared = SharedState::current(&cx.params);
     let mut bounds = MAX_PAUSES_MS.into_iter().map(Duration::from_millis);
     let mut bound = Duration::ZERO;
     while cx.running() && cx.params.is_set_up() {
         let result = execute(&cx.params, &suite.during_faults, None).await;
-        shared.suite.borrow_mut().judge_during_faults(&cx.params, result);
+        PROGRESS.with_borrow_mut(|progress| progress.judge_during_faults(&cx.params, result));
 
         bound = bounds.next().unwrap_or(bound);
         let end_of_phase = async {
@@ -84,14 +88,13 @@ pub(crate) async fn during_faults(cx: Client<Params>, _: NoArgs) {
 /// The workload `tests-after-heal`. It makes only one attempt, since a test may repair what it has found.
 pub(crate) async fn after_heal(cx: Client<Params>, _: NoArgs) {
     let suite = suite(&cx.params);
-    let shared = SharedState::current(&cx.params);
-    let usual_duration = shared.suite.borrow().after_heal.duration;
+    let usual_duration = PROGRESS.with_borrow(|progress| progress.after_heal.duration);
     extend_quiet(suite.recovery.duration() + 2 * usual_duration);
     time::sleep(suite.recovery.duration()).await;
 
     traffic::record(&cx.params, Known::default());
     let result = execute(&cx.params, &suite.after_heal, None).await;
-    shared.suite.borrow().judge_after_heal(&cx.params, result);
+    PROGRESS.with_borrow(|progress| progress.judge_after_heal(&cx.params, result));
 }
 
 impl Progress {
