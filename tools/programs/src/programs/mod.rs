@@ -13,8 +13,10 @@
 //! | 4 | `setup` | initial disks, steps and actions, and the wait for the servers |
 //! | 5 | `server` | what runs on a server |
 //! | 6 | `clients` | the workloads of the role `client`, and the checks of their history |
-//! | 7 | `declared` | `[system]` before any draw, and what must be the same in all runs |
+//! | 7 | `applications` | the testing of an application with its own test suite: fault points and races |
+//! | 8 | `declared` | `[system]` before any draw, and what must be the same in all runs |
 
+mod applications;
 mod base;
 mod clients;
 mod config;
@@ -39,7 +41,7 @@ use toolchains::test::suite::ORACLE;
 
 use crate::image::Image;
 use base::template::CLIENT;
-use clients::{checks, connect, custom, mixed, program, read_all, restart, smoke_test, suite};
+use clients::{checks, connect, custom, mixed, program, read_all, restart, smoke_test};
 use config::events::{Event, READY, event_name};
 use config::folds::{Candidates, Invariant, Metrics, Selector};
 use config::operations::COMMAND;
@@ -157,8 +159,8 @@ impl Programs {
             m.suggest_on(Phase::Final, "connect-all", "client-0");
         }
         if features.is_suite {
-            m.workload("tests", suite::during_faults).workload("tests-after-heal", suite::after_heal);
-            m.ops::<suite::Tests>().suggest_on(Phase::Final, "tests-after-heal", "client-0");
+            m.workload("tests", applications::during_faults).workload("tests-after-heal", applications::after_heal);
+            m.ops::<applications::Tests>().suggest_on(Phase::Final, "tests-after-heal", "client-0");
         }
         m.client_role(CLIENT);
     }
@@ -251,7 +253,7 @@ async fn get_ready(cx: Client<Params>, _: NoArgs) {
 
     let client = &cx.params.roles[CLIENT];
     if client.tests.is_some() {
-        suite::end_setup(&cx.params).await;
+        applications::end_setup(&cx.params).await;
     }
     if client.operations.is_empty() {
         return;
@@ -329,7 +331,7 @@ impl System for Programs {
         }
         swarm.lease = client.leases.duration();
         if client.tests.is_some() {
-            swarm.points = Some(suite::POINTS_PER_SWARM);
+            swarm.points = Some(applications::POINTS_PER_SWARM);
         }
         swarm
     }

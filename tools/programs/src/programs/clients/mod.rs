@@ -9,7 +9,6 @@
 //! | `history` | the form in which traces show operations |
 //! | `checks` | the checks of what they have recorded |
 //! | `program` | a program that chooses its own operations, and prints them |
-//! | `suite` | a program that is a test suite |
 //! | `connect` | the built-in client that only connects |
 //! | `keys`, `values`, `words` | the keys of the built-in client; the values that it writes, and finds in replies |
 //! | `absence` | the replies that mean that there is no value |
@@ -38,7 +37,6 @@ mod refusals;
 pub(super) mod restart;
 mod shared;
 pub(super) mod smoke_test;
-pub(super) mod suite;
 mod survey;
 mod values;
 mod watch;

@@ -243,7 +243,7 @@ async fn extend_quiet_on_success<T, E>(attempt: impl Future<Output = Result<T, E
 ///
 /// In both cases the time is refunded: if 30 seconds were left before the call, at least 30 are left after it. A server
 /// that uses up one wait therefore cannot hide a problem that a later wait would find.
-pub(super) async fn within_quiet<T>(work: impl Future<Output = T>) -> Option<T> {
+pub(crate) async fn within_quiet<T>(work: impl Future<Output = T>) -> Option<T> {
     let left_before = quiet_time_left().unwrap_or_default();
     let result = select! {
         result = work => Some(result),

@@ -9,13 +9,13 @@ use seedbed::attempt::{Attempt, RunOver};
 use serde::{Deserialize, Serialize};
 
 use super::{Hold, Judge};
-use crate::programs::clients::suite::experiment::{Reply, client};
-use crate::programs::clients::suite::resend::Recorded;
-use crate::programs::clients::suite::status::Status;
-use crate::programs::clients::suite::suite;
-use crate::programs::clients::suite::traffic::{self, Message, Traffic};
-use crate::programs::clients::suite::verdict::{Failed, Outage};
-use crate::programs::clients::suite::wait::{self, Pace, Wait};
+use crate::programs::applications::experiment::{Reply, client};
+use crate::programs::applications::resend::Recorded;
+use crate::programs::applications::status::Status;
+use crate::programs::applications::suite;
+use crate::programs::applications::traffic::{self, Message, Traffic};
+use crate::programs::applications::verdict::{Failed, Outage};
+use crate::programs::applications::wait::{self, Pace, Wait};
 use crate::violations::report_violation_at;
 
 /// An application in the process of the suite counts as broken if this many later tests get errors from it.

@@ -4,12 +4,12 @@ use seedbed::attempt::{Attempt, RunOver};
 use seedbed::system::{Excuse, note_excuse};
 
 use super::Judge;
-use crate::programs::clients::suite::control::ExpectedEffect;
-use crate::programs::clients::suite::experiment::{Likeness, Reply};
-use crate::programs::clients::suite::points::{Fault, FaultPoint};
-use crate::programs::clients::suite::traffic::{self, Firing, Traffic};
-use crate::programs::clients::suite::verdict::{self, Failed};
-use crate::programs::clients::suite::{SHORTEST_TIMEOUT, suite};
+use crate::programs::applications::control::ExpectedEffect;
+use crate::programs::applications::experiment::{Likeness, Reply};
+use crate::programs::applications::points::{Fault, FaultPoint};
+use crate::programs::applications::traffic::{self, Firing, Traffic};
+use crate::programs::applications::verdict::{self, Failed};
+use crate::programs::applications::{SHORTEST_TIMEOUT, suite};
 use crate::violations::report_failed_test;
 
 impl Judge<'_> {

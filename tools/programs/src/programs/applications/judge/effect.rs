@@ -11,15 +11,15 @@ use toolchains::test::suite::EFFECT;
 
 use super::damage::{Damage, describe_wait};
 use super::{Hold, Judge};
-use crate::programs::clients::suite::control::ExpectedEffect;
-use crate::programs::clients::suite::effects::{
+use crate::programs::applications::control::ExpectedEffect;
+use crate::programs::applications::effects::{
     Comparison, Difference, DumpError, Effect, Effects, Expectation, Kind, Table, Timing,
 };
-use crate::programs::clients::suite::experiment::Reply;
-use crate::programs::clients::suite::points::Fault;
-use crate::programs::clients::suite::status::Status;
-use crate::programs::clients::suite::wait;
-use crate::programs::clients::suite::{suite, traffic};
+use crate::programs::applications::experiment::Reply;
+use crate::programs::applications::points::Fault;
+use crate::programs::applications::status::Status;
+use crate::programs::applications::wait;
+use crate::programs::applications::{suite, traffic};
 
 /// What the dumps after the fault have shown.
 #[derive(Clone, Serialize, Deserialize)]

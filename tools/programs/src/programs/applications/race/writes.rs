@@ -6,7 +6,7 @@ use std::time::Duration;
 use protocols::Class;
 use serde::{Deserialize, Serialize};
 
-use crate::programs::clients::suite::traffic::{Call, Key, Message, Traffic};
+use crate::programs::applications::traffic::{Call, Key, Message, Traffic};
 use crate::programs::config::suite::Suite;
 
 /// A call before which a request can be held.

@@ -7,11 +7,11 @@ use std::time::Duration;
 use seedbed::attempt::{self, Attempt, RunOver};
 
 use super::pairs::Pair;
-use crate::programs::clients::suite::content::Response;
-use crate::programs::clients::suite::experiment::{Dumped, Experiment, client};
-use crate::programs::clients::suite::resend::Recorded;
-use crate::programs::clients::suite::wait::{self, Pace, Wait};
-use crate::programs::clients::suite::{JOB_DELAY, traffic};
+use crate::programs::applications::content::Response;
+use crate::programs::applications::experiment::{Dumped, Experiment, client};
+use crate::programs::applications::resend::Recorded;
+use crate::programs::applications::wait::{self, Pace, Wait};
+use crate::programs::applications::{JOB_DELAY, traffic};
 
 /// How long a server may still work on a request without a job after its reply.
 const CLEANUP: Duration = Duration::from_millis(50);

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::candidates::{self, Candidate};
 use super::users::Users;
 use super::writes::Write;
-use crate::programs::clients::suite::JOB_DELAY;
-use crate::programs::clients::suite::traffic::{Key, Traffic};
+use crate::programs::applications::JOB_DELAY;
+use crate::programs::applications::traffic::{Key, Traffic};
 use crate::programs::config::suite::Suite;
 
 /// A request is paired with at most this many of the candidates that follow it.

@@ -8,8 +8,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::programs::clients::suite::effects::{Difference, Dump, Kind};
-use crate::programs::clients::suite::status::Status;
+use crate::programs::applications::effects::{Difference, Dump, Kind};
+use crate::programs::applications::status::Status;
 
 /// The statuses and the data after none, one or both requests of a pair were sent serially.
 pub(super) struct Outcome {
@@ -100,7 +100,7 @@ fn common_to_all<T: Clone + Ord>(compared: &[(&Outcome, Vec<Difference>)], place
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::programs::clients::suite::effects::{Baselines, Expectation, Table};
+    use crate::programs::applications::effects::{Baselines, Expectation, Table};
 
     const ORDERS: [&[usize]; 5] = [&[], &[0], &[1], &[0, 1], &[1, 0]];
     const BALANCE: i32 = 3;

@@ -22,7 +22,7 @@ const DIRECTORY: &str = "/seedbed/pytest";
 
 /// The plugin as an installed package. Unlike with `PYTEST_PLUGINS`, nothing fails if a command ignores `PYTHONPATH`.
 const FILES: [(&str, &str); 3] = [
-    ("seedbed_pytest.py", include_str!("../../../../python/seedbed_pytest.py")),
+    ("seedbed_pytest.py", include_str!("../../../python/seedbed_pytest.py")),
     ("seedbed_pytest-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: seedbed-pytest\nVersion: 1\n"),
     ("seedbed_pytest-1.dist-info/entry_points.txt", "[pytest11]\nseedbed = seedbed_pytest\n"),
 ];

@@ -11,10 +11,10 @@ use super::driver::Driver;
 use super::pairs::RacePoint;
 use super::serial::{Serial, Untried, Work};
 use super::writes::{self, Write};
-use crate::programs::clients::suite::SHORTEST_TIMEOUT;
-use crate::programs::clients::suite::status::Status;
-use crate::programs::clients::suite::traffic::{self, Traffic, Trigger};
-use crate::programs::clients::suite::wait::{self, Pace, Wait};
+use crate::programs::applications::SHORTEST_TIMEOUT;
+use crate::programs::applications::status::Status;
+use crate::programs::applications::traffic::{self, Traffic, Trigger};
+use crate::programs::applications::wait::{self, Pace, Wait};
 
 /// The limits of a hold. A longer one would test what happens after a timeout or the end of a lease.
 const SHORTEST_HOLD: Duration = Duration::from_millis(200);

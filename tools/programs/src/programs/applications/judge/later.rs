@@ -12,12 +12,12 @@ use seedbed::attempt::{Attempt, RunOver};
 use super::Judge;
 use super::damage::Damage;
 use super::effect::Finding;
-use crate::programs::clients::suite::effects::{self, Expectation, Table};
-use crate::programs::clients::suite::experiment::Reply;
-use crate::programs::clients::suite::points::Fault;
-use crate::programs::clients::suite::suite;
-use crate::programs::clients::suite::traffic::{self, Traffic};
-use crate::programs::clients::suite::wait::{self, Pace, STEPS_OF_LONG_WAIT, Wait};
+use crate::programs::applications::effects::{self, Expectation, Table};
+use crate::programs::applications::experiment::Reply;
+use crate::programs::applications::points::Fault;
+use crate::programs::applications::suite;
+use crate::programs::applications::traffic::{self, Traffic};
+use crate::programs::applications::wait::{self, Pace, STEPS_OF_LONG_WAIT, Wait};
 
 const LONGEST_WAIT: Duration = Duration::from_secs(2 * 3600);
 

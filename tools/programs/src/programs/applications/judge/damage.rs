@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use toolchains::test::suite::WRONG_EFFECT;
 
 use super::Judge;
-use crate::programs::clients::suite::effects::{self, Difference, Table};
-use crate::programs::clients::suite::experiment::Reply;
+use crate::programs::applications::effects::{self, Difference, Table};
+use crate::programs::applications::experiment::Reply;
 use crate::violations::report_violation_at;
 
 #[derive(Clone, Serialize, Deserialize)]

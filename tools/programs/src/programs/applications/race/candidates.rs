@@ -7,10 +7,10 @@ use seedbed::attempt::Nodes;
 
 use super::users::Users;
 use super::writes::{self, Write};
-use crate::programs::clients::suite::JOB_DELAY;
-use crate::programs::clients::suite::resend::Recorded;
-use crate::programs::clients::suite::status::Status;
-use crate::programs::clients::suite::traffic::{Key, Message, Traffic};
+use crate::programs::applications::JOB_DELAY;
+use crate::programs::applications::resend::Recorded;
+use crate::programs::applications::status::Status;
+use crate::programs::applications::traffic::{Key, Message, Traffic};
 use crate::programs::config::suite::Suite;
 
 /// The refusals that say nothing about the data, so that such a request would not succeed at another time either.

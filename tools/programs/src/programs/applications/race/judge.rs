@@ -13,11 +13,11 @@ use super::pairs::{RacePoint, Rival};
 use super::rule::{self, Mismatch, Ruling};
 use super::serial::{Serial, Untried};
 use super::writes::{self, Write};
-use crate::programs::clients::suite::effects::{self, Difference, Dump, Kind, Table};
-use crate::programs::clients::suite::experiment::{Experiment, on_client};
-use crate::programs::clients::suite::status::Status;
-use crate::programs::clients::suite::wait::{self, Pace, STEPS_OF_LONG_WAIT, Wait};
-use crate::programs::clients::suite::{suite, traffic};
+use crate::programs::applications::effects::{self, Difference, Dump, Kind, Table};
+use crate::programs::applications::experiment::{Experiment, on_client};
+use crate::programs::applications::status::Status;
+use crate::programs::applications::wait::{self, Pace, STEPS_OF_LONG_WAIT, Wait};
+use crate::programs::applications::{suite, traffic};
 use crate::violations::report_violation_at;
 
 /// A job that loses a conflict may be retried much later. Celery, for example, waits three minutes by default.

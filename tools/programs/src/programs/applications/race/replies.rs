@@ -4,8 +4,8 @@
 //! order counts as a failure, and one that it gets only where it has no effect counts as a refusal.
 
 use super::serial::Execution;
-use crate::programs::clients::suite::content::{Response, UsualContent};
-use crate::programs::clients::suite::status::Status;
+use crate::programs::applications::content::{Response, UsualContent};
+use crate::programs::applications::status::Status;
 
 /// The replies that the requests of a pair get in the serial orders.
 #[derive(Default)]

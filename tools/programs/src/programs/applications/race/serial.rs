@@ -15,13 +15,13 @@ use super::pairs::{Pair, Rival};
 use super::replies::Replies;
 use super::rule::Outcome;
 use super::writes::{self, Write};
-use crate::programs::clients::suite::content::Response;
-use crate::programs::clients::suite::effects::{self, Baselines, Difference, Dump, DumpError, Expectation};
-use crate::programs::clients::suite::experiment::{Experiment, client};
-use crate::programs::clients::suite::resend::Recorded;
-use crate::programs::clients::suite::status::Status;
-use crate::programs::clients::suite::wait::{self, Pace, Wait};
-use crate::programs::clients::suite::{suite, traffic};
+use crate::programs::applications::content::Response;
+use crate::programs::applications::effects::{self, Baselines, Difference, Dump, DumpError, Expectation};
+use crate::programs::applications::experiment::{Experiment, client};
+use crate::programs::applications::resend::Recorded;
+use crate::programs::applications::status::Status;
+use crate::programs::applications::wait::{self, Pace, Wait};
+use crate::programs::applications::{suite, traffic};
 use crate::programs::config::params::Params;
 
 /// A serial order is repeated this much later, so that even a time in whole seconds differs.

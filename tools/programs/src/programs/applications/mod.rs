@@ -1,4 +1,4 @@
-//! A client whose command is a test suite.
+//! Tests an application with its own test suite, which is the command of the client.
 //!
 //! A run uses it in one of two ways. With ordinary faults, the suite must pass in the setup, provides the load during
 //! the faults, and must pass again after the heal. An *attempt* executes it with one fault, and compares the result

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::programs::clients::suite::http::Message;
-use crate::programs::clients::suite::traffic::Traffic;
+use crate::programs::applications::http::Message;
+use crate::programs::applications::traffic::Traffic;
 
 const CREDENTIALS: [&str; 2] = ["authorization", "x-api-key"];
 

@@ -7,7 +7,7 @@ use check::recording::replicas;
 use seedbed::system::Witness;
 use serde::{Deserialize, Serialize};
 
-use crate::programs::clients::suite::suite;
+use crate::programs::applications::suite;
 use crate::programs::config::params::Params;
 use crate::programs::setup;
 
@@ -26,7 +26,7 @@ pub(in super::super) enum Kind {
     Stored,
     /// Such data that expires, like the entries of a cache. A dump marks it with `~` before the name of its table.
     Expiring,
-    /// The [outgoing calls](crate::programs::clients::suite::outgoing) with one name that a service has accepted.
+    /// The [outgoing calls](crate::programs::applications::outgoing) with one name that a service has accepted.
     Calls,
     /// The same for a service that the scenario lists in `at_least_once`.
     RepeatableCalls,

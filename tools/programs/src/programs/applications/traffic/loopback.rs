@@ -13,7 +13,7 @@ use seedbed::{Addr, task, time};
 
 use super::{Call, Traffic, now, with};
 use crate::codecs::Libraries;
-use crate::programs::clients::suite::SHORTEST_TIMEOUT;
+use crate::programs::applications::SHORTEST_TIMEOUT;
 
 /// It is far below the timeouts of tests, and far above the time of a few calls to a database.
 const LINGER: Duration = Duration::from_millis(50);
