@@ -3,23 +3,26 @@
 #[doc(hidden)]
 pub use crate::plugin::ProgramsPlugin;
 #[doc(hidden)]
-pub use crate::run::branch::{Branch, BreakAt, Unreached};
+pub use crate::run::forks::branch::{Branch, BreakAt, Unreached};
+#[doc(hidden)]
+pub use crate::run::forks::reseed::{Reseed, Stream};
+#[doc(hidden)]
+pub use crate::run::forks::snapshots::{Snapshots, Usage};
 pub use crate::run::obligations::Obligation;
 pub use crate::run::options::RunOptions;
 #[doc(hidden)]
 pub use crate::run::report::Measured;
 pub use crate::run::report::{Outcome, ProgramsReport, Report};
 #[doc(hidden)]
-pub use crate::run::reseed::{Reseed, Stream};
-#[doc(hidden)]
-pub use crate::run::snapshots::{Snapshots, Usage};
-#[doc(hidden)]
 pub use crate::run::timeline::{Planned, main_begins, timeline};
 #[doc(hidden)]
 pub use crate::run::vacuous::is_mostly_vacuous;
 pub use crate::run::{RunError, run, validate};
 #[doc(hidden)]
-pub use crate::run::{attempt, control, failpoints, fault_points};
+pub use crate::run::{
+    control, failpoints,
+    forks::{attempt, fault_points},
+};
 pub use crate::scenario::parse::Scenario;
 pub use crate::system::client::Client;
 pub use crate::system::instance::DynSystem;

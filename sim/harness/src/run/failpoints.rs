@@ -16,7 +16,7 @@ use seedbed_core::trace::digest::{Tag, hash_bytes};
 use seedbed_core::world;
 use serde::Deserialize;
 
-use super::fault_points;
+use super::forks::fault_points;
 use super::prepare::Run;
 use super::report::ProgramsReport;
 use crate::system::{ObligationKind, note_attempts, note_effects};

@@ -5,42 +5,32 @@
 //! | stage | result | |
 //! |---|---|---|
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
-//! | `phases` | `Ended` | runs workloads, faults and `interim` checks; drops all code; opens the `crash_states` |
+//! | `phases` | `Ended` | runs workloads, faults and `interim` checks; drops all code; opens the crash states |
 //! | `judge` | `Judged` | applies the checks, the expectations and the `windows`, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds the digest, the `obligations` and `witnesses`, and what the `options` ask for |
 //!
 //! Most runs consist of one such execution. These modules handle the exceptions:
 //!
-//! - `crash_states` adds an execution for each crash state on which a node is restarted.
+//! - [`forks`] has every way to fork, branch or enumerate a run.
 //! - `start` repeats the setup of a failed run with other seeds, to tell a bug from an error in the scenario.
-//! - `snapshots` skips the part of a run that an earlier run of the same worker has executed already.
-//! - `branch` stops a run at a given moment, so that the user can look inside a node.
-//! - `attempt` replaces the phases after the setup by a test suite with one fault.
-//! - `mark` lets a cluster test say where its setup ends, and `fault_points` injects one fault into such a test.
-//! - `failpoints` draws the failpoints and the knobs in the code of such a test.
+//! - `failpoints` draws the failpoints and the knobs in the code of a cluster test.
 
-pub mod attempt;
-pub(crate) mod branch;
 mod clients;
 pub mod control;
-mod crash_states;
 mod ended;
 pub mod failpoints;
-pub mod fault_points;
+pub(crate) mod forks;
 pub(crate) mod injector;
 mod interim;
 mod judge;
 mod known;
 mod liveness;
-mod mark;
 pub(crate) mod obligations;
 mod open_loop;
 pub(crate) mod options;
 mod phases;
 mod prepare;
 pub(crate) mod report;
-pub(crate) mod reseed;
-pub(crate) mod snapshots;
 mod start;
 pub(crate) mod timeline;
 pub(crate) mod vacuous;
@@ -48,7 +38,8 @@ mod warnings;
 mod windows;
 mod witnesses;
 
-use crash_states::restart::{Noted, Restart};
+use forks::crash_states::restart::{Noted, Restart};
+use forks::snapshots::{self, Beginning, Origin};
 use options::{Capture, RunOptions};
 use prepare::Run;
 use report::Report;
@@ -58,7 +49,6 @@ use seedbed_core::programs::ExecutableError;
 use seedbed_core::trace::Kind;
 use seedbed_core::world;
 use serde::{Deserialize, Serialize};
-use snapshots::{Beginning, Origin};
 
 use crate::scenario::{self, Scenario, ScenarioError};
 use crate::system::DynSystem;

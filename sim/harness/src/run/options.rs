@@ -8,9 +8,9 @@ use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::programs::CodeMeter;
 use seedbed_core::trace::Recorder;
 
-use super::branch::{self, Branch, BreakAt, Unreached};
-use super::reseed::Reseed;
-use super::snapshots::Snapshots;
+use super::forks::branch::{self, Branch, BreakAt, Unreached};
+use super::forks::reseed::Reseed;
+use super::forks::snapshots::Snapshots;
 use crate::system::Description;
 
 /// The options of a run, other than the scenario and the seed.

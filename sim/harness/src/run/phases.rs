@@ -10,8 +10,8 @@
 //!
 //! The first failure ends the run early.
 //!
-//! Two kinds of run deviate from this. An [attempt](super::attempt) runs a test suite with one fault in place of all
-//! phases after the setup. A run that restarts a node on a [crash state](super::crash_states) ends its main phase with
+//! Two kinds of run deviate from this. An [attempt](super::forks::attempt) runs a test suite with one fault in place of all
+//! phases after the setup. A run that restarts a node on a [crash state](super::forks::crash_states) ends its main phase with
 //! a power loss, and boots the node again at the heal; `points` and `loss` belong to that.
 
 use std::time::Duration;
@@ -20,11 +20,12 @@ use seedbed_core::base::{NodeId, Phase};
 use seedbed_core::trace::{Kind, Payload};
 use seedbed_core::world;
 
+use super::Scope;
 use super::clients::{Clients, Running};
 use super::ended::Ended;
+use super::forks::{fault_points, snapshots};
 use super::liveness::{await_parts, await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
-use super::{Scope, fault_points, snapshots};
 use crate::scenario::when::{Trigger, prefix_in};
 use crate::scenario::{self, Diagnostic, FaultRule, ScenarioError};
 use crate::system;

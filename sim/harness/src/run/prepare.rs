@@ -15,14 +15,15 @@ use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::trace::Recorder;
 use seedbed_core::world::{self, Config, Passthrough, World};
 
-use super::crash_states::{Points, PowerLoss};
+use super::forks::crash_states::{Points, PowerLoss};
+use super::forks::mark::Mark;
+use super::forks::snapshots::Assignment;
+use super::forks::{attempt, snapshots};
 use super::injector::{Injector, watch_of};
 use super::interim::Interim;
-use super::mark::Mark;
 use super::open_loop::OpenLoop;
 use super::options::{Variant, Worker};
-use super::snapshots::Assignment;
-use super::{Execution, Scope, attempt, failpoints, snapshots};
+use super::{Execution, Scope, failpoints};
 use crate::metric::{Measures, WindowFigures};
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::roster::Roster;
@@ -124,7 +125,7 @@ impl<'a> Run<'a> {
         self.plan.run.seeds_per_setup > 1
     }
 
-    /// Whether that setup lasts until a [mark](super::mark).
+    /// Whether that setup lasts until a [mark](super::forks::mark).
     pub(super) fn shares_up_to_mark(&self) -> bool {
         self.shares_setup() && self.description.marks_end_of_setup
     }

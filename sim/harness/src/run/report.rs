@@ -13,8 +13,8 @@ use seedbed_core::world::{self, World};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
-use super::crash_states::restart::Noted;
 use super::ended::Ended;
+use super::forks::crash_states::restart::Noted;
 use super::judge::Judged;
 use super::obligations::{Obligation, failed_actions};
 use super::options::Capture;
@@ -176,10 +176,10 @@ pub struct ProgramsReport {
     pub failpoints: BTreeMap<String, u64>,
     /// The points of the test suite, if the run has tried one of them.
     #[doc(hidden)]
-    pub points: Option<super::attempt::Points>,
+    pub points: Option<super::forks::attempt::Points>,
     /// The fault points of a cluster test, if the run has listed them.
     #[doc(hidden)]
-    pub fault_points: Option<super::fault_points::Listed>,
+    pub fault_points: Option<super::forks::fault_points::Listed>,
     /// Whether the swarm of a cluster test has disturbed it, if it has one.
     #[doc(hidden)]
     pub is_disturbed: Option<bool>,
@@ -223,7 +223,7 @@ impl Report {
     /// even if the caller's crate is not.
     #[doc(hidden)]
     pub fn encode(&self) -> Result<Vec<u8>, String> {
-        super::snapshots::try_encode(self).map_err(|error| error.to_string())
+        super::forks::snapshots::try_encode(self).map_err(|error| error.to_string())
     }
 
     /// The inverse of [`Report::encode`].
@@ -277,7 +277,7 @@ impl Judged<'_> {
         if let Some(loss) = loss {
             loss.mention_in(&mut report);
         }
-        super::fault_points::mention_in(&mut report);
+        super::forks::fault_points::mention_in(&mut report);
         Executed { report, has_skipped_smoke_test: crate::system::setup::has_skipped_smoke_test(), start_error, noted }
     }
 

@@ -1,4 +1,4 @@
-//! The key `point` of `[run]`, which makes a run an [attempt](crate::run::attempt).
+//! The key `point` of `[run]`, which makes a run an [attempt](crate::run::forks::attempt).
 //!
 //! The test suite of an application causes calls between its services. A *point* is one fault at one of these calls,
 //! such as the loss of the database's reply to an `INSERT`. The points are numbered, and an attempt tries one of them.

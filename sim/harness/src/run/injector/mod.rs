@@ -11,7 +11,7 @@
 //! These records become the rules of a frozen run.
 //!
 //! Since the injector drives the kernel, it also handles two other things that happen at a given time. A *reseeding*
-//! switches the run to new random draws. A *stop* ends it early for a [branch](super::branch), on which the user looks
+//! switches the run to new random draws. A *stop* ends it early for a [branch](super::forks::branch), on which the user looks
 //! inside a node.
 //!
 //! | files | contents |
@@ -57,8 +57,8 @@ use seedbed_core::observation::occurrence::{OccurrenceListener, Watch};
 use seedbed_core::world::{self, Crash};
 use targets::FiringMatch;
 
-use crate::run::reseed::{Reseed, Stream};
-use crate::run::snapshots;
+use crate::run::forks::reseed::{Reseed, Stream};
+use crate::run::forks::snapshots;
 use crate::scenario::Plan;
 use crate::scenario::max_down::MaxDown;
 use crate::scenario::roster::Roster;

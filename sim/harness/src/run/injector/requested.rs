@@ -1,7 +1,7 @@
 //! The nodes and the rules that are added while a run is in progress.
 //!
 //! Most runs have all of their rules from the start. A cluster test adds rules through
-//! [`control`](crate::run::control), and heals them when it chooses. An [`attempt`](crate::run::attempt) drops the
+//! [`control`](crate::run::control), and heals them when it chooses. An [`attempt`](crate::run::forks::attempt) drops the
 //! rules of its scenario, and injects a single fault.
 
 use std::cmp::Reverse;

@@ -10,7 +10,7 @@
 //! each [`Assignment`] of the worker. In that child, the call returns the assignment, and the caller continues as the
 //! assigned run. The thread's [`Role`] records which process it is in.
 //!
-//! An [attempt](crate::run::attempt) injects one fault at a *point* in a test suite. Its snapshot waits before the
+//! An [attempt](crate::run::forks::attempt) injects one fault at a *point* in a test suite. Its snapshot waits before the
 //! suite, and passes each assignment on to a [`MovingSnapshot`], which runs the suite up to that point and forks there.
 //!
 //! Inside a run, calls to the C library are simulated. A [`Passthrough`] lets forks and messages reach the host.
@@ -24,7 +24,7 @@ use seedbed_core::world::{self, Passthrough};
 use super::origin::{Moment, Origin};
 use super::{Assignment, Reply, Snapshot, Snapshots, encode, lock};
 use crate::run::Executed;
-use crate::run::reseed::Reseed;
+use crate::run::forks::reseed::Reseed;
 
 /// The message that asks a snapshot to exit.
 pub(super) const EXIT: &[u8] = &[];

@@ -13,10 +13,10 @@
 
 mod check;
 mod points;
-pub(super) mod restart;
+pub(in crate::run) mod restart;
 mod sample;
 
-pub(super) use points::Points;
+pub(in crate::run) use points::Points;
 use seedbed_core::base::seed::Seed;
 use seedbed_core::base::{Counters, NodeId, Stamp};
 use seedbed_core::devices::disk::ChosenState;
@@ -25,7 +25,7 @@ use crate::scenario::counters::{CRASH_POINTS, STATES_COMPLETE, STATES_CUT, STATE
 
 /// A power loss at one point of a run, and the disk that it leaves.
 #[derive(Clone)]
-pub(super) struct PowerLoss {
+pub(in crate::run) struct PowerLoss {
     /// The number of the point, from 1.
     point: u64,
     node: NodeId,

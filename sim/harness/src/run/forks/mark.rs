@@ -8,14 +8,14 @@
 use seedbed_core::base::seed::Seed;
 
 use super::attempt::fail_as_vacuous;
-use super::control::Control;
-use super::prepare::{Prepared, Run};
 use super::snapshots::{self, Assignment};
+use crate::run::control::Control;
+use crate::run::prepare::{Prepared, Run};
 use crate::scenario::ScenarioError;
 
 /// Where a run is in relation to its mark.
 #[derive(Default)]
-pub(super) enum Mark {
+pub(in crate::run) enum Mark {
     /// The run shares nothing up to a mark.
     #[default]
     None,
@@ -25,7 +25,7 @@ pub(super) enum Mark {
 }
 
 impl Mark {
-    pub(super) fn of(run: &Run<'_>) -> Mark {
+    pub(in crate::run) fn of(run: &Run<'_>) -> Mark {
         if run.shares_up_to_mark() { Mark::Ahead } else { Mark::None }
     }
 }
@@ -33,7 +33,7 @@ impl Mark {
 impl Prepared<'_> {
     /// Leaves a snapshot, and returns the seed of the run as which this process continues. Returns `None` if the run
     /// has no mark ahead.
-    pub(super) fn pass_mark(&self) -> Option<u64> {
+    pub(in crate::run) fn pass_mark(&self) -> Option<u64> {
         if !matches!(*self.mark.borrow(), Mark::Ahead) {
             return None;
         }
@@ -45,7 +45,7 @@ impl Prepared<'_> {
     }
 
     /// Called after the last phase.
-    pub(super) fn finish_mark(&mut self) -> Result<(), ScenarioError> {
+    pub(in crate::run) fn finish_mark(&mut self) -> Result<(), ScenarioError> {
         match self.mark.take() {
             Mark::None | Mark::Passed(None) => {}
             Mark::Passed(Some(assignment)) => self.adopt_inputs(&assignment)?,

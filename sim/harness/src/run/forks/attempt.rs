@@ -42,11 +42,11 @@ pub use seedbed_core::world::{SeenWrite, Tap, set_tap};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::prepare::Prepared;
 use super::reseed::Reseed;
 pub use super::snapshots::note_progress;
 use super::snapshots::{self, Assignment, AtRequest, Lookahead};
-use super::{Scope, phases};
+use crate::run::prepare::Prepared;
+use crate::run::{Scope, phases};
 use crate::scenario::ScenarioError;
 use crate::scenario::point::PointTable;
 use crate::scenario::target::Targets;
@@ -146,7 +146,7 @@ impl Points {
 
 /// What an attempt adds to the report.
 #[derive(Default)]
-pub(super) struct Notes {
+pub(in crate::run) struct Notes {
     pub points: Option<Points>,
     pub warnings: Vec<String>,
 }
@@ -187,7 +187,7 @@ pub struct Attempt<'p, 'a> {
 }
 
 /// Notes that this run has a point, so that its system provides a director.
-pub(super) fn mark_as_wanted() {
+pub(in crate::run) fn mark_as_wanted() {
     IS_WANTED.set(true);
 }
 
@@ -230,7 +230,7 @@ pub fn close_connection(client: Addr, server: Addr) {
 
 impl Prepared<'_> {
     /// Hands the run to its director, if it has one.
-    pub(super) fn make_attempt(&mut self, scope: Scope) -> Result<(), ScenarioError> {
+    pub(in crate::run) fn make_attempt(&mut self, scope: Scope) -> Result<(), ScenarioError> {
         let Some(director) = DIRECTOR.take() else { return Ok(()) };
         if world::has_failed() {
             return Ok(());
@@ -527,7 +527,7 @@ pub fn fail_as_vacuous(why: &str) {
 }
 
 /// Ends the run without a verdict, because a lookahead had no result.
-pub(super) fn fail_for_lost_lookahead() {
+pub(in crate::run) fn fail_for_lost_lookahead() {
     let why = "a forked copy of the run has died, or has exceeded --timeout or --memory";
     fail(FailureKind::Undecided { check: NAME.to_owned() }, why);
 }

@@ -34,20 +34,20 @@ use std::time::Duration;
 
 use bincode::Options;
 pub use lookahead::note_progress;
-pub(super) use lookahead::{Lookahead, ON_PROGRESS, end_lookahead};
+pub(in crate::run) use lookahead::{Lookahead, ON_PROGRESS, end_lookahead};
 use origin::Moment;
-pub(super) use origin::Origin;
-pub(super) use process::{
+pub(in crate::run) use origin::Origin;
+pub(in crate::run) use process::{
     AtRequest, after_baseline, at_end_of_setup, at_request, at_reseeding, become_continuation, end_if_child, take_at,
 };
 use seedbed_core::world::snapshot::Child;
 pub use seedbed_core::world::snapshot::Usage;
 use serde::{Deserialize, Serialize};
 
-use super::options::Capture;
-use super::prepare::Run;
 use super::reseed::Reseed;
-use super::{Executed, RunError};
+use crate::run::options::Capture;
+use crate::run::prepare::Run;
+use crate::run::{Executed, RunError};
 use crate::scenario::Source;
 
 /// The number of setups that a worker remembers having made. The shrinker tries that many candidates at a time.
@@ -77,7 +77,7 @@ struct Snapshot {
 
 /// The run that the worker asks a snapshot to make.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Assignment {
+pub(in crate::run) struct Assignment {
     pub source: Source,
     pub seed: u64,
     pub reseed: Option<Reseed>,
@@ -97,7 +97,7 @@ enum Reply {
 }
 
 /// How a run begins.
-pub(super) enum Beginning {
+pub(in crate::run) enum Beginning {
     /// A continuation of a snapshot has made the run, with this result.
     Continued(Box<Executed>),
     /// The run must be made from its start. If there is an origin, it leaves a snapshot there.
@@ -122,7 +122,7 @@ impl Snapshots {
         Snapshots { is_enabled: false, ..self }
     }
 
-    pub(super) fn is_enabled(&self) -> bool {
+    pub(in crate::run) fn is_enabled(&self) -> bool {
         self.is_enabled
     }
 
@@ -200,7 +200,7 @@ impl Snapshots {
     }
 
     /// Waits for the report of a child, or of the child that it forks.
-    pub(super) fn await_report(&self, child: &Child) -> Option<Box<Executed>> {
+    pub(in crate::run) fn await_report(&self, child: &Child) -> Option<Box<Executed>> {
         let mut working = child.pid();
         loop {
             let reply = child.receive(working, &|usage| self.permits(usage))?;
@@ -215,12 +215,12 @@ impl Snapshots {
 
 impl Run<'_> {
     /// Whether a snapshot could replace the setup of this run.
-    pub(super) fn has_snapshots(&self) -> bool {
+    pub(in crate::run) fn has_snapshots(&self) -> bool {
         self.description.allows_snapshots && self.worker.snapshots.is_some() && self.plan.crash_states.is_none()
     }
 
     /// Makes the run from a snapshot, if there is one that fits.
-    pub(super) fn try_snapshot(&self, capture: &Capture) -> Result<Beginning, RunError> {
+    pub(in crate::run) fn try_snapshot(&self, capture: &Capture) -> Result<Beginning, RunError> {
         // A trace, a history or the code coverage would be collected in the child, and lost with it.
         let can_fork = self.description.allows_snapshots && capture.is_empty() && self.worker.code_meter.is_none();
         match &self.worker.snapshots {
@@ -239,7 +239,7 @@ fn encode(message: &impl Serialize) -> Vec<u8> {
 }
 
 /// The same as `bincode::serialize`, which would compile three serializers for each type.
-pub(super) fn try_encode(message: &impl Serialize) -> bincode::Result<Vec<u8>> {
+pub(in crate::run) fn try_encode(message: &impl Serialize) -> bincode::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     message.serialize(&mut bincode::Serializer::new(&mut bytes, bincode::options().with_fixint_encoding()))?;
     Ok(bytes)

@@ -36,11 +36,11 @@ use seedbed_core::world::{self, EventBudget};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::{fail_as_vacuous, fail_for_lost_lookahead};
-use super::control::{Control, Rules};
-use super::injector::Injector;
-use super::prepare::Prepared;
-use super::report::Report;
 use super::snapshots::{self, Lookahead};
+use crate::run::control::{Control, Rules};
+use crate::run::injector::Injector;
+use crate::run::prepare::Prepared;
+use crate::run::report::Report;
 use crate::scenario::PointName;
 use list::List;
 use point::{CrashState, Moment, Point, PointFault};
@@ -252,7 +252,7 @@ pub fn announce_await(at: Await, report: impl FnOnce()) -> bool {
 }
 
 /// Whether the test has reached its first marked part.
-pub(super) fn has_begun() -> bool {
+pub(in crate::run) fn has_begun() -> bool {
     STATE.with_borrow(|state| !matches!(state.stage, Stage::BeforeMark))
 }
 
@@ -345,7 +345,7 @@ impl State {
 }
 
 /// Called after the last phase. It does not return in the lookahead.
-pub(super) fn finish() {
+pub(in crate::run) fn finish() {
     STATE.with_borrow_mut(|state| match &mut state.stage {
         Stage::Listing(list) => {
             let events = world::with(|world| world.kernel.digest.events());
@@ -362,7 +362,7 @@ pub(super) fn finish() {
 }
 
 /// Adds the points to the report of the run, and the sentence about its fault to each failure.
-pub(super) fn mention_in(report: &mut Report) {
+pub(in crate::run) fn mention_in(report: &mut Report) {
     let State { stage, listed, .. } = STATE.take();
     report.programs.fault_points = listed;
     let sentence = match &stage {

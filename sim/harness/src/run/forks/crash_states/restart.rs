@@ -5,7 +5,7 @@
 //! 1. The first execution only notes a [`PowerLoss`] for each state.
 //! 2. Each state then gets an execution that is the same up to its crash point, and loses power there.
 //!
-//! With [snapshots](crate::run::snapshots), the common part is executed only once more: that execution forks at each
+//! With [snapshots](crate::run::forks::snapshots), the common part is executed only once more: that execution forks at each
 //! crash point, and the child loses power.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,10 +18,10 @@ use twox_hash::XxHash3_128;
 
 use super::{Enumeration, PowerLoss, count_opened};
 use crate::run::ended::Ended;
+use crate::run::forks::snapshots::{self, Snapshots};
 use crate::run::options::Capture;
 use crate::run::prepare::Run;
 use crate::run::report::Report;
-use crate::run::snapshots::{self, Snapshots};
 use crate::run::{Executed, Execution, RunError};
 use crate::scenario::KnownBug;
 use crate::scenario::freeze::FrozenFault;

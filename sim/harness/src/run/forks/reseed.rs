@@ -73,20 +73,20 @@ impl FromStr for Stream {
 
 impl Reseed {
     /// The number with which a run leaves a setup that it shares with other seeds.
-    pub(super) const AFTER_SHARED_SETUP: u64 = u64::MAX;
+    pub(in crate::run) const AFTER_SHARED_SETUP: u64 = u64::MAX;
 
     /// The seed of the new draws.
-    pub(super) fn seed(self, original: Seed) -> Seed {
+    pub(in crate::run) fn seed(self, original: Seed) -> Seed {
         Seed(original.key(Purpose::Reseed, "").draw(0, self.number).0)
     }
 
     /// Whether this stream changes.
-    pub(super) fn changes(self, stream: Stream) -> bool {
+    pub(in crate::run) fn changes(self, stream: Stream) -> bool {
         self.only.is_none_or(|only| only == stream)
     }
 
     /// Reseeds the world. The injector reseeds its rules by itself. `clients` is the role of the clients.
-    pub(super) fn apply(self, world: &mut World, original: Seed, clients: Option<&str>) {
+    pub(in crate::run) fn apply(self, world: &mut World, original: Seed, clients: Option<&str>) {
         let seed = self.seed(original);
         if self.changes(Stream::Network) {
             world.net.reseed(seed);

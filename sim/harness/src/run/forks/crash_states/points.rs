@@ -24,9 +24,9 @@ use seedbed_core::world::{self, Outputs};
 use super::restart::{Forks, Strike};
 use super::sample::Sample;
 use super::{CrashState, Enumeration, PowerLoss};
+use crate::run::forks::reseed::{Reseed, Stream};
 use crate::run::injector::Injector;
 use crate::run::prepare::Run;
-use crate::run::reseed::{Reseed, Stream};
 use crate::scenario::plan::CrashStatesTable;
 use crate::system::{Instance, MakeOpener, NodeSpec, Opener, of_role};
 

@@ -13,7 +13,7 @@ use seedbed_core::base::{Counters, NodeId, Phase};
 use seedbed_core::programs::UserStreams;
 use seedbed_core::world::{self, Passthrough};
 
-use super::prepare::Prepared;
+use crate::run::prepare::Prepared;
 use crate::scenario::ScenarioError;
 use crate::system::OPERATOR;
 
@@ -49,10 +49,10 @@ pub struct Unreached {
 }
 
 /// The function that receives the branch, on the thread of the run.
-pub(super) type Visit = Box<dyn FnOnce(Result<Branch<'_>, Unreached>) + Send>;
+pub(in crate::run) type Visit = Box<dyn FnOnce(Result<Branch<'_>, Unreached>) + Send>;
 
 /// See [`RunOptions::branch`](crate::RunOptions::branch).
-pub(super) struct Request {
+pub(in crate::run) struct Request {
     pub at: BreakAt,
     pub node: String,
     pub visit: Visit,
@@ -66,12 +66,12 @@ pub struct Branch<'a> {
 
 impl Prepared<'_> {
     /// Runs the phases up to a moment, and hands the world over.
-    pub(super) fn branch(mut self, Request { at, node, visit }: Request) -> Result<(), ScenarioError> {
+    pub(in crate::run) fn branch(mut self, Request { at, node, visit }: Request) -> Result<(), ScenarioError> {
         match at {
             BreakAt::Time { at_ns } => self.injector.stop_at(at_ns),
             BreakAt::Event { name, nth } => self.stop_at_event(&name, nth),
         }
-        self.run_until_end(super::Scope::AllPhases)?;
+        self.run_until_end(crate::run::Scope::AllPhases)?;
 
         let index = self.nodes.iter().position(|known| known.name == node);
         match index {
