@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use seedbed::fault::Fault;
 use seedbed::fs::{self, damaged, damaged_disk, damaged_file};
-use seedbed::{NodeId, Sim, node, simulate};
+use seedbed::{NodeId, Sim, simulate};
 
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -20,7 +20,7 @@ async fn keep(path: &str, len: usize) {
 /// was.
 fn keeper(sim: &Sim) -> NodeId {
     let node = sim.node("a", || async {
-        match node::incarnation() {
+        match seedbed::system::boot_count() {
             1 => {
                 keep("f", 2048).await;
                 keep("g", 2048).await;

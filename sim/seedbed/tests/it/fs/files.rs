@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::fs::{self, DiskConfig, File, OpenOptions};
-use seedbed::{Latency, NodeId, Sim, Simulation, Time, node, simulate, time};
+use seedbed::{Latency, NodeId, Sim, Simulation, Time, simulate, time};
 
 use super::names::sorted;
 
@@ -33,7 +33,7 @@ fn incarnations(
                 let log = log.clone();
                 let code = code.clone();
                 async move {
-                    let incarnation = node::incarnation();
+                    let incarnation = seedbed::system::boot_count();
                     if incarnation == 1 {
                         (code.0)().await
                     } else {

@@ -10,9 +10,7 @@ use std::time::Duration;
 use seedbed::fault::{Fault, InFlight};
 use seedbed::net::{LinkConfig, LinkPatch, UdpSocket};
 use seedbed::time::{Instant, SystemTime};
-use seedbed::{
-    Latency, NodeId, Offset, Rate, Sim, Simulation, Size, Time, buggify, codec, fs, node, simulate, task, time,
-};
+use seedbed::{Latency, NodeId, Offset, Rate, Sim, Simulation, Size, Time, buggify, codec, fs, simulate, task, time};
 
 type Resolved = Fault<Vec<NodeId>>;
 
@@ -63,7 +61,7 @@ async fn run_node(me: u16, seen: Rc<RefCell<Seen>>) {
         let mut found = fs::read_dir("").await.unwrap();
         found.sort();
         let mut seen = seen.borrow_mut();
-        seen.incarnations[usize::from(me)] = node::incarnation();
+        seen.incarnations[usize::from(me)] = seedbed::system::boot_count();
         seen.found[usize::from(me)] = found;
     }
     fs::File::create("kept").await.unwrap().sync_all().await.unwrap();

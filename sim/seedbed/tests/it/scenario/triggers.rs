@@ -159,7 +159,7 @@ async fn gauge(params: Rc<Params>) {
     observe!(Booted {
         run,
         gauge: me,
-        incarnation: node::incarnation(),
+        incarnation: seedbed::system::boot_count(),
         files: files.join(" "),
         version: params.version.clone(),
         batch: params.batch
