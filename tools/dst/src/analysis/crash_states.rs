@@ -13,7 +13,8 @@ use crate::base::text::count;
 pub(crate) struct CrashStates {
     opened: u64,
     points: u64,
-    runs: u64,
+    /// The runs that have examined crash states.
+    pub runs: u64,
     /// The runs that opened all their states.
     complete_runs: u64,
     /// The runs with more states than their bound, or than their disks remember.

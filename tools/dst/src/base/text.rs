@@ -158,13 +158,25 @@ pub(crate) fn indented(text: &str) -> String {
 
 /// `1 run`, `2 runs`, `2 entries`.
 pub(crate) fn count(n: u64, one: &str) -> String {
-    if n == 1 {
-        return format!("1 {one}");
-    }
+    format!("{n} {}", noun_for(n, one))
+}
+
+/// As [`count`], with the digits in groups: `12,345 runs`.
+pub(crate) fn large_count(n: u64, one: &str) -> String {
+    format!("{} {}", grouped(n), noun_for(n, one))
+}
+
+/// A number with its digits in groups of three: `12,345`.
+pub(crate) fn grouped(n: u64) -> String {
+    if n < 1000 { n.to_string() } else { format!("{},{:03}", grouped(n / 1000), n % 1000) }
+}
+
+fn noun_for(n: u64, one: &str) -> String {
     match one.strip_suffix("ry") {
-        Some(stem) => format!("{n} {stem}ries"),
-        None if one.ends_with("ch") => format!("{n} {one}es"),
-        None => format!("{n} {one}s"),
+        _ if n == 1 => one.to_owned(),
+        Some(stem) => format!("{stem}ries"),
+        None if one.ends_with("ch") => format!("{one}es"),
+        None => format!("{one}s"),
     }
 }
 

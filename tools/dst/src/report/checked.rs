@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::system::{Excuse, Excuses, ObligationKind, Release};
 
-use crate::base::text::count;
+use crate::base::text::{count, large_count};
 use crate::sweep::scope::Occurrences;
 use crate::sweep::summary::{ScenarioRow, Summary};
 
@@ -29,7 +29,7 @@ pub(crate) fn lines(summary: &Summary) -> Vec<String> {
         }
     }
 
-    let effects = Vec::from_iter(effects.into_iter().map(|(kind, effects)| count(effects, kind.noun())));
+    let effects = Vec::from_iter(effects.into_iter().map(|(kind, effects)| large_count(effects, kind.noun())));
     let effects = if effects.is_empty() { "nothing".to_owned() } else { effects.join(", ") };
     let checks = match checks.len() {
         0 => String::new(),

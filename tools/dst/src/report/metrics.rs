@@ -31,11 +31,47 @@ pub(crate) struct Line {
 /// The number of fault kinds shown: the kinds with the longest recovery.
 const SLOWEST: usize = 3;
 
-/// The heads of the columns of [`Figures::headlines`].
-pub(crate) const HEADLINE_TITLES: [&str; 4] = ["consistency", "(p99)", "recovery", "balance"];
+/// The unit of work of a system that declares none.
+const DEFAULT_WORK: &str = "messages";
 
-/// The legend of [`Figures::headlines`].
-pub(crate) const HEADLINES: &str = "slowest write and longest outage in virtual time (≥: at least); load max/mean";
+/// One of the three metrics that a sweep's summary shows for each system.
+#[derive(Clone, Copy)]
+pub(crate) enum Headline {
+    Consistency,
+    Recovery,
+    Balance,
+}
+
+impl Headline {
+    pub(crate) const ALL: [Headline; 3] = [Headline::Consistency, Headline::Recovery, Headline::Balance];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Headline::Consistency => "consistency",
+            Headline::Recovery => "recovery",
+            Headline::Balance => "balance",
+        }
+    }
+
+    /// The cells of the [`COLUMNS`], which are `-` if nothing was measured.
+    pub(crate) fn cells(self, figures: &Figures) -> [String; 4] {
+        let line = match self {
+            Headline::Consistency => figures.consistency_line(),
+            Headline::Recovery => Some(recovered("recovery", "run", &figures.recovery_of_all)),
+            Headline::Balance => figures.balance_lines().map(|[max_over_mean, _]| max_over_mean),
+        };
+        line.map_or_else(unmeasured, |line| line.cells)
+    }
+
+    /// The worst value, or 0 if nothing was measured. It serves only to compare scenarios.
+    pub(crate) fn maximum(self, figures: &Figures) -> f64 {
+        match self {
+            Headline::Consistency => figures.consistency.as_ref().map_or(0.0, |it| it.latency_ns.max as f64),
+            Headline::Recovery => figures.recovery_of_all.time_ns.max as f64,
+            Headline::Balance => figures.balance.as_ref().map_or(0.0, |it| it.max_over_mean.max),
+        }
+    }
+}
 
 /// Formats a time. That of a span which has not ended is only a lower bound.
 pub(super) fn time(ns: u64, is_open: bool) -> String {
@@ -64,14 +100,10 @@ fn unmeasured() -> [String; 4] {
 }
 
 impl Figures {
-    /// The maximum and the 99th percentile of the consistency latency, the longest outage, and the median balance. A
-    /// cell is `-` if nothing was measured.
-    pub(crate) fn headlines(&self) -> [String; 4] {
-        let cells = |line: Option<Line>| line.map_or_else(unmeasured, |line| line.cells);
-        let [.., p99, slowest] = cells(self.consistency_line());
-        let [.., outage] = recovered("recovery", "run", &self.recovery_of_all).cells;
-        let [balance, ..] = cells(self.balance_lines().map(|[max_over_mean, _]| max_over_mean));
-        [slowest, p99, outage, balance]
+    /// Whether the system declares a metric. Recovery time and the balance of messages are measured in any case.
+    pub(crate) fn are_declared(&self) -> bool {
+        let declares_work = self.balance.as_ref().is_some_and(|balance| balance.work != DEFAULT_WORK);
+        self.consistency.is_some() || declares_work || !self.periods.is_empty() || !self.shares.is_empty()
     }
 
     /// A line for each measured metric.
@@ -220,7 +252,8 @@ mod tests {
     fn a_reader_gets_a_few_lines() {
         let figures = Figures::from(&metrics());
         insta::assert_snapshot!(format!("{}\n{}", head("metrics"), table([("kv", figures.lines())])));
-        assert_eq!(figures.headlines(), ["100ms", "99.1ms", "≥70.0ms", "1.50"]);
+        assert_eq!(Headline::ALL.map(|metric| metric.cells(&figures)[3].clone()), ["100ms", "≥70.0ms", "1.50"]);
+        assert!(figures.are_declared());
         let names: Vec<String> = figures.all_lines().into_iter().map(|line| line.name).collect();
         let expected = [
             "consistency",
@@ -244,7 +277,8 @@ mod tests {
     #[test]
     fn what_was_not_measured_has_no_line() {
         let figures = Figures::from(&Metrics::default());
-        assert_eq!(figures.headlines(), ["-"; 4]);
+        assert_eq!(Headline::ALL.map(|metric| metric.cells(&figures)), [["-"; 4]; 3]);
+        assert!(!figures.are_declared());
         assert!(figures.lines().is_empty() && figures.all_lines().is_empty());
         assert_eq!(table([("kv", figures.lines())]), "");
     }

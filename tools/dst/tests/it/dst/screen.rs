@@ -42,12 +42,6 @@ fn a_failing_sweep_leads_with_its_bugs() {
 }
 
 #[test]
-fn few_features_that_were_never_exercised_are_named() {
-    let screen = dst("sweep tests/scenarios/calm.toml --seeds 2").expect(Exit::Passed).out;
-    assert!(screen.contains("never exercised: 1 operation (cas), "), "{screen}");
-}
-
-#[test]
 fn a_verbose_sweep_shows_scenarios_counters_and_metrics() {
     let summary = dst("sweep tests/scenarios --seeds 20 --json").last();
     let screen = dst("sweep tests/scenarios --seeds 20 --verbose").expect(Exit::BugFound).out;
@@ -56,6 +50,7 @@ fn a_verbose_sweep_shows_scenarios_counters_and_metrics() {
         format!("faults crash {}", summary["counters"]["crash"]),
         format!("operations ops_ok {}", summary["counters"]["ops_ok"]),
         "metrics p50 p90 p99 max".to_owned(),
+        "forgetful operations cas".to_owned(),
         "forgetful settings mixed.reads".to_owned(),
         "sometimes! forgetful.is-negative tools/dst/tests/it/dst/system.rs:".to_owned(),
     ] {

@@ -28,7 +28,7 @@ fn scenarios(rows: &[ScenarioRow], width: usize) -> String {
     let rows = rows.iter().map(|ScenarioRow { swept: Swept { path, .. }, counts, .. }| {
         vec![
             Cell::new(path),
-            Cell::new(counts.runs),
+            Cell::new(text::grouped(counts.runs)),
             colored(counts.passed, Color::Green),
             colored(counts.failed, Color::Red),
             colored(counts.unknown, Color::Yellow),

@@ -7,6 +7,7 @@ mod code_coverage;
 mod details;
 mod failures;
 mod scope;
+mod systems;
 mod unexercised;
 
 use std::path::Path;
@@ -15,9 +16,9 @@ use comfy_table::{Attribute, Cell, Color, Table};
 use owo_colors::OwoColorize;
 
 use crate::base::exit::Exit;
-use crate::base::text::{count, dst, quoted, short};
+use crate::base::text::{count, dst, grouped, quoted, short};
 use crate::catalog::registry::Registry;
-use crate::report::{checked, metrics, table, unmatched};
+use crate::report::{checked, table, unmatched};
 use crate::sweep::summary::{ScenarioRow, Summary};
 
 /// The summary in `width` columns.
@@ -25,8 +26,10 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     let mut sections = failures::sections(summary, width, is_verbose);
 
     // What the sweep has done.
-    sections.push(systems_table(summary, width));
-    sections.extend(summary.crash_states.map(|states| format!("{states}\n")));
+    sections.push(systems::text(summary, width));
+    // A swarm examines crash states in a few of its runs, although nobody has asked for an exhaustive search.
+    let crash_states = summary.crash_states.filter(|states| is_verbose || states.runs == summary.counts.runs);
+    sections.extend(crash_states.map(|states| format!("{states}\n")));
     sections.extend(maelstrom_figures(summary));
     for row in &summary.scenarios {
         if row.tests_a_release() {
@@ -45,7 +48,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     sections.extend(summary.code_coverage.iter().flat_map(|all| code_coverage::sections(all, width, is_verbose)));
 
     // What the user should do next, and the verdict.
-    sections.push(unexercised::text(&summary.unexercised, width, is_verbose));
+    sections.extend(is_verbose.then(|| unexercised::text(&summary.unexercised, width)));
     sections.push(unmatched::of_sweep(summary, is_verbose));
     sections.push(attention::text(summary, is_verbose));
     sections.extend(next_step(summary, registry));
@@ -62,32 +65,6 @@ pub(crate) fn after_tests(summary: &Summary, width: usize) -> String {
     sections.extend(summary.code_coverage.iter().flat_map(|all| code_coverage::sections(all, width, is_verbose)));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
-}
-
-/// A row for each system. The column of failed runs is there only if there are any.
-fn systems_table(summary: &Summary, width: usize) -> String {
-    let has_failed = summary.scenarios.iter().any(|row| row.counts.failed > 0);
-    let mut titles = vec!["system", "runs"];
-    if has_failed {
-        titles.push("failed");
-    }
-    titles.extend(["faults", "operations"]);
-    titles.extend(metrics::HEADLINE_TITLES);
-
-    let mut rows = Vec::new();
-    for (name, system) in &summary.systems {
-        let scenarios = Vec::from_iter(summary.scenarios.iter().filter(|row| row.system == *name));
-        let total = |figure: fn(&ScenarioRow) -> u64| scenarios.iter().copied().map(figure).sum::<u64>();
-        let mut cells = vec![Cell::new(name), Cell::new(total(|row| row.counts.runs))];
-        if has_failed {
-            cells.push(colored(total(|row| row.counts.failed), Color::Red));
-        }
-        cells.push(Cell::new(total(ScenarioRow::faults)));
-        cells.push(Cell::new(total(ScenarioRow::operations)));
-        cells.extend(system.metrics.headlines().map(Cell::new));
-        rows.push(cells);
-    }
-    numbers(&titles, rows.into_iter(), width) + &format!("{}\n", metrics::HEADLINES.dimmed())
 }
 
 /// How far the sweep has come with the points of a test suite. A *point* is one fault at one call between services.
@@ -144,7 +121,8 @@ fn maelstrom_figures(summary: &Summary) -> Option<String> {
 
 /// A count that has a colour unless it is zero.
 fn colored(n: u64, color: Color) -> Cell {
-    if n > 0 { Cell::new(n).fg(color) } else { Cell::new(n) }
+    let cell = Cell::new(grouped(n));
+    if n > 0 { cell.fg(color) } else { cell }
 }
 
 /// A table with a name and some numbers in each row.
