@@ -206,6 +206,7 @@ fn the_chart_of_the_page_has_the_samples_of_likelihood() {
     let text = fs::read_to_string(page(directory.path(), &format!("{} --likelihood", crash()))).unwrap();
     let measured = dst(&format!("explain {} --likelihood --json", crash())).expect(Exit::Passed).last();
     let samples = measured["moments"].as_array().unwrap();
+    assert!(samples.len() > 1, "{measured}");
     assert_eq!(text.matches("<circle data-at=").count(), samples.len());
     for sample in samples {
         let title =

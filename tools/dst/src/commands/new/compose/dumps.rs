@@ -63,8 +63,8 @@ impl Store {
     }
 }
 
-/// Returns `redis` for the reference `docker.io/library/redis:7`. An image in a local OCI layout is named by its tag,
-/// so the result is the same for `./images:redis`.
+/// Returns `redis` for the reference `HOST/library/redis:7`. An image in a local OCI layout is named by its tag, so
+/// the result is the same for `./images:redis`.
 fn short_name(image: &str) -> Option<&str> {
     let last_component = image.rsplit('/').next()?;
     let mut parts = last_component.split([':', '@']);
