@@ -81,7 +81,8 @@ fn scenario_path(path: &str) -> PathBuf {
 
 fn all_examples() -> Vec<PathBuf> {
     let mut examples = ["apps", "servers"].map(|directory| files(&scenario_path(directory), "toml")).concat();
-    examples.retain(|file| !file.starts_with(scenario_path(RESTARTS)));
+    // The executables in `apps/real` are our own, and the tests of the real back end sweep them.
+    examples.retain(|file| !file.starts_with(scenario_path(RESTARTS)) && !file.starts_with(scenario_path("apps/real")));
     examples
 }
 

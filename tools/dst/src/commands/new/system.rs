@@ -257,8 +257,9 @@ mod tests {
     #[test]
     fn a_crate_can_depend_on_the_published_packages() {
         let manifest: toml::Table = Harness::Registry.manifest(FILES[0].1).parse().unwrap();
-        for package in ["seedbed", "seedbed-tools"] {
-            assert_eq!(manifest["dependencies"][package]["version"].as_str(), Some(env!("CARGO_PKG_VERSION")));
+        let simulated = &manifest["target"]["cfg(not(seedbed_real))"];
+        for dependency in [&manifest["dependencies"]["seedbed"], &simulated["dependencies"]["seedbed-tools"]] {
+            assert_eq!(dependency["version"].as_str(), Some(env!("CARGO_PKG_VERSION")));
         }
     }
 
