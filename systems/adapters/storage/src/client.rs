@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use seedbed::system::boot_count;
 use seedbed::history::{Op, OpClass};
 use seedbed::net::UdpSocket;
+use seedbed::system::boot_count;
 use seedbed::{Client, NoArgs, NodeId, Time, node, rand, rpc};
 use serde::{Deserialize, Serialize};
 use shell::transaction::{COUNTER, STRIDE, Transaction};

@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use seedbed::system::boot_count;
 use seedbed::models::{RegisterOp, RegisterRet};
+use seedbed::system::boot_count;
 use seedbed::{Client, NoArgs, OpError, Time, node, rand, rpc, time};
 use serde::{Deserialize, Serialize};
 
