@@ -12,7 +12,10 @@ use super::programs::dst_on;
 static SERVER: LazyLock<&str> = LazyLock::new(|| {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/dst/episodes.c");
     let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/episodes");
-    run(Command::new("cc").args(["-w", "-pthread", source, "-o", program])).expect_success();
+    // Another step of CI may be running this program, so it must never be half-written.
+    let draft = format!("{program}.{}", std::process::id());
+    run(Command::new("cc").args(["-w", "-pthread", source, "-o", &draft])).expect_success();
+    fs::rename(draft, program).unwrap();
     program
 });
 
