@@ -14,7 +14,7 @@ use crate::{DST, book, files, root, scratch};
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 7] = [
     ("SCENARIO", "scenarios/primary_backup/crash-primary.toml"),
-    ("SEED", "17"),
+    ("SEED", "18"),
     ("FILE", "scenarios/kv/crash.toml"),
     ("SYSTEM", "kv"),
     ("NAME", "my-own"),

@@ -20,17 +20,23 @@ use crate::{DST_PROGRAMS, root};
 const NIGHTLY: &str = ".github/workflows/nightly.yml";
 const PULL_REQUEST: &str = ".github/workflows/pull-request.yml";
 
-/// A scenario in which the store has a bug: a server does not notice that its disk was restored from a backup.
+/// A scenario in which the store has a bug: the servers do not notice that their disks were restored from a backup.
 const RESTORES: &str = r#"
 [system]
 name = "first_store"
+[run]
+max_down = "all"
+protect_data = false
+[[workload]]
+name = "mixed"
+args.reads = 0.0
 [[fault]]
 at = "100ms"
-do = { snapshot_disk = "server-0" }
+do = { snapshot_disk = "server" }
 [[fault]]
 every = "2s"
 for = "100ms"
-do = { restore_disk = "server-0" }
+do = { restore_disk = "server" }
 "#;
 
 fn git(directory: &Path, args: &[&str]) {
