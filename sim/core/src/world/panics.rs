@@ -198,7 +198,7 @@ fn after_crash(world: &mut World, current: Current, panic: &Panic) {
 }
 
 /// The beginnings of the formatted messages of the standard library, normalised.
-const MESSAGES_OF_STD: [&str; 9] = [
+const STD_MESSAGES: [&str; 9] = [
     "index out of bounds: the len is # but the index is #",
     "range start index # out of range for slice of length #",
     "range end index # out of range for slice of length #",
@@ -217,7 +217,7 @@ fn constant_part(text: &str, is_literal: bool) -> String {
     if is_literal {
         return text;
     }
-    MESSAGES_OF_STD.into_iter().find(|known| text.starts_with(known)).unwrap_or("_").to_owned()
+    STD_MESSAGES.into_iter().find(|known| text.starts_with(known)).unwrap_or("_").to_owned()
 }
 
 /// Replaces quoted text, numbers and control characters, and truncates the rest.

@@ -9,7 +9,7 @@ use super::error::Diagnostic;
 /// The name of the counter of crash states that were opened.
 pub const STATES_OPENED: &str = "crash_states.opened";
 /// The name of the counter of crash states that were drawn during a recovery.
-pub(crate) const STATES_OF_RECOVERY: &str = "crash_states.of_recovery";
+pub(crate) const RECOVERY_STATES: &str = "crash_states.of_recovery";
 /// The name of the counter of crash points at which crash states were enumerated.
 pub const CRASH_POINTS: &str = "crash_states.points";
 /// The name of the counter of enumerated crash states that were opened.
@@ -32,7 +32,7 @@ pub(crate) fn counted_as(rule: &str) -> Option<String> {
 pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     let mut names: Vec<String> = Fault::<()>::NAMES.iter().chain(Effects::NAMES).map(|&name| name.to_owned()).collect();
     names.extend(
-        ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, STATES_OPENED, STATES_OF_RECOVERY]
+        ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, STATES_OPENED, RECOVERY_STATES]
             .map(str::to_owned),
     );
     names.extend([CRASH_POINTS, STATES_ENUMERATED, STATES_CUT, STATES_COMPLETE].map(str::to_owned));

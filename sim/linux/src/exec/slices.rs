@@ -78,7 +78,7 @@ const MAX_WORK_IN_STALL: u64 = 50_000;
 
 /// For this many hits of its site, a thread stops both before and after a counted atomic. After later hits, more and
 /// more atomics pass unseen, up to the second number, so that a hot loop keeps most of its speed.
-const HITS_OF_COLD_SITE: u64 = 128;
+const COLD_SITE_HITS: u64 = 128;
 const MAX_SKIPPED_ATOMICS: u64 = 1024;
 
 /// What a thread has done since it last blocked in a system call.
@@ -159,7 +159,7 @@ impl Slices {
     pub(super) fn hit_atomic(&mut self, thread: &Thread, name: &str) {
         self.hit(thread, Site { name, kind: SiteKind::Own });
         let hits = world::with(|world| world.preemptions.hits_of(world.kernel.here(), name));
-        let most = (hits / HITS_OF_COLD_SITE).min(MAX_SKIPPED_ATOMICS);
+        let most = (hits / COLD_SITE_HITS).min(MAX_SKIPPED_ATOMICS);
         if most == 0 && !thread.cpu.is_probed.get() {
             thread.context().stop_after_atomic();
         }

@@ -16,7 +16,7 @@ pub(super) const TIMER_SLACK: usize = 50_000;
 const MAX_SHORT_SLEEP: Duration = Duration::from_millis(1);
 
 /// The peak resident set size that a parent sees for its children, in bytes. Their memory is gone by then.
-const RESIDENT_OF_CHILDREN: usize = 16 << 20;
+const CHILD_PEAK_RSS: usize = 16 << 20;
 
 structures! {
     /// `struct rusage`.
@@ -37,7 +37,7 @@ impl Usage {
     }
 
     pub(super) fn of_children(time: Duration) -> Usage {
-        Usage::new(time, RESIDENT_OF_CHILDREN)
+        Usage::new(time, CHILD_PEAK_RSS)
     }
 }
 

@@ -25,7 +25,7 @@ use registers::{FLAGS, PROGRAM_FLAGS, RIP, RSP, Registers};
 pub(crate) use ticks::{TICK, Ticks};
 
 use crate::base::{
-    BUDGET, CLOCK, GATE, LoadError, PAGE, PAGE_OF_SIMULATOR, THREADS_END, VDSO, is_denial, simulator_libraries,
+    BUDGET, CLOCK, GATE, LoadError, PAGE, SIMULATOR_PAGE, THREADS_END, VDSO, is_denial, simulator_libraries,
 };
 
 /// The state of the simulator while a program runs, and the variables of the assembly routines. Only the thread that
@@ -129,11 +129,10 @@ fn map_shared_pages() -> Result<(), LoadError> {
 
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
     // SAFETY: with `MAP_FIXED_NOREPLACE`, the call replaces no existing mapping.
-    let pages =
-        unsafe { libc::mmap(PAGE_OF_SIMULATOR as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
-    if pages as usize != PAGE_OF_SIMULATOR {
+    let pages = unsafe { libc::mmap(SIMULATOR_PAGE as _, 2 * PAGE, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
+    if pages as usize != SIMULATOR_PAGE {
         let help = "which is in use: run without sanitizers";
-        return Err(LoadError::Host(format!("programs need the address {PAGE_OF_SIMULATOR:#x}, {help}")));
+        return Err(LoadError::Host(format!("programs need the address {SIMULATOR_PAGE:#x}, {help}")));
     }
 
     // SAFETY: the page has just been mapped, and has room for the vDSO.

@@ -35,8 +35,8 @@ mod leaf {
 
     pub(super) const FIRST_EXTENDED: u32 = 0x8000_0000;
     pub(super) const EXTENDED_FEATURES: u32 = 0x8000_0001;
-    pub(super) const FIRST_OF_BRAND: u32 = 0x8000_0002;
-    pub(super) const LAST_OF_BRAND: u32 = 0x8000_0004;
+    pub(super) const BRAND_FIRST: u32 = 0x8000_0002;
+    pub(super) const BRAND_LAST: u32 = 0x8000_0004;
     pub(super) const LEVEL_2_CACHE: u32 = 0x8000_0006;
     pub(super) const POWER_MANAGEMENT: u32 = 0x8000_0007;
     pub(super) const ADDRESS_SIZES: u32 = 0x8000_0008;
@@ -138,8 +138,8 @@ fn without_features(leaf: u32, subleaf: u32) -> [u32; 4] {
         (leaf::XSAVE, 2) => [256, 576, 0, 0],
 
         (leaf::FIRST_EXTENDED, _) => [leaf::LAST_EXTENDED, 0, 0, 0],
-        (leaf::FIRST_OF_BRAND..=leaf::LAST_OF_BRAND, _) => {
-            let first_word = 4 * (leaf - leaf::FIRST_OF_BRAND);
+        (leaf::BRAND_FIRST..=leaf::BRAND_LAST, _) => {
+            let first_word = 4 * (leaf - leaf::BRAND_FIRST);
             [0, 1, 2, 3].map(|index| word(BRAND, first_word + index))
         }
         // 256 KiB, 8 ways, and lines of 64 bytes, as in `CACHES`.

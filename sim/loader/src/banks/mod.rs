@@ -236,12 +236,12 @@ impl Bank {
 /// The mapped areas that overlap a range, merged as far as the host can merge them. The top of the stack joins the
 /// anonymous memory above it. The rest of the stack is rarely touched, so that forks keep sharing it.
 fn host_mappings(areas: &RangeMap<usize, Area>, range: &Range<usize>) -> RangeMap<usize, Area> {
-    const TOP_OF_STACK: usize = 1 << 20;
+    const STACK_TOP_SIZE: usize = 1 << 20;
     let mut mappings = RangeMap::new();
     for (whole, area) in areas.overlapping(range).filter(|(_, area)| area.backing != Backing::Reserved) {
         mappings.insert(whole.clone(), area.clone());
         if area.backing == Backing::Stack {
-            let top = whole.start.max(whole.end - TOP_OF_STACK)..whole.end;
+            let top = whole.start.max(whole.end - STACK_TOP_SIZE)..whole.end;
             mappings.insert(top, Area { backing: Backing::Anonymous, ..area.clone() });
         }
     }

@@ -30,10 +30,10 @@ include!("../../guest/abi.rs");
 pub const PAGE: usize = 4096;
 
 /// The page of the vDSO, which all address spaces share.
-pub(crate) const VDSO: usize = PAGE_OF_SIMULATOR + PAGE;
+pub(crate) const VDSO: usize = SIMULATOR_PAGE + PAGE;
 
 /// The addresses of all slots.
-pub(crate) const SLOTTED: Range<usize> = PAGE_OF_SIMULATOR..0x5000_0000_0000;
+pub(crate) const SLOTTED: Range<usize> = SIMULATOR_PAGE..0x5000_0000_0000;
 
 /// The addresses of executables that are not position-independent. The simulator is position-independent, so it
 /// leaves them free.

@@ -13,9 +13,9 @@ use serde::Serialize;
 use crate::base::text::count;
 
 /// The probability that the true rate is below the lower bound.
-const ERROR_OF_BOUND: f64 = 0.05;
+const BOUND_ERROR_PROBABILITY: f64 = 0.05;
 /// The probability that the seeds miss a bug whose rate is at that bound.
-const ERROR_OF_SEARCH: f64 = 0.01;
+const MISS_PROBABILITY: f64 = 0.01;
 /// The least number of passing seeds, however high the rate was. A harmless edit can make a race rarer, and a partial
 /// fix can make any bug rarer.
 pub(crate) const MIN_SEEDS: u64 = 20;
@@ -57,7 +57,7 @@ impl Rate {
         let mut high = self.failed as f64 / self.runs as f64;
         for _ in 0..BISECTION_STEPS {
             let middle = f64::midpoint(low, high);
-            if self.probability_of_as_many(middle) < ERROR_OF_BOUND {
+            if self.probability_of_as_many(middle) < BOUND_ERROR_PROBABILITY {
                 low = middle;
             } else {
                 high = middle;
@@ -90,8 +90,8 @@ impl Rate {
         if !(1..=self.runs).contains(&self.failed) {
             return None;
         }
-        // Solve (1 - rate)^seeds = ERROR_OF_SEARCH for the number of seeds.
-        let seeds = ERROR_OF_SEARCH.ln() / (-self.lower_bound()).ln_1p();
+        // Solve (1 - rate)^seeds = MISS_PROBABILITY for the number of seeds.
+        let seeds = MISS_PROBABILITY.ln() / (-self.lower_bound()).ln_1p();
         Some(seeds.ceil() as u64)
     }
 }
@@ -102,7 +102,7 @@ pub(crate) struct Share(f64);
 
 /// The upper confidence bound on the rate of a bug that none of this many seeds has shown.
 pub(crate) fn upper_bound(passed: u64) -> Share {
-    Share(1.0 - ERROR_OF_BOUND.powf(1.0 / passed as f64))
+    Share(1.0 - BOUND_ERROR_PROBABILITY.powf(1.0 / passed as f64))
 }
 
 impl Display for Share {
@@ -140,7 +140,7 @@ mod tests {
             let counts = (0..1024_u32).map(u32::count_ones).filter(|ones| *ones >= failed);
             let probability: f64 =
                 counts.map(|ones| bound.powi(ones as i32) * (1.0 - bound).powi(10 - ones as i32)).sum();
-            assert!((probability - ERROR_OF_BOUND).abs() < 1e-6, "{failed}: {probability}");
+            assert!((probability - BOUND_ERROR_PROBABILITY).abs() < 1e-6, "{failed}: {probability}");
         }
     }
 

@@ -8,12 +8,12 @@ pub(crate) const PATIENCE: u64 = 200_000;
 
 /// The [`work`] that is charged for starting a run. It is low enough that a trivial test gets all default seeds even
 /// with the smallest budget.
-pub(crate) const WORK_OF_START: u64 = 1_000;
+pub(crate) const STARTUP_WORK: u64 = 1_000;
 
 /// A measure of the CPU time of a run that is the same on every host. It omits pure computation, which the simulator
 /// does not count.
 pub(crate) fn work(report: &Report) -> u64 {
-    WORK_OF_START + report.events + report.programs.breakpoint_hits
+    STARTUP_WORK + report.events + report.programs.breakpoint_hits
 }
 
 /// Whether a run may have been reported as a deadlock only because the test stayed blocked for [`PATIENCE`] while other

@@ -15,7 +15,7 @@ use crate::commands::console::Console;
 use crate::exec::batch::Batch;
 use crate::exec::worker::Workers;
 use crate::exec::worker::limits::{Limits, Memory};
-use crate::sweep::definition::{SEEDS_OF_LABEL, first_seed_of};
+use crate::sweep::definition::{SEEDS_PER_LABEL, first_seed_of};
 use crate::sweep::summary::Minimums;
 
 /// The run that a command is about.
@@ -155,8 +155,8 @@ pub(crate) fn named<T: Copy + Send + Sync>(
 /// If the label does not have that many seeds.
 pub(crate) fn seeds_of_label(seeds: Option<Range<u64>>, label: Option<&str>) -> anyhow::Result<Option<Range<u64>>> {
     let (Some(relative), Some(label)) = (&seeds, label) else { return Ok(seeds) };
-    if relative.end > SEEDS_OF_LABEL {
-        let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --label, found {relative:?}");
+    if relative.end > SEEDS_PER_LABEL {
+        let title = format!("expected at most {SEEDS_PER_LABEL} seeds with --label, found {relative:?}");
         return Err(BadInput::error(title, "with --label, --seeds counts from the first seed of the label"));
     }
     let first = first_seed_of(label);

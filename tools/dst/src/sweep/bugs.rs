@@ -26,7 +26,7 @@ use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
 /// The most bugs that one run can show. If a service is down, all tests of a suite fail for that one reason.
-const MAX_BUGS_OF_RUN: usize = 10;
+const MAX_BUGS_PER_RUN: usize = 10;
 
 /// The failures of a run that count as bugs: the earliest, and each further test that has failed. Any other later
 /// failure is probably a consequence of the earliest.
@@ -36,7 +36,7 @@ pub(crate) fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
     let mut bugs: Vec<&Failure> = Vec::new();
     for failure in report.failure.iter().chain(failed_tests) {
         let is_new = bugs.iter().all(|bug| bug.identity != failure.identity);
-        if is_new && bugs.len() < MAX_BUGS_OF_RUN {
+        if is_new && bugs.len() < MAX_BUGS_PER_RUN {
             bugs.push(failure);
         }
     }

@@ -29,7 +29,7 @@ use crate::exec::worker::limits::Limits;
 use crate::exec::worker::{Run, Side};
 
 /// The number of seeds that belong to one label.
-pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
+pub(crate) const SEEDS_PER_LABEL: u64 = 1_000_000_000;
 /// The number of ranges for labels. All their seeds are below 2^53, so JavaScript and jq keep them exact.
 const LABELS: u64 = 9_000_000;
 
@@ -190,7 +190,7 @@ impl Swept {
 
 /// The first seed of a label. It is above all seeds that a sweep without a label reaches.
 pub(crate) fn first_seed_of(label: &str) -> u64 {
-    (XxHash3_64::oneshot(label.as_bytes()) % LABELS + 1) * SEEDS_OF_LABEL
+    (XxHash3_64::oneshot(label.as_bytes()) % LABELS + 1) * SEEDS_PER_LABEL
 }
 
 impl Request {
@@ -324,7 +324,7 @@ mod tests {
     fn labels_have_their_own_seeds_which_a_double_holds() {
         let mut firsts: Vec<u64> = (1..=31).map(|day| first_seed_of(&format!("2026-12-{day:02}"))).collect();
         firsts.sort_unstable();
-        assert!(firsts.windows(2).all(|pair| pair[0] + SEEDS_OF_LABEL <= pair[1]), "{firsts:?}");
-        const { assert!((LABELS + 1) * SEEDS_OF_LABEL < 1 << f64::MANTISSA_DIGITS) };
+        assert!(firsts.windows(2).all(|pair| pair[0] + SEEDS_PER_LABEL <= pair[1]), "{firsts:?}");
+        const { assert!((LABELS + 1) * SEEDS_PER_LABEL < 1 << f64::MANTISSA_DIGITS) };
     }
 }

@@ -254,11 +254,11 @@ const FOUR_BLOCKS: &str = "blocks = 4\nsyncs = true";
 
 /// There is a state without the file, one with an empty file, and one for each of the 16 subsets of the blocks. The
 /// state with all blocks is opened again after the acknowledgement, since the check then demands more.
-const STATES_OF_FOUR_BLOCKS: u64 = 2 + 16 + 1;
+const FOUR_BLOCK_STATES: u64 = 2 + 16 + 1;
 
 #[test]
 fn each_state_is_opened_once_for_each_acknowledgement() {
-    let states = STATES_OF_FOUR_BLOCKS;
+    let states = FOUR_BLOCK_STATES;
     let report = run_blocks(FOUR_BLOCKS, states, 1);
     assert_eq!(report.failure, None);
     assert_eq!(enumeration(&report), Enumeration { states, is_cut: false, is_complete: true });
@@ -267,7 +267,7 @@ fn each_state_is_opened_once_for_each_acknowledgement() {
 
 #[test]
 fn a_bound_below_the_number_of_states_cuts_the_enumeration() {
-    let states = STATES_OF_FOUR_BLOCKS - 1;
+    let states = FOUR_BLOCK_STATES - 1;
     let report = run_blocks(FOUR_BLOCKS, states, 1);
     assert_eq!(enumeration(&report), Enumeration { states, is_cut: true, is_complete: false });
 }
@@ -275,7 +275,7 @@ fn a_bound_below_the_number_of_states_cuts_the_enumeration() {
 #[test]
 fn each_subset_of_the_blocks_is_among_the_states() {
     for mask in 0..16 {
-        let report = run_blocks(&format!("{FOUR_BLOCKS}\nrejects = {mask}"), STATES_OF_FOUR_BLOCKS, 1);
+        let report = run_blocks(&format!("{FOUR_BLOCKS}\nrejects = {mask}"), FOUR_BLOCK_STATES, 1);
         assert!(report.failure.is_some(), "{mask}");
         assert!(!enumeration(&report).is_complete, "{mask}");
     }

@@ -421,21 +421,21 @@ type Measure = fn(&Window) -> String;
 type Row = (&'static str, Measure, [&'static str; 3]);
 
 /// All directions to and from gauge 0.
-const ALL_OF_0: &str = "0>1 0>2 1>0 2>0";
+const GAUGE_0_DIRECTIONS: &str = "0>1 0>2 1>0 2>0";
 
 const FAULTS: [Row; 40] = [
-    ("crash = 'gauge-0'", silence, ["", ALL_OF_0, ""]),
+    ("crash = 'gauge-0'", silence, ["", GAUGE_0_DIRECTIONS, ""]),
     ("crash = 'gauge-0'", boots_after_loss, ["", "", "2:1:kept"]),
     ("crash = 'zone-1'", silence, ["", "0>1 1>0 1>2 2>1", ""]),
     ("kill = 'gauge-0'", boots, ["", "", "2:1:kept unsynced"]),
     ("terminate = 'gauge-0'", boots, ["", "", "2:1:kept unsynced"]),
     ("crash_restart = 'gauge-0'", boots_after_loss, ["", "2:1:kept", ""]),
     ("wipe = 'gauge-0'", boots, ["", "", "2:1:"]),
-    ("pause = 'gauge-0'", silence, ["", ALL_OF_0, ""]),
-    ("partition = { groups = [['gauge-0'], ['rest']] }", silence, ["", ALL_OF_0, ""]),
+    ("pause = 'gauge-0'", silence, ["", GAUGE_0_DIRECTIONS, ""]),
+    ("partition = { groups = [['gauge-0'], ['rest']] }", silence, ["", GAUGE_0_DIRECTIONS, ""]),
     ("ring = 'gauge'", silent_count, ["0", "3", "0"]),
     ("one_way = { from = 'gauge-0', to = 'gauge-1' }", silence, ["", "0>1", ""]),
-    ("isolate = 'gauge-0'", silence, ["", ALL_OF_0, ""]),
+    ("isolate = 'gauge-0'", silence, ["", GAUGE_0_DIRECTIONS, ""]),
     ("clog = { from = 'gauge-0', to = 'gauge' }", silence, ["", "0>1 0>2", ""]),
     ("clock = { nodes = 'gauge-0', offset = '-5s' }", skew, ["{0}", "{-5}", "{0}"]),
     ("clock = { nodes = 'gauge-0', drift_ppm = 200_000 }", rate, ["0", "20", "0"]),

@@ -48,20 +48,20 @@ use search::Shrunk;
 const DEFAULT_RUNS: u64 = 400;
 
 /// The default for a run with many faults, whose search begins by removing whole kinds of them with other seeds.
-const DEFAULT_RUNS_OF_MANY_FAULTS: u64 = 600;
+const DEFAULT_RUNS_WITH_MANY_FAULTS: u64 = 600;
 
 /// If such a run is native, it gets as many candidates as have this many events together, should that be more. They
 /// take at most about 40 CPU seconds.
-const EVENTS_OF_MANY_FAULTS: u64 = 40_000_000;
+const EVENT_BUDGET_WITH_MANY_FAULTS: u64 = 40_000_000;
 
 /// What it costs to build and to start a candidate, in events.
-const EVENTS_OF_START: u64 = 5_000;
+const STARTUP_EVENTS: u64 = 5_000;
 
 /// The default for a short run with preemptions at sites. Shrinking a race takes several attempts, and so more runs.
-const DEFAULT_RUNS_OF_RACE: u64 = 2000;
+const DEFAULT_RACE_RUNS: u64 = 2000;
 
 /// The maximum number of events and hits of breakpoints in such a short run, which then takes about 0.1 s.
-const MAX_WORK_OF_RACE: u64 = 25_000;
+const MAX_RACE_WORK: u64 = 25_000;
 
 /// Shrinks a run, and returns it as it was before and after. The search runs at most `limit` candidates, or a default
 /// number, and ends after `time`.
@@ -131,15 +131,15 @@ fn repeats_in_one_process(task: &Task<'_>, report: &Report, batch: &Batch) -> Re
 /// The number of candidates that are allowed without `--max-runs`.
 fn default_runs(failing: &FailingRun, subject: &RunSubject<'_>) -> u64 {
     let Report { events, programs, .. } = &failing.report;
-    let is_short_race = !programs.preemptions.is_empty() && events + programs.breakpoint_hits <= MAX_WORK_OF_RACE;
+    let is_short_race = !programs.preemptions.is_empty() && events + programs.breakpoint_hits <= MAX_RACE_WORK;
     if is_short_race {
-        DEFAULT_RUNS_OF_RACE
+        DEFAULT_RACE_RUNS
     } else if failing.frozen.faults.len() <= passes::FEW_FAULTS {
         DEFAULT_RUNS
     } else if subject.task().is_native() {
-        DEFAULT_RUNS_OF_MANY_FAULTS.max(EVENTS_OF_MANY_FAULTS / (events + EVENTS_OF_START))
+        DEFAULT_RUNS_WITH_MANY_FAULTS.max(EVENT_BUDGET_WITH_MANY_FAULTS / (events + STARTUP_EVENTS))
     } else {
-        DEFAULT_RUNS_OF_MANY_FAULTS
+        DEFAULT_RUNS_WITH_MANY_FAULTS
     }
 }
 

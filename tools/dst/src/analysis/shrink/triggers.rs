@@ -22,10 +22,10 @@ use crate::analysis::rate::Rate;
 pub(crate) const SEEDS: u64 = 20;
 
 /// The number of seeds for a cheap case that fails rarely. `dst retest` needs its rate.
-const SEEDS_OF_RARE_FAILURE: u64 = 400;
+const RARE_FAILURE_SEEDS: u64 = 400;
 
 /// A native run with this many events takes about 10 ms.
-const MAX_EVENTS_OF_CHEAP_RUN: u64 = 10_000;
+const MAX_CHEAP_RUN_EVENTS: u64 = 10_000;
 
 /// Cases with more faults keep their times: trying triggers would take too many runs.
 const MAX_FAULTS: usize = 5;
@@ -60,9 +60,9 @@ pub(crate) fn necessity(judge: &Judge<'_>, case: &Case, report: &Report) -> Resu
     for others in without_each(&case.file.faults).take_while(|_| !judge.batch.stop.is_interrupted()) {
         without.push(judge.rate(&faults::replaced_by(others).build(case), SEEDS)?);
     }
-    let is_cheap = !report.has_programs() && report.events <= MAX_EVENTS_OF_CHEAP_RUN;
+    let is_cheap = !report.has_programs() && report.events <= MAX_CHEAP_RUN_EVENTS;
     let rate = if with < SEEDS / 4 && is_cheap && !judge.batch.stop.is_interrupted() {
-        Rate { failed: judge.rate(case, SEEDS_OF_RARE_FAILURE)?, runs: SEEDS_OF_RARE_FAILURE }
+        Rate { failed: judge.rate(case, RARE_FAILURE_SEEDS)?, runs: RARE_FAILURE_SEEDS }
     } else {
         Rate { failed: with, runs: SEEDS }
     };

@@ -60,7 +60,7 @@ const SEARCH_AFTER_SHRUNK: Duration = Duration::from_secs(15);
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
 /// The real time for which a search goes on to give each point [`MIN_SEEDS`] trials. That many cannot be required,
 /// since a round of a large application takes minutes.
-const SEARCH_OF_POINTS: Duration = Duration::from_secs(60);
+const POINT_SEARCH_TIME: Duration = Duration::from_secs(60);
 
 /// `dst retest`
 #[derive(Debug, Args)]
@@ -322,7 +322,7 @@ impl<'a> Retest<'a> {
             } else if has_failed {
                 is_early && evidence.rate().failed < ENOUGH_FAILURES && !death::is_cut_short(report)
             } else if evidence.suffices(needed) {
-                let wants_rounds = evidence.trials() < MIN_SEEDS && began.elapsed() < SEARCH_OF_POINTS;
+                let wants_rounds = evidence.trials() < MIN_SEEDS && began.elapsed() < POINT_SEARCH_TIME;
                 is_early || wants_rounds || evidence.rare_fault().is_some()
             } else {
                 !evidence.is_futile(needed)

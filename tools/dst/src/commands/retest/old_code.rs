@@ -24,7 +24,7 @@ use crate::sweep::retest::seeds::Seeds;
 use crate::sweep::retest::{Search, scenario};
 
 /// The first seed with which a rate is measured. The sweep has not counted these seeds already.
-const FIRST_SEED_OF_MEASUREMENT: u64 = 1 << 52;
+const FIRST_MEASUREMENT_SEED: u64 = 1 << 52;
 
 /// The limits of the runs whose code coverage is compared with that of the failing run.
 const MAX_COVERED_SEEDS: u64 = 200;
@@ -198,7 +198,7 @@ impl Retest<'_> {
             if points == Points::Saved {
                 seeds.keep_point_of(bug.seed);
             }
-            let first_seed = FIRST_SEED_OF_MEASUREMENT;
+            let first_seed = FIRST_MEASUREMENT_SEED;
             let search = Search { subject, bug, goal: Goal::Measurement, seeds: &seeds, first_seed, batch: self.batch };
             search.run(|evidence, report| {
                 progress.now(format!("{} with the old bug", evidence.rate().failed));

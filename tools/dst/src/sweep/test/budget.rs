@@ -17,17 +17,17 @@ use toolchains::test::runner::Runner;
 use super::driver::TestDriver;
 use super::runs::Runs;
 use super::suite::{Case, SEEDS_PER_START, Sharing};
-use crate::analysis::work::{WORK_OF_START, is_presumed_deadlock};
+use crate::analysis::work::{STARTUP_WORK, is_presumed_deadlock};
 
 /// The default number of seeds.
 const SEEDS: u64 = 100;
 
 /// Without `--seeds`, the tests of a suite share this much work. A test gets no further seed once it has used its
 /// share. A unit of work takes about 4 µs of CPU time, so this is about 20 s.
-const WORK_OF_SUITE: u64 = 5_000_000;
+const SUITE_WORK: u64 = 5_000_000;
 
 /// The bounds on the share of one test, which correspond to 0.8 s and 10 s.
-const WORK_OF_TEST: RangeInclusive<u64> = 200_000..=2_500_000;
+const WORK_PER_TEST: RangeInclusive<u64> = 200_000..=2_500_000;
 
 /// The number of runs that must all fail before a feature that is not simulated is accepted as their cause. A real bug
 /// that fails four seeds in five is then misjudged once in a hundred times.
@@ -44,7 +44,7 @@ const SEEDS_WITHOUT_CHOICE: usize = 3;
 const STARTS: usize = SEEDS as usize / SEEDS_PER_START as usize;
 
 /// The number of seeds that a test has had after each of the first rounds. Each later round has [`SEEDS`] more.
-const SEEDS_OF_ROUNDS: [u64; 4] = [SEEDS_WITHOUT_CHOICE as u64, 10, 30, SEEDS];
+const SEEDS_AFTER_ROUND: [u64; 4] = [SEEDS_WITHOUT_CHOICE as u64, 10, 30, SEEDS];
 
 /// If this many seeds seem to be deadlocked and none has passed, the test is probably just long.
 const RUNS_FOR_PRESUMPTION: usize = 6;
@@ -70,7 +70,7 @@ impl TestDriver<'_> {
 
     /// The work that one case may do without `--seeds`.
     fn budget(&self) -> u64 {
-        (WORK_OF_SUITE / self.cases.max(1) as u64).clamp(*WORK_OF_TEST.start(), *WORK_OF_TEST.end())
+        (SUITE_WORK / self.cases.max(1) as u64).clamp(*WORK_PER_TEST.start(), *WORK_PER_TEST.end())
     }
 
     /// Whether the runs so far have done less work than the budget allows.
@@ -131,15 +131,15 @@ impl TestDriver<'_> {
 
     /// The round with which a test begins. If there is no other test to take turns with, it skips the short rounds.
     pub(super) fn first_round(&self) -> usize {
-        if self.cases == 1 { SEEDS_OF_ROUNDS.len() - 1 } else { 0 }
+        if self.cases == 1 { SEEDS_AFTER_ROUND.len() - 1 } else { 0 }
     }
 
     /// The seeds that have not been run yet, up to the end of a round.
     pub(super) fn seeds_of_round(&self, round: usize, runs: &Runs<'_>) -> Range<u64> {
-        let total = match SEEDS_OF_ROUNDS.get(round) {
+        let total = match SEEDS_AFTER_ROUND.get(round) {
             Some(&total) => total,
             None => {
-                let later_rounds = (round + 1 - SEEDS_OF_ROUNDS.len()) as u64;
+                let later_rounds = (round + 1 - SEEDS_AFTER_ROUND.len()) as u64;
                 SEEDS + later_rounds * SEEDS
             }
         };
@@ -152,7 +152,7 @@ impl TestDriver<'_> {
     /// gets fewer of them than the others.
     pub(super) fn has_work_left_in_round(&self, round: usize, runs: &Runs<'_>) -> bool {
         let shares_time = self.deadline.is_some() && self.cases != 1;
-        !shares_time || runs.work < WORK_OF_TEST.start() * (round as u64 + 1)
+        !shares_time || runs.work < WORK_PER_TEST.start() * (round as u64 + 1)
     }
 }
 
@@ -166,8 +166,8 @@ pub(super) fn has_choices(case: Case<'_>, runs: &Runs<'_>) -> bool {
 /// Whether the whole run of a command is a long start, as for a Python script with one thread. Such a command gets only
 /// one seed for each of the [`STARTS`], since seeds that shared a start would have the same run.
 fn has_only_a_long_start(case: Case<'_>, runs: &Runs<'_>) -> bool {
-    // A start is long if its own work exceeds `WORK_OF_START`. Each run is also charged that amount as a flat
+    // A start is long if its own work exceeds `STARTUP_WORK`. Each run is also charged that amount as a flat
     // rate, hence the factor 2.
-    let is_long = runs.work > 2 * WORK_OF_START * runs.seeds as u64;
+    let is_long = runs.work > 2 * STARTUP_WORK * runs.seeds as u64;
     case.suite.runner == Runner::Command && !runs.variety.has_schedules && is_long
 }

@@ -23,7 +23,7 @@ use super::result::TestResult;
 use super::runs::Runs;
 use super::suite::{Case, Sharing};
 use super::whole::Whole;
-use crate::analysis::work::{WORK_OF_START, is_presumed_deadlock};
+use crate::analysis::work::{STARTUP_WORK, is_presumed_deadlock};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::output;
 use crate::catalog::registry::Registry;
@@ -149,7 +149,7 @@ impl<'a> TestDriver<'a> {
         let seeds = self.seeds();
         if case.suite.runner == Runner::Command && seeds.end - seeds.start > 1 {
             self.run_while(test, case, seeds.start..seeds.start + 1, &mut runs, |_| Ok(true))?;
-            if runs.work_of_starts > WORK_OF_START {
+            if runs.work_of_starts > STARTUP_WORK {
                 // This changes the scenario, so the run that was just made does not count.
                 case.sharing = Sharing::UntilSchedule;
                 runs = Runs::new(test.tally());

@@ -23,7 +23,7 @@ use crate::sweep::tally::Tally;
 use crate::sweep::totals::add_excuses;
 
 /// A run with less work than this is far from being presumed deadlocked.
-const MAX_WORK_OF_QUICK_RUN: u64 = PATIENCE / 8;
+const MAX_QUICK_RUN_WORK: u64 = PATIENCE / 8;
 
 /// What the seeds of a test could vary, in any of its runs.
 #[derive(Clone, Copy, Default)]
@@ -166,7 +166,7 @@ impl<'a> Runs<'a> {
         self.has_died |= death::is_death(&report);
         if has_passed(&report) {
             self.passed += 1;
-            self.passed_quickly += usize::from(work(&report) < MAX_WORK_OF_QUICK_RUN);
+            self.passed_quickly += usize::from(work(&report) < MAX_QUICK_RUN_WORK);
         }
         if report.excuses.contains_key(&Excuse::LeakedGoroutines) && self.leaked.as_ref().is_none_or(has_stall) {
             self.leaked = Some(report.clone());

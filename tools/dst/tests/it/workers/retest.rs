@@ -69,7 +69,7 @@ const SHORT_WINDOW: &str = "
 sleep 0.3; before=$(date +%s%3N); sleep 0.1
 [ $(($(date +%s%3N) - before)) -lt 200 ] || exit 3";
 
-const PAUSE_OF_CLIENT: &str = r#"
+const CLIENT_PAUSE: &str = r#"
 run = { main = "1s", max_down = "all" }
 fault = [{ at = "350ms", for = "250ms", do.pause = "client-0" }]
 [system]
@@ -83,7 +83,7 @@ roles.client = { count = 2, command = "sh", args = ["/work"], files."/work".host
 fn a_shrunk_file_counts_although_its_stretched_fault_comes_too_late() {
     let project = Checkout::new();
     project.write("work", SHORT_WINDOW);
-    project.write("pause.toml", PAUSE_OF_CLIENT);
+    project.write("pause.toml", CLIENT_PAUSE);
     let run = project.failure_of("sweep pause.toml --seeds 2");
     // A whole search would remove the second client, and one that is cut short measures no rate.
     project.dst(&format!("shrink {run} --max-runs 1 -o small.toml")).expect(Exit::Passed);

@@ -29,7 +29,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The limit of a wait for a late effect. A limit of CPU time would make the verdict depend on the host.
-pub(super) const STEPS_OF_LONG_WAIT: u64 = 500_000;
+pub(super) const LONG_WAIT_STEPS: u64 = 500_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pace {

@@ -16,7 +16,7 @@ use seedbed_core::world::{self, Crash};
 use super::points::TakenState;
 use super::{PowerLoss, count_opened};
 use crate::run::ended::Ended;
-use crate::scenario::counters::STATES_OF_RECOVERY;
+use crate::scenario::counters::RECOVERY_STATES;
 use crate::system::Opener;
 
 /// Where a crash state comes from.
@@ -65,7 +65,7 @@ impl Ended<'_> {
             if let Some(RecoveryState { change, disk }) = second_state
                 && !world::has_failed()
             {
-                *self.counters.entry(STATES_OF_RECOVERY.to_owned()).or_default() += 1;
+                *self.counters.entry(RECOVERY_STATES.to_owned()).or_default() += 1;
                 self.open(check, Origin { in_recovery: Some(change), ..origin }, disk);
             }
             opened.push(loss);

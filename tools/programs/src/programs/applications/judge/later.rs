@@ -17,7 +17,7 @@ use crate::programs::applications::experiment::Reply;
 use crate::programs::applications::points::Fault;
 use crate::programs::applications::suite;
 use crate::programs::applications::traffic::{self, Traffic};
-use crate::programs::applications::wait::{self, Pace, STEPS_OF_LONG_WAIT, Wait};
+use crate::programs::applications::wait::{self, LONG_WAIT_STEPS, Pace, Wait};
 
 const LONGEST_WAIT: Duration = Duration::from_secs(2 * 3600);
 
@@ -48,7 +48,7 @@ impl Judge<'_> {
         if !expectation.can_heal(&first.differences) {
             return Finding::Wrong(first);
         }
-        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, STEPS_OF_LONG_WAIT);
+        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, LONG_WAIT_STEPS);
         let mut waited = first.waited;
         let mut has_repeated = false;
         for stage in STAGES {
@@ -90,7 +90,7 @@ impl Judge<'_> {
         expectation: &Expectation,
         reply: &Reply,
     ) -> Result<Finding, RunOver> {
-        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, STEPS_OF_LONG_WAIT);
+        let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, LONG_WAIT_STEPS);
         if !self.await_repetition(run, &mut wait, LONGEST_WAIT)? {
             return Ok(Finding::Right);
         }

@@ -19,11 +19,11 @@ use crate::programs::applications::wait::{self, Pace, Wait};
 use crate::violations::report_violation_at;
 
 /// An application in the process of the suite counts as broken if this many later tests get errors from it.
-const TESTS_OF_OUTAGE: usize = 3;
+const OUTAGE_TESTS: usize = 3;
 
 /// An error is lasting if a read gets it after each of these pauses, in seconds. The first tries may use up the broken
 /// connections of a pool, and the last one outlasts a circuit breaker.
-const PAUSES_OF_READS: [u64; 5] = [0, 1, 1, 1, 120];
+const READ_PAUSES: [u64; 5] = [0, 1, 1, 1, 120];
 
 /// A read with a lasting server error.
 #[derive(Serialize, Deserialize)]
@@ -94,7 +94,7 @@ impl Judge<'_> {
             let test_of = |request: usize| traffic.requests[request].test.as_ref().ok_or(request);
             BTreeSet::from_iter(traffic.errors(next).map(test_of)).len()
         });
-        if affected_tests >= TESTS_OF_OUTAGE
+        if affected_tests >= OUTAGE_TESTS
             && !failures.is_empty()
             && let Some(outage) = self.experiment.baseline.usual.outage(self.params, next)
         {
@@ -184,7 +184,7 @@ impl Judge<'_> {
         self.experiment.disconnect_suite(run, &self.control.reads)?;
         'reads: for read in &self.control.reads {
             let mut status = Status::Unknown;
-            for pause in PAUSES_OF_READS.map(Duration::from_secs) {
+            for pause in READ_PAUSES.map(Duration::from_secs) {
                 Wait::new(run, Pace::Skipping).until(run, wait::now(run) + pause)?;
                 status = self.experiment.resend(run, read)?;
                 if !status.is_error() {

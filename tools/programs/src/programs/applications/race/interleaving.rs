@@ -22,8 +22,8 @@ const LONGEST_HOLD: Duration = Duration::from_secs(2);
 
 /// A hold lasts this many times as long as the rival takes alone, so that the rival has ended or is blocked by then. A
 /// job varies more than a request, since it may have to wait for the next poll of a worker.
-const MARGIN_OF_REQUEST: u32 = 2;
-const MARGIN_OF_JOB: u32 = 10;
+const REQUEST_MARGIN: u32 = 2;
+const JOB_MARGIN: u32 = 10;
 
 /// Both requests of a pair have ended, though their jobs may not have.
 pub(super) struct Interleaving {
@@ -145,7 +145,7 @@ fn lead_over(held: &Write, rival: &Work) -> Option<Duration> {
 }
 
 fn length_of_hold(driver: &Driver<'_>, of_rival: Duration, is_for_job: bool) -> Duration {
-    let margin = if is_for_job { MARGIN_OF_JOB } else { MARGIN_OF_REQUEST };
+    let margin = if is_for_job { JOB_MARGIN } else { REQUEST_MARGIN };
     let longest = if driver.is_in_process() { SHORTEST_TIMEOUT / 2 } else { LONGEST_HOLD };
     (margin * of_rival).clamp(SHORTEST_HOLD, longest)
 }

@@ -16,12 +16,12 @@ use super::writes::{self, Write};
 use crate::programs::applications::effects::{self, Difference, Dump, Kind, Table};
 use crate::programs::applications::experiment::{Experiment, on_client};
 use crate::programs::applications::status::Status;
-use crate::programs::applications::wait::{self, Pace, STEPS_OF_LONG_WAIT, Wait};
+use crate::programs::applications::wait::{self, LONG_WAIT_STEPS, Pace, Wait};
 use crate::programs::applications::{suite, traffic};
 use crate::violations::report_violation_at;
 
 /// A job that loses a conflict may be retried much later. Celery, for example, waits three minutes by default.
-const RETRY_OF_JOB: Duration = Duration::from_secs(600);
+const JOB_RETRY_DELAY: Duration = Duration::from_secs(600);
 
 struct Judge<'a> {
     driver: Driver<'a>,
@@ -165,10 +165,10 @@ impl Judge<'_> {
         // A long wait would excuse most stale caches.
         let is_lasting = |mismatch: &Mismatch| mismatch.differences.iter().any(|it| it.table.kind != Kind::Expiring);
         let awaits_retry = self.driver.has_job() && mismatches.iter().all(is_lasting);
-        let duration = if awaits_retry { RETRY_OF_JOB } else { self.driver.experiment.recovery() };
+        let duration = if awaits_retry { JOB_RETRY_DELAY } else { self.driver.experiment.recovery() };
 
         let later_dump = |run: &Attempt<'_, '_>| {
-            let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, STEPS_OF_LONG_WAIT);
+            let mut wait = Wait::new(run, Pace::Skipping).within_steps(run, LONG_WAIT_STEPS);
             wait.until(run, wait::now(run) + duration).ok()?;
             self.driver.experiment.dump_with_expiring(run).ok()?.ok()
         };

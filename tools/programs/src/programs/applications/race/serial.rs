@@ -28,7 +28,7 @@ use crate::programs::config::params::Params;
 const CLOCK_SHIFT: Duration = Duration::from_millis(1100);
 
 /// With other draws, a job may have to wait this much longer for its worker.
-const POLL_OF_WORKER: Duration = Duration::from_secs(1);
+const WORKER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What an interleaving of a pair is compared with.
 pub(in super::super) struct Serial {
@@ -259,7 +259,7 @@ impl Driver<'_> {
     fn gap_after(&self, work: &[Work]) -> Duration {
         let longest = work.iter().map(|work| work.duration).max().unwrap_or_default();
         let limit = if self.expects_job { self.experiment.recovery() } else { Duration::ZERO };
-        limit.min(2 * longest + POLL_OF_WORKER)
+        limit.min(2 * longest + WORKER_POLL_INTERVAL)
     }
 
     fn alone(&self, run: &Attempt<'_, '_>, request: usize) -> Result<(Execution, Work), Untried> {
