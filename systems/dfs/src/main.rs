@@ -35,7 +35,7 @@ enum Command {
     Put {
         /// The file on this machine
         local: PathBuf,
-        /// Its new path in the file system, such as books/moby-dick.txt
+        /// The destination in the file system, such as books/moby-dick.txt
         path: String,
     },
     /// Copy a file from the file system to this machine

@@ -45,12 +45,12 @@ const POLL: Duration = Duration::from_millis(500);
 
 #[derive(Subcommand)]
 enum Command {
-    /// Count the words in files of this machine, and print each word with its count
+    /// Count the words in local files, and print each word with its count
     WordCount {
         /// Text files in UTF-8
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// The number of reduce tasks. The words are sorted within the output of each task
+        /// The number of reduce tasks. Each task's output is sorted by word
         #[arg(long, value_name = "N", default_value = "8")]
         reduces: NonZero<u16>,
     },

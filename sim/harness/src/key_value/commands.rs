@@ -34,7 +34,7 @@ pub enum Command {
         /// The new value
         value: String,
     },
-    /// Perform random gets and puts on new keys, and print their history for `dst check-history --model kv`
+    /// Perform random gets and puts on new keys, and print the history for `dst check-history --model kv`
     Load(Load),
 }
 
@@ -44,13 +44,13 @@ pub struct Load {
     /// How long to run
     #[arg(long = "for", value_name = "TIME", default_value = "10s")]
     duration: Time,
-    /// The number of operations that are in progress at a time
+    /// The number of concurrent operations
     #[arg(long, value_name = "N", default_value = "8")]
     sessions: NonZero<u16>,
     /// The number of keys
     #[arg(long, value_name = "N", default_value = "100")]
     keys: NonZero<u64>,
-    /// The pause of a session after each operation
+    /// How long a session pauses after each operation
     #[arg(long, value_name = "TIME", default_value = "0s")]
     think: Time,
 }

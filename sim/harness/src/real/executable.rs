@@ -36,7 +36,7 @@ struct CommandLine<C: Subcommand> {
 
 #[derive(Subcommand)]
 enum Command<C: Subcommand> {
-    /// Create the data directories of a new cluster, and its cluster file if there is none
+    /// Create a new cluster's data directories, and the cluster file if there is none
     ///
     /// Never initialise a server again after it has lost its data. It would act as if it had made no promises.
     Init {
@@ -50,7 +50,7 @@ enum Command<C: Subcommand> {
     /// Run one server
     #[command(after_help = TRUST)]
     Node {
-        /// Its name, such as server-0
+        /// The server's name, such as server-0
         #[arg(value_name = "NODE")]
         name: String,
         /// Exit when standard input is closed

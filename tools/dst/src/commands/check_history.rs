@@ -33,23 +33,23 @@ pub(crate) struct CheckHistoryArgs {
     /// `:ack`)
     #[arg(long, value_name = "LEVEL")]
     pub level: Option<String>,
-    /// Check one independent object per key, reading each `:value` as `[key value]` unless the operations have a `:key`
-    /// field. With `=false`, check a single object [default: on if the history is unambiguous]
+    /// Treat each key as a separate object. Without a `:key` field, each `:value` is read as `[key value]`. With
+    /// `=false`, check a single object [default: on if the history is unambiguous]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub independent: Option<bool>,
-    /// The initial value, count or elements of each object, in EDN or JSON; for a bank, the total balance
+    /// Each object's initial value, count or elements, in EDN or JSON; for a bank, the total balance
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
     pub initial: Option<Value>,
     /// Allow negative account balances in a bank
     #[arg(long)]
     pub allow_negative_balances: bool,
-    /// The maximum number of steps that a search may take (unstable)
+    /// Limit each search to this many steps (unstable)
     #[arg(long, value_name = "N", default_value_t = check::BUDGET)]
     pub budget: u64,
-    /// If the check fails, write an HTML page with a diagram of the violation to FILE
+    /// If the check fails, draw the violation as an HTML page in FILE
     #[arg(short, long, value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Overwrite the output file even if it is not an unedited HTML page that `dst` wrote
+    /// Overwrite the output file even if you edited it or `dst` did not write it
     #[arg(long, requires = "output")]
     pub force: bool,
     /// Print one JSON object
@@ -63,11 +63,11 @@ fn models() -> impl TypedValueParser<Value = Model> {
 }
 
 const EXAMPLES: &str = "\
-The order of the events is their order in the file; `:time` is used only for display. The level `eventual` requires \
-that nothing is lost by the end of the history, like Jepsen's set-full and total-queue checkers and Maelstrom's g-set \
-and pn-counter. The level `bounds` corresponds to Jepsen's counter checker.
+Events are taken in file order; `:time` is only for display. The level `eventual` requires that nothing is lost by the \
+end of the history, like Jepsen's set-full and total-queue checkers and Maelstrom's g-set and pn-counter. The level \
+`bounds` corresponds to Jepsen's counter checker.
 
-A history from `dst export` specifies its own model. If its operations fit no general model, the verdict is unknown.
+A history from `dst export` names the model to use. If no general model fits the operations, the verdict is unknown.
 
 Examples:
   # check that a Jepsen history is linearizable, and draw the violation if it is not
@@ -169,7 +169,7 @@ fn judge(text: &str, options: Options) -> Result<(Judgement, History), Error> {
     if judgement.verdict != Validity::Pass && !accepted_failures.is_empty() {
         let signatures = accepted_failures.join("`, `");
         notes.push(format!(
-            "the run's scenario accepted `{signatures}` as a known or expected failure; this command excuses nothing"
+            "the run's scenario accepted `{signatures}` as a known or expected failure; this command tolerates none"
         ));
     }
     judgement.notes.extend(notes);

@@ -25,8 +25,8 @@ Examples:
   # enable completion in Bash, for example in ~/.bashrc
   source <(cargo dst completions bash)
 
-The script completes the command `dst`, not the Cargo alias. If `dst` is not installed, define a shell function of \
-that name that calls Cargo.";
+The script completes the command `dst`, not the Cargo alias. If `dst` is not installed, define a shell function `dst` \
+that calls Cargo.";
 
 /// Prints the completions of a shell.
 ///

@@ -56,11 +56,10 @@ Examples:
   # convert an existing history, such as the one in a bundle, to the other format
   cargo dst export history.edn --history history.jsonl
 
-Histories follow Jepsen's conventions: a process performs one operation at a time, and performs no more after an \
-operation with an unknown outcome. Each operation records its model and isolation level, or else its system, so \
-`dst check-history` needs no options to check the file. For programs, a last line records everything else that the \
-clients saw, such as versions, watches and dumps. Jepsen's checkers skip it, and `dst check-history` repeats the \
-checks of the run.";
+Histories follow Jepsen's conventions: a process performs one operation at a time, and stops after an unknown outcome. \
+`dst check-history` needs no options for these files, because each operation records either the model and isolation \
+level or the system. For programs, a final line holds everything else the clients saw, such as versions, watches and \
+dumps. Jepsen's checkers skip that line; `dst check-history` uses it to repeat the run's checks.";
 
 /// Runs the command.
 ///

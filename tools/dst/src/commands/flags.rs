@@ -21,10 +21,10 @@ use crate::sweep::summary::Minimums;
 /// The run that a command is about.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RunArgs {
-    /// A scenario file, a saved run, or a bundle directory written by `dst sweep --bundles`
+    /// A scenario file, a saved run, or a bundle directory from `dst sweep --bundles`
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// A seed, which runs on the current files, or a run name that a sweep printed; not needed for a saved run
+    /// A seed to run on the current files, or a run name from a sweep; not needed for a saved run
     #[arg(value_name = "SEED[@DIGEST]")]
     pub seed: Option<RunName>,
     #[command(flatten)]
@@ -52,7 +52,7 @@ pub(crate) struct Planted {
 /// The flags of a command that makes many runs.
 #[derive(Debug, Args)]
 pub(crate) struct Parallel {
-    /// The number of runs to execute in parallel; this does not affect their results [default: one per core]
+    /// How many runs to execute in parallel; results are not affected [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
     #[command(flatten)]
@@ -70,11 +70,11 @@ impl Parallel {
 /// The limits of a run.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct LimitFlags {
-    /// Stop a run after this much CPU time. Its verdict is `unknown` if it was still making progress; otherwise it is
-    /// reported as a hang [default: 60s]
+    /// Stop a run after this much CPU time. The run counts as `unknown` if it was still making progress, and otherwise
+    /// as a hang [default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = timeout)]
     timeout: Option<Duration>,
-    /// Stop a run with the verdict `unknown` if it uses more memory than this; `none` disables the limit [default: 4GiB
+    /// Stop a run that uses more memory than this, and count it as `unknown`; `none` disables the limit [default: 4GiB
     /// on Linux]
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<Memory>,

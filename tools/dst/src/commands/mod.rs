@@ -66,7 +66,7 @@ enum Command {
     Test(Box<test::TestArgs>),
     /// Test a node written for Jepsen's Maelstrom, using Maelstrom's options
     Maelstrom(Box<maelstrom::MaelstromArgs>),
-    /// Reproduce a run from its seed, and print its faults or its trace
+    /// Reproduce a run from its seed, and print the faults or the trace
     Replay(replay::ReplayArgs),
     /// Reduce a failing run to a minimal scenario
     Shrink(shrink::ShrinkArgs),
@@ -133,7 +133,7 @@ A scenario is a TOML file that describes a system, its workloads and the faults 
 with one seed, which determines every random choice. A sweep executes many runs and reports the failures. A cluster \
 test is a Rust test that uses the seedbed-test crate to start nodes and inject faults.
 
-For setup, `schema`, `completions` and `man` generate a JSON schema, shell completions and manual pages.
+The commands `schema`, `completions` and `man` generate a JSON schema, shell completions and manual pages.
 
 Examples:
   cargo dst new scenario etcd cluster      create a scenario that tests an installed etcd
@@ -146,13 +146,13 @@ Examples:
 
 Exit codes:
   0  no bug was found
-  1  a bug was found, or the system did not behave as its scenario expects
+  1  a bug was found, or the system did not behave as the scenario expects
   2  the input or the command line is invalid
   3  the harness failed: nondeterminism, an I/O error, or an incomplete sweep
   4  inconclusive: no bug was found, but a limit was reached or too little was tested
 
-Each command describes its options and has more examples under --help. For tutorials, guides and the scenario \
-format, see the Seedbed book, in tools/book of Seedbed's source.";
+Add --help to any command for options and more examples. For tutorials, guides and the scenario format, see the \
+Seedbed book, in the repository's tools/book directory.";
 
 /// Runs the command of this process, on its terminal.
 pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {

@@ -18,10 +18,10 @@ use crate::sweep::verdict::SweepVerdict;
 /// The reports of a sweep.
 #[derive(Debug, Args)]
 pub(crate) struct Reports {
-    /// Print JSON, one object per line; the last object is the summary
+    /// Print JSON, one object per line; the last is the summary
     #[arg(long)]
     pub json: bool,
-    /// Print all scenarios, counters, percentiles, probes and excuses
+    /// Print all scenarios, counters, percentiles, probes and tolerated failures
     #[arg(short, long, conflicts_with = "json")]
     verbose: bool,
     /// Write a JUnit report to FILE, with one test case per scenario

@@ -15,7 +15,7 @@ Examples:
 
 An editor that uses the Taplo language server, such as VS Code with Even Better TOML, can then complete and validate \
 any scenario that begins with `#:schema ../schema.json`. To apply the schema to all scenarios, see \"Validation\" in \
-the Seedbed book. The schema includes the parameters of the systems, so regenerate it when they change.";
+the Seedbed book. Regenerate the schema whenever a system's parameters change.";
 
 /// Prints the schema.
 ///

@@ -34,8 +34,8 @@ pub(crate) struct ShrinkArgs {
     /// Simulate this file system instead of the scenario's `[disk] model`
     #[arg(long, value_name = "NAME", value_parser = named(&FileSystem::ALL, FileSystem::name))]
     pub file_system: Option<FileSystem>,
-    /// The maximum number of candidate scenarios to run [default: 400; 600 for a run with more than five faults, and up
-    /// to 8000 if it is native and short; 2000 for a short run with a race]
+    /// Try at most this many candidate scenarios [default: 400; 600 for a run with more than five faults, and up to
+    /// 8000 if it is native and short; 2000 for a short run with a race]
     #[arg(long = "max-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
     /// Stop the search after this much real time, and write the smallest scenario found so far
@@ -49,13 +49,12 @@ pub(crate) struct ShrinkArgs {
 }
 
 const EXAMPLES: &str = "\
-This command searches for the smallest scenario that fails in the same way as the given run. It first removes \
-planted bugs that the failure does not need, then faults, nodes, clients and operations, and finally simplifies \
-times, settings, preemptions and numbers. The result is longer than the original run only if it has fewer \
-faults or preemptions.
+This command searches for the smallest scenario that still fails like the given run. It first removes unneeded planted \
+bugs, then faults, nodes, clients and operations, and finally simplifies times, settings, preemptions and numbers. The \
+result is longer than the original run only if it has fewer faults or preemptions.
 
-A candidate is accepted only if its first violation has the same identity as the original failure, for example a \
-panic at the same line, or the same kind of operation that cannot be linearized.
+A candidate is accepted only if its first violation counts as the same bug: for example, a panic at the same line, or \
+the same kind of operation that cannot be linearized.
 
 Examples:
   # print the smallest scenario that fails in the same way as seed 50
@@ -65,11 +64,11 @@ Examples:
   cargo dst shrink scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed -o small.toml
   cargo dst replay small.toml
 
-These examples use the example system kv, which needs a clone of Seedbed. To shrink a failure of your own, take the \
-replay command that the sweep printed, and replace `replay` with `shrink`.
+These examples use the example system kv, which needs a clone of Seedbed. To shrink your own failure, take the replay \
+command that the sweep printed, and replace `replay` with `shrink`.
 
-The same command produces the same file on every host, unless --for or Ctrl-C stops the search early. In that case \
-the file contains the smallest scenario found so far, with a note that it may not be minimal.";
+The same command produces the same file on every host, unless --for or Ctrl-C stops the search early. The file then \
+contains the smallest scenario found so far, with a note that it may not be minimal.";
 
 /// Runs the command.
 ///

@@ -30,7 +30,7 @@ pub(crate) struct CheckArgs {
     /// Treat warnings as errors
     #[arg(long, conflicts_with = "plan")]
     pub deny_warnings: bool,
-    /// Print the plan for one seed: the values that it draws, and the faults whose times are known in advance
+    /// Print the plan for one seed: the drawn values, and the faults with predetermined times
     #[arg(long)]
     pub plan: bool,
     /// The seed for --plan [default: 0]
@@ -42,9 +42,8 @@ pub(crate) struct CheckArgs {
 }
 
 const EXAMPLES: &str = "\
-An error prevents a scenario from running. A warning points out a setting that has no effect with any seed. \
-Warnings are reported only for files without errors. If no scenario is given, the declarations of planted bugs are \
-also checked: the oracles and scenarios that they refer to must exist.
+Errors stop a scenario from running. Once a file has none, warnings point out settings that have no effect with any \
+seed. If you name no scenario, this also checks that planted bugs refer only to oracles and scenarios that exist.
 
 Examples:
   # check all scenarios

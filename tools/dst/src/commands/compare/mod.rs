@@ -63,9 +63,9 @@ This command runs one scenario with two native systems, and reports the availabi
 writes that clients saw before, during and after a partition. The scenario must use only workloads, parameters and \
 nodes that both systems have.
 
-An operation with a key and a value counts as a write, and an operation with only a key counts as a read. A read is \
-stale if an acknowledged write had replaced all of the values that it returned before the read began. A write is lost \
-if the last read of its key returned only older values.
+An operation with a key and a value counts as a write; one with only a key is a read. A read is stale if everything it \
+returned had been replaced by an acknowledged write before the read began. A write is lost if the last read of that \
+key returned only older values.
 
 Examples:
   # compare the example systems ring and kv while a zone is cut off; this needs a clone of Seedbed

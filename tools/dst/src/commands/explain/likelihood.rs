@@ -24,14 +24,14 @@ use crate::report::likelihood::{Chart, svg};
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Likelihood")]
 pub(super) struct LikelihoodArgs {
-    /// Estimate when the failure became inevitable by reseeding the run at several points in time, and add a chart to
-    /// the HTML page
+    /// Estimate when the failure became inevitable, by reseeding the run at several moments. Adds a chart to the HTML
+    /// page
     #[arg(id = "likelihood", long = "likelihood")]
     pub is_wanted: bool,
     /// Reseed only this random stream (unstable)
     #[arg(long, value_name = "STREAM", requires = "likelihood", value_parser = stream())]
     only: Option<Stream>,
-    /// The number of reseeded runs at each point (unstable)
+    /// The number of reseeded runs per moment (unstable)
     #[arg(long, value_name = "N", requires = "likelihood", default_value_t = TRIES)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     tries: u16,

@@ -34,7 +34,7 @@ pub(crate) struct ExplainArgs {
     /// Write the HTML page to FILE [default: run.html]
     #[arg(short, long, value_name = "FILE", conflicts_with_all = WITHOUT_PAGE)]
     output: Option<PathBuf>,
-    /// Overwrite the output file even if it is not an unedited HTML page that `dst` wrote
+    /// Overwrite the output file even if you edited it or `dst` did not write it
     #[arg(long, conflicts_with_all = WITHOUT_PAGE)]
     force: bool,
     /// Print a timeline of at most 60 lines instead of writing an HTML page; with --likelihood, print the chart
@@ -43,8 +43,8 @@ pub(crate) struct ExplainArgs {
     /// Print the result of --diff or --likelihood as one JSON object
     #[arg(long, requires = "analysis", conflicts_with = "text")]
     json: bool,
-    /// Print the first difference from another run, which is given as a seed, a saved run, a bundle, a trace, or
-    /// `nearest` for the most similar passing run
+    /// Print the first difference from another run. Give a seed, a saved run, a bundle, a trace, or `nearest` for the
+    /// most similar passing run
     #[arg(long, value_name = "nearest|SEED|FILE", value_parser = diff::Other::parse)]
     diff: Option<diff::Other>,
     #[command(flatten)]
@@ -57,8 +57,8 @@ pub(crate) struct ExplainArgs {
 const WITHOUT_PAGE: [&str; 3] = ["text", "json", "diff"];
 
 const EXAMPLES: &str = "\
-By default, this command writes a self-contained HTML page that shows every event of the run, its causes, and the \
-point of failure. With --text, it prints only the events that explain the failure; `x` marks something that was lost.
+By default, this command writes a self-contained HTML page that shows every event, what caused it, and where the run \
+failed. With --text, it prints only the events that explain the failure; `x` marks something that was lost.
 
 Examples:
   # write an HTML page for a run
@@ -67,7 +67,7 @@ Examples:
   # print the events that explain a failure
   cargo dst explain SCENARIO SEED --text
 
-  # find the first event at which the run differs from the run with seed 29
+  # find where the run first differs from seed 29
   cargo dst explain SCENARIO SEED --diff 29
 
   # compare a failing run with the most similar passing run
@@ -78,12 +78,12 @@ Examples:
 
 The last two examples enable a planted bug in the example system kv, which needs a clone of Seedbed.
 
-`--diff nearest` selects a passing run that omits one listed preemption or one fault, or is reseeded shortly before \
-the failure. It prefers preemptions, and otherwise the run that diverges last. In the --likelihood chart, a rise in \
-the failure rate marks an event that the failure depends on. Use `dst replay --reseed-at` to reproduce any of the \
-reseeded runs.
+`--diff nearest` looks for a passing run by dropping one listed preemption or one fault, or by reseeding shortly \
+before the failure. It prefers dropping a preemption, and otherwise picks the run that diverges last. In the \
+--likelihood chart, a rise in the failure rate marks an event that the failure depends on. Use `dst replay \
+--reseed-at` to reproduce a reseeded run.
 
-The exit code is 0 whether the run passes or fails, and 4 if it is not the run that was named. A run that hangs, \
+The exit code is 0 whether the run passes or fails, and 4 if it differs from the run you named. A run that hangs, \
 aborts or is interrupted is shown up to that point.";
 
 /// Runs the command. The exit code is 0 whatever the run's verdict is.

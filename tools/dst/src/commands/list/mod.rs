@@ -32,20 +32,20 @@ pub(crate) struct ListArgs {
 }
 
 const EXAMPLES: &str = "\
-The systems `programs`, `maelstrom` and `test` are built in, and run unmodified executables. Native systems are \
-listed only if they were compiled into this command, as the example systems are in a clone of Seedbed.
+The systems `programs`, `maelstrom` and `test` are built in, and run unmodified executables. Native systems appear \
+only if they are compiled into this command. A clone of Seedbed includes the example systems.
 
 Examples:
   # list all systems, kinds of fault and mutations
   cargo dst list
 
-  # show the roles, events, planted bugs, parameters and workloads of a system
+  # show a system's roles, events, planted bugs, parameters and workloads
   cargo dst list programs
 
   # list the scenarios in a directory
   cargo dst list scenarios
 
-  # print the parameters of a system, with their types, defaults and bounds
+  # print a system's parameters, with types, defaults and bounds
   cargo dst list programs --json | jq '.systems[0].parameters'
 
   # print the packages that the scenarios need
@@ -54,7 +54,7 @@ Examples:
   # print the names of all planted bugs
   cargo dst list --json | jq -r '.systems[].planted[].name'
 
-To list a directory that has the same name as a system, write it as ./NAME.";
+If a directory has the same name as a system, write ./NAME.";
 
 /// What the command prints. JSON has all of it, and text has the part that the arguments ask for.
 #[derive(Serialize)]

@@ -60,7 +60,7 @@ struct Test {
     /// The node's executable or script
     #[arg(long, value_name = "FILE")]
     bin: String,
-    /// The workload, which determines the clients' requests and how the results are checked
+    /// The workload: what clients request, and how the results are checked
     #[arg(short, long, value_name = "NAME", default_value = "lin-kv", value_parser = WORKLOADS)]
     workload: String,
     /// The number of nodes
@@ -75,7 +75,7 @@ struct Test {
     /// The mean number of requests per second, across all clients
     #[arg(long, default_value = "5", value_parser = positive)]
     rate: f64,
-    /// The mean latency between nodes and services; it does not apply to clients [default: 0.1 to 0.5]
+    /// The mean latency between nodes and services; clients are not affected [default: 0.1 to 0.5]
     #[arg(long, value_name = "MILLISECONDS")]
     latency: Option<u32>,
     /// The distribution of --latency [default: constant]
@@ -91,7 +91,7 @@ struct Test {
     /// The minimum fraction of operations that must succeed: a number from 0 to 1, or `total`
     #[arg(long, value_name = "FRACTION", value_parser = share)]
     availability: Option<f64>,
-    /// For broadcast: the topology that determines each node's suggested neighbours [default: grid]
+    /// For broadcast: the topology used to suggest each node's neighbours [default: grid]
     #[arg(long, value_name = "NAME", value_parser = ["grid", "line", "total", "tree", "tree2", "tree3", "tree4"])]
     topology: Option<String>,
     /// For transactions: the isolation levels to check, as Elle names them, separated by commas [default:
@@ -104,10 +104,10 @@ struct Test {
     /// The maximum number of reads and writes in a transaction [default: 4]
     #[arg(long, value_name = "N", value_parser = count())]
     max_txn_length: Option<u32>,
-    /// The number of writes after which a key is replaced by a new one [default: 16 for transactions, 1024 for kafka]
+    /// Replace a key with a new one after this many writes [default: 16 for transactions, 1024 for kafka]
     #[arg(long, value_name = "N", value_parser = count())]
     max_writes_per_key: Option<u32>,
-    /// Let the node read this file or directory of the host, at the same absolute path
+    /// Let the node read this host file or directory, at the same absolute path
     #[arg(long, value_name = "PATH")]
     mount: Vec<PathBuf>,
     /// Maelstrom's flags for its log. Each run can show all of that, so they only add a hint.
@@ -148,15 +148,15 @@ enum Nemesis {
 }
 
 const EXAMPLES: &str = "\
-This command generates a scenario from its options and sweeps it. Each failure is reported with a command that \
-replays it; `dst shrink` and `dst explain` take the same arguments as that command. To inject other faults, edit a \
-copy of the scenario and run it with `dst sweep`.
+This command turns your options into a scenario and sweeps it. Each failure comes with a replay command, whose \
+arguments also work for `dst shrink` and `dst explain`. To inject other faults, edit a copy of the scenario and run it \
+with `dst sweep`.
 
 The fault `kill` kills a node's process, and `crash` simulates a power loss, in which unsynced writes may be lost. In \
 both cases the node restarts with its disk and receives `init` again. The fault `pause` suspends a node temporarily.
 
 Examples:
-  # execute ten runs, each of which corresponds to one Maelstrom test
+  # run the equivalent of ten Maelstrom tests
   cargo dst maelstrom -w lin-kv --bin ./caspaxos --time-limit 20 --rate 100 --concurrency 2n --nemesis partition
 
   # inject faults that Maelstrom does not have, and pass an argument to the node

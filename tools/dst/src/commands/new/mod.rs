@@ -45,7 +45,7 @@ pub(crate) enum NewWhat {
         #[arg(value_name = "PRESET")]
         name: String,
     },
-    /// Create a Rust crate with a small native system, its scenarios, a planted bug and GitHub workflows
+    /// Create a Rust crate with a small native system, scenarios, a planted bug and GitHub workflows
     #[command(after_help = EXAMPLES)]
     System(NewSystemArgs),
     /// Create GitHub Actions workflows that run program scenarios or tests on pull requests and every night
@@ -56,15 +56,15 @@ pub(crate) enum NewWhat {
 /// `dst new system`
 #[derive(Debug, Args)]
 pub(crate) struct NewSystemArgs {
-    /// The name of the crate and of the system
+    /// The name for both crate and system
     #[arg(value_name = "NAME")]
     pub name: String,
     /// Create the crate in DIR [default: ./NAME; in a clone of Seedbed, systems/mine/NAME, where it reuses the clone's
     /// build]
     #[arg(long = "into", value_name = "DIR")]
     pub directory: Option<PathBuf>,
-    /// Depend on the Seedbed clone in DIR. An installed dst needs this option or --git outside of a clone [default: the
-    /// source tree that contains the working directory or this program]
+    /// Depend on the Seedbed clone in DIR. Outside a clone, an installed `dst` needs this or --git [default: the source
+    /// tree that contains the working directory or this program]
     #[arg(long, value_name = "DIR")]
     pub source: Option<PathBuf>,
     /// Depend on Seedbed in this git repository instead of a local directory, so that other machines can build the
@@ -81,8 +81,8 @@ pub(crate) struct NewScenarioArgs {
     /// The scenario file name, without `.toml`
     #[arg(value_name = "NAME")]
     pub name: String,
-    /// For a native system, write a scenario with one fault and commented examples of others. The default is a swarm,
-    /// which draws random settings, and any of the faults that the system tolerates
+    /// For a native system, write a scenario with one fault and commented examples of others. By default you get a
+    /// swarm, where each seed picks settings and faults that the system tolerates
     #[arg(long, conflicts_with = "command")]
     pub no_swarm: bool,
     /// The server, if the scenario is to name its programs.
@@ -103,10 +103,10 @@ fn system_help() -> String {
 
 const EXAMPLES: &str = "\
 Examples:
-  # write scenarios/etcd/cluster.toml, which tests a cluster of installed etcd servers with clients and faults
+  # write scenarios/etcd/cluster.toml, which tests an installed etcd as a cluster, with clients and faults
   cargo dst new scenario etcd cluster
 
-  # write the preset itself to presets/etcd, for a scenario to extend instead
+  # copy the preset to presets/etcd, so scenarios can extend your copy
   cargo dst new preset etcd
 
   # write scenarios/programs/cache.toml, which tests any unmodified server under crashes and partitions
@@ -115,13 +115,13 @@ Examples:
   # write scenarios/programs/shop.toml, which runs `npm test` on this host against the Compose services
   cargo dst new scenario compose.yaml shop -- npm test
 
-  # run these scenarios on GitHub Actions; use the URL from which you obtained Seedbed
+  # run these scenarios on GitHub Actions; use the URL you got Seedbed from
   cargo dst new workflows --git https://example.com/seedbed.git
 
-  # create the crate my_store, as a starting point for your own Rust protocol; in a clone, it builds in seconds
+  # start your own Rust protocol in the crate my_store; in a clone, it builds in seconds
   cargo dst new system my_store
 
-  # create a crate that GitHub Actions can build; use the URL from which you cloned Seedbed
+  # create a crate that GitHub Actions can build; use the URL you cloned Seedbed from
   cargo dst new system my_store --into ../my_store --git https://example.com/seedbed.git
 
   # write, check and run a swarm for the example system kv, which needs a clone of Seedbed

@@ -32,7 +32,7 @@ TLS certificates must be valid on the `date`. `quiet` is how long the server may
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Options for the system `programs`")]
 pub(crate) struct ServerArgs {
-    /// The TCP port on which the server listens
+    /// The server's TCP port
     #[arg(long, group = "place", requires = "command", value_parser = clap::value_parser!(u16).range(1..))]
     pub port: Option<u16>,
     /// How to exercise the server: `redis` or `http` sends requests in that protocol, and `connect` checks only that
@@ -40,7 +40,7 @@ pub(crate) struct ServerArgs {
     /// and prints a history [default: connect]
     #[arg(long, requires = "port")]
     client: Option<String>,
-    /// The command that starts the server, with its arguments; for a Compose file, the command that runs the tests
+    /// The command line that starts the server or, for a Compose file, runs the tests
     #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<String>,
 }

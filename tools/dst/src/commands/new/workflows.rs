@@ -39,7 +39,7 @@ const TESTS: &str = "$TESTS";
 /// `dst new workflows`
 #[derive(Debug, Args)]
 pub(crate) struct NewWorkflowsArgs {
-    /// Let the workflows install Seedbed from this git repository; required, because Seedbed is not published
+    /// The git repository to install Seedbed from; required, because Seedbed is not published
     #[arg(long, value_name = "URL")]
     pub git: Option<String>,
     /// Run the Rust or Go tests with `dst test`, including cluster tests [default: on if there is no `scenarios`

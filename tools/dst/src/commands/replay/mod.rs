@@ -55,10 +55,10 @@ pub(crate) struct ReplayArgs {
     /// Print every event except polls, timers, system calls and preemptions; use --kind to select those
     #[arg(long)]
     pub trace: bool,
-    /// Print events up to this virtual time; the run itself continues to its end
+    /// Print events up to this virtual time; the run itself still finishes
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub until: Option<Duration>,
-    /// Print only events on this node; with --break-at, print the stacks of its threads instead
+    /// Print only events on this node; with --break-at, print the node's thread stacks instead
     #[arg(long, value_name = "NAME")]
     pub node: Vec<String>,
     /// Print only events of this kind
@@ -67,7 +67,7 @@ pub(crate) struct ReplayArgs {
     /// Print a backtrace at a virtual time or at the N-th occurrence of an event; under gdb or lldb, also stop there
     #[arg(long, value_name = "TIME|EVENT[:N]", value_parser = break_at)]
     pub break_at: Option<BreakAt>,
-    /// At --break-at, copy the files of --node to DIR/live, and as a power loss would leave them to DIR/power-loss
+    /// At --break-at, copy the files on --node to DIR/live, and what a power loss would leave to DIR/power-loss
     #[arg(long, value_name = "DIR", group = "inside")]
     pub copy_files: Option<PathBuf>,
     /// A command to run on --node at --break-at, inside the simulation; it does not change the run
@@ -82,10 +82,10 @@ pub(crate) struct ReplayArgs {
     /// Simulate this file system instead of the scenario's `[disk] model`
     #[arg(long, value_name = "NAME", value_parser = named(&FileSystem::ALL, FileSystem::name))]
     pub file_system: Option<FileSystem>,
-    /// Write the run to FILE as a saved run, which every command accepts; `dst sweep FILE` makes it a regression test
+    /// Save the run to FILE, which every command accepts; `dst sweep FILE` makes it a regression test
     #[arg(long, value_name = "FILE")]
     pub keep: Option<PathBuf>,
-    /// With --keep, write a frozen run: all draws are fixed, and the faults are those that were injected
+    /// With --keep, freeze the run: spell out the drawn values and the injected faults
     #[arg(long, requires = "keep")]
     pub freeze: bool,
     #[command(flatten)]
@@ -93,10 +93,10 @@ pub(crate) struct ReplayArgs {
     /// Allow --keep to overwrite an existing file
     #[arg(long, requires = "keep")]
     pub force: bool,
-    /// Print all faults, the values that the seed drew, and the digest of only what the system could observe
+    /// Print all faults, the drawn values, and a digest covering only what the system could observe
     #[arg(short, long, conflicts_with = "json")]
     pub verbose: bool,
-    /// Print JSON, one object per line; the last object is the result of the run
+    /// Print JSON, one object per line; the last is the run's result
     #[arg(long)]
     pub json: bool,
 }
@@ -136,11 +136,11 @@ impl ReplayArgs {
 }
 
 const EXAMPLES: &str = "\
-This command executes one run again, exactly as it ran in the sweep, and prints its faults, its verdict and the \
-explanation of any failure. A sweep prints the replay command for each bug that it finds.
+This command repeats a run exactly as it happened in the sweep, prints the faults and the verdict, and explains any \
+failure. A sweep prints a replay command for each bug.
 
-That command names the run as SEED@DIGEST, and uses its saved inputs. If the replay still differs from that run, the \
-command says so, and the exit code is not 0. A bare SEED runs on the current files. To test a fix, use `cargo dst \
+That command names the run as SEED@DIGEST, and uses the saved inputs. If the replay still differs from the original, \
+it says so and exits with a nonzero code. A bare SEED runs on the current files. To test a fix, use `cargo dst \
 retest`.
 
 Examples:
@@ -150,16 +150,16 @@ Examples:
   # also print the settings that the seed drew
   cargo dst replay SCENARIO SEED --verbose
 
-  # print its trace
+  # print the trace
   cargo dst replay SCENARIO SEED --trace | less
 
-  # print the events of one node during the first two seconds
+  # print one node's events during the first two seconds
   cargo dst replay SCENARIO SEED --node server-0 --until 2s
 
   # print only faults and client operations
   cargo dst replay SCENARIO SEED --kind fault --kind op
 
-  # look inside a node after two seconds: print its stacks, copy its files, or open a shell
+  # look inside a node after two seconds: print stacks, copy files, or open a shell
   cargo dst replay SCENARIO SEED --break-at 2s --node server-0
   cargo dst replay SCENARIO SEED --break-at 2s --node server-0 --copy-files files
   cargo dst replay SCENARIO SEED --break-at 2s --node server-0 -- sh

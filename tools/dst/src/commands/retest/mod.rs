@@ -66,7 +66,7 @@ const POINT_SEARCH_TIME: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct RetestArgs {
-    /// A scenario file, a saved run, or a bundle directory written by `dst sweep --bundles`
+    /// A scenario file, a saved run, or a bundle directory from `dst sweep --bundles`
     #[arg(value_name = "SCENARIO")]
     scenario: PathBuf,
     /// The run name that the sweep printed; not needed for a saved run
@@ -92,10 +92,10 @@ pub(crate) struct RetestArgs {
 }
 
 const EXAMPLES: &str = "\
-Almost any edit makes a seed produce a different run, which may pass although the bug is still there. So this command \
-first tries the seed on the current code, then other seeds of a shrunk file, and then further seeds of the scenario in \
-which the bug was found. Their number follows from how often the bug occurred, and the search lasts at least ten \
-seconds. If few failures are known, it measures that rate with the saved inputs.
+After almost any edit, the same seed gives a different run, which may pass although the bug is still there. So this \
+command tries the failing seed on the current code, then other seeds with the shrunk file, if any, and then with the \
+original scenario. The rarer the bug was, the more seeds must pass, and the search lasts at least ten seconds. If few \
+failures are known, it measures the failure rate with the saved inputs.
 
 Examples:
   # take the replay command that the sweep printed, and replace `replay` with `retest`
@@ -105,8 +105,8 @@ Examples:
   # search again, with other seeds
   cargo dst retest SCENARIO SEED@DIGEST --label second
 
-The exit code is 0 if the bug is fixed, and 1 if a seed still fails. It is 4 if the time ran out, if the faults that \
-led to the bug no longer take effect, if its test or check no longer runs, or if its rate is unknown.";
+The exit code is 0 if the bug is fixed, and 1 if a seed still fails. It is 4 if time ran out, the faults behind the \
+bug no longer take effect, the failing test or check no longer runs, or the failure rate is unknown.";
 
 /// Runs the command.
 ///

@@ -28,8 +28,7 @@ enum On {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Cluster options")]
 pub(super) struct ClusterFlags {
-    /// Submit the sweep as a job to a cluster scheduler, and wait for it. --jobs then sets the number of CPUs per
-    /// shard, which is 1 by default
+    /// Submit the sweep to a cluster scheduler, and wait for it. --jobs then sets the CPUs per shard (1 by default)
     #[arg(long, value_name = "SCHEDULER", requires_all = ["tasks", "results"], conflicts_with = "shard")]
     on: Option<On>,
     /// The number of tasks in the job; each task runs one shard

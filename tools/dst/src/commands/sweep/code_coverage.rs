@@ -7,8 +7,7 @@ use clap::Args;
 /// The flag for code coverage.
 #[derive(Debug, Args)]
 pub(crate) struct CoverageFlag {
-    /// Report the code coverage of the executables, without changing the runs. With FILE, also write an LCOV
-    /// tracefile
+    /// Report code coverage for the executables; runs are not affected. With FILE, also write an LCOV tracefile
     // Without `=`, a scenario after the flag would be taken for its file.
     #[arg(long, value_name = "FILE", require_equals = true)]
     coverage: Option<Option<PathBuf>>,

@@ -27,7 +27,7 @@ const OF_ONE_SWEEP: [&str; 6] = ["label", "strict", "verbose", "junit", "bundles
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct MergeArgs {
-    /// The directory that was passed to the shards as --results, or the directory of one sweep within it
+    /// The shards' --results directory, or one sweep's directory inside it
     #[arg(value_name = "RESULTS")]
     directory: PathBuf,
     /// Merge the sweep with this label
@@ -36,8 +36,7 @@ pub(crate) struct MergeArgs {
     /// Enforce every minimum in `[expect.sweep]`, even if the sweep has few runs
     #[arg(long)]
     strict: bool,
-    /// Instead of merging one sweep, write an HTML report of the bugs, coverage and metrics of all sweeps across
-    /// commits
+    /// Instead of merging one sweep, write an HTML report that tracks bugs, coverage and metrics across commits
     #[arg(long, value_name = "FILE", conflicts_with_all = OF_ONE_SWEEP)]
     trends: Option<PathBuf>,
     #[command(flatten)]
@@ -49,29 +48,28 @@ pub(crate) struct MergeArgs {
 }
 
 const EXAMPLES: &str = "\
-This command combines the results from the shards of a sweep, prints the summary, and exits with the verdict of the \
-whole sweep. The shards must share one results directory, or their directories must be copied into one. The sweep \
-that this build ran is selected. If a shard has not finished, the summary is partial and shows the command that \
-resumes the shard.
+This command combines the shards' results, prints the summary, and exits with the overall verdict. It picks the \
+sweep that this build ran. Let the shards share one results directory, or copy their directories into one. If a shard \
+is unfinished, you get a partial summary and a command to resume that shard.
 
 Examples:
   # run one shard on each of two machines
   cargo dst sweep --seeds 1000 --shard slice:1/2 --results results
   cargo dst sweep --seeds 1000 --shard slice:2/2 --results results
 
-  # on either machine, print the summary of the whole sweep
+  # on either machine, summarise the whole sweep
   cargo dst merge results
 
   # report which bugs are new, ongoing, fixed or back
   cargo dst merge results --trends report.html
 
-The summary includes code coverage if the shards were run with --coverage. With this command, the flag is needed only \
-to write an LCOV file.
+The summary includes code coverage if the shards ran with --coverage. Here you need the flag only to write an LCOV \
+file.
 
 --bundles repeats the failing runs, so it needs the same build and scenarios as the sweep.
 
---trends reads the record that each sweep leaves in RESULTS/records, as well as any sweeps that were not merged. It \
-exits with 0 even if there are bugs.";
+--trends reads the record that each sweep leaves in RESULTS/records, and any unmerged sweeps. It exits with 0 even if \
+there are bugs.";
 
 /// Merges the shards of one sweep, or with `--trends` reports on all sweeps.
 ///

@@ -37,8 +37,8 @@ use output::Output;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct SweepArgs {
-    /// Scenario files, or directories to search for them; subdirectories that are named `large` or have a file
-    /// `.dst-ignore` are skipped [default: scenarios]
+    /// Scenario files, or directories to search for them; skips subdirectories named `large` or containing
+    /// `.dst-ignore` [default: scenarios]
     #[arg(value_name = "SCENARIO|DIR")]
     pub scenarios: Vec<PathBuf>,
     /// The seeds to run for each scenario: A to B-1, or 0 to N-1
@@ -48,11 +48,11 @@ pub(crate) struct SweepArgs {
     /// application's test suite ends after the first tier of fault points]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub lasts: Option<Duration>,
-    /// Label the sweep, for example with the date; the first seed is derived from the label
+    /// Label the sweep, for example with the date; the label determines the first seed
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
     pub label: Option<String>,
-    /// Stop at the first run that fails, reaches a limit, or is nondeterministic. A run that merely tested nothing does
-    /// not stop the sweep
+    /// Stop at the first run that fails, reaches a limit, or is nondeterministic. Runs that merely tested nothing do
+    /// not count
     #[arg(long)]
     pub fail_fast: bool,
     /// Repeat every run in a second process, to detect nondeterminism [default: about one run in fifty]
@@ -60,8 +60,8 @@ pub(crate) struct SweepArgs {
     pub verify: bool,
     #[command(flatten)]
     coverage: CoverageFlag,
-    /// Enforce every minimum in `[expect.sweep]`, even if the sweep has few runs, and the digests of native corpus
-    /// entries
+    /// Enforce every minimum in `[expect.sweep]`, even with few runs, and require native corpus entries to match their
+    /// digests
     #[arg(long, conflicts_with = "shard")]
     pub strict: bool,
     #[command(flatten)]
@@ -72,10 +72,10 @@ pub(crate) struct SweepArgs {
     /// Update the recorded digests of corpus entries that have drifted
     #[arg(long, conflicts_with_all = ["results", "shard"])]
     pub refresh: bool,
-    /// Run only the I-th of N shards; `cargo dst merge` combines the results of all shards
+    /// Run only the I-th of N shards; `cargo dst merge` combines the results
     #[arg(long, value_name = "slice:I/N")]
     pub shard: Option<Shard>,
-    /// Save the results in DIR; running the same command again resumes an interrupted sweep
+    /// Save the results in DIR; repeat the command to resume an interrupted sweep
     #[arg(long, value_name = "DIR")]
     pub results: Option<PathBuf>,
     #[command(flatten)]
@@ -102,7 +102,7 @@ Examples:
   # in CI, run each seed twice, and write a JUnit report and a bundle for each bug
   cargo dst sweep --seeds 200 --verify --junit report.xml --bundles bugs
 
-  # run new seeds every night, and verify that the sweep finds a planted bug (here, a bug in the example kv)
+  # run new seeds every night, and verify that the sweep finds a planted bug (here, in the example kv)
   cargo dst sweep --label 2026-12-26 --for 1h --canary rsm.executes-again --results results
 
   # run 200 shards of one hour each on Slurm

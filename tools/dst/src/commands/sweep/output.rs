@@ -23,15 +23,15 @@ use crate::sweep::summary::Summary;
 /// The flags for bundles.
 #[derive(Debug, Args)]
 pub(crate) struct BundleFlags {
-    /// For each distinct bug, write a bundle to DIR: a directory with the shortest failing run, shrunk and explained.
-    /// It replaces an earlier bundle of the same bug, but keeps the files that you added or edited
+    /// Write a bundle to DIR for each distinct bug: a directory with the shortest failing run, shrunk and explained.
+    /// Replaces that bug's earlier bundle, but keeps files you added or edited
     #[arg(long, value_name = "DIR")]
     bundles: Option<PathBuf>,
     /// Do not shrink the runs that --bundles writes
     #[arg(long, requires = "bundles")]
     no_shrink: bool,
-    /// Write bundles only for native systems. A program bundle contains the files that the programs read, which may
-    /// hold secrets
+    /// Write bundles only for native systems. Program bundles contain the files that the programs read, which may hold
+    /// secrets
     #[arg(long, requires = "bundles")]
     no_program_bundles: bool,
 }

@@ -25,14 +25,14 @@ use crate::sweep::results::shards::State;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ResumeArgs {
-    /// The directory of the sweep, in RESULTS/sweeps
+    /// The sweep's directory, in RESULTS/sweeps
     #[arg(value_name = "SWEEP")]
     directory: PathBuf,
-    /// The number of the shard, starting at 1; with --index, a list such as 1-3,7
+    /// The shard number, starting at 1; with --index, a list such as 1-3,7
     #[arg(value_name = "SHARD", value_parser = shards)]
     shards: Shards,
-    /// Run as a cluster task: select the N-th shard of the list, starting at 0, and exit with 3 if the shard should be
-    /// retried, or with 0 otherwise (unstable)
+    /// Run as a cluster task: take the N-th listed shard, counting from 0. Exits with 3 if the shard needs a retry, and
+    /// otherwise 0 (unstable)
     #[arg(long, value_name = "N")]
     index: Option<usize>,
     #[command(flatten)]
@@ -42,12 +42,10 @@ pub(crate) struct ResumeArgs {
 }
 
 const EXAMPLES: &str = "\
-A shard continues after the last runs that it saved, for the remainder of its time. A finished shard executes no more \
-runs, and two attempts at the same shard may run concurrently. `cargo dst merge` prints this command for each \
-unfinished shard.
+The shard continues after the last saved runs, for whatever time it has left. Resuming a finished shard runs nothing, \
+and two processes may run the same shard at once. `cargo dst merge` prints this command for each unfinished shard.
 
-The build and the scenarios must be the same as in the original sweep. --timeout and --memory default to the values \
-that the sweep used.
+Use the same build and scenarios as the original sweep. --timeout and --memory default to that sweep's values.
 
 Examples:
   # run the first of two shards
@@ -56,8 +54,8 @@ Examples:
   # run the second shard without repeating the options
   cargo dst resume results/sweeps/* 2
 
-The jobs that `cargo dst sweep --on` submits use --index. A retry would not help after a bug, nondeterminism or \
-invalid input, so the exit code is 0 in these cases. `cargo dst merge` reports the verdict.";
+Jobs submitted by `cargo dst sweep --on` use --index. A retry would not help after a bug, nondeterminism or invalid \
+input, so the exit code is 0 in these cases. `cargo dst merge` reports the verdict.";
 
 /// A list of shards.
 #[derive(Clone, Debug)]

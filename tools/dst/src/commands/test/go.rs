@@ -45,10 +45,10 @@ pub(super) struct GoFlags {
     /// List the tests that match REGEXP without running them
     #[arg(long, value_name = "REGEXP", conflicts_with = "run")]
     list: Option<Pattern>,
-    /// Print a line for each test, along with its output for the first seed
+    /// Print a line for each test, and the first seed's output
     #[arg(short = 'v')]
     verbose: bool,
-    /// Tell long-running tests to shorten their run time or skip themselves
+    /// Tell long-running tests to finish sooner or skip themselves
     #[arg(long)]
     short: bool,
     /// Do not start new tests after the first failure

@@ -54,26 +54,26 @@ pub(crate) struct TestArgs {
     /// libtest options: --exact, --skip FILTER, --ignored, --include-ignored, --list, --nocapture
     #[arg(last = true, value_name = "COMMAND|LIBTEST")]
     trailing: Vec<String>,
-    /// The seeds to run for each test: A to B-1, or 0 to N-1 [default: 100, or fewer if its runs do much work or
-    /// have nothing to vary]
+    /// The seeds to run for each test: A to B-1, or 0 to N-1 [default: 100, or fewer if the runs are expensive or have
+    /// nothing to vary]
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     seeds: Option<Range<u64>>,
-    /// Run further seeds for this much real time, which all tests share; each test gets at least one seed
+    /// Run more seeds for this much real time in total; each test gets at least one seed
     #[arg(long = "for", value_name = "DURATION", value_parser = flags::duration)]
     lasts: Option<Duration>,
-    /// Label the run, for example with the date; the first seed is derived from the label
+    /// Label the run, for example with the date; the label determines the first seed
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
     label: Option<String>,
     /// Fail a test that takes longer than this in virtual time [default: 1h, or 10m for Go]
     #[arg(long, value_name = "DURATION", value_parser = flags::timeout)]
     virtual_timeout: Option<Duration>,
-    /// Run all tests of an executable in one process, to find tests that interfere with each other
+    /// Run each executable's tests in one process, to find tests that interfere with each other
     #[arg(long)]
     together: bool,
-    /// Do not delay or split the data that a test sends over the loopback interface
+    /// Do not delay or split data sent over the loopback interface
     #[arg(long)]
     plain_loopback: bool,
-    /// Set an environment variable, or pass it through from the host; its value is not saved. By default, tests get
+    /// Set an environment variable, or pass it through from the host; the value is not saved. By default, tests get
     /// only PATH, HOME, USER, RUST_LOG and the variables that Cargo or Go sets
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
@@ -88,13 +88,13 @@ pub(crate) struct TestArgs {
     verify: bool,
     #[command(flatten)]
     coverage: CoverageFlag,
-    /// Save the results in DIR, for `cargo dst merge` and its trends
+    /// Save the results in DIR, for `cargo dst merge` and trend reports
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
-    /// Run only the I-th of N shards: its part of --seeds, or without that flag every N-th test
+    /// Run only the I-th of N shards: a share of --seeds if given, or else every N-th test
     #[arg(long, value_name = "slice:I/N")]
     shard: Option<Shard>,
-    /// Print JSON, one object per line; the last object is the summary
+    /// Print JSON, one object per line; the last is the summary
     #[arg(long)]
     json: bool,
     /// Write a JUnit report to FILE
@@ -118,22 +118,21 @@ pub(crate) struct TestArgs {
 }
 
 const EXAMPLES: &str = "\
-This command builds the tests of the Cargo workspace or Go module in the current directory, and runs each test in the \
-simulator with many seeds. Each seed schedules threads differently, and each failure is reported with a command that \
-replays it. The tests need no changes. Cluster tests, which use the seedbed-test crate to start nodes and inject \
-faults, run in the same way.
+This command builds the tests in the current Cargo workspace or Go module, and runs each one in the simulator with \
+many seeds. Each seed schedules threads differently, and each failure comes with a replay command. The tests need no \
+changes. Cluster tests, which use the seedbed-test crate to start nodes and inject faults, run in the same way.
 
 Examples:
-  cargo dst test                                 run the tests of this package with many seeds
+  cargo dst test                                 run this package's tests with many seeds
   cargo dst test --seeds 5000 --workspace --lib  run all Rust unit tests with more seeds
   cargo dst test sleeps -- --nocapture           run matching Rust tests, and show their output
   cargo dst test ./... -run Sleeps -v            run matching Go tests
-  cargo dst test -- ./run-tests.sh               run any command; it passes if its exit code is 0
+  cargo dst test -- ./run-tests.sh               run any command; it passes if it exits with 0
 
-A test that fails with every seed is run once on the host, to distinguish a bug from a limitation of the simulator. \
-If it passes there, and it used a feature that is not simulated, its verdict is unknown (exit code 4). Doctests \
-and targets with `harness = false` are not run. The file `dst-test.toml` can list known failures. See \
-\"Running your existing tests\" in the Seedbed book.";
+A test that fails with every seed is run once on the host, to tell a bug from a simulator limitation. If the test \
+passes there and used a feature that is not simulated, the verdict is unknown (exit code 4). Doctests and targets with \
+`harness = false` are not run. The file `dst-test.toml` can list known failures. See \"Running your existing tests\" \
+in the Seedbed book.";
 
 /// Lets the arguments of `dst test` have the spelling of Go, in which a long flag has one dash.
 ///

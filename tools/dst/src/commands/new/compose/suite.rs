@@ -23,7 +23,7 @@ pub(crate) struct SuiteArgs {
     /// Run COMMAND as the test suite in a new container of this service, as `docker compose run --entrypoint` does
     #[arg(long, group = "place", requires = "command")]
     service: Option<String>,
-    /// The same, for tests that reach the ports of this service on 127.0.0.1, as they do under `docker compose exec`
+    /// Like --service, for tests that reach this service's ports on 127.0.0.1, as under `docker compose exec`
     #[arg(long, value_name = "SERVICE", group = "place", requires = "command")]
     exec: Option<String>,
 }
