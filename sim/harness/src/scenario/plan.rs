@@ -260,7 +260,7 @@ pub struct RunTable {
     /// and files, as `dst shrink` writes them. If it is set, no others occur.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub firings: Option<Vec<String>>,
-    /// (Unstable) Makes the run an attempt at one point of a test suite, in place of its faults and workloads. A swarm
+    /// (Unstable) Injects one fault at one point of a test suite, in place of the run's faults and workloads. A swarm
     /// with `application` sets it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point: Option<PointTable>,

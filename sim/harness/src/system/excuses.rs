@@ -72,7 +72,7 @@ excuses! {
         "An operation with an unknown outcome may have removed its element, or may have added its amount.";
     PossibleReordering = "possible-reordering",
         "A message of a queue that a later one seems to have overtaken.",
-        "A dequeue with an unknown outcome may have received it in time. Each excuses one message.";
+        "A dequeue with an unknown outcome may have received it in time. Each accounts for one message.";
     SingleUseConnections = "single-use-connections",
         "A connection that is lost in place of a second reply. The run does not reuse connections from then on.",
         "It happens in the smoke test, or before the first fault of a run without one.";
@@ -110,7 +110,7 @@ excuses! {
         "A test that fails during the faults, or a suite that has no result then.",
         "The run has had a fault, and the test is not `tolerant`. For a suite, none of its tests is.";
     TestAtPoint = "test-at-point",
-        "A test that fails in an attempt at a point, or a suite that has no result then.",
+        "A test that fails in a run at a fault point, or a suite that has no result then.",
         "A request has reported the fault, or its delay explains the failure. The test is not `tolerant`.";
     LateEffect = "late-effect",
         "An effect that is wrong after `recovery`. It is a warning.",
@@ -130,7 +130,7 @@ excuses! {
         "A run that has tested nothing.",
         "At least half of the runs of its scenario have tested something.";
     ShortSweep = "short-sweep",
-        "A minimum that was not reached, or an obligation that never took effect.",
+        "A minimum that was not reached, or a declared fault or other item that never took effect.",
         "The scenario has had too few runs to enforce it.";
     FailedStart = "failed-start",
         "A server that fails or hangs before the setup is complete. The scenario is reported as invalid instead.",

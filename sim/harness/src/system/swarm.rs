@@ -83,7 +83,7 @@ pub struct Swarm {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<std::collections::BTreeMap<String, serde_json::Value>>")]
     pub upgrade: Option<toml::Table>,
-    /// The rules and episodes that no run has, such as `"growing-delay"`. The generated faults of a run have these
+    /// The rules and fault sequences to leave out, such as `"growing-delay"`. The generated faults of a run have these
     /// names after `swarm-`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,

@@ -93,7 +93,7 @@ pub(super) struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
     source: Option<String>,
     /// For a bug that cannot be told from a new one, in place of `signature`: the keys of the scenario that leave out
-    /// its cause. Such an entry excuses nothing, and `avoid_known` sets these keys.
+    /// its cause. Such an entry tolerates no failure, and `avoid_known` sets these keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<BTreeMap<String, serde_json::Value>>")]
     avoid: Option<Table>,
@@ -128,7 +128,7 @@ impl Entry {
     /// Checks the keys of an entry that has `avoid`.
     fn validate_avoidance(&self, keys: &Table) -> Result<(), String> {
         if self.signature.is_some() || self.continue_after.is_some() || self.rate.is_some() {
-            let why = "`signature`, `continue_after` and `rate` have no effect with `avoid`, which excuses no failure";
+            let why = "`signature`, `continue_after` and `rate` have no effect with `avoid`, which tolerates nothing";
             return Err(format!("{why}; list the signatures in `symptoms`"));
         }
         if keys.is_empty() || keys.keys().any(|table| !AVOIDABLE_TABLES.contains(&table.as_str())) {

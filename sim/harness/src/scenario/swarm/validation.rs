@@ -62,7 +62,7 @@ impl Generator<'_> {
         let template = system.template();
         for name in &swarm.without {
             if template.names().all(|known| known != name) {
-                let help = suggest(name, "rules and episodes", template.names());
+                let help = suggest(name, "rules and fault sequences", template.names());
                 problems.push(self.error_at("without", format!("unknown rule `{name}`")).help(help));
             }
         }

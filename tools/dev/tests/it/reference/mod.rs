@@ -24,7 +24,7 @@ fn the_page_of_commands_is_current() {
 #[test]
 fn the_page_of_excuses_is_current() {
     let rows = Excuse::TABLE.iter().map(|(it, what, when)| [code_list([it.name()]), sentence(what), sentence(when)]);
-    assert_current("excuses.md", &table(["Name", "What is excused", "Condition"], rows));
+    assert_current("excuses.md", &table(["Name", "What is tolerated", "Condition"], rows));
 }
 
 #[test]

@@ -113,7 +113,7 @@ impl TestResult {
             self.caveats.push("these are a fixed sample; `dst test` tries all fault points".to_owned());
         }
         for (text, runs) in runs.excused_panics.values() {
-            self.caveats.push(format!("excused in {}: {text}", count(*runs, "run")));
+            self.caveats.push(format!("tolerated in {}: {text}", count(*runs, "run")));
         }
         if let Some(&unconfirmed) = self.excuses.get(&Excuse::UnconfirmedRecovery) {
             self.caveats.push(unconfirmed_recoveries(unconfirmed));

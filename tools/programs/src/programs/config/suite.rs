@@ -28,7 +28,7 @@ pub(crate) struct Suite {
     pub after_heal: Vec<String>,
     /// A regular expression for the names of the tests that must pass even during the faults.
     pub tolerant: Option<Pattern>,
-    /// How long the servers are left alone after the heal, before the tests must pass. An attempt at a point gives
+    /// How long the servers are left alone after the heal, before the tests must pass. A run at a fault point gives
     /// background work as much time.
     #[serde(default = "default_recovery")]
     pub recovery: Time,
