@@ -51,6 +51,9 @@ pub struct Task {
     /// Node, incarnation and ordinal in one number: the task's identity in draws and in the digest.
     pub entity: u64,
     pub spawned_at: &'static Location<'static>,
+    /// Whether the simulator started it, as a server's main function or a client's workload. `spawned_at` is then a
+    /// line of the simulator, which means nothing to the user.
+    pub is_main: bool,
     /// Absent while the task is being polled.
     pub future: Option<BoxFuture>,
     /// Whether the task is in a run queue, or its wake is scheduled. Further wakes have no effect.
@@ -84,15 +87,27 @@ impl Kernel {
             self.deferred_drops.push(DeferredDrop::Future(self.current, future));
             return None;
         }
-        Some(self.spawn_on(node, future, spawned_at))
+        let is_main = false;
+        Some(self.start_task(node, future, spawned_at, is_main))
     }
 
-    /// Starts a task on a node that is up.
+    /// Starts a task on a node that is up, from outside of the node.
     pub(crate) fn spawn_on(
         &mut self,
         node: NodeId,
         future: BoxFuture,
         spawned_at: &'static Location<'static>,
+    ) -> TaskId {
+        let is_main = true;
+        self.start_task(node, future, spawned_at, is_main)
+    }
+
+    fn start_task(
+        &mut self,
+        node: NodeId,
+        future: BoxFuture,
+        spawned_at: &'static Location<'static>,
+        is_main: bool,
     ) -> TaskId {
         let owner = &mut self.cpus[node.index()];
         owner.spawned += 1;
@@ -102,6 +117,7 @@ impl Kernel {
             ordinal: owner.spawned,
             entity: u64::from(node.0) << 48 | u64::from(owner.incarnation & 0xFFFF) << 32 | u64::from(owner.spawned),
             spawned_at,
+            is_main,
             future: Some(future),
             scheduled: false,
             held_back: false,
@@ -131,9 +147,13 @@ impl Kernel {
         self.tasks.remove(id);
     }
 
-    /// The source location of a task's spawn; `None` once the task has ended.
-    pub(crate) fn spawned_at(&self, id: TaskId) -> Option<&'static Location<'static>> {
-        self.tasks.get(id).map(|task| task.spawned_at)
+    /// How a message refers to a task, such as `the task spawned at src/server.rs:12:5`; `None` once it has ended.
+    pub(crate) fn describe_task(&self, id: TaskId) -> Option<String> {
+        let task = self.tasks.get(id)?;
+        if task.is_main {
+            return Some("its main task".to_owned());
+        }
+        Some(format!("the task spawned at {}", task.spawned_at))
     }
 
     /// Whether a task has not ended.

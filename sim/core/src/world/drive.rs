@@ -163,7 +163,7 @@ impl World {
 
     #[cold]
     fn livelock(&mut self, node: NodeId, task: TaskId) {
-        let place = self.kernel.spawned_at(task).map(ToString::to_string).unwrap_or_default();
+        let task = self.kernel.describe_task(task).unwrap_or_else(|| "a task that has ended".to_owned());
         let name = self.nodes[node.index()].name.clone();
         let polls = self.kernel.livelock_polls;
         let awaiting = context(|context| context.awaiting.take());
@@ -172,9 +172,7 @@ impl World {
         self.fail(Failure::new(
             FailureKind::Livelock { name: self.nodes[node.index()].role.to_string() },
             self.kernel.now,
-            format!(
-                "{name} was polled {polls} times without once being idle; last by the task spawned at {place}{awaiting}"
-            ),
+            format!("{name} was polled {polls} times without once being idle; last by {task}{awaiting}"),
         ));
     }
 }

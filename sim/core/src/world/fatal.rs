@@ -37,8 +37,8 @@ impl World {
             return "the test driver".to_owned();
         }
         let name = self.name_of(current.node);
-        match self.kernel.spawned_at(current.task) {
-            Some(place) => format!("{name}, in the task spawned at {place},"),
+        match self.kernel.describe_task(current.task) {
+            Some(task) => format!("{name}, in {task},"),
             None => format!("{name}, in a destructor,"),
         }
     }

@@ -154,10 +154,10 @@ pub(super) fn in_task(panic: &Panic) {
         if current.node == NodeId::HOST {
             return world.fail(panic.failure(None, world.kernel.now, "the simulator"));
         }
-        let spawned_at = world.kernel.spawned_at(current.task).map(ToString::to_string);
+        let task = world.kernel.describe_task(current.task);
         world.kernel.remove_task(current.task);
         let name = world.nodes[current.node.index()].name.clone();
-        let whose = format!("{name}, in the task spawned at {}", spawned_at.as_deref().unwrap_or("?"));
+        let whose = format!("{name}, in {}", task.as_deref().unwrap_or("a task that had ended"));
         if current.alive {
             let failure = panic.failure(None, world.kernel.now, &whose);
             end(world, current.node, failure);

@@ -33,7 +33,7 @@ fn assert_refused(call: &str, hint: &str, code: fn()) {
     let failure = run.failures.first().expect("the call is refused");
     let text = &failure.explanation;
     assert_eq!(failure.signature, format!("boundary:{call}:seedbed/tests/it/boundary.rs"), "{text}");
-    assert!(text.starts_with("server-1, in the task spawned at sim/seedbed/tests/it/boundary.rs:"), "{text}");
+    assert!(text.starts_with("server-1, in its main task"), "{text}");
     assert!(text.contains(" at seedbed/tests/it/boundary.rs:") && text.contains(hint), "{text}");
     assert_eq!(failure.at_ns / 1_000_000, 1, "{text}");
     assert_eq!(on_a_node(1, code).failures, run.failures);
@@ -503,7 +503,7 @@ pub(crate) fn run_in_own_process(test: &str) -> (Output, String) {
 fn an_exit_does_not_pass_for_success() {
     let (output, text) = run_in_own_process("boundary::exits");
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("fatal[process:exit-0] server-1, in the task spawned at"), "{text}");
+    assert!(text.contains("fatal[process:exit-0] server-1, in its main task"), "{text}");
     assert!(text.contains("called exit(0) at seedbed/tests/it/boundary.rs:"), "{text}");
 }
 
@@ -559,10 +559,7 @@ fn a_hang_names_its_place() {
     for test in ["boundary::loops_for_ever", "boundary::waits_for_a_lock_that_another_task_holds"] {
         let (output, text) = run_in_own_process(test);
         assert_eq!(output.status.code(), Some(1), "{text}");
-        assert!(
-            text.contains("fatal[process:hang] server-1, in the task spawned at sim/seedbed/tests/it/boundary.rs:"),
-            "{text}"
-        );
+        assert!(text.contains("fatal[process:hang] server-1, in its main task"), "{text}");
         assert!(text.contains("it is at seedbed/tests/it/boundary.rs:"), "{text}");
     }
 }

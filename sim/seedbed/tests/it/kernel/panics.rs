@@ -24,7 +24,8 @@ fn a_panic_in_a_task_is_never_lost() {
         .unwrap();
         let failure = only_failure(&run);
         assert_eq!(failure.signature, "panic:seedbed/tests/it/kernel/panics.rs:number # of _");
-        assert!(failure.explanation.starts_with("a, in the task spawned at"), "{}", failure.explanation);
+        let task = if place == 0 { "a, in its main task" } else { "a, in the task spawned at sim/seedbed/tests/" };
+        assert!(failure.explanation.starts_with(task), "{}", failure.explanation);
         assert!((3_000_000..3_200_000).contains(&failure.at_ns));
     }
 }

@@ -70,7 +70,7 @@ fn a_panic_during_unwinding_reports_both_panics() {
     // The process aborts, and says of both where they were.
     let explanation = failure["explanation"].as_str().unwrap();
     let (first, second) = explanation.split_once("; then a destructor panicked during unwinding, at ").unwrap();
-    assert!(first.contains("client-0, in the task spawned at "), "{explanation}");
+    assert!(first.contains("client-0, in its main task"), "{explanation}");
     assert!(first.contains("/misbehaving.rs:") && first.ends_with(": the first panic"), "{explanation}");
     assert!(second.contains("/misbehaving.rs:") && second.contains(": the second panic"), "{explanation}");
 }
@@ -119,7 +119,7 @@ fn exceeding_the_memory_limit_makes_one_seed_unknown() {
 fn an_exit_fails_one_seed_and_names_its_caller() {
     let failure = costs_one_seed("seeds = { exit = [3] }", "", "process:exit-7");
     let text = failure["explanation"].as_str().unwrap();
-    assert!(text.starts_with("client-0, in the task spawned at "), "{text}");
+    assert!(text.starts_with("client-0, in its main task"), "{text}");
     assert!(text.contains(" called exit(7) at testing/examples/misbehaving.rs:"), "{text}");
 }
 
