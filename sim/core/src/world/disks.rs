@@ -80,9 +80,10 @@ impl World {
         let Counts { bytes, kept, lost, kept_dir_ops, lost_dir_ops, .. } = counts;
         if kept + lost + kept_dir_ops + lost_dir_ops + bytes > 0 {
             self.record_with(node, Kind::Disk, |_| {
-                let kept = format!("kept {kept} sectors and {kept_dir_ops} directory operations");
-                let lost = format!("{bytes} unsynced bytes in {lost} sectors, and {lost_dir_ops} directory operations");
-                disk_fault("crash lost", format_args!(" {lost}; {kept}"))
+                let directory = "unsynced directory operation";
+                let lost = describe_amounts(&[(bytes, "unsynced byte"), (lost, "sector"), (lost_dir_ops, directory)]);
+                let kept = describe_amounts(&[(kept, "unsynced sector"), (kept_dir_ops, directory)]);
+                disk_fault("crash lost", format_args!(" {lost}; kept {kept}"))
             });
         }
         for lost in losses {
@@ -214,6 +215,17 @@ impl World {
         self.kernel.hash(Tag::Disk, u64::from(node.0), which);
         self.record_with(node, Kind::Disk, |_| disk_fault(what, format_args!(": {path} sector {sector}")));
     }
+}
+
+/// Lists the amounts that are not zero, as in `15 unsynced bytes, 1 sector`.
+fn describe_amounts(amounts: &[(u64, &str)]) -> String {
+    let describe = |&(amount, noun): &(u64, &str)| match amount {
+        0 => None,
+        1 => Some(format!("1 {noun}")),
+        _ => Some(format!("{amount} {noun}s")),
+    };
+    let parts: Vec<String> = amounts.iter().filter_map(describe).collect();
+    if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") }
 }
 
 /// The text and the payload of a record about a fault of a disk. The description is `kind` followed by `details`.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use regex_lite::{Regex, RegexBuilder};
 use schemars::JsonSchema;
 use seedbed_core::base::Diagnostic;
-use seedbed_core::base::message_type::SEPARATOR;
+use seedbed_core::base::message_type::{SEPARATOR, UNNAMED};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -197,13 +197,18 @@ impl fmt::Display for Awaited<'_> {
             Awaited::Event(name) => f.write_str(name),
             Awaited::Op(kind) => write!(f, "the operation {kind}"),
             Awaited::Reply(kind) => write!(f, "the reply to {kind}"),
-            Awaited::Sent(pattern) => write!(f, "the sending of `{}`", pattern.as_str()),
-            Awaited::Delivered(pattern) => write!(f, "the delivery of `{}`", pattern.as_str()),
+            Awaited::Sent(pattern) => write!(f, "the sending of {}", describe_message(pattern.as_str())),
+            Awaited::Delivered(pattern) => write!(f, "the delivery of {}", describe_message(pattern.as_str())),
             Awaited::SyscallEntry(name) => write!(f, "the entry to {name}"),
             Awaited::SyscallExit(name) => write!(f, "the exit from {name}"),
             Awaited::Function(name) => write!(f, "the call of {name}"),
         }
     }
+}
+
+/// How a sentence refers to the messages that match a pattern.
+fn describe_message(pattern: &str) -> String {
+    if pattern == UNNAMED { "a message without a type name, such as `()`".to_owned() } else { format!("`{pattern}`") }
 }
 
 /// Describes the trigger: `pb.applied number 20 on backup`.

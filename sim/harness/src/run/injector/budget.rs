@@ -71,9 +71,9 @@ pub(super) fn disabled_by(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
 /// The reason, if the fault would permanently destroy protected data.
 fn loses(fault: &Fault<Vec<NodeId>>, protected: &Protected) -> Option<&'static str> {
     if protected.memories.iter().any(|keep| keep.forbids(fault.destroys(), |_| false)) {
-        return Some("it would destroy the last copy");
+        return Some("it would leave too few copies of the data");
     }
     let is_damaged = |node| world::with(|world| world.disk_of(node).is_damaged());
     let is_ruined = protected.disks.iter().any(|keep| keep.forbids(fault.damages(), is_damaged));
-    is_ruined.then_some("it would damage the last intact disk")
+    is_ruined.then_some("it would leave too few intact disks")
 }

@@ -141,7 +141,7 @@ fn happened(system: &str, lines: &str, rules: &[(u64, &str)]) -> String {
     assert_eq!(report.faults.len() + refused, rules.len(), "{:?} {:?}", report.faults, report.skipped_faults);
     assert_eq!(
         refused > 0,
-        report.skipped_faults.iter().any(|line| line.contains("it would damage the last intact disk"))
+        report.skipped_faults.iter().any(|line| line.contains("it would leave too few intact disks"))
     );
     let name = |line: &String| line.split_once("fault-").unwrap().1.split(':').next().unwrap().to_owned();
     report.faults.iter().map(name).collect::<Vec<_>>().join(" ")

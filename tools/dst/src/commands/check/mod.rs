@@ -124,10 +124,11 @@ impl Totals {
         self.with_warnings += usize::from(warnings > 0);
     }
 
-    /// `11 scenarios: 2 errors in 1, 3 warnings in 2`
+    /// `11 scenarios: 2 errors in 1 file, 3 warnings in 2 files`
     fn text(&self) -> String {
-        let part =
-            |n: usize, one: &str, files: usize| (n > 0).then(|| format!("{} in {files}", text::count(n as u64, one)));
+        let part = |n: usize, one: &str, files: usize| {
+            (n > 0).then(|| format!("{} in {}", text::count(n as u64, one), text::count(files as u64, "file")))
+        };
         let parts = [part(self.errors, "error", self.with_errors), part(self.warnings, "warning", self.with_warnings)];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
         let said = if parts.is_empty() { "all right".to_owned() } else { parts.join(", ") };

@@ -17,7 +17,7 @@ fn all_errors_and_warnings_of_all_files_are_shown() {
     let files = "tests/others/broken.toml tests/others/no-effect.toml tests/others/unknown-system.toml tests/scenarios";
     let ended = dst(&format!("check {files}")).expect(Exit::BadInput);
     assert_eq!(ended.err, "");
-    assert!(ended.out.ends_with("6 scenarios: 6 errors in 2, 2 warnings in 1\n"), "{}", ended.out);
+    assert!(ended.out.ends_with("6 scenarios: 6 errors in 2 files, 2 warnings in 1 file\n"), "{}", ended.out);
     let diagnostics = dst(&format!("check {files} --json")).expect(Exit::BadInput).json();
     let expected = [
         ("error", "broken", 7, "`mian`"),
@@ -82,7 +82,7 @@ fn a_plan_needs_exactly_one_scenario() {
 fn warnings_fail_only_when_they_are_denied() {
     let file = "tests/others/no-effect.toml";
     let ended = dst(&format!("check {file}")).expect(Exit::Passed);
-    assert!(ended.out.ends_with("1 scenario: 2 warnings in 1\n"), "{}", ended.out);
+    assert!(ended.out.ends_with("1 scenario: 2 warnings in 1 file\n"), "{}", ended.out);
     let ended = dst(&format!("check {file} --deny-warnings")).expect(Exit::BadInput);
     assert!(ended.err.contains("--deny-warnings"), "{}", ended.err);
     dst("check tests/scenarios --deny-warnings").expect(Exit::Passed);
