@@ -101,6 +101,10 @@ impl Invariant for SessionRules {
                 this.results.insert(index, (result, this.table));
             }
             let (_, &(expected, _)) = this.results.range(index..).next().expect("there is this entry or a later one");
+            if let RequestKind::Execute { session, number } = asked {
+                let is_repeated = after.got == expected.got && after.executed > expected.executed;
+                ensure!(!is_repeated, session, "executes request {number} of session {session} a second time");
+            }
             ensure!(
                 after == expected,
                 session = asked.session(),
