@@ -27,6 +27,10 @@ use crate::exec::worker::{Run, death};
 /// The maximum number of trials for each model.
 pub(crate) const TRIALS: usize = 32;
 
+/// The maximum number of failing runs that are repeated without losing data. One would not do: data that survives also
+/// shifts the timing, so a bug that needs no lost data may vanish by chance.
+const LOSSLESS_RERUNS: usize = 3;
+
 /// The CPU time for the reruns of all bugs of a sweep, and for those of a single run. The first trial is always made.
 pub(crate) const SWEEP_BUDGET: Duration = Duration::from_secs(10);
 const RUN_BUDGET: Duration = Duration::from_secs(1);
@@ -208,9 +212,19 @@ impl Inquiry<'_> {
         plain.map(|run| Rerun { run, reseed: None }).chain(reseeded).take(TRIALS).collect()
     }
 
-    /// Whether the first run still fails if a power loss keeps all unsynced data. `None` if that run has no result.
+    /// Whether one of the first runs still fails if a power loss keeps all unsynced data. `None` if one has no result.
     fn fails_without_loss(&self, batch: &Batch) -> Result<Option<bool>> {
-        let Suspect { scenario, seed, .. } = self.suspects[0];
+        for suspect in self.suspects.iter().take(LOSSLESS_RERUNS) {
+            match self.run_fails_without_loss(suspect, batch)? {
+                Some(false) => {}
+                answer => return Ok(answer),
+            }
+        }
+        Ok(Some(false))
+    }
+
+    fn run_fails_without_loss(&self, suspect: &Suspect, batch: &Batch) -> Result<Option<bool>> {
+        let Suspect { scenario, seed, .. } = *suspect;
         let task = Task { lossless: true, ..self.tasks[scenario].clone() };
         let mut fails = None;
         batch.run(&[task], &[Run { scenario: 0, seed }], |_, report| {
