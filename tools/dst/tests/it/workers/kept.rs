@@ -83,6 +83,22 @@ fn after_an_interruption_there_are_still_bundles() {
 }
 
 #[test]
+fn an_interrupted_merge_says_that_it_wrote_no_bundle() {
+    // Seed 2 fails. Shrinking it for the bundle then tries seed 3, which blocks.
+    let fault = "[[fault]]\nat = \"1s\"\nfor = \"10ms\"\ndo = { pause = \"client\" }";
+    let project = scenarios(&[("s", &format!("seeds = {{ block-in-drop = [3] }}\n{fault}"))]);
+    let sweep = "sweep s.toml --seeds 2..3 --planted misbehaving.forgets --results results --timeout 1h";
+    project.dst(sweep).expect(Exit::BugFound);
+
+    let mut running = start(&project, "merge results --json --bundles bugs");
+    running.wait_for("about to block with seed 3");
+    running.signal(nix::sys::signal::Signal::SIGINT);
+    let ended = running.end().expect(Exit::BugFound).says("interrupted: wrote no bundle for ");
+    assert!(ended.summary()["failures"][0]["bundle"].is_null());
+    assert_eq!(fs::read_dir(project.path("bugs")).unwrap().count(), 0);
+}
+
+#[test]
 fn check_reports_a_missing_scenario_of_a_planted_bug() {
     let project = scenarios(&[("s", "seeds = {}")]);
     let own = project.path("scenarios/misbehaving");

@@ -96,8 +96,12 @@ impl Bundles {
             let problem = self.write_one(failure, subject, batch, may_shrink)?;
             summary.errors.extend(problem);
             if batch.stop.is_interrupted() {
-                return Ok(());
+                break;
             }
+        }
+        if batch.stop.is_interrupted() {
+            self.report_unwritten(&summary.failures, batch);
+            return Ok(());
         }
 
         // An early bundle that has not been replaced by now belongs to a failure that is not in the final summary.
@@ -108,6 +112,15 @@ impl Bundles {
             }
         }
         Ok(())
+    }
+
+    /// Tells the user which bundles an interruption has prevented, since the exit code is still that of the verdict.
+    fn report_unwritten(&self, failures: &[Failure], batch: &Batch) {
+        for failure in failures.iter().filter(|failure| failure.bundle.is_none()) {
+            let has_early_bundle = self.early.borrow().contains_key(&self.directory.join(directory_name(failure)));
+            let written = if has_early_bundle { "only a preliminary bundle" } else { "no bundle" };
+            batch.observer.say(&format!("interrupted: wrote {written} for {}\n", failure.signature));
+        }
     }
 
     /// Writes the bundle of one failure, and records its path there. Returns a message if the run did not repeat.
