@@ -101,8 +101,8 @@ impl Retested {
                 let bound = rate::upper_bound(self.trials);
                 let unit = if self.bug.request.is_some() { " at each fault point" } else { "" };
                 let before =
-                    if self.before.failed > 0 { format!("; was {}", self.before.share()) } else { String::new() };
-                format!("FIXED: {seeds}, so below {bound}{unit}{before}").green().to_string()
+                    if self.before.failed > 0 { format!("was {}, ", self.before.share()) } else { String::new() };
+                format!("FIXED: {seeds} failed ({before}now below {bound}{unit})").green().to_string()
             }
             Answer::UnmetExpectation(why) => format!("FAILS IN ANOTHER WAY: {why}").red().to_string(),
             Answer::Fails(failed) => {

@@ -327,7 +327,7 @@ fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
     dst("retest").expect(Exit::BugFound);
     laptop.fix();
     assert_eq!(dst("replay").expect(Exit::BugFound).times_said(OTHER_RUN), 0);
-    dst("retest --jobs 1").expect(Exit::Passed).prints("FIXED: 0 of ").prints("seeds, so below ");
+    dst("retest --jobs 1").expect(Exit::Passed).prints("FIXED: 0 of ").prints("now below ");
 }
 
 #[test]
