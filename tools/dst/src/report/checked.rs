@@ -86,6 +86,12 @@ pub(crate) fn unconfirmed_recoveries(excuses: &Excuses) -> Option<String> {
     ))
 }
 
+/// How many runs are unknown because they tested nothing, if any, in scenarios whose other runs did test something.
+pub(crate) fn vacuous_runs(excuses: &Excuses) -> Option<String> {
+    let runs = large_count(*excuses.get(&Excuse::VacuousRun)?, "run");
+    Some(format!("unknown: {runs} tested nothing"))
+}
+
 /// Counts the excuses, as in `tolerated: 2 known-failure, 1 vacuous-run`. Returns `None` if none was used.
 pub(crate) fn excuses(excuses: &Excuses) -> Option<String> {
     let counts = Vec::from_iter(excuses.iter().map(|(excuse, uses)| format!("{uses} {}", excuse.name())));

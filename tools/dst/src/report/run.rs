@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::analysis::crash_states::CrashStates;
 use crate::analysis::failpoints::knobs_and_failpoints;
 use crate::analysis::metrics::Figures;
-use crate::base::text::{indented, short};
+use crate::base::text::{indented, large_count, short};
 use crate::catalog::scenarios::Loaded;
 use crate::report::{metrics, unmatched, windows};
 
@@ -41,7 +41,8 @@ fn row(title: &str, value: &str) -> String {
 /// off the screen.
 const MAX_FAULTS: usize = 25;
 
-/// The faults, the verdict, the metrics and the digest. Unless it is `verbose`, it lists only the first faults.
+/// The faults, the verdict, the metrics and the digest. Unless it is `verbose`, it lists only the first faults,
+/// and has no metrics for a run that a bug has cut short.
 pub(crate) fn ending(report: &Report, verbose: bool) -> String {
     let mut text = String::new();
     if report.faults.is_empty() {
@@ -116,11 +117,18 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
         text += &format!("\n{}\n{rows}", titles.bold());
     }
     let measured = metrics::table([("", Figures::from(&report.metrics).lines())]);
-    if !measured.is_empty() {
+    if !measured.is_empty() && (verbose || !is_cut_short(report)) {
         text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
     }
     let Report { events, virtual_ns, digest, .. } = report;
-    text + &format!("\n{events} events in {} of virtual time\ndigest {digest}\n", short(*virtual_ns))
+    text + &format!("\n{} in {} of virtual time\ndigest {digest}\n", large_count(*events, "event"), short(*virtual_ns))
+}
+
+/// Whether a failure that has nothing to do with the metrics has ended the run, so that they are incomplete.
+fn is_cut_short(report: &Report) -> bool {
+    let Some(Failure { kind, at_ns, .. }) = &report.failure else { return false };
+    let is_about_metrics = kind.is_broken_bound() || kind.counter().is_some();
+    *at_ns == report.virtual_ns && !is_about_metrics
 }
 
 /// The world digest, as a line that follows the [`ending`].

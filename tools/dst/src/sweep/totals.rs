@@ -196,8 +196,9 @@ impl Counts {
     /// `N runs, P passed, F failed, U unknown`
     pub(crate) fn line(self) -> String {
         let Counts { runs, passed, failed, unknown, skipped } = self;
-        let skipped = if skipped > 0 { format!(", {skipped} skipped") } else { String::new() };
-        format!("{}, {passed} passed, {failed} failed, {unknown} unknown{skipped}", text::count(runs, "run"))
+        let [passed, failed, unknown] = [passed, failed, unknown].map(text::grouped);
+        let skipped = if skipped > 0 { format!(", {} skipped", text::grouped(skipped)) } else { String::new() };
+        format!("{}, {passed} passed, {failed} failed, {unknown} unknown{skipped}", text::large_count(runs, "run"))
     }
 }
 

@@ -9,7 +9,7 @@ use super::failure::Failure;
 use super::planted::Search;
 use super::summary::Summary;
 use crate::base::exit::Exit;
-use crate::base::text::count;
+use crate::base::text::{count, grouped};
 
 /// How a sweep ended. JSON has these names in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -204,7 +204,7 @@ impl Summary {
             shards => format!("partial, {} not finished: ", count(shards, "shard")),
         };
         let asked = match self.requested_runs {
-            Some(asked) if !self.complete => format!(", of {asked} requested"),
+            Some(asked) if !self.complete => format!(", of {} requested", grouped(asked)),
             _ => String::new(),
         };
         format!("{interrupted}{partial}{}{asked}", self.counts.line())

@@ -35,7 +35,9 @@ fn an_occasional_run_that_tested_nothing_is_reported_and_is_no_bug() {
     let summary = dst(&format!("{sweep} --json")).expect(Exit::Passed).last();
     let runs = summary["scenarios"][0]["vacuous"]["runs"].as_u64().unwrap();
     assert_eq!(json!([summary["passed"], summary["unknown"], summary["failures"]]), json!([40 - runs, runs, []]));
-    assert_has(&dst(sweep).out, &[&format!("{runs} of 40 runs tested nothing"), "cargo dst replay "]);
+    assert_has(&dst(sweep).out, &[&format!("unknown: {runs} runs tested nothing")]);
+    let verbose = dst(&format!("{sweep} --verbose")).out;
+    assert_has(&verbose, &[&format!("{runs} of 40 runs tested nothing"), "cargo dst replay "]);
 }
 
 #[test]

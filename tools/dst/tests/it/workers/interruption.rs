@@ -52,7 +52,7 @@ fn an_interruption_is_not_reported_as_a_harness_error() {
     let (project, running) = stuck("", "--markdown page.md --junit page.xml");
     running.signal(Signal::SIGINT);
     let ended = running.end().expect(Exit::HarnessFailed);
-    let verdict = "NO VERDICT: interrupted: 5 runs, 5 passed, 0 failed, 0 unknown, of 1000 requested";
+    let verdict = "NO VERDICT: interrupted: 5 runs, 5 passed, 0 failed, 0 unknown, of 1,000 requested";
     assert!(ended.out.contains(verdict), "{}", ended.out);
     let page = project.read("page.md");
     assert!(page.starts_with("# Incomplete: no verdict\n\ninterrupted: 5 runs"), "{page}");

@@ -29,17 +29,30 @@ struct Topic {
     items: Vec<String>,
     /// The most items that are listed without `--verbose`.
     most: usize,
-    /// Whether it is to be expected when each scenario has only a few runs, or when scenarios declare their failures.
-    is_routine: bool,
+    urgency: Urgency,
 }
 
-/// At most [`MAX_ITEMS`] lines for each kind of finding, or with `is_verbose` all. A sweep of several systems is an
-/// overview, which has the routine findings only with `is_verbose`.
+/// Decides which sweeps show a kind of finding without `--verbose`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    /// None, because the user need not do anything about it.
+    Detail,
+    /// A sweep of one system. The finding is normal in a sweep of many, where each scenario has only a few runs.
+    Routine,
+    /// All.
+    Unusual,
+}
+
+/// At most [`MAX_ITEMS`] lines for each kind of finding that is urgent enough, or with `is_verbose` all findings.
 pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     let mut text = String::new();
     let mut is_shortened = false;
-    let is_overview = summary.systems.len() > 1 && !is_verbose;
-    let is_shown = |topic: &Topic| !(topic.items.is_empty() || (is_overview && topic.is_routine));
+    let least_urgency = match summary.systems.len() {
+        _ if is_verbose => Urgency::Detail,
+        0 | 1 => Urgency::Routine,
+        _ => Urgency::Unusual,
+    };
+    let is_shown = |topic: &Topic| !topic.items.is_empty() && topic.urgency >= least_urgency;
     for Topic { noun, what, items, most, .. } in topics(summary).into_iter().filter(is_shown) {
         let items: Vec<String> = items.iter().map(|item| clipped(ITEM_BYTES, item).replace('\n', " ")).collect();
         if items.len() <= most {
@@ -58,8 +71,9 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
 }
 
 fn topics(summary: &Summary) -> [Topic; 11] {
-    let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS, is_routine: false };
-    let routine = |noun, what, items| Topic { is_routine: true, ..topic(noun, what, items) };
+    let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS, urgency: Urgency::Unusual };
+    let routine = |noun, what, items| Topic { urgency: Urgency::Routine, ..topic(noun, what, items) };
+    let detail = |noun, what, items| Topic { urgency: Urgency::Detail, ..topic(noun, what, items) };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
     let abandoned =
@@ -96,13 +110,13 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         Topic { most: usize::MAX, ..topic("check", "never evaluated", explained(Consequence::UnevaluatedCheck)) },
         topic("corpus entry", "whose runs have changed, and pass with further seeds; see --refresh", changed.collect()),
         topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
-        topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
+        detail("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
         routine("scenario", "with expected or known failures, which do not fail a run", declared.collect()),
         routine("expectation", "not enforced: the sweep is too short", explained(Consequence::TooFewRuns)),
         topic("expectation", "of [expect.sweep] not met so far, and not enforced", explained(Consequence::NotEnforced)),
         topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),
-        Topic { most: 0, ..routine("probe", "not hit in any run", never.collect()) },
+        Topic { most: 0, ..detail("probe", "not hit in any run", never.collect()) },
     ]
 }

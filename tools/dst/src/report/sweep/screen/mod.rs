@@ -182,6 +182,8 @@ fn verdict(summary: &Summary, is_verbose: bool) -> String {
     text.extend(checked::unconfirmed_recoveries(&summary.excuses).map(|line| line + "\n"));
     if is_verbose {
         text.extend(checked::excuses(&summary.excuses).map(|line| line + "\n"));
+    } else {
+        text.extend(checked::vacuous_runs(&summary.excuses).map(|line| line + "; --verbose has the details\n"));
     }
     text += &speed(summary);
 
@@ -206,5 +208,5 @@ fn speed(summary: &Summary) -> String {
 /// Formats a rate, with decimal places only if it is small.
 fn per_second(amount: f64, seconds: f64) -> String {
     let rate = amount / seconds.max(f64::MIN_POSITIVE);
-    if rate < 10.0 { format!("{rate:.2}") } else { format!("{rate:.0}") }
+    if rate < 10.0 { format!("{rate:.2}") } else { grouped(rate.round() as u64) }
 }
