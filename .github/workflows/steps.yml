@@ -48,6 +48,7 @@ jobs:
           - peers
           - python
           - first_sweep
+          - shrinking
           - searches
           - corners
           - software_sweeps
