@@ -27,7 +27,6 @@ jobs:
           - build
           - test
           - slow
-          - readme
           - presets
           - real
           - shop
@@ -48,8 +47,8 @@ jobs:
           - peers
           - python
           - first_sweep
-          - shrinking
           - searches
+          - shrinking
           - corners
           - software_sweeps
           - software_restarts

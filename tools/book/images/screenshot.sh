@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes the pictures of the README and the book:
-#   redis.png    the page of `dst explain` for the README's example
+# Makes the pictures of the book:
+#   redis.png    the page of `dst explain` for Redis in the guide to programs
 #   explain.png  the same for the shrunk run of the tutorial with the example systems
 #   latency.png  its plot of latencies for the guide to outages
 #   report.webp  the page of `dst merge --trends` for six days of sweeps
@@ -30,11 +30,12 @@ flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-backgrou
 "$browser" "${flags[@]}" --window-size=1400,920 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/explain.png" "file://$directory/run.html"
 
-sed -n '/^# redis.toml$/,/^```$/{/^```$/!p}' "$root/README.md" >redis.toml
 rm run.html
 # The page shows commands that begin with `dst` only if that name is in PATH.
 ln -s "$dst" dst
-PATH=$PWD:$PATH dst explain redis.toml 0
+"$dst" new scenario programs store --port 6379 --client redis -- redis-server --appendonly yes --protected-mode no
+seed=$("$dst" sweep scenarios/programs/store.toml --seeds 20 --fail-fast | grep -oE -m 1 '[0-9]+@[0-9a-f]+') || true
+PATH=$PWD:$PATH dst explain scenarios/programs/store.toml "$seed"
 "$browser" "${flags[@]}" --window-size=1400,720 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/redis.png" "file://$directory/run.html"
 

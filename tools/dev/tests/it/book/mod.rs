@@ -8,7 +8,6 @@
 //! | `console` | Each `$` command is run. It must print the shown lines in order, and fail if they say `FAIL`. |
 //! | `toml`, `c` | The block is written to the file that its first line names, for later commands. |
 //! | `console installed`, `go installed` and so on | The same, with the installed `dst` in an empty directory. |
-//! | `console shop` | This block of the README is run after the tutorial on the example shop. |
 //! | `console real` | Like `console`, in a copy of the clone in which Cargo builds the real back end. |
 //! | `rust`, `yaml` | The block must be an excerpt of a file: see [`source_of_excerpt`]. |
 //! | `sh` | The command is too slow as shown, so [`crate::examples`] runs it with fewer seeds. |
@@ -35,6 +34,7 @@ use crate::{files, root, scratch};
 const BOOK: &str = "tools/book";
 
 // The pages that have tests of their own.
+const README: &str = "README.md";
 const SHOP: &str = "tools/book/tutorial/compose.md";
 const COURSE: &str = "tools/book/guides/course.md";
 const NEW_CRATE: &str = "tools/book/tutorial/protocol.md";
@@ -56,7 +56,7 @@ const EXCERPTED: [&str; 5] =
 pub(crate) fn pages() -> Vec<PathBuf> {
     let references = references();
     let book = files(&root().join(BOOK), "md").into_iter().filter(|page| !references.contains(page));
-    [root().join("README.md")].into_iter().chain(book).collect()
+    [root().join(README)].into_iter().chain(book).collect()
 }
 
 pub(crate) fn references() -> Vec<PathBuf> {
@@ -66,7 +66,7 @@ pub(crate) fn references() -> Vec<PathBuf> {
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn every_code_block_matches_the_real_output_or_source() {
-    let pages = pages().into_iter().filter(|page| !page.ends_with(COURSE) && !page.ends_with(SHOP));
+    let pages = pages().into_iter().filter(|page| ![README, COURSE, SHOP].iter().any(|own| *page == root().join(own)));
     let commands = check_each(pages, |page| check_page(&fs::read_to_string(page).unwrap()));
     assert!(commands >= 20, "{commands}");
 }
@@ -85,11 +85,24 @@ fn check_each(pages: impl IntoIterator<Item = PathBuf>, check: fn(&Path) -> usiz
     commands
 }
 
-/// The README has two such commands. Their numbers depend on the build of Redis, so any numbers match.
+/// The README leaves nothing out, except the progress on standard error. Only the speed may differ on this host.
 #[test]
-#[ignore = "needs Redis: .ci/run readme"]
-fn the_blocks_of_the_readme_are_real() {
-    assert_eq!(check_installed(&root().join("README.md"), without_numbers), 2);
+fn the_readme_shows_unabridged_output() {
+    let speed = Regex::new(r"(?m)^[\d.]+s with \d+ jobs?: .*$").unwrap();
+    let directory = scratch();
+    let shell = Shell::in_a_clone(directory.path());
+    let mut commands = 0;
+    for (kind, body) in blocks(&fs::read_to_string(root().join(README)).unwrap()) {
+        if kind == "toml" {
+            write_file(&shell.directory, body);
+        }
+        for (command, shown) in steps(body) {
+            let printed = shell.standard_output(command);
+            assert_eq!(speed.replace(printed.trim_end(), ""), speed.replace(shown.trim_end(), ""), "{command}");
+            commands += 1;
+        }
+    }
+    assert_eq!(commands, 3);
 }
 
 /// The variable `DST_PAGE` selects the pages whose paths contain its value.
@@ -98,9 +111,9 @@ fn the_blocks_of_the_readme_are_real() {
 fn tutorial_blocks_of_an_installed_dst_are_real() {
     let selected = std::env::var("DST_PAGE").unwrap_or_default();
     let mut pages = pages();
-    pages.retain(|page| !page.ends_with("README.md") && !page.ends_with(NEW_CRATE));
+    pages.retain(|page| !page.ends_with(NEW_CRATE));
     pages.retain(|page| page.to_string_lossy().contains(&selected));
-    let commands = check_each(pages, |page| check_installed(page, str::to_owned));
+    let commands = check_each(pages, check_installed);
     let minimum = if selected.is_empty() { 20 } else { 1 };
     assert!(commands >= minimum, "{commands}");
 }
@@ -131,7 +144,7 @@ fn shell_in_built(clone: &Path) -> Shell {
 }
 
 /// Checks the `installed` blocks of a page in an empty directory, and returns the number of commands.
-fn check_installed(page: &Path, normalize: fn(&str) -> String) -> usize {
+fn check_installed(page: &Path) -> usize {
     // What a page installs goes to a directory of the test, and the crates that it builds share their target directory.
     let install_root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("installed");
     let prelude = format!(
@@ -141,12 +154,7 @@ fn check_installed(page: &Path, normalize: fn(&str) -> String) -> usize {
     );
     let directory = tempfile::tempdir().unwrap();
     let mut shell = Shell::new(directory.path(), prelude);
-    shell.normalize = normalize;
     shell.check_installed_blocks(&fs::read_to_string(page).unwrap())
-}
-
-fn without_numbers(line: &str) -> String {
-    Regex::new(r"\d+").unwrap().replace_all(line, "0").into_owned()
 }
 
 #[test]
@@ -218,10 +226,7 @@ fn the_blocks_of_the_shop_are_real() {
     let copy = tempfile::tempdir().unwrap();
     let mut shell = shop_in(copy.path());
     let text = fs::read_to_string(root().join(SHOP)).unwrap();
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-
-    let readme_blocks = blocks(&readme).filter(|(kind, _)| *kind == "console shop");
-    let consoles = blocks(&text).filter(|(kind, _)| *kind == "console").chain(readme_blocks);
+    let consoles = blocks(&text).filter(|(kind, _)| *kind == "console");
     let commands: usize = consoles.map(|(_, body)| shell.check_block(body)).sum();
     assert!(commands >= 10, "{commands}");
 }
@@ -298,7 +303,7 @@ fn check_page(text: &str) -> usize {
                 let real = fs::read_to_string(root().join(file)).unwrap();
                 assert_shows(file, &real, body, |line| line.trim().to_owned());
             }
-            ("sh" | "console shop" | "console real" | "text", _) => {}
+            ("sh" | "console real" | "text", _) => {}
             (kind, _) => panic!("no test for a block of the kind `{kind}`"),
         }
     }
@@ -310,7 +315,6 @@ fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
     let has_any = |texts: &[&str]| texts.iter().any(|text| body.contains(text));
     match kind {
         "rust" if body.contains("Program::") => "tools/dst/examples/ticking.rs",
-        "rust" if body.contains("#[cluster]") => "tools/book/tutorial/rust-service.md",
         "rust" if body.contains("fault_points(") => "sim/cluster/tests/it/fault_points/mod.rs",
         "rust" if body.contains("knob!(") => "sim/cluster/tests/it/failpoints/ledger.rs",
         "rust" if body.contains("expose(") => "sim/cluster/tests/it/calls.rs",
@@ -335,6 +339,6 @@ fn lines_out_of_order_are_noticed() {
 
 #[test]
 fn the_readme_has_at_most_150_lines() {
-    let lines = fs::read_to_string(root().join("README.md")).unwrap().lines().count();
+    let lines = fs::read_to_string(root().join(README)).unwrap().lines().count();
     assert!(lines <= 150, "{lines}");
 }

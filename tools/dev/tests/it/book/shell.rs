@@ -29,8 +29,6 @@ pub(super) struct Shell {
     seed: String,
     /// The value of `TIME`.
     time: String,
-    /// Removes from a line what may differ from the page.
-    pub(super) normalize: fn(&str) -> String,
     /// The first directory in `PATH`, which has a link to the installed `dst`.
     bin: TempDir,
 }
@@ -48,15 +46,7 @@ impl Shell {
         let installed = std::env::var_os("DST_INSTALLED").map_or_else(|| example("installed"), PathBuf::from);
         symlink(installed, bin.path().join("dst")).unwrap();
         let directory = directory.to_owned();
-        Shell {
-            directory,
-            prelude,
-            scenario: String::new(),
-            seed: String::new(),
-            time: String::new(),
-            normalize: str::to_owned,
-            bin,
-        }
+        Shell { directory, prelude, scenario: String::new(), seed: String::new(), time: String::new(), bin }
     }
 
     /// A shell in which `cargo dst` and `target/debug/dst-examples` start the program of this package.
@@ -115,13 +105,18 @@ impl Shell {
         let printed = String::from_utf8_lossy(&output.stdout).replace(&format!("{}/", root().display()), "");
         let code = expected_exit_code(command, shown);
         assert_eq!(output.status.code(), Some(code), "the exit code of `{command}`\n{printed}");
-        let normalize = if command.starts_with(GDB) { normalize_gdb } else { self.normalize };
+        let normalize = if command.starts_with(GDB) { normalize_gdb } else { str::to_owned };
         let matched = assert_shows(command, &printed, shown, normalize);
 
         if command.contains("dst new scenario ") {
             self.fix_dates();
         }
         self.remember_failure(&matched, &printed);
+    }
+
+    /// Runs a command, and returns what it prints on standard output alone.
+    pub(super) fn standard_output(&self, command: &str) -> String {
+        String::from_utf8(self.run(&format!("({command} 2>/dev/null)")).stdout).unwrap()
     }
 
     /// Fills in the placeholders of a command and runs it. Its standard error is part of its standard output.
