@@ -122,7 +122,7 @@ impl Invariant for SessionRules {
                 (now, table) == expected,
                 about = "snapshot",
                 index,
-                "loads other sessions or another time than entry {index} left"
+                "loads a snapshot whose sessions or clock differ from the state after entry {index}"
             );
             Ok(())
         });
