@@ -4,11 +4,11 @@
 //! clients working: a scenario's main workloads go on while a part is suspect, whereas a test decides that itself.
 
 use seedbed_core::api::history::{self, Entry, History};
-use seedbed_core::base::{FailureKind, NodeId, Time};
+use seedbed_core::base::{Failure, FailureKind, NodeId, Time};
 use seedbed_core::world;
 
+use super::names;
 use super::streaks::{Faults, Part, Streak, Streaks};
-use super::{fail, names};
 use crate::run::clients::Running;
 use crate::run::control::Control;
 use crate::run::prepare::Prepared;
@@ -20,6 +20,9 @@ const LONGEST_INTERVAL: u64 = 16;
 
 /// If nothing at all is answered within this fraction of `quiet`, no part can stand out, and the other checks decide.
 const TOTAL_OUTAGE: u64 = 4;
+
+/// The number of a stuck part's operations to which its failure refers.
+const CITED_OPERATIONS: usize = 2;
 
 /// The result of [`await_parts`].
 #[derive(Default)]
@@ -33,6 +36,8 @@ struct Stuck {
     clients: Vec<String>,
     text: String,
     kind: &'static str,
+    /// When the last unsuccessful operations ended, in nanoseconds.
+    last_ended: Vec<u64>,
 }
 
 impl Waited {
@@ -40,7 +45,11 @@ impl Waited {
     pub(in crate::run) fn report(self) {
         if let Some(stuck) = self.stuck.filter(|_| !world::has_failed()) {
             stuck.note_witness();
-            fail(FailureKind::NoProgress { clients: stuck.clients }, stuck.text);
+            let mut failure =
+                Failure::new(FailureKind::NoProgress { clients: stuck.clients }, world::now(), stuck.text);
+            // Other operations still succeed, and an explanation would otherwise show those.
+            failure.mentions.times_ns = stuck.last_ended;
+            world::with(|world| world.fail(failure));
         }
     }
 }
@@ -185,7 +194,8 @@ impl Stuck {
             clients.join(", "),
             history.summarize(indexes)
         );
-        Stuck { clients, text, kind: last.kind }
+        let ended = entries.iter().rev().filter_map(|entry| entry.ended).map(|(at, _)| at);
+        Stuck { clients, text, kind: last.kind, last_ended: ended.take(CITED_OPERATIONS).collect() }
     }
 
     /// Notes the evidence that a fix must give.

@@ -326,6 +326,20 @@ fn a_narrative_has_the_read_that_proves_a_write_with_an_unknown_outcome() {
 }
 
 #[test]
+fn a_stuck_key_is_shown_although_the_client_ends_with_another_key() {
+    // After the fault every put of `a` fails, while `b` goes on working.
+    let script = r#"
+        KEY=':key "a",'; op put '"0"'; sleep 0.2
+        while true; do
+            KEY=':key "a",'; event invoke put '"1"'; sleep 0.01; event fail put '"1"'
+            KEY=':key "b",'; for n in $(seq 10); do op put '"2"'; done
+        done"#;
+    let fault = "[[fault]]\nat = '100ms'\nfor = '50ms'\ndo.pause = 'server'\n";
+    let scenario = server("server", "") + &client("model = 'kv'", script) + fault;
+    assert_in_order(&narrative(&scenario), &["FAIL liveness:no-progress", r#"begins put { key: "a""#]);
+}
+
+#[test]
 fn a_lack_of_progress_has_the_lines_that_the_servers_repeat() {
     let script =
         "for n in 1 2 3; do sleep 1; echo no quorum in term $n; for m in $(seq 9); do echo tick $m; done; done";

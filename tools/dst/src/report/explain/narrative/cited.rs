@@ -82,18 +82,10 @@ fn from_linearization(facts: &Facts<'_>, explanation: &Explanation) -> Vec<usize
     cited
 }
 
-/// Guesses the operations of a failure that has no details. In order of preference, these are the operations of waiting
-/// clients, those that have ended at a time that the failure mentions, or the one under way on the failing node.
+/// Guesses the operations of a failure that has no details. In order of preference, these are the operations that have
+/// ended at a time that the failure mentions, those of waiting clients, or the one under way on the failing node.
 fn guess(facts: &Facts<'_>) -> Vec<usize> {
     let failure = facts.failure;
-    let waiting = latest_operations(facts, MAX_WAITING, |line| {
-        let is_waiting = line.outcome != Some(Ended::Ok) && failure.kind.waiting_nodes().contains(&line.node);
-        is_waiting && is_under_way(line, failure.at_ns)
-    });
-    if !waiting.is_empty() {
-        return waiting;
-    }
-
     let mut mentioned = latest_operations(facts, MAX_LISTED, |line| {
         line.ended_ns.is_some_and(|ended_ns| failure.mentions.times_ns.contains(&ended_ns))
     });
@@ -103,6 +95,14 @@ fn guess(facts: &Facts<'_>) -> Vec<usize> {
             mentioned.extend(last_write_before_last_fault(facts));
         }
         return mentioned;
+    }
+
+    let waiting = latest_operations(facts, MAX_WAITING, |line| {
+        let is_waiting = line.outcome != Some(Ended::Ok) && failure.kind.waiting_nodes().contains(&line.node);
+        is_waiting && is_under_way(line, failure.at_ns)
+    });
+    if !waiting.is_empty() {
+        return waiting;
     }
 
     let on_failing_node = facts
