@@ -6,6 +6,11 @@ use serde_json::json;
 use super::dst;
 use super::programs::{CACHE, REDIS, dst_on, failure, start_error};
 
+#[test]
+fn a_pass_names_the_operations_that_no_run_has_invoked() {
+    dst("sweep tests/scenarios/calm.toml --seeds 2").expect(Exit::Passed).prints("never invoked: cas\n");
+}
+
 /// A server with a flaw, and the client that only connects.
 fn flawed(flaw: &str, keys: &str) -> String {
     let server = CACHE.replace("[\"cache\"]", &format!("['server', '{flaw}']"));

@@ -177,6 +177,7 @@ fn verdict(summary: &Summary, is_verbose: bool) -> String {
     }
     if summary.verdict().exit() == Exit::Passed {
         text.extend(checked::lines(summary).into_iter().map(|line| line + "\n"));
+        text.extend(unexercised::operations(&summary.unexercised).filter(|_| !is_verbose));
     }
     text.extend(checked::hidden_anomalies(&summary.excuses).map(|line| line + "\n"));
     text.extend(checked::unconfirmed_recoveries(&summary.excuses).map(|line| line + "\n"));

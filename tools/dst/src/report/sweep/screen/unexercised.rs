@@ -19,3 +19,11 @@ pub(super) fn text(Unexercised(systems): &Unexercised, width: usize) -> String {
     }
     text
 }
+
+/// Names the operations that no run has invoked, since a pass says nothing about them. A sweep of several systems is an
+/// overview, and gets no such line.
+pub(super) fn operations(Unexercised(systems): &Unexercised) -> Option<String> {
+    let [features] = Vec::from_iter(systems.values())[..] else { return None };
+    let names = Vec::from_iter(features.operations.iter().map(String::as_str));
+    (!names.is_empty()).then(|| format!("never invoked: {}\n", names.join(", ")))
+}
