@@ -1,8 +1,11 @@
 //! The answer of `dst retest`, with its evidence.
 
+use std::collections::BTreeSet;
+
 use owo_colors::OwoColorize;
 use seedbed::Failure;
 use seedbed::scenario::Replay;
+use seedbed::system::Excuse;
 use serde_json::json;
 
 use crate::analysis::rate::{self, Rate};
@@ -66,6 +69,8 @@ pub(crate) struct Retested {
     pub trials: u64,
     /// The number of seeds with another failure that the old code had too.
     pub failed_otherwise: u64,
+    /// The signatures of those failures.
+    pub other_failures: BTreeSet<String>,
     /// The keys of the scenario that have changed since the bug was found.
     pub changed_keys: Vec<String>,
     /// The search as a sweep.
@@ -90,19 +95,16 @@ impl Retested {
             text += &format!("  before: {} failed\n", self.before);
         }
         if self.failed_otherwise > 0 {
-            text += &format!("  now: {} had another failure, which is not new\n", count(self.failed_otherwise, "seed"));
+            let seeds = count(self.failed_otherwise, "seed");
+            let names = Vec::from_iter(self.other_failures.iter().map(|signature| text::signature(signature)));
+            text += &format!("  {} {seeds} still had another failure: {}\n", "note:".yellow(), names.join(", "));
         }
         text += &self.caveats();
 
         let conclusion = match &self.answer {
             Answer::Fixed => {
                 text += &self.grounds();
-                let seeds = Rate { failed: 0, runs: self.passed };
-                let bound = rate::upper_bound(self.trials);
-                let unit = if self.bug.request.is_some() { " at each fault point" } else { "" };
-                let before =
-                    if self.before.failed > 0 { format!("was {}, ", self.before.share()) } else { String::new() };
-                format!("FIXED: {seeds} failed ({before}now below {bound}{unit})").green().to_string()
+                format!("FIXED: {}", self.improvement()).green().to_string()
             }
             Answer::UnmetExpectation(why) => format!("FAILS IN ANOTHER WAY: {why}").red().to_string(),
             Answer::Fails(failed) => {
@@ -114,11 +116,26 @@ impl Retested {
         };
         text += &format!("{}\n", conclusion.bold());
 
-        if let Some(failed) = &self.new_failure {
-            text += "\nanother failure, which may be a second bug, a new one, or the old one in another form\n";
-            text += &format!("{}{}\n", failed.details(), failed.conclusion("FAILS IN ANOTHER WAY").bold());
-        }
-        text
+        // The last line must be the verdict, and an old bug that is still there outweighs a new failure.
+        let Some(failed) = &self.new_failure else { return text };
+        let title = "another failure, which may be a second bug, a new one, or the old one in another form";
+        let other = format!("{title}\n{}{}\n", failed.details(), failed.conclusion("FAILS IN ANOTHER WAY").bold());
+        if matches!(self.answer, Answer::Fails(_)) { format!("{other}\n{text}") } else { format!("{text}\n{other}") }
+    }
+
+    /// The failure rates before and after the fix, from the search that justifies the verdict.
+    fn improvement(&self) -> String {
+        let is_original_enough = self.needed.is_some_and(|needed| self.passed >= needed);
+        let (place, passed, trials, before) = match (self.passed_in_shrunk, self.bug.shrunk_rate) {
+            (Some(passed), Some([failed, runs])) if !is_original_enough => {
+                ("in the shrunk file; ", passed, passed, Rate { failed, runs })
+            }
+            _ => ("", self.passed, self.trials, self.before),
+        };
+        let seeds = Rate { failed: 0, runs: passed };
+        let before = if before.failed > 0 { format!("was {}, ", before.share()) } else { String::new() };
+        let unit = if self.bug.request.is_some() { " at each fault point" } else { "" };
+        format!("{seeds} failed ({place}{before}now below {}{unit})", rate::upper_bound(trials))
     }
 
     /// The changes of the scenario, and the warnings and excuses that a sweep would show.
@@ -139,7 +156,10 @@ impl Retested {
             lines.push(format!("  {}", text::one_line(WIDTH - 4, &names.join(", "))));
         }
         lines.extend(self.summary.warnings.iter().take(MAX_WARNINGS).map(|it| format!("warning: {}", it.text)));
-        lines.extend(checked::excuses(&self.summary.excuses));
+        let mut excuses = self.summary.excuses.clone();
+        lines.extend(checked::unconfirmed_recoveries(&excuses));
+        excuses.remove(&Excuse::UnconfirmedRecovery);
+        lines.extend(checked::excuses(&excuses));
         lines.iter().map(|line| format!("  {line}\n")).collect()
     }
 
@@ -187,6 +207,7 @@ impl Retested {
             "missing_sites": self.missing_sites,
             "unreached_functions": self.unreached.as_ref().map_or(&[][..], |unreached| &unreached.names),
             "failed_otherwise": self.failed_otherwise,
+            "other_failures": self.other_failures,
             "faults": self.bug.faults,
             "witnesses": self.bug.witnesses,
             "changed_keys": self.changed_keys,

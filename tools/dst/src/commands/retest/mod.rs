@@ -215,6 +215,7 @@ impl<'a> Retest<'a> {
             passed_in_shrunk,
             trials: evidence.trials(),
             failed_otherwise: evidence.failed_otherwise,
+            other_failures: evidence.other_failures.clone(),
             missing_sites: evidence.missing_sites(),
             changed_keys: changes.keys,
             summary: searched.summary,
@@ -309,9 +310,9 @@ impl<'a> Retest<'a> {
         search.run(|evidence, report| {
             let has_failed = has_failed || evidence.failing.is_some();
             progress.now(if has_failed {
-                "for the rate of a failure".into()
+                "measuring how often it fails".into()
             } else if evidence.completed() >= needed {
-                "for a rare remainder of the bug".into()
+                "checking that the bug has not just become rarer".into()
             } else {
                 format!("of {needed} that must pass")
             });

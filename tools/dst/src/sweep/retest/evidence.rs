@@ -75,6 +75,8 @@ pub(crate) struct Evidence<'a> {
     without_race: u64,
     /// The runs that a declared failure has ended, or one of the other failures of the original sweep.
     pub failed_otherwise: u64,
+    /// The signatures of those failures.
+    pub other_failures: BTreeSet<String>,
     /// The runs that have hung or reached a limit.
     cut_short: u64,
     /// The first run with a failure that the search is looking for.
@@ -108,6 +110,7 @@ impl<'a> Evidence<'a> {
             passed: 0,
             without_race: 0,
             failed_otherwise: 0,
+            other_failures: BTreeSet::new(),
             cut_short: 0,
             failing: None,
             new_failure: None,
@@ -137,7 +140,11 @@ impl<'a> Evidence<'a> {
                 self.failed_anew += 1;
                 Failing::add(&mut self.new_failure, report, report.failure.as_ref().expect("the run has failed"));
             }
-            RunClass::FailedOtherwise => self.failed_otherwise += 1,
+            RunClass::FailedOtherwise => {
+                self.failed_otherwise += 1;
+                let failure = report.failure.as_ref().or(report.declared.as_ref()).or(report.known.first());
+                self.other_failures.extend(failure.map(|failure| failure.signature.clone()));
+            }
             RunClass::Passed => {
                 self.passed += 1;
                 for fault in saved::effective_faults(report) {

@@ -286,7 +286,8 @@ fn only_a_fix_counts_as_fixed() {
     project.edit("serve", "exit 3", "exit 4");
     retest("").expect(Exit::BugFound).prints("FAILS IN ANOTHER WAY");
     project.write("app.toml", format!("expect.fails = ['program:sh:exit-4']\n{SCENARIO}"));
-    retest("").expect(Exit::Inconclusive);
+    let declared = retest("--json").expect(Exit::Inconclusive).last();
+    assert_eq!(declared["other_failures"], serde_json::json!(["program:sh:exit-4"]));
 
     // Nor is a weaker fault, or a change with which the fault no longer fires.
     project.write("app.toml", SCENARIO.replace("do.kill", "do.pause"));
