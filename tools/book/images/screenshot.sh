@@ -30,12 +30,32 @@ flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-backgrou
 "$browser" "${flags[@]}" --window-size=1400,920 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/explain.png" "file://$directory/run.html"
 
+# Unlike the guide's generated scenario, this one has short values and a single fault, so the diagram stays small.
+cat >redis.toml <<'END'
+[system]
+name = "programs"
+roles.server = { command = "redis-server", args = ["--appendonly", "yes", "--protected-mode", "no"] }
+
+[system.roles.client]
+connect = { port = 6379, fail = "^-LOADING" }
+operations.get = { send = "GET {key}\r\n", ok = '^\$(-1|\d+\r\n\w*)\r\n' }
+operations.put = { send = "SET {key} {value}\r\n", ok = '^\+OK\r\n' }
+
+[run]
+max_down = "all"
+
+[disk]
+model = "ext4"
+
+[[fault]]
+at = { draw = ["1s", "3s"] }
+for = "100ms"
+do.crash = "server"
+END
 rm run.html
 # The page shows commands that begin with `dst` only if that name is in PATH.
 ln -s "$dst" dst
-"$dst" new scenario programs store --port 6379 --client redis -- redis-server --appendonly yes --protected-mode no
-seed=$("$dst" sweep scenarios/programs/store.toml --seeds 20 --fail-fast | grep -oE -m 1 '[0-9]+@[0-9a-f]+') || true
-PATH=$PWD:$PATH dst explain scenarios/programs/store.toml "$seed"
+PATH=$PWD:$PATH dst explain redis.toml 0
 "$browser" "${flags[@]}" --window-size=1400,720 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/redis.png" "file://$directory/run.html"
 
