@@ -77,6 +77,14 @@ pub(crate) struct Retested {
     pub summary: Summary,
 }
 
+/// The figures of the one search from which the answer `FIXED` takes its bound. [`Retested`] describes them.
+struct DecisiveSearch {
+    is_shrunk: bool,
+    before: Rate,
+    passed: u64,
+    trials: u64,
+}
+
 impl Retested {
     pub(crate) fn exit(&self) -> Exit {
         match self.answer {
@@ -123,15 +131,21 @@ impl Retested {
         if matches!(self.answer, Answer::Fails(_)) { format!("{other}\n{text}") } else { format!("{text}\n{other}") }
     }
 
-    /// The failure rates before and after the fix, from the search that justifies the verdict.
-    fn improvement(&self) -> String {
+    /// The search that justifies `FIXED`: that of the original scenario, unless only the shrunk file got enough seeds.
+    fn decisive_search(&self) -> DecisiveSearch {
         let is_original_enough = self.needed.is_some_and(|needed| self.passed >= needed);
-        let (place, passed, trials, before) = match (self.passed_in_shrunk, self.bug.shrunk_rate) {
+        match (self.passed_in_shrunk, self.bug.shrunk_rate) {
             (Some(passed), Some([failed, runs])) if !is_original_enough => {
-                ("in the shrunk file; ", passed, passed, Rate { failed, runs })
+                DecisiveSearch { is_shrunk: true, before: Rate { failed, runs }, passed, trials: passed }
             }
-            _ => ("", self.passed, self.trials, self.before),
-        };
+            _ => DecisiveSearch { is_shrunk: false, before: self.before, passed: self.passed, trials: self.trials },
+        }
+    }
+
+    /// The failure rates before and after the fix.
+    fn improvement(&self) -> String {
+        let DecisiveSearch { is_shrunk, before, passed, trials } = self.decisive_search();
+        let place = if is_shrunk { "in the shrunk file; " } else { "" };
         let seeds = Rate { failed: 0, runs: passed };
         let before = if before.failed > 0 { format!("was {}, ", before.share()) } else { String::new() };
         let unit = if self.bug.request.is_some() { " at each fault point" } else { "" };
@@ -218,7 +232,9 @@ impl Retested {
         match &self.answer {
             Answer::Fixed => {
                 object["verdict"] = json!("fixed");
-                object["bound"] = json!(rate::upper_bound(self.trials));
+                let search = self.decisive_search();
+                object["bound"] = json!(rate::upper_bound(search.trials));
+                object["bound_is_for_shrunk_file"] = json!(search.is_shrunk);
             }
             Answer::UnmetExpectation(why) => {
                 object["verdict"] = json!("fails");

@@ -24,7 +24,7 @@ const STRETCHES: [u64; 4] = [100, 150, 250, 500];
 pub(crate) enum Finding<'a> {
     /// A run of this version of the file has the bug.
     Fails(Box<(RunSubject<'a>, Failing)>),
-    /// This many seeds have passed, which are enough for the old rate of the file.
+    /// The file itself has passed this many seeds, which are enough for its old rate. So has each stretched version.
     Passes(u64),
     /// The runs say nothing about the bug, for this reason.
     Inconclusive(String),
@@ -71,7 +71,10 @@ pub(crate) fn search<'a>(
             let why = evidence.why_inconclusive().unwrap_or_else(|| "the time ran out".to_owned());
             return Ok(Some(Finding::Inconclusive(why)));
         }
-        passed += evidence.passed;
+        // The stretched versions repeat the same seeds and have no known rate, so they must not lower the bound.
+        if percent == 100 {
+            passed = evidence.passed;
+        }
     }
     Ok(Some(Finding::Passes(passed)))
 }

@@ -15,7 +15,21 @@ fn a_shrunk_file_is_searched_first() {
     let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
     project.dst(&format!("shrink {run} -o small.toml")).expect(Exit::Passed);
     let answer = project.dst("retest small.toml --no-planted --json").expect(Exit::Passed).json().remove(0);
-    assert!(answer["passed_in_shrunk"].as_u64() >= Some(80), "{answer}");
+    // Every seed failed before, so 20 are enough. The three stretched versions repeat them, and do not count again.
+    assert_eq!(answer["passed_in_shrunk"], 20, "{answer}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn the_bound_is_for_the_shrunk_file_if_only_its_rate_is_known() {
+    let project = Checkout::of(scenarios(&[("s", "seeds = {}")]), tempfile::tempdir().unwrap());
+    // Without a sweep, nothing has measured the rate in the original scenario.
+    project.dst("shrink s.toml 0 --planted misbehaving.panics -o small.toml").expect(Exit::Passed);
+    let answer = project.dst("retest small.toml --no-planted --json").expect(Exit::Passed).json().remove(0);
+    assert_eq!(answer["bound_is_for_shrunk_file"], true, "{answer}");
+    // With 95 % confidence, 20 passing seeds rule out a rate above 1 - 0.05^(1/20).
+    let bound = answer["bound"].as_f64().unwrap();
+    assert!((bound - 0.139).abs() < 0.001, "{answer}");
 }
 
 #[test]
