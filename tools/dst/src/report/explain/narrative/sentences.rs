@@ -265,7 +265,7 @@ fn circumstances(facts: &Facts<'_>, arrival: &Record, disturbance: &Disturbance)
     text
 }
 
-/// Counts the other events of a group, as in ` (likewise server-1, server-2)` or ` (12 more from 1.200s to 1.800s)`.
+/// Counts the other events of a group, as in ` (likewise server-1 at 1.300s)` or ` (12 more from 1.200s to 1.800s)`.
 fn repetitions(facts: &Facts<'_>, group: &Group, precision: Precision) -> String {
     let similar = &group[1..];
     let (Some(&first), Some(&last)) = (similar.iter().min(), similar.iter().max()) else { return String::new() };
@@ -287,17 +287,21 @@ fn repetitions(facts: &Facts<'_>, group: &Group, precision: Precision) -> String
         _ => is_injected,
     });
 
-    // If each repetition is on another node, the names say more than the times.
+    let [own_time, from, to] = [group[0], first, last].map(|event| precision.format(facts.run.records[event].at_ns));
+    let period = if from == to { format!("at {from}") } else { format!("from {from} to {to}") };
+
+    // If each repetition is on another node, the names say more than a count.
     if other_nodes.len() == similar.len() && !is_injected {
-        return format!(" (likewise {})", Vec::from_iter(other_nodes).join(", "));
+        let names = Vec::from_iter(other_nodes).join(", ");
+        // A replica that stored a value too late must not seem to have had it all along.
+        let is_simultaneous = from == own_time && to == own_time;
+        return if is_simultaneous { format!(" (likewise {names})") } else { format!(" (likewise {names} {period})") };
     }
 
-    let from = precision.format(facts.run.records[first].at_ns);
-    let to = precision.format(facts.run.records[last].at_ns);
     let mut count = format!("{} {}", similar.len(), if differs { "similar" } else { "more" });
     // Nor must a failpoint on several nodes look like that of one.
     if record.kind == Kind::Fault && !other_nodes.is_empty() {
         count += &format!(", also on {},", Vec::from_iter(other_nodes).join(", "));
     }
-    if from == to { format!(" ({count} at {from})") } else { format!(" ({count} from {from} to {to})") }
+    format!(" ({count} {period})")
 }
