@@ -11,7 +11,7 @@ const SIGNIFICANT_FAILURES: u64 = 3;
 /// The paragraph for a failure that does not depend on the files that the narrative lists as lost.
 pub(crate) const LOSS_IS_IRRELEVANT: &str = "
 The failure also occurs if a power loss keeps all unsynced data, so a sync alone will not fix it.
-If the cause is lost data, that data was never written to a file.
+Data can still be lost in other ways, for example if it was never written to a file.
 ";
 
 /// A line with the result, and one with the command that shows the failure on another file system, if there is one.
