@@ -100,7 +100,7 @@ impl Bundles {
             }
         }
         if batch.stop.is_interrupted() {
-            self.report_unwritten(&summary.failures, batch);
+            self.report_unwritten(&summary.failures, subjects, batch);
             return Ok(());
         }
 
@@ -115,8 +115,9 @@ impl Bundles {
     }
 
     /// Tells the user which bundles an interruption has prevented, since the exit code is still that of the verdict.
-    fn report_unwritten(&self, failures: &[Failure], batch: &Batch) {
-        for failure in failures.iter().filter(|failure| failure.bundle.is_none()) {
+    fn report_unwritten(&self, failures: &[Failure], subjects: &[RunSubject<'_>], batch: &Batch) {
+        let needs_bundle = |failure: &Failure| subject_of(failure, subjects).is_some_and(|it| !self.omits(it));
+        for failure in failures.iter().filter(|failure| failure.bundle.is_none() && needs_bundle(failure)) {
             let has_early_bundle = self.early.borrow().contains_key(&self.directory.join(directory_name(failure)));
             let written = if has_early_bundle { "only a preliminary bundle" } else { "no bundle" };
             batch.observer.say(&format!("interrupted: wrote {written} for {}\n", failure.signature));
