@@ -7,6 +7,8 @@
 use seedbed_core::api::node;
 use seedbed_core::base::Errno;
 use seedbed_core::observation::errnos::{Circumstance, EnteredCall};
+use seedbed_core::observation::families::family_of;
+use seedbed_core::world;
 
 use crate::abi::errno::{self, ECONNRESET, EIO, EPIPE, ETIMEDOUT};
 use crate::abi::{Fd, Result, Sysno};
@@ -87,6 +89,7 @@ pub(super) async fn fail(thread: &Thread, call: Sysno, args: [usize; 6], name: &
     {
         regular.file.fail_sync().await?;
     }
+    count_disk_error(&describe(thread, call, args));
     let must_perform_call = match call {
         // close(2) releases the descriptor whatever it returns.
         Sysno::close => true,
@@ -98,6 +101,23 @@ pub(super) async fn fail(thread: &Thread, call: Sysno, args: [usize; 6], name: &
         dispatch(thread, call, args).await?;
     }
     Err(error)
+}
+
+/// Counts a failed call on a file as a read error or a write error, so that checks can tell it from an error that the
+/// program has caused itself.
+fn count_disk_error(call: &EnteredCall) {
+    if !call.circumstances.contains(&Circumstance::OnDisk) {
+        return;
+    }
+    let only_reads = match family_of(call.name)[0].as_str() {
+        "read" | "stat" | "getdents64" | "execve" => true,
+        "open" => !call.circumstances.contains(&Circumstance::Writing),
+        _ => false,
+    };
+    world::with(|world| {
+        let counter = if only_reads { &mut world.effects.read_errors } else { &mut world.effects.write_errors };
+        *counter += 1;
+    });
 }
 
 /// Ends the connection of a descriptor if the error says that it is lost, and returns whether it has done so.

@@ -79,6 +79,18 @@ fn an_errno_is_injected_only_on_a_descriptor_that_can_return_it() {
 }
 
 #[test]
+fn a_failed_call_counts_as_a_disk_error_only_on_a_file() {
+    let disk_errors = |fault: &str| {
+        let run =
+            dst_on(&format!("{}[[fault]]\n{fault}\n", *SERVICES), "replay FILE 1 --json").expect(Exit::Passed).last();
+        assert_eq!(run["faults"].as_array().unwrap().len(), 1);
+        ["disk.read_errors", "disk.write_errors"].map(|name| run["counters"][name].as_u64().unwrap_or(0))
+    };
+    assert_eq!(disk_errors(&errno("rename", "EIO")), [0, 1]);
+    assert_eq!(disk_errors(&format!("at = '1ms'\n{}", errno("write", "ETIMEDOUT"))), [0, 0]);
+}
+
+#[test]
 fn an_impossible_fault_is_rejected() {
     for (fault, error) in [
         (errno("rename", "ECONNRESET"), "expected one of EACCES, EDQUOT"),
