@@ -28,7 +28,8 @@ const LIMITS: [Limit; 8] = [
     Limit { name: "servers/published/etcd-lock", signature: "linearizable", causes: &["pause"] },
     Limit { name: "servers/published/zookeeper-reads", signature: "linearizable", causes: &[] },
     Limit { name: "servers/published/jetstream-power-loss", signature: "history:lost", causes: &["crash"] },
-    Limit { name: "redis-sentinel", signature: "history:lost", causes: &["partition"] },
+    // A stalled primary causes the same failover as a partitioned one.
+    Limit { name: "redis-sentinel", signature: "history:lost", causes: &["fault: ", "becomes primary"] },
     Limit { name: "redis-cluster", signature: "history:lost", causes: &["partition"] },
     Limit { name: "servers/published/postgres-repeatable-read", signature: "isolation:G2-item", causes: &[] },
     Limit { name: "servers/published/postgres-asynchronous", signature: "isolation", causes: &["promote"] },
