@@ -18,6 +18,9 @@ use crate::host::declined;
 /// The number of last lines of output that the report of a failure shows.
 const TAIL: usize = 12;
 
+/// The most frames of a stack trace that are kept after they have dropped out of the tail.
+const MAX_DROPPED_FRAMES: usize = 32;
+
 /// Output without a line break is cut into lines of this many bytes.
 const MAX_LINE: usize = 16 << 20;
 
@@ -45,6 +48,8 @@ pub(crate) struct Console {
     /// The last unindented line that has dropped out of the tail. A long stack trace pushes its own message out of the
     /// tail, and this field keeps that message.
     pub heading: RefCell<String>,
+    /// The first indented lines that have dropped out after the heading. In Java, these are the innermost frames.
+    pub dropped_frames: RefCell<Vec<String>>,
     /// The unread lines of standard output. It is empty if that is a log.
     pub unread: RefCell<VecDeque<String>>,
     /// Announces a line, the end of a process, and the closing of a stream.
@@ -131,11 +136,20 @@ impl Console {
         let mut tail = self.tail.borrow_mut();
         // The new line reuses the allocation of the line that it displaces, or that of the old heading.
         let mut kept = if tail.len() == TAIL { tail.pop_front().unwrap_or_default() } else { String::new() };
+        let mut dropped_frames = self.dropped_frames.borrow_mut();
         if kept.starts_with(|c: char| !c.is_whitespace()) {
             std::mem::swap(&mut kept, &mut self.heading.borrow_mut());
+            dropped_frames.clear();
+        } else if !kept.is_empty() && dropped_frames.len() < MAX_DROPPED_FRAMES {
+            dropped_frames.push(std::mem::take(&mut kept));
         }
         line.clone_into(&mut kept);
         tail.push_back(kept);
+    }
+
+    /// Whether the tail begins in the middle of a stack trace.
+    pub(crate) fn tail_continues_trace(&self) -> bool {
+        self.tail.borrow().front().is_some_and(|first| first.starts_with(char::is_whitespace))
     }
 
     pub(crate) fn tell_watcher(&self, line: &str, stream: OutputStream) {

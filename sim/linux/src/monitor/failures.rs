@@ -42,8 +42,7 @@ pub(crate) fn last_lines(process: &Process) -> String {
     let tail = process.tree.console.tail.borrow();
     let heading = process.tree.console.heading.borrow();
     // If the tail begins in the middle of a stack trace, the message above that trace is shown too.
-    let is_continued = tail.front().is_some_and(|first| first.starts_with(char::is_whitespace));
-    let heading = if is_continued { Some(&*heading) } else { None };
+    let heading = process.tree.console.tail_continues_trace().then_some(&*heading);
 
     let mut lines = String::new();
     for line in heading.into_iter().chain(tail.iter()) {
@@ -52,6 +51,15 @@ pub(crate) fn last_lines(process: &Process) -> String {
         }
     }
     if lines.is_empty() { lines } else { format!("\n  its last output:{lines}") }
+}
+
+/// The frames that [`last_lines`] omits from a long stack trace, each after a line break.
+fn omitted_frames(process: &Process) -> String {
+    let console = &process.tree.console;
+    if !console.tail_continues_trace() {
+        return String::new();
+    }
+    console.dropped_frames.borrow().iter().map(|frame| format!("\n{}", shown_line(frame))).collect()
 }
 
 /// Whether a process of the running node handles its own panics. A cluster test may allow that while the node runs.
@@ -94,8 +102,10 @@ pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
     match status {
         ExitStatus::Exited(code) => {
             let output = flush_and_last_lines(process);
+            // Whether a frame reveals the cause must not depend on the depth of the stack.
+            let evidence = omitted_frames(process) + &output;
             // A cause that the scenario names fails the node even if exits are restarted.
-            let known_cause = process.program().causes.iter().find(|cause| output.contains(&cause.text));
+            let known_cause = process.program().causes.iter().find(|cause| evidence.contains(&cause.text));
             if process.program().restarts_on_exit && known_cause.is_none() {
                 return restart_after_exit(process, code);
             }
@@ -105,7 +115,7 @@ pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
                 if is_daemon { ", leaving other processes behind: run the daemon in the foreground" } else { "" };
             let mut failure = failure_of(process, how, &format!("exited with code {code}{help}{output}"));
             // An entry of `known` can then tell apart the messages that share the text of a cause.
-            let line = known_cause.and_then(|cause| output.lines().rfind(|line| line.contains(&cause.text)));
+            let line = known_cause.and_then(|cause| evidence.lines().rfind(|line| line.contains(&cause.text)));
             if let Some(line) = line {
                 failure.mentions.add("actual", line.trim().into());
             }

@@ -59,6 +59,16 @@ fn an_exit_has_the_cause_that_its_output_shows() {
 }
 
 #[test]
+fn a_cause_is_found_in_all_frames_of_the_last_stack_trace_but_not_of_earlier_ones() {
+    let trace = "echo EOFException; echo '  at read_header'; for i in $(seq 20); do echo '  at caller'; done";
+    let signature_after =
+        |lines: &str| failure_of(shell(&format!("{lines}; exit 1")).exit_cause("empty-log", "read_header")).signature;
+    assert_eq!(signature_after(trace), "program:sh:exit-1:empty-log");
+    assert_eq!(signature_after(&format!("{trace}; seq 12")), "program:sh:exit-1");
+    assert_eq!(signature_after(&format!("{trace}; {}", trace.replace("read_header", "write"))), "program:sh:exit-1");
+}
+
+#[test]
 fn a_deadlock_names_each_thread_and_its_backtrace() {
     let Failure { signature, explanation, .. } = failure_of(subject("deadlock"));
     assert_eq!(signature, "deadlock:subject");
