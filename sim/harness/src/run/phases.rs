@@ -235,11 +235,6 @@ impl<'a> Prepared<'a> {
         if !has_final {
             await_progress(self, plan.run.quiet, main);
             await_write(self, healed, deadline, main);
-            if world::now() >= deadline {
-                // `await_write` waits until the deadline if the clients attempt no further write. That is no failure,
-                // but they still need time to stop.
-                deadline += plan.run.quiet.nanos();
-            }
         }
 
         // The wait for a single part must not use up the time of the final workloads.
@@ -248,6 +243,10 @@ impl<'a> Prepared<'a> {
         system::extend_quiet(Duration::from_nanos(waited.duration));
 
         main.stop.set(true);
+        if !has_final {
+            // The waits above can use up the limit without a failure, and a resting client notices the stop only later.
+            deadline = world::now() + plan.run.quiet.nanos();
+        }
         if !world::has_failed() {
             await_workloads(self, deadline, main, Phase::Main);
         }

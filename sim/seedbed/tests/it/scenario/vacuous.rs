@@ -440,6 +440,33 @@ fn a_run_needs_a_write_and_a_read_if_its_clients_try_them() {
 }
 
 #[test]
+fn a_client_that_rests_for_most_of_the_quiet_limit_still_has_time_to_stop() {
+    use seedbed::models::{RegisterOp, RegisterRet};
+
+    struct Restful;
+    impl System for Restful {
+        type Params = seedbed::NoArgs;
+        fn describe(m: &mut Manifest<Self>) {
+            m.name("restful", "A client that rests for ten seconds after each write.").client_role("client");
+            m.ops::<RegisterOp>().workload("work", work);
+        }
+        fn build(&self, _: &seedbed::NoArgs, cluster: &mut Topology) {
+            cluster.nodes("client", 1);
+        }
+    }
+    async fn work(cx: Client<seedbed::NoArgs>, _: seedbed::NoArgs) {
+        while cx.running() {
+            cx.invoke(RegisterOp::Write { value: 1 }).ok(RegisterRet::Done);
+            time::sleep(Duration::from_secs(10)).await;
+        }
+    }
+    // The write after 10 s shows progress. The client notices the stop after 20 s, which is 19 s after the heal.
+    let text = "system = { name = 'restful' }\nrun = { main = '1s', quiet = '15s' }";
+    let report = seedbed::run(&Restful, &Scenario::parse("rest.toml", text).unwrap(), 1, RunOptions::default());
+    assert_eq!(report.unwrap().failure, None);
+}
+
+#[test]
 fn clients_that_end_before_the_heal_leave_a_run_that_proves_nothing() {
     let early = "[[workload]]\nname = \"ask\"\nargs = { most = 9 }\n";
     let report = run("none", early);
