@@ -4,8 +4,9 @@
 //! [`linearizable`](crate::linearizable). It is a search of its own because numbers and notifications leave very few
 //! choices, which a general model cannot exploit.
 //!
-//! The search chooses only the order, and no times. It assumes that each operation takes effect as early as it can:
-//! when it and all its predecessors have been invoked. A later time would only leave less room for its successors.
+//! Each operation normally takes effect as early as it can: when it and all its predecessors have been invoked. A later
+//! time leaves less room for its successors, so it helps in only one case. If a subscription has not delivered a
+//! change, the change may have taken effect after that subscription was due. The search then tries that time too.
 
 mod search;
 mod steps;

@@ -63,6 +63,11 @@ impl State {
         self.cursors_by_stream().map(|cursors| cursors[cursors.len() - 1])
     }
 
+    /// The earliest time at which a step can take effect if it comes next.
+    fn earliest_effect(&self, step: &Step<'_>) -> Moment {
+        self.now.max(step.request.invoked)
+    }
+
     /// The budget that each successor of the state uses up.
     fn successor_cost(&self) -> u64 {
         let copies = self.keys.len() + self.cursors.len();
@@ -214,9 +219,12 @@ impl<'r, 's> Search<'r, 's> {
             if state.open[..position].iter().any(|earlier| self.steps[*earlier].can_replace(step)) {
                 continue;
             }
+            let times = self.possible_times(state, step);
             for numbers in self.possible_numbers(state, step) {
-                if let Ok(successor) = self.append(state, index, numbers) {
-                    successors.push((step, successor));
+                for &at in &times {
+                    if let Ok(successor) = self.append(state, index, numbers, at) {
+                        successors.push((step, successor));
+                    }
                 }
             }
         }
@@ -224,6 +232,25 @@ impl<'r, 's> Search<'r, 's> {
         // Reads come first, then the required changes by their deadlines, and then the optional changes.
         successors.sort_by_key(|(step, _)| (!step.is_read(), step.deadline.is_none(), step.deadline));
         successors.into_iter().map(|(_, successor)| successor).collect()
+    }
+
+    /// The times at which a step may take effect if it comes next, in ascending order.
+    ///
+    /// For example, if a write runs from 1 to 9, and a stream that is due at 5 has no notification left, the write is
+    /// tried at 1 and at 5. All streams must accept the same time: one that was confirmed at 3 can skip the write only
+    /// at 1.
+    fn possible_times(&self, state: &State, step: &Step<'_>) -> Vec<Moment> {
+        let earliest = state.earliest_effect(step);
+        let frontier = self.frontier(state);
+        let is_possible = |time: Moment| earliest < time && frontier.is_none_or(|frontier| time <= frontier);
+
+        let mut times = vec![earliest];
+        for Cursor { stream, explained } in state.furthest_cursors() {
+            times.extend(self.streams[stream].due_after_end(explained, step).filter(|due| is_possible(*due)));
+        }
+        times.sort_unstable();
+        times.dedup();
+        times
     }
 
     /// The numbers that a step may have. A deletion has no value by which to recognize its notifications, so it may get
@@ -250,8 +277,8 @@ impl<'r, 's> Search<'r, 's> {
         possible
     }
 
-    /// Appends the step with this index to the order, assuming that it has these numbers.
-    fn append(&self, state: &State, index: usize, numbers: Numbers) -> Result<State, Obstacle> {
+    /// Appends the step with this index to the order, assuming that it has these numbers and takes effect `at`.
+    fn append(&self, state: &State, index: usize, numbers: Numbers, at: Moment) -> Result<State, Obstacle> {
         let step = &self.steps[index];
         let key_index = self.key_indexes[index];
         let key = state.keys[key_index];
@@ -278,8 +305,7 @@ impl<'r, 's> Search<'r, 's> {
             numbers,
             previous_numbers,
             is_no_op: step.effect == Effect::Delete && key.contents == EMPTY && numbers.is_empty(),
-            earliest: state.now.max(step.request.invoked),
-            latest: self.latest_effect(state, step, numbers),
+            at,
         };
         let cursors = self.advance_cursors(state, &placement)?;
         // An optional deletion that neither changes nor explains anything might as well never take effect.
@@ -292,20 +318,7 @@ impl<'r, 's> Search<'r, 's> {
         let mut keys = state.keys.clone();
         keys[key_index] = key.after(step.effect, version);
         let open = state.open.iter().copied().filter(|other| *other != index).collect();
-        Ok(self.open_steps(State { next: state.next, open, now: placement.earliest, revision, keys, cursors }))
-    }
-
-    /// The latest time at which a step can take effect if it comes next.
-    fn latest_effect(&self, state: &State, step: &Step<'_>, numbers: Numbers) -> Option<Moment> {
-        let frontier = self.frontier(state);
-        if step.effect != Effect::Delete || numbers.is_empty() {
-            return frontier;
-        }
-
-        // The deadline of a write already accounts for its notifications. The notifications of a deletion are known
-        // only now that it has numbers.
-        let notified = self.streams.iter().filter_map(|stream| stream.time_of_deletion(&step.request.key, numbers));
-        notified.chain(frontier).min()
+        Ok(self.open_steps(State { next: state.next, open, now: at, revision, keys, cursors }))
     }
 
     /// The possible cursors after a step. Fails if some stream has none.
@@ -338,7 +351,7 @@ impl<'r, 's> Search<'r, 's> {
         let mut lines = Vec::new();
         for index in required {
             let step = &self.steps[index];
-            if let Err(obstacle) = self.append(state, index, step.numbers) {
+            if let Err(obstacle) = self.append(state, index, step.numbers, state.earliest_effect(step)) {
                 lines.push(format!("\n  {step} cannot come next, since {}", self.describe(&obstacle)));
             }
         }

@@ -34,10 +34,8 @@ pub(super) struct Placement<'r, 's> {
     pub previous_numbers: Numbers,
     /// Whether the step is a deletion that has neither a value to delete nor a number.
     pub is_no_op: bool,
-    /// The earliest time at which the step can take effect.
-    pub earliest: Moment,
-    /// The latest time at which the step can take effect, if there is a limit.
-    pub latest: Option<Moment>,
+    /// When the search assumes that the step takes effect.
+    pub at: Moment,
 }
 
 impl<'r> Stream<'r> {
@@ -69,15 +67,9 @@ impl<'r> Stream<'r> {
         self.notifications.get(cursor).copied()
     }
 
-    /// When the stream has delivered the deletion that has these numbers.
-    pub(super) fn time_of_deletion(&self, key: &str, numbers: Numbers) -> Option<Moment> {
-        for notification in &self.notifications {
-            let is_numbered_deletion = notification.value.is_none() && !notification.numbers.is_empty();
-            if is_numbered_deletion && numbers.include(notification.numbers) && notification.key == key {
-                return Some(notification.at);
-            }
-        }
-        None
+    /// The time from which a step need not be delivered, if the stream ends at `cursor` and watches the step.
+    pub(super) fn due_after_end(&self, cursor: usize, step: &Step<'_>) -> Option<Moment> {
+        self.due.filter(|_| self.get(cursor).is_none() && self.watches(step))
     }
 
     /// The cursors that the stream can have after a step, if it had `cursor` before. The range is empty if the stream
@@ -109,12 +101,13 @@ impl<'r> Stream<'r> {
     fn may_skip(&self, cursor: usize, placement: &Placement<'r, '_>) -> bool {
         let Some(next) = self.get(cursor) else {
             // After the last notification, a change may still be on its way unless it is overdue.
-            return !(self.must_deliver(placement) && self.is_overdue(placement));
+            let is_overdue = self.due.is_some_and(|due| placement.at < due);
+            return !(self.must_deliver(placement) && is_overdue);
         };
 
         // If this step is skipped, the next notification must show a later step. That is impossible if the notification
         // had arrived before even this step could take effect.
-        if next.at < placement.earliest {
+        if next.at < placement.at {
             return false;
         }
         // A write that appears anywhere in the stream cannot be skipped, since no other step has its value.
@@ -126,7 +119,7 @@ impl<'r> Stream<'r> {
         let Some(next) = self.get(cursor) else { return false };
         let request = placement.step.request;
         self.watches(placement.step)
-            && next.at >= placement.earliest
+            && next.at >= placement.at
             && next.key == request.key
             && next.value.as_ref() == request.written()
             && placement.numbers.include(next.numbers)
@@ -147,20 +140,13 @@ impl<'r> Stream<'r> {
             return false;
         }
         let Some((scale, from)) = self.subscription.from else {
-            return self.subscription.confirmed.is_none_or(|confirmed| placement.earliest > confirmed);
+            return self.subscription.confirmed.is_none_or(|confirmed| placement.at > confirmed);
         };
 
         match placement.numbers.on(scale) {
             Some(number) => number >= from,
             // Nobody has seen the number of the change, but it must exceed the previous number.
             None => placement.previous_numbers.on(scale).is_some_and(|previous| previous.saturating_add(1) >= from),
-        }
-    }
-
-    fn is_overdue(&self, placement: &Placement<'_, '_>) -> bool {
-        match (placement.latest, self.due) {
-            (Some(latest), Some(due)) => latest < due,
-            _ => false,
         }
     }
 

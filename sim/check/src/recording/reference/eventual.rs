@@ -4,7 +4,7 @@
 
 use std::cmp::Ordering;
 
-use super::evidence::{NumbersByValue, deliveries, is_early, is_known_by, numbers_by_value, orders_all_keys};
+use super::evidence::{NumbersByValue, deliveries, is_early, notifications, numbers_by_value, orders_all_keys};
 use super::*;
 
 /// Whether the additions have distinct numbers, and each watch delivers them in the order of these numbers.
@@ -93,4 +93,17 @@ impl<'e> Set<'e> {
         };
         is_after_start && watch.covers(addition.key)
     }
+}
+
+/// Whether a client has learnt before some time that an operation has taken effect.
+fn is_known_by(events: &[Event], op: &Op, time: u64) -> bool {
+    if op.result.is_ok() && op.ended < time {
+        return true;
+    }
+    let Some(value) = op.written() else { return false };
+
+    let mut reads =
+        ops(events).filter(|read| read.function == Function::Read && read.key == op.key && read.result.is_ok());
+    let was_read = reads.any(|read| read.values.contains(&value) && op.invoked < read.ended && read.ended < time);
+    was_read || notifications(events).any(|change| change.matches(op) && change.at < time)
 }

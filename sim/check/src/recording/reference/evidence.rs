@@ -76,16 +76,3 @@ fn sightings(events: &[Event], model: Model) -> Vec<Sighting> {
     }
     all
 }
-
-/// Whether a client has learnt before some time that an operation has taken effect.
-pub(super) fn is_known_by(events: &[Event], op: &Op, time: u64) -> bool {
-    if op.result.is_ok() && op.ended < time {
-        return true;
-    }
-    let Some(value) = op.written() else { return false };
-
-    let mut reads =
-        ops(events).filter(|read| read.function == Function::Read && read.key == op.key && read.result.is_ok());
-    let was_read = reads.any(|read| read.values.contains(&value) && op.invoked < read.ended && read.ended < time);
-    was_read || notifications(events).any(|change| change.matches(op) && change.at < time)
-}

@@ -1,14 +1,13 @@
 //! The reference for the versions and watches of a linearizable store.
 //!
 //! It tries every order of the operations that agrees with their times, their results and their numbers. For each such
-//! order, it tries every way in which each watch could have delivered or skipped the changes.
+//! order, it tries the times at which the operations could have taken effect, and every way in which each watch could
+//! have delivered or skipped the changes.
 //!
 //! The *numbers* of an operation are its version, which counts within its key, and its revision, which counts across
 //! both keys. A [`Change`] is a notification that a watch has delivered.
 
-use super::evidence::{
-    NumbersByValue, deliveries, is_early, is_known_by, notifications, numbers_by_value, orders_all_keys,
-};
+use super::evidence::{NumbersByValue, deliveries, is_early, notifications, numbers_by_value, orders_all_keys};
 use super::*;
 
 /// An operation at its place in an order.
@@ -16,7 +15,7 @@ use super::*;
 struct Placed<'e> {
     op: &'e Op,
     numbers: Numbers,
-    /// The earliest time at which it can have taken effect there.
+    /// It takes effect just after this time.
     at: u64,
     /// Whether it has written a value, or has deleted one, or has a number for its deletion.
     is_change: bool,
@@ -50,15 +49,30 @@ impl<'e> Search<'e> {
             let mut others = rest.to_vec();
             others.remove(index);
             for numbers in self.possible_numbers(op) {
-                let Some(placed) = self.place(order, op, numbers) else { continue };
-                let mut longer = order.to_vec();
-                longer.push(placed);
-                if self.can_complete(&longer, &others) {
-                    return true;
+                for at in self.possible_times(order, op) {
+                    let Some(placed) = self.place(order, op, numbers, at) else { continue };
+                    let mut longer = order.to_vec();
+                    longer.push(placed);
+                    if self.can_complete(&longer, &others) {
+                        return true;
+                    }
                 }
             }
         }
         false
+    }
+
+    /// The times at which an operation may take effect next. A time is otherwise only required to be early enough, so
+    /// these suffice: the earliest one, and each later one at which some watch is due.
+    fn possible_times(&self, order: &[Placed<'e>], op: &Op) -> BTreeSet<u64> {
+        let earliest = order.iter().map(|placed| placed.at).fold(op.invoked, u64::max);
+        let mut times = BTreeSet::from([earliest]);
+        for event in self.events {
+            if let Event::Watch(Watch { due: Some(due), .. }) = event {
+                times.insert(earliest.max(*due));
+            }
+        }
+        times
     }
 
     /// The numbers that an operation may have. A deletion may get them from any notifications of deletions of its key.
@@ -78,9 +92,8 @@ impl<'e> Search<'e> {
     }
 
     /// Places an operation at the end of an order, if its time, its result and its numbers allow that.
-    fn place(&self, order: &[Placed<'e>], op: &'e Op, numbers: Numbers) -> Option<Placed<'e>> {
-        // The operation takes effect as early as possible. Only a successful one must do so before its end.
-        let at = order.iter().map(|placed| placed.at).fold(op.invoked, u64::max);
+    fn place(&self, order: &[Placed<'e>], op: &'e Op, numbers: Numbers, at: u64) -> Option<Placed<'e>> {
+        // Only a successful operation must take effect before its end.
         let is_in_time = op.result.is_err() || at < op.ended;
 
         let contents = contents_after(order, op.key);
@@ -117,7 +130,7 @@ impl<'e> Search<'e> {
             let scopes: &[&[usize]] = if orders_all_keys(watch, &all_changes) { &[&[0, 1]] } else { &[&[0], &[1]] };
             for &keys in scopes {
                 let changes = all_changes.iter().copied().filter(|change| keys.contains(&change.key)).collect();
-                let delivery = Delivery { events: self.events, order, watch, keys, changes };
+                let delivery = Delivery { order, watch, keys, changes };
                 if !delivery.matches_from(0, 0) {
                     return false;
                 }
@@ -148,7 +161,6 @@ fn highest_number(order: &[Placed<'_>], scale: Scale, key: usize) -> Option<u64>
 
 /// The notifications of one watch that must follow an order of the operations.
 struct Delivery<'e> {
-    events: &'e [Event],
     order: &'e [Placed<'e>],
     watch: &'e Watch,
     /// The keys whose changes are delivered in one sequence.
@@ -172,7 +184,8 @@ impl Delivery<'_> {
         }
 
         // Otherwise that operation has no notification. After the last notification, it may still be on its way.
-        let may_skip = !self.must_deliver(position) || (next.is_none() && !self.is_overdue(position));
+        let is_overdue = self.watch.due.is_some_and(|due| placed.at < due);
+        let may_skip = !self.must_deliver(position) || (next.is_none() && !is_overdue);
         may_skip && self.matches_from(position + 1, cursor)
     }
 
@@ -206,19 +219,5 @@ impl Delivery<'_> {
             None => at > self.watch.confirmed,
         };
         self.covers(op) && is_change && is_after_start
-    }
-
-    /// Whether an operation is known to have taken effect before the time up to which the watch must be complete.
-    fn is_overdue(&self, position: usize) -> bool {
-        let Some(due) = self.watch.due else { return false };
-        // If a later operation of the order had taken effect by then, so had this one.
-        if self.order[position..].iter().any(|placed| is_known_by(self.events, placed.op, due)) {
-            return true;
-        }
-
-        // A deletion is also known if any watch has delivered its numbers.
-        let Placed { op, numbers, .. } = self.order[position];
-        let mut deletions = notifications(self.events).filter(|change| change.key == op.key && change.value.is_none());
-        deletions.any(|change| !change.numbers.is_empty() && numbers.include(change.numbers) && change.at < due)
     }
 }

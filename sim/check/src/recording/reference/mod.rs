@@ -270,6 +270,24 @@ fn versions_and_watches_are_judged_as_their_reference_says() {
 }
 
 #[test]
+fn a_change_takes_effect_at_the_same_time_for_all_watches() {
+    let result = Ok(Numbers::default());
+    let addition = Op { function: Function::Add, key: 0, values: vec![1], old: 0, invoked: 10, ended: 60, result };
+    let watch = |id, confirmed, due| {
+        Event::Watch(Watch { id, key: None, from: None, allows_duplicates: false, confirmed, due: Some(due) })
+    };
+    // Neither watch delivers the addition, which runs from 10 to 60. It must therefore take effect after the first
+    // watch is due, and before the second watch is confirmed.
+    let history = |due, confirmed| [Event::Op(addition.clone()), watch(0, 1, due), watch(1, confirmed, 99)];
+
+    let case = Case { model: Model::Set, is_linearizable: true };
+    assert!(case.is_legal(&history(20, 30)));
+    assert_eq!(case.check(&history(20, 30)), Validity::Pass);
+    assert!(!case.is_legal(&history(30, 20)));
+    assert_eq!(case.check(&history(30, 20)), Validity::Fail);
+}
+
+#[test]
 fn the_book_lists_the_legal_mutations() {
     mutation::assert_in_book("versions and watches", || mutation::table(&CASES));
     mutation::assert_in_book("replicas", || mutation::table(&[endings::Replicas]));
