@@ -59,7 +59,7 @@ fn an_exit_has_the_cause_that_its_output_shows() {
 }
 
 #[test]
-fn a_cause_is_found_in_all_frames_of_the_last_stack_trace_but_not_of_earlier_ones() {
+fn a_cause_is_found_at_the_top_of_the_last_stack_trace_but_not_of_earlier_ones() {
     let trace = "echo EOFException; echo '  at read_header'; for i in $(seq 20); do echo '  at caller'; done";
     let signature_after =
         |lines: &str| failure_of(shell(&format!("{lines}; exit 1")).exit_cause("empty-log", "read_header")).signature;
