@@ -12,6 +12,9 @@ use crate::ParseError;
 /// The [`Line::model`] of an operation that does not fit any of the general models.
 pub const NO_MODEL: &str = "none";
 
+/// The version of the JSON lines. The first line has it in the field `format`, and a file without that has version 1.
+pub const FORMAT: u64 = 1;
+
 /// One operation, for tools that do not know its type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -77,16 +80,38 @@ impl Ended {
 
 /// Formats the history as JSON lines.
 pub fn to_json(lines: &[Line]) -> String {
-    lines.iter().map(|line| serde_json::json!(line).to_string() + "\n").collect()
+    let mut objects = lines.iter().map(|line| serde_json::json!(line));
+    // A line of its own would break the readers that take each line for an operation.
+    let first = objects.next().map(|mut first| {
+        first["format"] = FORMAT.into();
+        first
+    });
+    first.into_iter().chain(objects).map(|object| object.to_string() + "\n").collect()
+}
+
+/// Checks the field `format` of the line with this number, which is an operation or the recording of a run.
+///
+/// # Errors
+///
+/// Fails if the format is not one that this version can read.
+pub fn check_format(object: &Value, line: usize) -> Result<(), ParseError> {
+    let Some(format) = object.get("format").filter(|format| **format != FORMAT) else { return Ok(()) };
+    let help = "open it with the version of Seedbed that wrote it, or a later one";
+    let message = format!("expected an exported history in format {FORMAT}, found format {format}; {help}");
+    Err(ParseError { line, column: 1, message })
 }
 
 /// Parses a history in the format that [`to_json`] writes.
 ///
 /// # Errors
 ///
-/// Fails at the first non-empty line that is not a valid [`Line`], or whose outcome is inconsistent with its times.
+/// Fails if the format is unknown, or at the first non-empty line that is not a valid [`Line`], or whose outcome is
+/// inconsistent with its times.
 pub fn from_json(text: &str) -> Result<Vec<Line>, ParseError> {
     let numbered = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
+    if let Some((index, first)) = numbered.clone().next() {
+        check_format(&serde_json::from_str(first).unwrap_or_default(), index + 1)?;
+    }
     let read = |(index, line): (usize, &str)| {
         let at = |column, message| ParseError { line: index + 1, column, message };
         let line: Line = serde_json::from_str(line).map_err(|error| {

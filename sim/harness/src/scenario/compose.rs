@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 
 use super::error::{Diagnostic, suggest};
+use super::plan::Replay;
 use super::source::{self, Source, SpanOrigin};
-use super::{known, merge, paths, renamed, translate};
+use super::{known, merge, paths, translate};
 use crate::document::{self, Table, Value};
 
 /// The scenarios that `extends` can name without a path, and the files that they include, by their relative paths. The
@@ -82,16 +83,14 @@ struct Composer<'a> {
 impl Composer<'_> {
     /// Completes the tree of the file at `path` with the files that it names.
     fn resolve(&mut self, path: &Path, mut tree: Table) -> Result<Table> {
+        check_format(&tree)?;
         let directory = path.parent().unwrap_or(path);
         for value in tree.values_mut() {
             self.include(directory, value.get_mut(), false)?;
         }
 
         // `extends` is the name of the base, or a list of that name and the keys to omit: `["etcd", "-swarm"]`.
-        let Some(extends) = tree.remove("extends") else {
-            renamed::replace_old_names(&mut tree, &Table::new());
-            return Ok(tree);
-        };
+        let Some(extends) = tree.remove("extends") else { return Ok(tree) };
         let (name, removals) = match extends.get_ref().as_array() {
             Some([name, removals @ ..]) => (name, removals),
             _ => (&extends, &[][..]),
@@ -117,7 +116,6 @@ impl Composer<'_> {
             merge::remove(&mut base, removal.get_ref()).map_err(|problem| vec![problem.at(removal.span())])?;
         }
         forget_saved_run(&mut base);
-        renamed::replace_old_names(&mut tree, &base);
         merge::overlay(&mut base, tree, merge::TOP_LEVEL);
         Ok(base)
     }
@@ -187,6 +185,21 @@ impl Composer<'_> {
     fn canonical(&self, path: &Path) -> PathBuf {
         self.home.join(path).canonicalize().unwrap_or_else(|_| path.to_owned())
     }
+}
+
+/// Refuses a saved run of an unknown format. This comes first, since any other key may have another meaning there.
+fn check_format(tree: &Table) -> Result<()> {
+    let Some(format) = tree.get("replay").and_then(|replay| replay.get_ref().get("format")) else { return Ok(()) };
+    let found = format.get_ref().to_string();
+    if found.parse().is_ok_and(|number| (1..=Replay::FORMAT).contains(&number)) {
+        return Ok(());
+    }
+    let title = format!("expected a saved run in format 1 to {}, found format {found}", Replay::FORMAT);
+    Err(vec![
+        Diagnostic::error(title)
+            .at(format.span())
+            .help("open it with the version of Seedbed that wrote it, or a later one"),
+    ])
 }
 
 /// Removes the keys that identify a run of the base, which the extending scenario will not repeat.

@@ -15,7 +15,6 @@ use super::locate::{Places, alternative};
 use super::parse::{DistinctProblems, Draft, MAX_PASSES, Sample, Scenario, args_span};
 use super::plan::{Plan, What};
 use super::recovery::Suppressed;
-use super::renamed;
 use super::warnings::Warnings;
 use crate::document::{ErrorKind, ReadError, Step, Table};
 use crate::system::{Description, DynSystem, Instance, check_replaced};
@@ -73,7 +72,6 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
         return Examined { scenario: None, findings: draft.error(errors) };
     }
     let scenario = draft.read(Choices::Pass(0), None).plan.map(|plan| Scenario::validated(draft, plan));
-    warnings.extend(renamed::warnings(tree, draft.source()));
     Examined { scenario, findings: draft.error(warnings) }
 }
 

@@ -28,7 +28,6 @@ pub(crate) mod plan;
 pub(crate) mod point;
 mod read;
 mod recovery;
-mod renamed;
 pub(crate) mod roster;
 mod rules;
 mod schema;
@@ -69,8 +68,6 @@ pub use plan::{
     RunTable, Weighted, What, WorkloadTable,
 };
 pub use read::read;
-#[doc(hidden)]
-pub use renamed::{RENAMED_KEYS, RenamedKey};
 pub use schema::schema;
 #[doc(hidden)]
 pub use seedbed_core::base::glob_matches;

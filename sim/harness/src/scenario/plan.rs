@@ -592,6 +592,8 @@ pub struct Weighted {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Replay {
+    /// The format of the saved run. Without this key it is 1.
+    pub format: Option<u32>,
     /// The seed of the run.
     pub seed: u64,
     /// The planted bugs to enable.
@@ -601,6 +603,8 @@ pub struct Replay {
     pub frozen: Option<String>,
     /// The digest of the run. If it is set, a sweep executes this run, and further seeds only if it has changed.
     pub digest: Option<String>,
+    /// The version of Seedbed for which the digest holds.
+    pub version: Option<String>,
     /// The scenario from which the run was frozen, shrunk or bundled, relative to the project. A search for its bug
     /// uses that scenario, if it exists.
     pub from: Option<String>,
@@ -642,6 +646,9 @@ pub struct PointName {
 }
 
 impl Replay {
+    /// The format in which runs are saved. Format 2 has added `version`.
+    pub const FORMAT: u32 = 2;
+
     /// Whether the table records what its run did, so that a replay can be compared with it.
     pub fn is_saved_run(&self) -> bool {
         self.frozen.is_some() || self.digest.is_some()

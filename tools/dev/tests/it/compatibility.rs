@@ -18,7 +18,6 @@ use std::process::Command;
 use std::{env, fs};
 
 use e2e::{Exit, Project, run};
-use seedbed::scenario::RENAMED_KEYS;
 use serde_json::{Value, json};
 
 use crate::{DST_PROGRAMS, files, root};
@@ -149,36 +148,12 @@ fn the_json_outputs_keep_their_fields() {
 }
 
 #[test]
-fn every_stable_key_still_exists_or_is_listed_as_renamed() {
+fn every_stable_key_still_exists() {
     let current = stable_entries("keys.md", r"^\| `([^`]+)` \|");
     for entry in read(release().join("keys.txt")).lines() {
-        let mut accepted = vec![entry.to_owned()];
-        accepted.extend(RENAMED_KEYS.iter().map(|key| entry.replace(key.old, key.new)));
-        assert!(accepted.iter().any(|name| current.contains(name)), "`{entry}` is gone: add it to `RENAMED_KEYS`");
+        assert!(current.contains(entry), "`{entry}` is gone");
     }
     record_list("keys.txt", &current);
-}
-
-#[test]
-fn an_old_name_of_a_key_takes_effect_with_a_warning() {
-    let project = project();
-    let files = [
-        ("alone.toml", "system.name = 'kv'\nrun.protect = false"),
-        ("base.toml", "system.name = 'kv'\nrun.protect_data = true"),
-        ("derived.toml", "extends = 'base.toml'\nrun.protect = false"),
-        ("programs.toml", "extends = 'scenarios/programs.toml'\nsystem.trial = true"),
-    ];
-    for (name, text) in files {
-        project.write(name, text);
-    }
-    let messages = |file: &str| project.dst(&format!("check {file}")).expect(Exit::Passed).text();
-
-    assert!(!messages("base.toml").contains("renamed"));
-    assert!(messages("programs.toml").contains("`trial` has been renamed to `smoke_test`"));
-    for file in ["alone.toml", "derived.toml"] {
-        assert!(messages(file).contains("`protect` has been renamed to `protect_data`"), "{file}");
-        project.dst(&format!("check {file} --plan --json")).expect_json(json!({ "run": { "protect_data": false } }));
-    }
 }
 
 #[test]

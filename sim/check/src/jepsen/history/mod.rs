@@ -306,5 +306,7 @@ impl History {
 /// Whether a file consists of [`Line`]s instead of events, judging by its first line.
 fn is_lines_format(text: &str) -> bool {
     let Some(first) = text.trim_start().lines().next() else { return false };
-    first.parse::<Value>().is_ok_and(|first| first.field("invoked_ns").is_some() && first.field("type").is_none())
+    let Ok(first) = first.parse::<Value>() else { return false };
+    // A later format may lack the other field.
+    (first.field("invoked_ns").is_some() || first.field("format").is_some()) && first.field("type").is_none()
 }

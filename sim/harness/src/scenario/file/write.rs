@@ -106,10 +106,13 @@ fn commented_out(text: &str) -> String {
 /// Writes the table `[replay]`, with its header.
 impl Display for Replay {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        writeln!(f, "[replay]\nseed = {}", self.seed)?;
+        writeln!(f, "[replay]")?;
+        write_optional(f, "format", self.format.as_ref())?;
+        writeln!(f, "seed = {}", self.seed)?;
         write_list(f, "planted", &self.planted)?;
         write_optional(f, "frozen", self.frozen.as_ref())?;
         write_optional(f, "digest", self.digest.as_ref())?;
+        write_optional(f, "version", self.version.as_ref())?;
         write_optional(f, "from", self.from.as_ref())?;
         write_list(f, "faults", &self.faults)?;
         write_optional(f, "failure", self.failure.as_ref())?;

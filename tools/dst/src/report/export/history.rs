@@ -45,6 +45,9 @@ impl Appendix {
 /// The contents of the last line.
 #[derive(Serialize, Deserialize)]
 struct LastLine {
+    /// [`lines::FORMAT`], which a file in EDN has only here.
+    #[serde(default)]
+    format: u64,
     /// The [`checksum`] of the operations, which reveals that they were edited and no longer agree with the appendix.
     checksum: String,
     #[serde(flatten)]
@@ -80,15 +83,20 @@ pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
     };
 
     let last = last.strip_suffix(END).unwrap_or(last);
-    let parsed = if let Some(edn) = last.strip_prefix(EDN_START) {
+    let json = if let Some(edn) = last.strip_prefix(EDN_START) {
         let value: jepsen::Value = edn.parse().map_err(|error: ParseError| malformed(error.message))?;
-        serde_json::from_value(value.to_json())
+        value.to_json()
     } else if let Some(json) = last.strip_prefix(JSON_START) {
-        serde_json::from_str(json)
+        serde_json::from_str(json).map_err(|error| malformed(error.to_string()))?
     } else {
         return Ok((text, Appended::Valid(Appendix::default())));
     };
-    let last: LastLine = parsed.map_err(|error| malformed(error.to_string()))?;
+    lines::check_format(&json, operations.lines().count() + 1)?;
+    let last: LastLine = serde_json::from_value(json).map_err(|error| malformed(error.to_string()))?;
+
+    // With a recording, the operations are not parsed.
+    let first = operations.lines().next().unwrap_or_default();
+    lines::check_format(&serde_json::from_str(first).unwrap_or_default(), 1)?;
 
     if last.checksum != checksum(operations) {
         return Ok((operations, Appended::Outdated));
@@ -111,7 +119,7 @@ pub(crate) fn serialize(lines: &[Line], appendix: Appendix, file: &Path) -> Stri
     if appendix.of_clients.is_none() && appendix.accepted_failures.is_empty() {
         return operations;
     }
-    let last = LastLine { checksum: checksum(&operations), appendix };
+    let last = LastLine { format: lines::FORMAT, checksum: checksum(&operations), appendix };
     if is_edn(file) {
         format!("{operations}{EDN_START}{}{END}\n", jepsen::to_edn(&serde_json::json!(last)))
     } else {
