@@ -6,7 +6,9 @@
 //! | module | contents |
 //! |---|---|
 //! | [`build`] | builds executables and tests on the host, with Cargo and Go |
+//! | [`environment`] | variables and files of variables, with the syntax of Docker Compose |
 //! | [`test`](mod@test) | the output, the verdicts and the environment of test executables |
 
 pub mod build;
+pub mod environment;
 pub mod test;

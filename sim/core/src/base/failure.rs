@@ -110,6 +110,7 @@ impl Failure {
     pub(crate) fn mask(&mut self, secrets: &Secrets) {
         secrets.mask(&mut self.explanation);
         self.mentions.rewrite_strings(&|text| secrets.mask(text));
+        self.details = self.details.take().and_then(|details| secrets.mask_data(details));
     }
 
     /// Appends `detail` to the identity.

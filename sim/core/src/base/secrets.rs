@@ -1,5 +1,9 @@
 //! Values that must not appear in traces and reports, although programs may print them.
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
 /// Shorter values, such as `1` or `debug`, are not secrets, and masking them would garble other text.
 const SHORTEST: usize = 6;
 
@@ -31,6 +35,37 @@ impl Secrets {
                 *text = text.replace(secret, shown);
             }
         }
+    }
+
+    /// Masks each string in a value, and returns whether any had a secret.
+    pub fn mask_json(&self, value: &mut Value) -> bool {
+        match value {
+            Value::String(text) => {
+                let has_secret = self.0.iter().any(|(secret, _)| text.contains(secret));
+                self.mask(text);
+                has_secret
+            }
+            Value::Array(items) => self.mask_each(items.iter_mut()),
+            Value::Object(map) => self.mask_each(map.values_mut()),
+            _ => false,
+        }
+    }
+
+    fn mask_each<'a>(&self, values: impl Iterator<Item = &'a mut Value>) -> bool {
+        let mut has_secret = false;
+        for value in values {
+            has_secret |= self.mask_json(value);
+        }
+        has_secret
+    }
+
+    /// Masks each string in any data. The data is lost if that breaks it, as when a secret is the name of a variant.
+    pub fn mask_data<T: Serialize + DeserializeOwned>(&self, data: T) -> Option<T> {
+        if self.is_empty() {
+            return Some(data);
+        }
+        let mut json = serde_json::to_value(&data).ok()?;
+        if self.mask_json(&mut json) { serde_json::from_value(json).ok() } else { Some(data) }
     }
 }
 

@@ -27,7 +27,13 @@ pub(super) struct Ended<'a> {
 impl Ended<'_> {
     /// The client operations, without their types.
     pub(super) fn history(&self) -> Vec<history::Line> {
-        self.finished.history.lines(|node| self.finished.name_of(node))
+        let mut lines = self.finished.history.lines(|node| self.finished.name_of(node));
+        let secrets = world::with(|world| world.kernel.secrets.clone());
+        for history::Line { key, argument, input, result, output, .. } in &mut lines {
+            key.iter_mut().chain([argument, result]).for_each(|value| _ = secrets.mask_json(value));
+            output.iter_mut().chain([input]).for_each(|text| secrets.mask(text));
+        }
+        lines
     }
 }
 

@@ -61,7 +61,8 @@ pub use seedbed_core::base::NodeSpec;
 pub(crate) use seedbed_core::base::{OPERATOR, of_role};
 pub(crate) use seedbed_core::world::RoleMain;
 pub use setup::{
-    fail_as_not_ready, note_hint, per_run_params, refuse, run_on, setup_time_left, skip_smoke_test, time_out_setup,
+    fail_as_not_ready, mask_secrets, note_hint, per_run_params, refuse, run_on, setup_time_left, skip_smoke_test,
+    time_out_setup,
 };
 pub use shared::PerGroup;
 pub(crate) use shared::{NamedSelector, Protections};

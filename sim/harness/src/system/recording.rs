@@ -4,6 +4,7 @@ use std::cell::RefCell;
 
 use check::jepsen::Options;
 use check::recording::Recording;
+use seedbed_core::world;
 
 thread_local! {
     // Each run has a thread of its own.
@@ -16,11 +17,12 @@ pub fn with_recording<T>(work: impl FnOnce(&mut Recording) -> T) -> T {
     RECORDING.with_borrow_mut(work)
 }
 
-/// A copy of the recording, if the run has one.
+/// A copy of the recording without secrets, if the run has one.
 pub(crate) fn for_export() -> Option<Recording> {
     RECORDING.with_borrow(|recording| {
         let has_operations = !recording.requests.is_empty() || !recording.printed.is_empty();
         let is_checkable = recording.options.model.is_some() && has_operations;
-        is_checkable.then(|| recording.clone())
+        let copy = is_checkable.then(|| recording.clone())?;
+        world::with(|world| world.kernel.secrets.mask_data(copy))
     })
 }

@@ -73,10 +73,11 @@ pub(crate) fn set_per_run_params(params: toml::Table) {
 /// [key](Diagnostic::key) is relative to `[system]`.
 ///
 /// If the run has already failed, the call has no effect, because the problem may be a consequence of that failure.
-pub fn refuse(problem: Diagnostic) {
+pub fn refuse(mut problem: Diagnostic) {
     if world::has_failed() || !world::with(|world| world.kernel.current.alive) {
         return;
     }
+    mask(&mut problem);
     let failure = Failure::new(FailureKind::Scenario, world::now(), problem.title.clone());
     REFUSAL.set(Some(problem));
     world::with(|world| world.fail(failure));
@@ -90,8 +91,9 @@ pub fn fail_as_not_ready(explanation: String) {
 
 /// Like [`fail_as_not_ready`], for a step of the setup that has not succeeded in time. If that happens with each of the
 /// first five seeds, `problem` is the scenario error.
-pub fn time_out_setup(problem: Diagnostic) {
+pub fn time_out_setup(mut problem: Diagnostic) {
     if !world::has_failed() {
+        mask(&mut problem);
         let help = problem.help.as_deref().unwrap_or_default().replace('\n', "\n  ");
         fail_as_not_ready(format!("the setup did not complete: {}\n  {help}", problem.title));
         TIMED_OUT.set(Some(problem));
@@ -100,7 +102,8 @@ pub fn time_out_setup(problem: Diagnostic) {
 
 /// Adds a remark on something that may explain a later failure to the report's [hints](crate::ProgramsReport::hints).
 /// It is also shown with the error of [`refuse`], and with that of a server that does not start.
-pub fn note_hint(hint: String) {
+pub fn note_hint(mut hint: String) {
+    mask_secrets(&mut hint);
     world::with(|world| world.host.hints.insert(hint));
 }
 
@@ -136,4 +139,15 @@ pub async fn run_on<T: 'static>(node: NodeId, work: impl Future<Output = T> + 's
     let (sender, receiver) = oneshot::channel();
     world::spawn_on(node, Box::pin(async move { _ = sender.send(work.await) }));
     receiver.await.ok()
+}
+
+/// Hides the run's secrets in an error, which may quote a command or its output.
+fn mask(problem: &mut Diagnostic) {
+    let Diagnostic { title, label, help, .. } = problem;
+    [title, label].into_iter().chain(help).for_each(mask_secrets);
+}
+
+/// Replaces each value that the run masks by `${NAME}`. Traces and failures need no such call.
+pub fn mask_secrets(text: &mut String) {
+    world::with(|world| world.kernel.secrets.mask(text));
 }

@@ -68,6 +68,8 @@ pub(crate) struct Spawn {
     pub allows_panics: bool,
     /// Whether a crash of its main process is treated as an ordinary exit status, and does not fail the node.
     pub allows_crashes: bool,
+    /// The names and the values of the variables that the run masks from the start of the program on.
+    pub secrets: Vec<(String, String)>,
     /// Whether its standard output has a reader.
     pub is_read: bool,
 }

@@ -57,16 +57,17 @@ impl Program {
         self.env(name, path)
     }
 
-    /// Like [`env`](Program::env), for a secret value that must not be saved. From then on, the run's trace and
-    /// failures show `${NAME}` instead of the value, unless the value is shorter than six bytes. Encoded or partial
-    /// occurrences are not recognized, and the raw bytes of messages are not masked.
-    ///
-    /// # Panics
-    ///
-    /// Panics if it is called outside a run.
+    /// Like [`env`](Program::env), for a value that must not be saved, and is therefore [masked](Program::mask).
     pub fn secret_env(self, name: &str, value: &str) -> Program {
-        world::with(|world| world.kernel.secrets.add(name, value));
-        self.env(name, value)
+        self.mask(name, value).env(name, value)
+    }
+
+    /// Hides a value that the program gets. From its start on, the run's trace and failures show `${NAME}` instead,
+    /// unless the value is shorter than six bytes. Encoded or partial occurrences are not recognized, and the raw bytes
+    /// of messages are not masked.
+    pub fn mask(mut self, name: &str, value: &str) -> Program {
+        self.0.secrets.push((name.to_owned(), value.to_owned()));
+        self
     }
 
     /// Makes a directory or file of the host readable at the absolute path `at`. Writes to it fail with `EROFS`. Files
@@ -340,6 +341,9 @@ impl Program {
             return Child { main: None };
         }
 
+        for (name, value) in std::mem::take(&mut self.0.secrets) {
+            world::with(|world| world.kernel.secrets.add(&name, &value));
+        }
         self.0.host = Executables::provided();
         let name = self.0.name.clone();
         let process = self.find_executables().and_then(|()| exec::spawn(self.0));

@@ -1,5 +1,5 @@
-//! The values of the environment variables that a scenario lists in `pass_env`. They may be secret, so they are never
-//! written to a file.
+//! The values of the environment variables that a scenario names, as in `pass_env`. They may be secret, so they are
+//! never written to a file.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -18,9 +18,9 @@ pub fn variables() -> BTreeMap<String, String> {
     own.chain(PROVIDED.lock().unwrap_or_else(PoisonError::into_inner).clone()).collect()
 }
 
-/// Sets environment variables for tests, without changing the environment of this process.
+/// Adds environment variables for tests, without changing the environment of this process.
 pub fn provide_variables(variables: BTreeMap<String, String>) {
-    *PROVIDED.lock().unwrap_or_else(PoisonError::into_inner) = variables;
+    PROVIDED.lock().unwrap_or_else(PoisonError::into_inner).extend(variables);
 }
 
 /// Returns one of the [`variables`].

@@ -77,7 +77,8 @@ impl Recording {
 
         let mut window = Window::new(last, has_suite);
         let codecs = if has_payloads { programs::codecs() } else { None };
-        let mut reassembler = Reassembler::new(codecs, Secrets::of(&plan));
+        let secrets = Secrets::of(&plan);
+        let mut reassembler = Reassembler::new(codecs, secrets.clone());
         let mut history = None;
         let mut report = batch.observe(task, seed, &capture, |item| match item {
             Item::Record(mut record) => {
@@ -89,6 +90,9 @@ impl Recording {
                     nodes.push(node.clone());
                 }
                 reassembler.read(&mut record);
+                if payloads && let Payload::Message(message) = &mut record.payload {
+                    secrets.mask_bytes(&mut message.payload);
+                }
                 if let Some(discarded) = window.push(record) {
                     reassembler.segments.forget(&discarded);
                 }

@@ -1,25 +1,29 @@
-//! Hides the values of the variables in `pass_env` in decoded messages. The simulator masks the texts of a trace, but
-//! not the raw bytes from which these messages come.
+//! Hides the values that a scenario takes from the environment in the bytes of messages, and in what is decoded from
+//! them. The simulator masks only the texts of a trace.
 
 use std::cmp::Reverse;
+use std::fs;
 
 use seedbed::scenario::Plan;
-use toolchains::test::variables;
+use toolchains::environment::References;
+
+use crate::catalog::inputs::real_path;
 
 /// As in the trace, shorter values are not secrets.
 const SHORTEST: usize = 6;
 
 /// Each text to hide with the name of its variable. Longer texts come first, since they may contain shorter ones.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Secrets(Vec<(String, String)>);
 
 impl Secrets {
     pub(super) fn of(plan: &Plan) -> Secrets {
         let mut secrets = Secrets::default();
-        let params = plan.system_params();
-        let names = params.get("pass_env").and_then(|names| names.as_array());
-        for name in names.into_iter().flatten().filter_map(|name| name.as_str()) {
-            secrets.add(name, &variables::get(name).unwrap_or_default());
+        // A native system may have such keys for another purpose. And if a value is missing, no run is made.
+        let references: References = plan.system_params().try_into().unwrap_or_default();
+        let resolved = references.resolve(&|path| fs::read(real_path(path))).unwrap_or_default();
+        for (name, value) in &resolved.secrets {
+            secrets.add(name, value);
         }
         secrets
     }
@@ -31,6 +35,15 @@ impl Secrets {
         let forms = value.lines().chain([&quoted[1..quoted.len() - 1], &reduced]);
         self.0.extend(forms.filter(|form| form.len() >= SHORTEST).map(|form| (form.to_owned(), name.to_owned())));
         self.0.sort_by_key(|(text, _)| Reverse(text.len()));
+    }
+
+    /// Overwrites each secret with asterisks, so that the lengths in a protocol stay right.
+    pub(super) fn mask_bytes(&self, bytes: &mut [u8]) {
+        for (secret, _) in &self.0 {
+            for start in Vec::from_iter(memchr::memmem::find_iter(bytes, secret)) {
+                bytes[start..start + secret.len()].fill(b'*');
+            }
+        }
     }
 
     /// Replaces each secret by `${NAME}`, even if an ellipsis has cut it short.

@@ -7,11 +7,14 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use seedbed::NodeId;
 use seedbed::scenario::{Diagnostic, suggest};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Value;
 
 /// The role on which workloads run.
 pub(crate) const CLIENT: &str = "client";
+
+/// The owner of the placeholders whose values come from the environment.
+pub(crate) const VARIABLES: &str = "variables";
 
 /// The placeholders that each node has.
 const NODE_WORDS: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
@@ -54,7 +57,8 @@ pub(crate) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
         // Loading the scenario has turned `include = PATH` into `include = [PATH, TEXT]`.
         if let Some(text) = value.get("include").and_then(|include| include.get(1)?.as_str()) {
             // An included file has no placeholders, so its braces are escaped.
-            settings.insert(name, Template::new(&text.replace('{', "{{")));
+            let template = Template::new(&text.replace('{', "{{"));
+            settings.insert(name, Template { include: Some(value.clone()), ..template });
             continue;
         }
         let entries = match value {
@@ -76,17 +80,20 @@ pub(crate) struct Scope<'a> {
     pub this: &'a Node,
     pub values: &'a Values,
     pub settings: &'a Settings,
+    /// The values of `{variables.NAME}`.
+    pub variables: &'a Values,
 }
 
 /// A string that may contain placeholders such as `{name}`, `{server-0.ip}`, `{peers:7000}` and
 /// `{nodes:{name}=http://{ip}}`. Write `{{` for a literal brace. A number or a boolean is converted to text, so the
 /// value can be drawn.
-#[derive(Clone, Serialize, JsonSchema)]
-#[serde(into = "String")]
+#[derive(Clone, JsonSchema)]
 #[schemars(with = "String", extend("type" = ["string", "number", "boolean"]))]
 pub(crate) struct Template {
     text: String,
     parts: Vec<Part>,
+    /// For a setting that is the text of a file, its table. A frozen run keeps that, and so still names the file.
+    include: Option<Value>,
 }
 
 #[derive(Clone)]
@@ -112,9 +119,12 @@ impl<'de> Deserialize<'de> for Template {
     }
 }
 
-impl From<Template> for String {
-    fn from(template: Template) -> String {
-        template.text
+impl Serialize for Template {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.include {
+            Some(table) => table.serialize(serializer),
+            None => self.text.serialize(serializer),
+        }
     }
 }
 
@@ -133,7 +143,7 @@ impl Template {
             rest = after;
         }
         parts.push(Part::Text(rest.to_owned()));
-        Template { text: text.to_owned(), parts }
+        Template { text: text.to_owned(), parts, include: None }
     }
 
     fn from_toml(value: Value) -> Result<Template, Diagnostic> {
@@ -231,11 +241,18 @@ impl Placeholder {
     }
 
     /// Returns the text that replaces the placeholder. It is looked up among the values of the scope, then among the
-    /// settings, and then among the properties of the nodes.
+    /// variables and the settings, and then among the properties of the nodes.
     fn value(&self, scope: Scope<'_>) -> Result<String, Diagnostic> {
         if self.owner.is_none()
             && let Some(value) = scope.values.get(&self.word)
         {
+            return Ok(self.with_port(value));
+        }
+        if self.owner.as_deref() == Some(VARIABLES) && !scope.variables.is_empty() {
+            let Some(value) = scope.variables.get(&self.word) else {
+                let help = suggest(&self.word, VARIABLES, scope.variables.keys().map(String::as_str));
+                return Err(Diagnostic::error(format!("unknown placeholder `{VARIABLES}.{}`", self.word)).help(help));
+            };
             return Ok(self.with_port(value));
         }
         if let Some(setting) = self.find_setting(scope.settings)? {
@@ -367,7 +384,8 @@ mod tests {
         };
         let nodes: Vec<_> = (0..).zip(roles).map(node).collect();
         let values = &[("key".into(), "k".into())].into();
-        let scope = Scope { nodes: &nodes, this: &nodes[1], values, settings: &Settings::new() };
+        let scope =
+            Scope { nodes: &nodes, this: &nodes[1], values, settings: &Settings::new(), variables: &Values::new() };
         Template::new(text).try_fill(scope, str::to_owned).map_err(|error| error.title)
     }
 

@@ -7,6 +7,7 @@
 //! | `request`, `connect` | a step or a request with the patterns for its reply; how the client reaches the servers |
 //! | `operations`, `history` | the requests for each operation of a model; how the history is checked |
 //! | `per_run` | the choices of the clients that follow the setup |
+//! | `outside` | the values that come from the environment and from files of variables |
 //! | `files` | the initial files of a node |
 //! | `dependencies` | the order in which servers start |
 //! | `suite` | the table `tests` of a client that is a test suite |
@@ -20,6 +21,7 @@ pub(crate) mod files;
 pub(crate) mod folds;
 pub(crate) mod history;
 pub(crate) mod operations;
+mod outside;
 pub(crate) mod params;
 mod per_run;
 mod program;

@@ -10,6 +10,7 @@ use seedbed::scenario::Diagnostic;
 use seedbed::system::{Release, note_release, refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
 use serde::{Deserialize, Serialize};
+use toolchains::environment::Resolved;
 
 use super::connect::Connect;
 use super::events::{self, Event, Pattern};
@@ -38,6 +39,13 @@ pub(crate) struct Params {
     #[serde(default, deserialize_with = "template::read_settings", skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, template::Setting>")]
     pub(crate) settings: Settings,
+    /// Placeholders whose values come from the environment at each run, and are masked in all output. With
+    /// `token = "${TOKEN}"` or `token = "${TOKEN:-default}"`, a text can use `{variables.token}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) variables: BTreeMap<String, String>,
+    /// A file such as `.env`, with the variables that the environment lacks. The path is relative to the working
+    /// directory, and the file may be missing.
+    pub(crate) variables_file: Option<String>,
     /// The keys that each run draws for itself, even if it shares its setup with others: `settings.NAME`,
     /// `roles.client.env.NAME` and `roles.client.value_bytes`. They are absent during the setup. A client program then
     /// receives its further variables with a request.
@@ -93,6 +101,9 @@ pub(crate) struct Params {
     /// Whether the smoke test has found that the servers close a connection after one operation.
     #[serde(skip)]
     pub(crate) has_single_use_connections: Cell<bool>,
+    /// The cached result of [`Params::outside`].
+    #[serde(skip)]
+    pub(super) outside: OnceCell<Result<Resolved, Diagnostic>>,
     /// The cached result of [`Params::nodes`].
     #[serde(skip)]
     nodes: OnceCell<Vec<Node>>,
@@ -155,7 +166,7 @@ impl Params {
 
     /// The scope in which templates are filled in on the node `this`. `values` are additional placeholders.
     pub(crate) fn scope<'a>(&'a self, this: &'a Node, values: &'a Values) -> Scope<'a> {
-        Scope { nodes: self.nodes(), this, values, settings: &self.settings }
+        Scope { nodes: self.nodes(), this, values, settings: &self.settings, variables: self.variable_values() }
     }
 
     /// The operations of the built-in client in this run. A client program may have more, if its model is drawn.

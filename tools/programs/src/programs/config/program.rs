@@ -71,6 +71,7 @@ impl Params {
         for name in &role.aliases {
             program = program.alias(name);
         }
+        program = self.add_outside(program, &node.role);
         let of_setup = (node.role == CLIENT && !self.per_run.is_empty()).then(|| self.of_setup());
         for (name, value) in &of_setup.as_ref().unwrap_or(self).roles[&node.role].env {
             program = program.env(name, value.fill(scope));

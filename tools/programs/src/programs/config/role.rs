@@ -8,6 +8,7 @@ use seedbed::Time;
 use seedbed::scenario::Diagnostic;
 use seedbed_linux::program::{BuildOptions, Executable};
 use serde::{Deserialize, Serialize};
+use toolchains::environment::EnvFile;
 
 use super::connect::Connect;
 use super::dependencies::Condition;
@@ -69,6 +70,10 @@ pub(crate) struct Role {
     /// The program's environment variables. None are inherited from the host.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, Template>,
+    /// Files with further variables, in the syntax of Docker Compose. They are read at each run, and their values are
+    /// masked in all output. A later file overrides an earlier one, and `env` overrides all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub env_file: Vec<EnvFile>,
     /// The files and directories with which a node begins, by absolute path. A string is the text of a read-only file,
     /// and `{}` is an empty directory on a server's disk.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -20,6 +20,7 @@ impl Params {
         self.check_roles()?;
         self.start_order()?;
         self.check_version()?;
+        self.check_outside()?;
         self.check_settings()?;
         self.check_releases()?;
         self.check_history()?;

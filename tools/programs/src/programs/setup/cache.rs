@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use seedbed::host::Executables;
 use seedbed::scenario::Diagnostic;
+use seedbed::system::mask_secrets;
 use seedbed::{Date, Simulation, Time, time};
 use seedbed_linux::program::{InitialDisk, Program};
 
@@ -147,7 +148,11 @@ impl Recipe {
             if let Some(note) = ended.killed_daemon() {
                 notes += &format!("\n{note}");
             }
-            ended.judge().map_err(|problem| MakeError { step: Some(index), why: format!("{problem}{notes}") })?;
+            if let Err(problem) = ended.judge() {
+                let mut why = format!("{problem}{notes}");
+                mask_secrets(&mut why);
+                return Err(MakeError { step: Some(index), why });
+            }
         }
         InitialDisk::capture().await.map_err(MakeError::outside_steps)
     }
