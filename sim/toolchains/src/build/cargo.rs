@@ -30,6 +30,9 @@ const BACKTRACE_FLAGS: &str = "-Cforce-frame-pointers=yes -Cstrip=none";
 /// procedural macros. The wrapper relies on that to leave those two uninstrumented.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 
+/// The variable for Cargo's `build.build-dir`.
+pub(super) const BUILD_DIRECTORY: &str = "CARGO_BUILD_BUILD_DIR";
+
 /// The options of Cargo for the build of a binary.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuildOptions {
@@ -104,17 +107,33 @@ impl Workspace {
         Ok(Workspace { directory: directory.to_owned(), metadata, target })
     }
 
-    /// A command of Cargo that builds with counted atomics.
-    pub(super) fn cargo(&self, command: &str) -> Command {
-        self.cargo_into(command, &self.target)
+    /// A command of Cargo that builds with counted atomics, with the user's flags.
+    pub(super) fn cargo(&self, command: &str, flags: &[String]) -> Command {
+        self.cargo_into(command, flags, &self.target)
     }
 
     /// As [`Workspace::cargo`], with another target directory.
-    fn cargo_into(&self, command: &str, target: &Path) -> Command {
+    fn cargo_into(&self, command: &str, flags: &[String], target: &Path) -> Command {
         let mut cargo = tool("cargo", &self.directory);
-        cargo.args([command, "--target", TARGET, "--target-dir"]).arg(target);
+        cargo.args([command, "--target", TARGET, "--target-dir"]).arg(target).args(flags);
         cargo.env("RUSTC_WRAPPER", self.target.join("wrapper"));
+
+        // `--target-dir` does not move a separate build directory, in which Cargo would take our builds for the user's.
+        // Braces are placeholders in this setting, so the path avoids those in the name of the workspace.
+        let directory = match target.strip_prefix(&self.metadata.workspace_root) {
+            Ok(within) => Path::new("{workspace-root}").join(within),
+            Err(_) => target.to_owned(),
+        };
+        cargo.env(BUILD_DIRECTORY, &directory);
+        override_flags(&mut cargo, flags, "build.build-dir", &directory.to_string_lossy());
         cargo
+    }
+}
+
+/// Repeats a setting of the environment after the user's flags, if they have a `--config`, which would override it.
+pub(super) fn override_flags(cargo: &mut Command, flags: &[String], key: &str, value: &str) {
+    if flags.iter().any(|flag| flag.starts_with("--config")) {
+        cargo.arg(format!("--config={key}={}", toml::Value::from(value)));
     }
 }
 
@@ -172,8 +191,7 @@ pub fn build_binary(
         target.push(variant);
     }
 
-    let mut cargo = workspace.cargo_into("build", &target);
-    cargo.args(options.flags());
+    let mut cargo = workspace.cargo_into("build", &options.flags(), &target);
     cargo.args(["--package", package, "--bin", bin]);
     if io::stderr().is_terminal() {
         cargo.stderr(Stdio::inherit());

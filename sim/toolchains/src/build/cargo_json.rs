@@ -14,6 +14,15 @@ pub(super) struct Metadata {
     pub packages: Vec<Package>,
     pub workspace_root: PathBuf,
     pub target_directory: PathBuf,
+    /// Where the intermediate files go, such as test executables. Cargo reports it since 1.91.
+    build_directory: Option<PathBuf>,
+}
+
+impl Metadata {
+    /// The directory with the intermediate files of the user's own builds.
+    pub(super) fn build_directory(&self) -> PathBuf {
+        self.build_directory.as_ref().unwrap_or(&self.target_directory).clone()
+    }
 }
 
 #[derive(Clone, Deserialize)]

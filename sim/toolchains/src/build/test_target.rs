@@ -10,20 +10,22 @@ use std::process::{Command, Stdio};
 use std::{env, fs, io};
 
 use super::ExecutableError;
-use super::cargo::{Workspace, metadata, tool};
+use super::cargo::{BUILD_DIRECTORY, Workspace, metadata, override_flags, tool};
 use super::cargo_json::{Artifact, Metadata, Target};
 use super::tool::output;
 
-/// The variables that make Cargo start a shell script in place of each test executable. The script prints two NULs, and
-/// then the executable's path and its environment, separated by single NULs.
-///
-/// The runner is set by a variable, because only that overrides any runner of the user's. Cargo splits its value at
-/// spaces, so the script itself is in a second variable. The script begins with a space, which separates it from
-/// `eval` once the shell has expanded the variable. Cargo appends the executable, which thus becomes `$0`.
-const RUNNER: [(&str, &str); 2] = [
-    ("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER", "sh -c eval$DST_RUNNER"),
-    ("DST_RUNNER", r#" printf '\0\0%s\0' "$0"; cat /proc/$$/environ"#),
-];
+/// The command that Cargo starts in place of each test executable. Cargo splits it at spaces, so the shell script
+/// itself is in a variable. Cargo appends the executable, which thus becomes `$0`.
+const RUNNER: &str = "sh -c eval$DST_RUNNER";
+
+/// The name and the value of that variable. The script prints two NULs, and then the executable's path and its
+/// environment, separated by single NULs. It begins with a space, which separates it from `eval` once the shell has
+/// expanded the variable.
+const SCRIPT: (&str, &str) = ("DST_RUNNER", r#" printf '\0\0%s\0' "$0"; cat /proc/$$/environ"#);
+
+/// The targets whose executables this host could run, and which `build.target` may select for a plain build.
+const RUNNABLE_TARGETS: [&str; 4] =
+    ["x86_64-unknown-linux-gnu", "x86_64-unknown-linux-musl", "i686-unknown-linux-gnu", "i686-unknown-linux-musl"];
 
 /// The tests of one target of a Cargo package.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +43,8 @@ pub struct TestTarget {
     pub workspace: PathBuf,
     /// The target directory of the workspace.
     pub target_directory: PathBuf,
+    /// The directory with the executable and the output of build scripts. It may be the target directory.
+    pub build_directory: PathBuf,
 }
 
 impl TestTarget {
@@ -90,6 +94,7 @@ impl TestTarget {
             env,
             workspace: metadata.workspace_root.clone(),
             target_directory: metadata.target_directory.clone(),
+            build_directory: metadata.build_directory(),
         })
     }
 
@@ -112,6 +117,7 @@ impl TestTarget {
             env,
             workspace: workspace.to_owned(),
             target_directory: target_directory.to_owned(),
+            build_directory: target_directory.to_owned(),
         })
     }
 
@@ -136,6 +142,12 @@ impl TestTarget {
             env,
             workspace: metadata.workspace_root.clone(),
             target_directory: metadata.target_directory.clone(),
+            // An instrumented build lies within the target directory.
+            build_directory: if Path::new(path).starts_with(&metadata.target_directory) {
+                metadata.target_directory.clone()
+            } else {
+                metadata.build_directory()
+            },
         })
     }
 }
@@ -147,14 +159,19 @@ fn build_targets(directory: &Path, flags: &[String], atomics: Option<&[u8]>) -> 
         None => metadata(directory, flags)?,
     };
 
-    let mut build = cargo_test(directory, instrumented.as_ref());
-    build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]).stderr(Stdio::inherit());
+    let mut build = cargo_test(directory, instrumented.as_ref(), flags);
+    build.args(["--no-run", "--message-format=json-render-diagnostics"]).stderr(Stdio::inherit());
     let messages = output(&mut build, "")?;
     let artifacts: Vec<Artifact> = messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
 
     // The second command builds nothing. It shows which executables Cargo would start, and with which variables.
-    let mut dry_run = cargo_test(directory, instrumented.as_ref());
-    dry_run.args(flags).envs(RUNNER);
+    let mut dry_run = cargo_test(directory, instrumented.as_ref(), flags);
+    dry_run.envs([SCRIPT]);
+    for target in RUNNABLE_TARGETS {
+        // Unlike `--config`, a variable also overrides a runner that the user's files give as an array.
+        dry_run.env(format!("CARGO_TARGET_{}_RUNNER", target.to_uppercase().replace('-', "_")), RUNNER);
+        override_flags(&mut dry_run, flags, &format!("target.{target}.runner"), RUNNER);
+    }
     let records = output(&mut dry_run, "")?;
 
     let mut targets = Vec::new();
@@ -168,12 +185,12 @@ fn build_targets(directory: &Path, flags: &[String], atomics: Option<&[u8]>) -> 
 }
 
 /// The command `cargo test`, which builds with counted atomics if an instrumented workspace is given.
-fn cargo_test(directory: &Path, instrumented: Option<&Workspace>) -> Command {
+fn cargo_test(directory: &Path, instrumented: Option<&Workspace>, flags: &[String]) -> Command {
     if let Some(workspace) = instrumented {
-        return workspace.cargo("test");
+        return workspace.cargo("test", flags);
     }
     let mut cargo = tool("cargo", directory);
-    cargo.arg("test");
+    cargo.arg("test").args(flags);
     cargo
 }
 
@@ -203,7 +220,7 @@ fn inherited_cargo_variables() -> BTreeMap<String, String> {
 
 /// Whether Cargo has set a variable of a test. The others are inherited from this process, and may be secret.
 fn is_set_by_cargo(name: &str, value: &str) -> bool {
-    let is_set_by_us = name == "RUSTC_WRAPPER" || RUNNER.iter().any(|(own, _)| *own == name);
+    let is_set_by_us = ["RUSTC_WRAPPER", BUILD_DIRECTORY, SCRIPT.0].contains(&name) || value == RUNNER;
     if is_set_by_us {
         return false;
     }
