@@ -53,8 +53,8 @@ on:
         default: ""
       program-bundles:
         description: >-
-          Whether to upload bundles for the bugs of programs and tests. Such a bundle has the executables and each file
-          that the run has read, including any secrets, and all who can read the repository can download it
+          Whether to upload bundles for the bugs of programs and tests. Such a bundle has the executables, their output
+          and the files that they read, except for private ones, and all who can read the repository can download it
         type: boolean
         default: false
 
@@ -239,9 +239,14 @@ jobs:
             # The merge job does not build the tests, so it cannot write their bundles.
             if [[ $PROGRAM_BUNDLES == true ]]; then options+=(--bundles "target/sweep/bugs/shard-${SHARD%/*}"); fi
           fi
-          # Exit codes 1 and 4 are verdicts, which the merge job reports. A shard fails only if it cannot do its work.
+          # At the time limit, the runner signals only this shell, and dst must still save its results.
+          trap 'kill -TERM $! || true' INT TERM
           # shellcheck disable=SC2086
-          "$RUNNER_TEMP/dst" "$COMMAND" "${options[@]}" $FLAGS || case $? in 1 | 4) ;; *) exit 1 ;; esac
+          "$RUNNER_TEMP/dst" "$COMMAND" "${options[@]}" $FLAGS &
+          # A signal also ends the wait, which is then repeated.
+          while wait $!; status=$?; kill -0 $! 2>/dev/null; do :; done
+          # Exit codes 1 and 4 are verdicts, which the merge job reports. A shard fails only if it cannot do its work.
+          case $status in 0 | 1 | 4) ;; *) exit 1 ;; esac
       # Artifacts are unpacked in parallel, which would mix the files of two attempts, so each has its own archive.
       - name: Pack the results, even if the shard was interrupted
         if: always()

@@ -8,12 +8,32 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
+use signal_hook::iterator::Signals;
+use signal_hook::low_level::emulate_default_handler;
 
 /// How long a run that is under way may take to end after an interruption.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// How much later than its workers a sweep may get a signal that is meant for all.
 const SIGNAL_DELAY: Duration = Duration::from_millis(200);
+
+/// The time within which two signals are one Ctrl-C. A wrapper such as timeout(1) or npm forwards the signal that its
+/// whole process group has got.
+const ECHO: Duration = Duration::from_millis(250);
+
+/// Recognizes the second Ctrl-C, with which the user gives up the results. No other signal means that, since a
+/// supervisor or a CI runner may send several, in any order.
+#[derive(Default)]
+pub(super) struct CtrlC {
+    first: Option<Instant>,
+}
+
+impl CtrlC {
+    /// Notes a SIGINT, and returns whether it comes from a further Ctrl-C.
+    pub(super) fn is_repeated(&mut self) -> bool {
+        self.first.get_or_insert_with(Instant::now).elapsed() > ECHO
+    }
+}
 
 /// A request to stop, which is shared among threads.
 #[derive(Default)]
@@ -27,8 +47,8 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    /// Installs signal handlers. The first SIGINT, SIGTERM or SIGHUP interrupts the work, and a SIGINT after that kills
-    /// the process. If SIGHUP is ignored, as under nohup(1), it stays ignored.
+    /// Installs signal handlers. SIGINT, SIGTERM or SIGHUP interrupts the work, and a second [`CtrlC`] kills the
+    /// process. If SIGHUP is ignored, as under nohup(1), it stays ignored.
     ///
     /// # Errors
     ///
@@ -39,14 +59,17 @@ impl Stop {
             if signal == SIGHUP && is_ignored(signal) {
                 continue;
             }
-            // The order matters: the first signal sets the flag that makes the second signal fatal.
-            // SIGTERM is never fatal, because timeout(1) sends it twice: to its child, and to the process group.
-            if signal == SIGINT {
-                flag::register_conditional_default(signal, stop.interrupted.clone())
-                    .context("cannot install signal handlers")?;
-            }
             flag::register(signal, stop.interrupted.clone()).context("cannot install signal handlers")?;
         }
+
+        let mut signals = Signals::new([SIGINT]).context("cannot install signal handlers")?;
+        let watch = move || {
+            let mut ctrl_c = CtrlC::default();
+            if signals.forever().any(|_| ctrl_c.is_repeated()) {
+                _ = emulate_default_handler(SIGINT);
+            }
+        };
+        std::thread::Builder::new().spawn(watch).context("cannot start a thread")?;
         Ok(stop)
     }
 

@@ -1,22 +1,21 @@
 //! Makes sure that no process which `dst test` has started outlives it.
 //!
-//! Cargo, build scripts and tests on the host may start daemons, which leave their process group and their
-//! session. And `dst` may be killed, and then cannot clean up. So a command runs below a *supervisor*: another copy of
-//! this program, which adopts all orphans of the command. When the command ends, or the supervisor's parent does, the
-//! supervisor kills every process that is left.
+//! Cargo and build scripts may start daemons, which leave their process group and their session. And `dst` may be
+//! killed, and then cannot clean up. So the command runs below a *supervisor*: another copy of this program, which
+//! adopts all orphans of the command. When the command ends, or the supervisor's parent does, the supervisor kills
+//! every process that is left.
 //!
 //! ```text
 //! dst test ── supervisor ── dst test ─┬─ cargo
-//!                                     ├─ workers
-//!                                     └─ supervisor ── a test on the host
+//!                                     └─ workers
 //! ```
+//!
+//! A signal may reach any of the three, or all at once. Each passes it down as SIGTERM, which only asks for the results.
 
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::Path;
 use std::process::{self, Child, Command, ExitStatus};
-use std::time::{Duration, Instant};
-use std::{env, fs, io};
+use std::{env, fs};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::{Signal, kill};
@@ -25,7 +24,8 @@ use nix::unistd::{Pid, getpid, getppid, setpgid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use super::{build, stop};
+use super::build;
+use super::stop::{self, CtrlC};
 
 /// The hidden command of a supervisor. Its arguments are the id of its parent, a program, and the program's arguments.
 const COMMAND: &str = "supervise";
@@ -33,8 +33,8 @@ const COMMAND: &str = "supervise";
 /// Marks the copy of `dst test` that does the work. Its value is the name by which the user has started the program.
 const SUPERVISED: &str = "DST_SUPERVISED";
 
-/// The signal after which a supervisor sends SIGTERM to its command, and goes on waiting for it.
-const ASK_TO_FINISH: Signal = Signal::SIGUSR1;
+/// The signal after which a supervisor kills its command.
+const GIVE_UP: Signal = Signal::SIGUSR1;
 
 /// Checks whether this process is a supervisor, or the outermost process of `dst test`. If so, it runs the supervised
 /// command and exits with that command's exit code. In any other process the function just returns.
@@ -54,44 +54,15 @@ pub(crate) fn intercept() -> Result<()> {
             supervise(Pid::from_raw(parent), command.args(args))?
         }
         [name, command, ..] if command == "test" && env::var_os(SUPERVISED).is_none() => {
-            let mut supervisor = below_supervisor(&build::running()?)?;
-            supervisor.args(&args[1..]).env(SUPERVISED, name);
+            let program = build::running()?;
+            let mut supervisor = Command::new(&program);
+            supervisor.arg(COMMAND).arg(getpid().to_string()).arg(program).args(&args[1..]).env(SUPERVISED, name);
             wait_for_supervisor(&mut supervisor)?
         }
         _ => return Ok(()),
     };
     // Death by a signal is reported as a shell reports it.
     process::exit(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1))
-}
-
-/// Creates a command that runs `program` below a supervisor, so that it leaves no process behind. For callers of
-/// [`crate::run_from`], whose program is not `dst` and so cannot be a supervisor, it is a plain command.
-///
-/// # Errors
-///
-/// If the file of this program cannot be found.
-pub(crate) fn command(program: &Path) -> io::Result<Command> {
-    if env::var_os(SUPERVISED).is_some() { below_supervisor(program) } else { Ok(Command::new(program)) }
-}
-
-/// Ends a child that was started with [`command`], together with its descendants, and waits for it.
-///
-/// # Errors
-///
-/// If the process cannot be signalled.
-pub(crate) fn end(child: &mut Child) -> io::Result<()> {
-    if child.try_wait()?.is_none() {
-        // SIGKILL would give a supervisor no chance to kill the processes below it.
-        let signal = if env::var_os(SUPERVISED).is_some() { Signal::SIGTERM } else { Signal::SIGKILL };
-        kill(id_of(child), signal)?;
-    }
-    child.wait().map(drop)
-}
-
-fn below_supervisor(program: &Path) -> io::Result<Command> {
-    let mut command = Command::new(build::running()?);
-    command.arg(COMMAND).arg(getpid().to_string()).arg(program).env_remove(SUPERVISED);
-    Ok(command)
 }
 
 fn id_of(child: &Child) -> Pid {
@@ -102,8 +73,7 @@ fn id_of(child: &Child) -> Pid {
 /// stays ignored.
 fn signals() -> Result<Signals> {
     let from_terminal = [SIGINT, SIGHUP, SIGQUIT].into_iter().filter(|signal| !stop::is_ignored(*signal));
-    Signals::new(from_terminal.chain([SIGTERM, SIGCHLD, ASK_TO_FINISH as i32]))
-        .context("cannot install signal handlers")
+    Signals::new(from_terminal.chain([SIGTERM, SIGCHLD, GIVE_UP as i32])).context("cannot install signal handlers")
 }
 
 /// How the wait for a child has ended.
@@ -112,14 +82,14 @@ enum Waited {
     Interrupted(i32),
 }
 
-fn wait(child: &mut Child, signals: &mut Signals) -> Result<Waited> {
+/// Waits for a child, and asks it for its results at each signal. The wait ends early if `is_final` accepts a signal.
+fn wait(child: &mut Child, signals: &mut Signals, mut is_final: impl FnMut(i32) -> bool) -> Result<Waited> {
     loop {
-        for signal in signals.wait() {
-            match signal {
-                SIGCHLD => {}
-                _ if signal == ASK_TO_FINISH as i32 => kill(id_of(child), Signal::SIGTERM)?,
-                _ => return Ok(Waited::Interrupted(signal)),
+        for signal in signals.wait().filter(|signal| *signal != SIGCHLD) {
+            if is_final(signal) {
+                return Ok(Waited::Interrupted(signal));
             }
+            kill(id_of(child), Signal::SIGTERM)?;
         }
         if let Some(status) = child.try_wait()? {
             return Ok(Waited::Ended(status));
@@ -127,32 +97,24 @@ fn wait(child: &mut Child, signals: &mut Signals) -> Result<Waited> {
     }
 }
 
-/// Starts the supervisor and waits for it. The first signal asks the command to report its results. After a further
-/// one, this process lets the supervisor clean up, and then dies of that signal as usual.
+/// Starts the supervisor and waits for it. After SIGQUIT or a second Ctrl-C, this process lets the supervisor clean up,
+/// and then dies of that signal as usual.
 fn wait_for_supervisor(supervisor: &mut Command) -> Result<ExitStatus> {
     let mut signals = signals()?;
     let mut child = supervisor.spawn().context("cannot start a copy of this program")?;
-    let mut first_signal: Option<Instant> = None;
-    loop {
-        match (wait(&mut child, &mut signals)?, first_signal) {
-            (Waited::Ended(status), _) => return Ok(status),
-            (Waited::Interrupted(SIGINT | SIGTERM | SIGHUP), None) => {
-                first_signal = Some(Instant::now());
-                kill(id_of(&child), ASK_TO_FINISH)?;
-            }
-            // timeout(1) sends it twice: to its child, and to the process group.
-            (Waited::Interrupted(SIGTERM), Some(first)) if first.elapsed() < Duration::from_secs(1) => {}
-            (Waited::Interrupted(signal), _) => {
-                kill(id_of(&child), Signal::SIGTERM)?;
-                let status = child.wait()?;
-                signal_hook::low_level::emulate_default_handler(signal)?;
-                return Ok(status);
-            }
+    let mut ctrl_c = CtrlC::default();
+    match wait(&mut child, &mut signals, |signal| signal == SIGQUIT || (signal == SIGINT && ctrl_c.is_repeated()))? {
+        Waited::Ended(status) => Ok(status),
+        Waited::Interrupted(signal) => {
+            kill(id_of(&child), GIVE_UP)?;
+            let status = child.wait()?;
+            signal_hook::low_level::emulate_default_handler(signal)?;
+            Ok(status)
         }
     }
 }
 
-/// The body of a supervisor: runs the command until it ends or a signal arrives, and then kills all descendants.
+/// The body of a supervisor: runs the command until it ends or [`GIVE_UP`] arrives, and then kills all descendants.
 fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
     let mut signals = signals()?;
     // Only Linux runs programs, so no other host gets here.
@@ -160,14 +122,15 @@ fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
     {
         use nix::sys::prctl;
         prctl::set_child_subreaper(true).context("the host denies prctl(PR_SET_CHILD_SUBREAPER)")?;
-        prctl::set_pdeathsig(Signal::SIGTERM).context("the host denies prctl(PR_SET_PDEATHSIG)")?;
+        prctl::set_pdeathsig(GIVE_UP).context("the host denies prctl(PR_SET_PDEATHSIG)")?;
     }
     // The parent-death signal is not sent if the parent had already exited when it was set; see prctl(2).
     anyhow::ensure!(getppid() == parent, "the process that requested this command has exited");
     let mut child = command.spawn().with_context(|| format!("cannot start `{}`", command.get_program().display()))?;
     // The command stays in the process group that has the terminal. The supervisor must survive a kill of that group.
-    let waited =
-        setpgid(getpid(), getpid()).context("the host denies setpgid").and_then(|()| wait(&mut child, &mut signals));
+    let waited = setpgid(getpid(), getpid())
+        .context("the host denies setpgid")
+        .and_then(|()| wait(&mut child, &mut signals, |signal| signal == GIVE_UP as i32));
     let _ = child.kill();
     kill_descendants();
     Ok(match waited? {

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::env;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use e2e::run;
 use tempfile::TempDir;
@@ -54,8 +57,8 @@ const COMMANDS: [(&str, &str); 4] = [
 pub(super) enum Fault {
     /// Its machine is lost, and uploads nothing.
     Lost,
-    /// Its step with a time limit reaches that limit, just before the shard would have ended.
-    TimedOut,
+    /// Its step with a time limit reaches that limit, as soon as its results have a file with this extension.
+    TimedOut(&'static str),
 }
 
 /// A repository on GitHub.
@@ -178,7 +181,7 @@ impl GitHub {
             }
             self.log += &format!("== {name}: {} {}\n", step.name, step.uses);
             if step.run.is_some() {
-                is_ok &= self.shell(workflow, step, &mut context, machine, &directory);
+                is_ok &= self.shell(workflow, step, &mut context, machine, &directory, fault);
             } else {
                 let inputs = step.with.iter().map(|(name, value)| (name.as_str(), context.expand(value))).collect();
                 let result = self.storage.act(&step.uses, inputs, self.repository.path(), &workspace);
@@ -186,12 +189,6 @@ impl GitHub {
                     context.set(format!("steps.{}.outputs.{name}", step.id), value);
                 }
                 is_ok &= result.map_err(|error| self.log += &format!("{error}\n")).is_ok();
-            }
-            if fault == Some(Fault::TimedOut) && step.timeout_minutes.is_some() {
-                crate::files(&directory.join("target"), "done")
-                    .iter()
-                    .for_each(|it| fs::rename(it, it.with_extension("part")).unwrap());
-                is_ok = false;
             }
         }
         for (output, value) in job.outputs.iter().filter(|_| is_ok) {
@@ -208,6 +205,7 @@ impl GitHub {
         context: &mut Context,
         machine: &Path,
         directory: &Path,
+        fault: Option<Fault>,
     ) -> bool {
         let script = step.run.as_deref().unwrap();
         assert!(!script.contains("${{"), "an expression in a script would be run as code: {script}");
@@ -226,6 +224,14 @@ impl GitHub {
             .env("GITHUB_OUTPUT", &outputs)
             .env("GITHUB_STEP_SUMMARY", &summary)
             .envs(workflow.env.iter().chain(&step.env).map(|(name, value)| (name, context.expand(value))));
+        if let Some(Fault::TimedOut(extension)) = fault
+            && step.timeout_minutes.is_some()
+        {
+            let results = directory.join("target/sweep/results");
+            let is_due = || results.exists() && !crate::files(&results, extension).is_empty();
+            self.log += &time_out(&mut bash, &machine.join("log"), is_due);
+            return false;
+        }
         let ended = run(&mut bash);
         self.log += &ended.text();
         self.summary += &fs::read_to_string(summary).unwrap();
@@ -235,4 +241,35 @@ impl GitHub {
         }
         ended.status.success()
     }
+}
+
+/// Runs the shell of a step until its time limit is due, and returns its output.
+///
+/// The runner then signals only that shell: SIGINT, SIGTERM after 7.5 s, and SIGKILL after 2.5 s more (`ProcessInvoker`
+/// in actions/runner). The last wait is longer here, so that a busy host does not change the result. The next step
+/// begins when the shell has gone, so whatever outlives it can save nothing.
+fn time_out(bash: &mut Command, log: &Path, is_due: impl Fn() -> bool) -> String {
+    let output = fs::File::create(log).unwrap();
+    bash.stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output).process_group(0);
+    let mut shell = bash.spawn().unwrap();
+    let id = shell.id();
+    let mut has_ended = || {
+        thread::sleep(Duration::from_millis(2));
+        shell.try_wait().unwrap().is_some()
+    };
+    while !is_due() {
+        assert!(!has_ended(), "the step has ended in time:\n{}", fs::read_to_string(log).unwrap());
+    }
+
+    let signal = |arguments: String| run(Command::new("bash").arg("-c").arg(format!("kill {arguments}")));
+    for (name, patience) in [("INT", Duration::from_millis(7500)), ("TERM", Duration::from_secs(120))] {
+        if !has_ended() {
+            signal(format!("-{name} {id}"));
+        }
+        let began = Instant::now();
+        while began.elapsed() < patience && !has_ended() {}
+    }
+    signal(format!("-KILL -- -{id}"));
+    shell.wait().unwrap();
+    fs::read_to_string(log).unwrap()
 }

@@ -2,7 +2,7 @@
 
 use e2e::{Exit, Project, assert_has};
 
-use super::emulator::GitHub;
+use super::emulator::{Fault, GitHub};
 use crate::DST_PROGRAMS;
 
 const NIGHTLY: &str = ".github/workflows/seedbed-nightly.yml";
@@ -94,6 +94,18 @@ fn a_project_without_scenarios_gets_workflows_for_its_tests() {
     github.run(NIGHTLY, &[], &["merge"]);
     assert_eq!(github.remembered(), 2);
     assert!(has_uploaded_bundle(&github));
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn a_shard_of_tests_that_reaches_its_time_limit_reports_its_failure() {
+    const NIGHTLY: &str = ".github/workflows/seedbed-tests-nightly.yml";
+    let mut github = with_workflows("go.mod", "module example.com/bank\n");
+    github.commit("test.sh", "[ $(od -An -N1 -tu1 /dev/urandom) -lt 128 ]\n");
+    github.edit(NIGHTLY, "--for 10m ./...", "--for 10h -- sh test.sh");
+    github.run(NIGHTLY, &[("shard 1", Fault::TimedOut("part"))], &["merge", "shard 1"]);
+    assert_has(&github.log, &["interrupted: the results are partial"]);
+    assert_has(&github.summary, &["test:failed"]);
 }
 
 fn has_uploaded_bundle(github: &GitHub) -> bool {
