@@ -1,5 +1,6 @@
 //! Copies of the files of a host, which stand in for that host in later runs.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,8 @@ pub struct Copies {
     pub places: Places,
     /// The absolute path of the directory with the contents, each at its [`Copies::location`].
     pub directory: PathBuf,
+    /// The files that stand in for those of which `directory` has no copy, by their original paths.
+    pub substitutes: BTreeMap<PathBuf, PathBuf>,
     /// How a path is looked up if the table does not have it.
     pub fallback: Fallback,
 }
@@ -62,7 +65,8 @@ impl Copies {
     /// The path of the copy of a file, if there is one.
     pub fn copy_of(&self, path: &Path) -> Option<PathBuf> {
         let hash = self.files.read.get(path).filter(|hash| *hash != HostFiles::DIRECTORY)?;
-        Some(self.directory.join(Copies::location(path, hash)))
+        let substitute = self.substitutes.get(path).cloned();
+        Some(substitute.unwrap_or_else(|| self.directory.join(Copies::location(path, hash))))
     }
 
     /// The absolute path of the original of a copy.

@@ -1,11 +1,12 @@
-//! What all layers share: exit codes and errors, files, signals, child processes, the identity of the build, the
-//! receiver of progress messages, and small pieces of text.
+//! What all layers share: exit codes and errors, files and their formats, signals, child processes, the identity of the
+//! build, the receiver of progress messages, and small pieces of text.
 
 pub(crate) mod build;
 pub(crate) mod cpu;
 pub(crate) mod escape;
 pub(crate) mod exit;
 pub(crate) mod files;
+pub(crate) mod format;
 pub(crate) mod observer;
 pub(crate) mod output;
 pub(crate) mod stop;

@@ -209,7 +209,7 @@ impl ShardInputs {
     pub(crate) fn write(&self) -> Result<()> {
         let help =
             "the shards need this file; free up space in --results, and let no build or editor write to the file";
-        self.inputs.copy_to(&self.directory, &[]).map_err(|error| BadInput::error(format!("{error:#}"), help))?;
+        self.inputs.copy_to_shared(&self.directory).map_err(|error| BadInput::error(format!("{error:#}"), help))?;
         self.inputs.write(&self.directory)
     }
 }

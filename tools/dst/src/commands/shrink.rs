@@ -93,7 +93,7 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
 
     let output = Output { subject, original: &original, shrunk: &shrunk, cpu };
     let run = output.saved_run(origin.saved_run(&original.report), args.output.as_deref(), &batch)?;
-    let scenario = saved::file::text(&run);
+    let scenario = origin.without_private_includes(&saved::file::text(&run));
     // The search may have taken hours, so a result that cannot be written after all is printed instead.
     let written = destination.map(|file| origin.write(&file, run, console)).transpose();
     let written_file = if written.is_ok() { args.output.as_deref() } else { None };

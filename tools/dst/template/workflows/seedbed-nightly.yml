@@ -17,7 +17,7 @@ jobs:
       install: $INSTALL
       # The packages of the scenarios are installed first. To test a program of this repository, build it here.
       #setup: make
-      # A bundle replays a bug on any machine. It has each file that the run has read, so it may publish secrets.
+      # A bundle replays a bug on any machine. It publishes your executables and their whole output.
       #program-bundles: true
       shards: 4
       sweep: --for 10m

@@ -17,7 +17,7 @@ jobs:
       install: $INSTALL
       # Install here what the tests need, beside Rust and Go.
       #setup: sudo apt-get install --yes protobuf-compiler
-      # A bundle replays a bug on any machine. It has each file that the run has read, so it may publish secrets.
+      # A bundle replays a bug on any machine. It publishes your executables and their whole output.
       #program-bundles: true
       name: tests
       command: test

@@ -6,12 +6,15 @@
 //! inputs.json                   the table; the store has one for each run instead
 //! files/HASH-ID/redis-server    each file that was read, under the hashes of its contents and of its path
 //! ```
+//!
+//! A bundle is meant to be shared, so it has only the hashes of the [`private`] files.
 
 pub(crate) mod changes;
 pub(crate) mod pinned;
+pub(crate) mod private;
 pub(crate) mod turn;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
@@ -25,12 +28,16 @@ use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
 use crate::base::files;
+use crate::base::format::{self, Versioned};
 use crate::catalog::hash::hash_of;
 
 /// The name of the file with the table.
 pub(crate) const MANIFEST: &str = "inputs.json";
 /// The name of the directory with the contents.
 pub(crate) const FILES: &str = "files";
+
+/// The version of that file. Version 2 has added `omitted`.
+const FORMAT: u32 = 2;
 
 /// The table of the inputs of one run, or of several.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -41,6 +48,9 @@ pub(crate) struct Inputs {
     pub places: Places,
     /// The paths that the runs have used, with their hashes and metadata.
     pub files: HostFiles,
+    /// The files that were read, but whose contents are not kept.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub omitted: BTreeSet<PathBuf>,
 }
 
 impl Inputs {
@@ -54,18 +64,50 @@ impl Inputs {
         let declared = system.description().executables;
         let mut executables = provided.paths;
         executables.retain(|name, _| declared.iter().any(|executable| executable.name() == name));
-        Some(Inputs { executables, places, files: report.measured.host_files.clone() })
+        Some(Inputs { executables, places, files: report.measured.host_files.clone(), omitted: BTreeSet::new() })
     }
 
     /// Reads the table in a directory.
     ///
     /// # Errors
     ///
-    /// If it is missing or damaged.
+    /// If it is missing or damaged, or has an unknown format.
     pub(crate) fn read(directory: &Path) -> Result<Inputs> {
+        Inputs::check_format(directory)?;
         let file = directory.join(MANIFEST);
         let name = || format!("`{}`", file.display());
         serde_json::from_slice(&fs::read(&file).with_context(name)?).with_context(name)
+    }
+
+    /// Checks the version of the table in a directory, if there is one.
+    ///
+    /// # Errors
+    ///
+    /// If it is unknown.
+    pub(crate) fn check_format(directory: &Path) -> Result<()> {
+        let file = directory.join(MANIFEST);
+        format::check_json(&fs::read(&file).unwrap_or_default(), FORMAT, &file)
+    }
+
+    /// The files whose contents are kept, with their hashes.
+    fn kept(&self) -> impl Iterator<Item = (&PathBuf, &String)> {
+        self.files.contents().filter(|(path, _)| !self.omitted.contains(*path))
+    }
+
+    /// The place on this host that corresponds to a path of the runs: the same place within the project, or else within
+    /// the home directory, or else that very path. If no such file exists, it is the first of these.
+    pub(crate) fn on_this_host(&self, path: &Path) -> PathBuf {
+        let now = Places::current();
+        let original = self.places.project.join(path);
+        // A file beside the project, such as in its workspace, moves with it.
+        let mut parents = self.places.project.ancestors().zip(now.project.ancestors());
+        let moved = parents.find_map(|(then, now)| Some(now.join(original.strip_prefix(then).ok()?)));
+
+        let mut candidates = Vec::from_iter(moved);
+        candidates.extend(original.strip_prefix(&self.places.home).map(|within| now.home.join(within)));
+        candidates.push(original);
+        let existing = candidates.iter().position(|candidate| candidate.is_file());
+        candidates.swap_remove(existing.unwrap_or(0))
     }
 
     /// Replaces the table in a directory atomically.
@@ -74,7 +116,8 @@ impl Inputs {
     ///
     /// If it cannot be written.
     pub(crate) fn write(&self, directory: &Path) -> Result<()> {
-        Ok(files::replace(&directory.join(MANIFEST), serde_json::to_string_pretty(self)? + "\n")?)
+        let json = serde_json::to_string_pretty(&Versioned { format: FORMAT, contents: self })?;
+        Ok(files::replace(&directory.join(MANIFEST), json + "\n")?)
     }
 
     /// Copies the contents that a directory lacks, or has damaged. If one of the `others` has a file, the copy is a
@@ -84,7 +127,21 @@ impl Inputs {
     ///
     /// If a file has changed since the run, or cannot be copied.
     pub(crate) fn copy_to(&self, directory: &Path, others: &[PathBuf]) -> Result<()> {
-        for (path, hash) in self.files.contents() {
+        self.copy_closing(&BTreeSet::new(), directory, others)
+    }
+
+    /// As [`Inputs::copy_to`], for a directory that other users can enter. They cannot read the private files there.
+    ///
+    /// # Errors
+    ///
+    /// As [`Inputs::copy_to`].
+    pub(crate) fn copy_to_shared(&self, directory: &Path) -> Result<()> {
+        self.copy_closing(&private::find(self), directory, &[])
+    }
+
+    /// Makes the copies. Only the owner can read those of the `closed` files.
+    fn copy_closing(&self, closed: &BTreeSet<PathBuf>, directory: &Path, others: &[PathBuf]) -> Result<()> {
+        for (path, hash) in self.kept() {
             let copy = copy_in(directory, path, hash);
             if is_intact(&copy, hash) {
                 continue;
@@ -100,7 +157,8 @@ impl Inputs {
             // Another command may be reading the copy, so it appears by a rename. It need not be durable, since each
             // reader verifies it.
             let stage = || -> Result<NamedTempFile> {
-                let staged = stage_copy(&real_path(path), files::directory(&copy)).with_context(context)?;
+                let staged = stage_copy(&real_path(path), files::directory(&copy), closed.contains(path))
+                    .with_context(context)?;
                 ensure!(is_intact(staged.path(), hash), "`{}` has changed since it was read", path.display());
                 Ok(staged)
             };
@@ -117,7 +175,7 @@ impl Inputs {
     ///
     /// Names the first that is missing, or has other contents.
     pub(crate) fn verify(&self, directory: &Path) -> Result<()> {
-        for (path, expected) in self.files.contents() {
+        for (path, expected) in self.kept() {
             let copy = copy_in(directory, path, expected);
             let found = hash_of(&copy).unwrap_or_else(|error| format!("none: {error}"));
             ensure!(found == *expected, "`{}`: expected the hash {expected}, found {found}", copy.display());
@@ -125,19 +183,21 @@ impl Inputs {
         Ok(())
     }
 
-    /// Makes the later runs of this process use the copies in a directory.
+    /// Makes the later runs of this process use the copies in a directory, and this host's versions of the omitted files.
     pub(crate) fn provide(&self, directory: &Path, fallback: Fallback) {
         turn::make_exclusive();
         let places = Places::current();
         // The path must be absolute, because the second process of a comparison has another working directory.
         let directory = places.project.join(directory).join(FILES);
-        let copies = Copies { files: self.files.clone(), places: self.places.clone(), directory, fallback };
+        let substitutes = self.omitted.iter().map(|path| (path.clone(), self.on_this_host(path))).collect();
+        let copies =
+            Copies { files: self.files.clone(), places: self.places.clone(), directory, substitutes, fallback };
         Executables { paths: self.executables.clone(), places, copies: Some(Arc::new(copies)) }.provide();
     }
 }
 
 /// Whether a file exists, and has this hash.
-fn is_intact(file: &Path, hash: &str) -> bool {
+pub(crate) fn is_intact(file: &Path, hash: &str) -> bool {
     hash_of(file).is_ok_and(|found| found == hash)
 }
 
@@ -171,8 +231,8 @@ fn mode_of_copy(original: u32) -> u32 {
 }
 
 /// Copies a file to a temporary name in a directory.
-fn stage_copy(original: &Path, directory: &Path) -> io::Result<NamedTempFile> {
-    let mode = mode_of_copy(original.metadata()?.mode());
+fn stage_copy(original: &Path, directory: &Path, is_closed: bool) -> io::Result<NamedTempFile> {
+    let mode = mode_of_copy(if is_closed { 0 } else { original.metadata()?.mode() });
     let mut staged = files::temporary(mode).tempfile_in(directory)?;
     staged.write_all(&fs::read(original)?)?;
     Ok(staged)

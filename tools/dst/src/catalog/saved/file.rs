@@ -10,20 +10,35 @@ use anyhow::{Context, Result};
 use seedbed::host::image::digest_of;
 use seedbed::scenario::{Presets, Replay, ScenarioFile, Source};
 
-use super::spans::{Include, digest_span, find_includes, without_table};
+use super::spans::{Include, find_includes, value_span, with_entry, without_table};
 use super::store::{self, Key};
 use super::{SavedRun, hash_of_text};
-use crate::base::files;
 use crate::base::observer::Observer;
 use crate::base::output::{Destination, Kind};
+use crate::base::{files, format};
+use crate::catalog::inputs::private;
 
 /// The entry of `[inputs]` that has the build of `dst`. All others are images or paths.
 pub(crate) const BUILD: &str = "dst";
 
-/// A scenario with a new table `[replay]` at its end.
+/// The version of Seedbed, for which the digests that it writes hold.
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// A scenario with a new table `[replay]` at its end, for a run that this `dst` has made.
 pub(crate) fn with_replay(scenario: &str, replay: &Replay) -> String {
     let tables = without_table(&without_table(scenario, "replay"), "inputs");
+    let replay = Replay { format: Some(Replay::FORMAT), version: Some(VERSION.to_owned()), ..replay.clone() };
     format!("{}\n\n{replay}", tables.trim())
+}
+
+/// Checks the format of a saved run without loading it, if the file exists.
+///
+/// # Errors
+///
+/// If the format is unknown.
+pub(crate) fn check_format(file: &Path) -> Result<()> {
+    let source = fs::read_to_string(file).unwrap_or_default();
+    value_span(&source, "format").map_or(Ok(()), |span| format::check(&source[span], Replay::FORMAT, file))
 }
 
 /// The text of a saved run that needs no other file. For programs it ends with the hashes of the files that were read,
@@ -69,6 +84,14 @@ pub(crate) fn write(file: &Destination, mut run: SavedRun, sources: &[Source], o
     run.sources.insert(hash_of_text(&Source::new("", &text)));
     store::save(&Key::of_file(&text), &run, observer);
     Ok(())
+}
+
+/// Replaces each embedded copy of a [`private`] file by the path that leads to it from `directory`. `scenario` is
+/// the one from which the text was made.
+pub(crate) fn without_private_includes(text: &str, scenario: &Source, directory: &Path) -> String {
+    let named = scenario.files().iter().skip(1);
+    let private = Vec::from_iter(named.filter(|file| private::is_private(file.path().as_ref())).cloned());
+    with_paths_of_includes(text, &private, directory)
 }
 
 /// Replaces each embedded copy of one of `sources` by the path that leads to it from `directory`.
@@ -117,15 +140,19 @@ fn relative(file: &Path, directory: &Path) -> PathBuf {
     path
 }
 
-/// Replaces the digest in the file of a corpus entry, and leaves the rest of its text as it is.
+/// Replaces the digest in the file of a corpus entry, with its format and version, and leaves the rest of its text as it is.
 ///
 /// # Errors
 ///
 /// If the file cannot be read or written, or no longer has a digest.
 pub(crate) fn record_digest(file: &Path, digest: &str) -> Result<()> {
     let mut source = fs::read_to_string(file).with_context(|| format!("cannot read `{}`", file.display()))?;
-    let span = digest_span(&source).with_context(|| format!("`{}` no longer has a digest", file.display()))?;
-    source.replace_range(span, &format!("\"{digest}\""));
+    // A frozen run has its world digest under another key.
+    let key = ["digest", "frozen"].into_iter().find(|key| value_span(&source, key).is_some());
+    let key = key.with_context(|| format!("`{}` no longer has a digest", file.display()))?;
+    source = with_entry(&source, key, &format!("\"{digest}\""), key);
+    source = with_entry(&source, "version", &format!("\"{VERSION}\""), key);
+    source = with_entry(&source, "format", &Replay::FORMAT.to_string(), "seed");
     destination(file)?.write(source)
 }
 

@@ -131,7 +131,7 @@ pub(crate) fn effective_faults(report: &Report) -> BTreeSet<String> {
 
 /// The version and the identity of this `dst`.
 pub(crate) fn this_build() -> String {
-    format!("{} {}", env!("CARGO_PKG_VERSION"), Build::this().identity())
+    format!("{} {}", file::VERSION, Build::this().identity())
 }
 
 /// See [`SavedRun::outline`].

@@ -79,17 +79,50 @@ fn table_spans(source: &str, name: &str) -> Vec<Range<usize>> {
     spans
 }
 
-/// The span of the digest in `[replay]`, which a frozen run has under the key `frozen`.
-pub(super) fn digest_span(source: &str) -> Option<Range<usize>> {
+/// The spans of a key in `[replay]` and of its value.
+fn entry_spans(source: &str, name: &str) -> Option<(Range<usize>, Range<usize>)> {
     let document = DeTable::parse(source).ok()?;
-    let replay = document.get_ref().get("replay")?.get_ref();
-    let digest = replay.get("digest").or(replay.get("frozen"))?;
-    Some(digest.span())
+    let (key, value) = document.get_ref().get("replay")?.get_ref().as_table()?.get_key_value(name)?;
+    Some((key.span(), value.span()))
+}
+
+/// The span of the value of a key in `[replay]`.
+pub(super) fn value_span(source: &str, name: &str) -> Option<Range<usize>> {
+    entry_spans(source, name).map(|(_, value)| value)
+}
+
+/// Sets a key in `[replay]`. A new one goes before the key `next`, and is written in the same style.
+pub(super) fn with_entry(source: &str, name: &str, value: &str, next: &str) -> String {
+    let mut text = source.to_owned();
+    if let Some(span) = value_span(source, name) {
+        text.replace_range(span, value);
+    } else if let Some((key, _)) = entry_spans(source, next) {
+        // With dotted keys, this is `replay.`.
+        let start = source[..key.start].rsplit('\n').next().unwrap_or_default();
+        let line_break = if source.contains("\r\n") { "\r\n" } else { "\n" };
+        let is_inline =
+            table_spans(source, "replay").get(1).is_some_and(|table| source[table.clone()].starts_with('{'));
+        let separator = if is_inline { ", ".to_owned() } else { format!("{line_break}{start}") };
+        text.insert_str(key.start, &format!("{name} = {value}{separator}"));
+    }
+    text
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_is_set_in_any_form_of_the_table() {
+        for (before, after) in [
+            ("[replay]\r\nseed = 1 # why\r\n", "[replay]\r\nformat = 2\r\nseed = 1 # why\r\n"),
+            ("replay = { seed = 1 }", "replay = { format = 2, seed = 1 }"),
+            ("replay.seed = 1", "replay.format = 2\nreplay.seed = 1"),
+            ("[replay]\nseed = 1\nformat = 1", "[replay]\nseed = 1\nformat = 2"),
+        ] {
+            assert_eq!(with_entry(before, "format", "2", "seed"), after);
+        }
+    }
 
     #[test]
     fn an_earlier_replay_table_is_removed_in_any_form() {

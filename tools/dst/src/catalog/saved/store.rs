@@ -31,8 +31,12 @@ use super::SavedRun;
 use super::name::DIGITS;
 use crate::base::exit::BadInput;
 use crate::base::files;
+use crate::base::format::{self, Versioned};
 use crate::base::observer::Observer;
 use crate::catalog::inputs::{self, FILES, pinned};
+
+/// The version of an entry in `runs`. Version 2 has added `format` and `version` to its `replay`.
+const FORMAT: u32 = 2;
 
 const RUNS: &str = "runs";
 const SUFFIX: &str = ".json.gz";
@@ -161,22 +165,28 @@ pub(crate) fn contains(key: &Key) -> bool {
 }
 
 /// Returns a saved run, if the store has it. A damaged one is reported, and counts as missing.
-pub(crate) fn load(key: &Key, observer: &dyn Observer) -> Option<SavedRun> {
-    let store = STORE.get()?;
-    let file = key.0.iter().map(|hash| store.file_of(*hash)).find(|file| file.exists())?;
-    match read(&file) {
+///
+/// # Errors
+///
+/// If its format is unknown.
+pub(crate) fn load(key: &Key, observer: &dyn Observer) -> Result<Option<SavedRun>> {
+    let Some(store) = STORE.get() else { return Ok(None) };
+    let Some(file) = key.0.iter().map(|hash| store.file_of(*hash)).find(|file| file.exists()) else { return Ok(None) };
+    let json = read(&file);
+    format::check_json(json.as_deref().unwrap_or_default(), FORMAT, &file)?;
+    match json.and_then(|json| Ok(serde_json::from_slice(&json)?)) {
         Ok(run) => {
             touch(&file);
-            Some(run)
+            Ok(Some(run))
         }
         Err(error)
             if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::PermissionDenied) =>
         {
-            None
+            Ok(None)
         }
         Err(error) => {
             observer.say(&format!("warning: the saved run `{}` is damaged: {error}\n", file.display()));
-            None
+            Ok(None)
         }
     }
 }
@@ -202,9 +212,13 @@ pub(crate) fn provide(run: &SavedRun, observer: &dyn Observer) -> bool {
 }
 
 /// Does some work with the saved inputs of a run, if there are any, and then returns to the present executables.
-pub(crate) fn with_inputs_of<T>(key: &Key, observer: &dyn Observer, work: impl FnOnce() -> T) -> T {
+///
+/// # Errors
+///
+/// As [`load`].
+pub(crate) fn with_inputs_of<T>(key: &Key, observer: &dyn Observer, work: impl FnOnce() -> T) -> Result<T> {
     let present = Executables::provided();
-    let is_provided = match load(key, observer) {
+    let is_provided = match load(key, observer)? {
         Some(run) => provide(&run, observer),
         None => false,
     };
@@ -212,13 +226,14 @@ pub(crate) fn with_inputs_of<T>(key: &Key, observer: &dyn Observer, work: impl F
     if is_provided {
         present.provide();
     }
-    result
+    Ok(result)
 }
 
-fn read(file: &Path) -> io::Result<SavedRun> {
+/// The JSON in an entry.
+fn read(file: &Path) -> io::Result<Vec<u8>> {
     let mut json = Vec::new();
     GzDecoder::new(File::open(file)?).read_to_end(&mut json)?;
-    Ok(serde_json::from_slice(&json)?)
+    Ok(json)
 }
 
 /// Marks an entry as used. If that fails, it is only evicted earlier.
@@ -239,6 +254,11 @@ impl Store {
             fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
         }
 
+        // An entry of a later version is not ours to replace.
+        for file in key.0.iter().map(|hash| self.file_of(*hash)) {
+            format::check_json(&read(&file).unwrap_or_default(), FORMAT, &file)?;
+        }
+
         if let Some(inputs) = &run.inputs {
             let bytes: u64 = inputs.files.contents().map(|(path, _)| size_of_entry(&inputs::real_path(path))).sum();
             ensure!(bytes < self.limit, "its inputs have {bytes} bytes, which is more than DST_STORE_LIMIT allows");
@@ -246,7 +266,7 @@ impl Store {
         }
 
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(&serde_json::to_vec(run)?)?;
+        encoder.write_all(&serde_json::to_vec(&Versioned { format: FORMAT, contents: run })?)?;
         self.touch_inputs(run);
         let compressed = encoder.finish()?;
         for hash in &key.0 {

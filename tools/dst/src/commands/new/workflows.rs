@@ -82,7 +82,7 @@ pub(super) fn run(args: &NewWorkflowsArgs, registry: &Registry<'_>, console: &Co
     console.print(&format!(
         "\nonce they are on GitHub, they test each pull request and run a sweep every night\n\
          {about_setup}, set `setup` in the first two\n\
-         a bundle may hold secrets, so they upload none until you set `program-bundles`\n",
+         a bundle has your executables and their output, so they upload none until you set `program-bundles`\n",
     ))?;
     Ok(Exit::Passed)
 }

@@ -8,7 +8,7 @@
 //! files of the host that it has read. A bundle has the inputs. A file alone has only their hashes, in its table
 //! `[inputs]`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use owo_colors::OwoColorize;
 use seedbed::Report;
@@ -19,7 +19,7 @@ use seedbed::scenario::{Draft, Replay};
 use super::Origin;
 use crate::catalog::inputs::changes::{self, Change, ChangeKind};
 use crate::catalog::inputs::{self, Inputs};
-use crate::catalog::saved::file::BUILD;
+use crate::catalog::saved::file::{BUILD, VERSION};
 use crate::catalog::saved::{self, SavedRun, name};
 
 /// A line for each of the files of a scenario that has changed.
@@ -90,6 +90,7 @@ impl Origin<'_> {
     pub(super) fn first_difference(&self, report: &Report) -> String {
         let cause = self
             .describe_changed_planted()
+            .or_else(|| self.describe_changed_version())
             .or_else(|| self.describe_changed_input())
             .or_else(|| self.describe_changed_build());
         let mut known = Vec::from_iter(cause);
@@ -97,13 +98,14 @@ impl Origin<'_> {
         if !known.is_empty() {
             known.join("; ")
         } else if inputs::are_copies() {
-            "the inputs are the saved ones, so the scenario or a variable of `pass_env` has changed".to_owned()
+            "the inputs are the saved ones, so the scenario or an environment variable that it names has changed"
+                .to_owned()
         } else if self.stored.is_some() && self.subject.task().is_native() {
             "the scenario and the build are the saved ones, so the code depends on an environment variable, on heap \
              addresses, or on whether its logs are recorded"
                 .to_owned()
         } else {
-            "this run has no saved inputs; the scenario, the code or a host file has changed".to_owned()
+            "this run has no saved inputs; the scenario, the code, a host file or Seedbed itself has changed".to_owned()
         }
     }
 
@@ -135,8 +137,12 @@ impl Origin<'_> {
         {
             return Some(first);
         }
-        if inputs::are_copies() {
-            return None;
+        if let Some(copies) = Executables::provided().copies {
+            let is_other = |(path, file): &(&PathBuf, &PathBuf)| {
+                copies.files.read.get(*path).is_some_and(|hash| !inputs::is_intact(file, hash))
+            };
+            let (_, file) = copies.substitutes.iter().find(is_other)?;
+            return Some(format!("`{}` has other contents", file.display()));
         }
 
         let in_store = self.stored.as_ref().and_then(|run| run.inputs.as_ref());
@@ -179,6 +185,11 @@ impl Origin<'_> {
             }
         }
         None
+    }
+
+    fn describe_changed_version(&self) -> Option<String> {
+        let then = self.subject.loaded.saved_run()?.version.as_deref()?;
+        (then != VERSION).then(|| format!("the digest holds for Seedbed {then}, and this is {VERSION}"))
     }
 
     fn describe_changed_build(&self) -> Option<String> {

@@ -75,8 +75,13 @@ impl<'a> Origin<'a> {
         registry.check_planted(&args.planted.names)?;
         let path = file_to_load(&args.scenario)?;
         let today = Draft::load(&path, presets());
-        let stored = find_in_store(args, &path, &today, console);
+        let stored = find_in_store(args, &path, &today, console)?;
         let bundle = if stored.is_none() { enclosing_bundle(&path) } else { None };
+        if let Some(bundle) = &bundle {
+            // The scenario is loaded only after the inputs, whose form depends on its format.
+            saved::file::check_format(&bundle.join(SCENARIO))?;
+            Inputs::check_format(bundle)?;
+        }
         if bundle.is_some() || stored.as_ref().is_some_and(|run| run.inputs.is_some()) {
             // Only runs of programs have inputs. If this `dst` cannot run programs, one that can may take over here.
             programs::prefer("this run")?;
@@ -281,6 +286,11 @@ impl<'a> Origin<'a> {
         run
     }
 
+    /// Makes the text of a saved run that was made from this one fit to be printed, and then saved in the project.
+    pub(crate) fn without_private_includes(&self, text: &str) -> String {
+        saved::file::without_private_includes(text, self.today.source(), ".".as_ref())
+    }
+
     /// Writes a saved run that was made from this one.
     ///
     /// # Errors
@@ -317,12 +327,12 @@ fn enclosing_bundle(file: &Path) -> Option<PathBuf> {
 
 /// Looks up the run by `SEED@DIGEST`, or by the text of its file if no seed is given. A bare seed is never in the
 /// store.
-fn find_in_store(args: &RunArgs, path: &Path, today: &Draft, console: &Console) -> Option<SavedRun> {
+fn find_in_store(args: &RunArgs, path: &Path, today: &Draft, console: &Console) -> Result<Option<SavedRun>> {
     let Some(RunName { seed, digest }) = &args.seed else {
         let own_file = &saved::files_of(today.source())[0];
         return store::load(&Key::of_file(own_file.text()), console);
     };
-    let digest = digest.as_ref()?;
+    let Some(digest) = digest else { return Ok(None) };
     store::load(&Key::of_name(path, *seed, digest), console)
 }
 
@@ -330,7 +340,7 @@ fn find_in_store(args: &RunArgs, path: &Path, today: &Draft, console: &Console) 
 fn provide_inputs(stored: Option<&SavedRun>, bundle: Option<&Path>, console: &Console) -> Result<bool> {
     match (bundle, stored) {
         (Some(bundle), _) => {
-            provide_bundle(bundle)?;
+            provide_bundle(bundle, console)?;
             Ok(true)
         }
         (None, Some(run)) => Ok(store::provide(run, console)),
@@ -338,15 +348,35 @@ fn provide_inputs(stored: Option<&SavedRun>, bundle: Option<&Path>, console: &Co
     }
 }
 
-fn provide_bundle(bundle: &Path) -> Result<()> {
+fn provide_bundle(bundle: &Path, console: &Console) -> Result<()> {
     let damaged = |error: anyhow::Error| {
         let title = format!("the bundle `{}` is damaged: {error:#}", bundle.display());
         BadInput::error(title, "copy the whole bundle directory, or run with --current-build")
     };
     let inputs = Inputs::read(bundle).map_err(damaged)?;
     inputs.verify(bundle).map_err(damaged)?;
+    check_omitted(&inputs, bundle, console)?;
     inputs.provide(bundle, Fallback::Host);
     Ok(())
+}
+
+/// Checks that this host has the private files that a bundle lacks. Other contents, such as another user's token, may
+/// well give the same run, which its digest will show.
+fn check_omitted(inputs: &Inputs, bundle: &Path, console: &Console) -> Result<()> {
+    let mut missing = Vec::new();
+    for (path, hash) in inputs.files.contents().filter(|(path, _)| inputs.omitted.contains(*path)) {
+        let file = inputs.on_this_host(path);
+        if !file.is_file() {
+            missing.push(format!("`{}` (hash {hash})", file.display()));
+        } else if !inputs::is_intact(&file, hash) {
+            console.say(&format!("note: the bundle lacks `{}`, and this one has other contents\n", file.display()));
+        }
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let title = format!("the bundle `{}` needs private files that it lacks: {}", bundle.display(), missing.join(", "));
+    Err(BadInput::error(title, "put your own copies there, or replay it in a directory that has them"))
 }
 
 /// The table `[replay]` with which a replay is compared. A bare seed has none.

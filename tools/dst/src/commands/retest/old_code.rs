@@ -80,7 +80,7 @@ impl Retest<'_> {
             return self.measure_rate(today, bug, wanted);
         };
         let key = Key::of_measurement(bug.seed, &digest, today.loaded.scenario.path());
-        if let Some(SavedRun { replay: measured, .. }) = store::load(&key, self.console) {
+        if let Some(SavedRun { replay: measured, .. }) = store::load(&key, self.console)? {
             let rate = Rate::of_bug(&measured);
             bug.faults = measured.faults;
             bug.other_failures = measured.other_failures;

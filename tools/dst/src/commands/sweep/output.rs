@@ -30,8 +30,8 @@ pub(crate) struct BundleFlags {
     /// Do not shrink the runs that --bundles writes
     #[arg(long, requires = "bundles")]
     no_shrink: bool,
-    /// Write bundles only for native systems. Program bundles contain the files that the programs read, which may hold
-    /// secrets
+    /// Write bundles only for native systems. Program bundles contain the executables, their output, and the files that
+    /// they read, except for private ones
     #[arg(long, requires = "bundles")]
     no_program_bundles: bool,
 }

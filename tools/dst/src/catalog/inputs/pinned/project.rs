@@ -326,7 +326,8 @@ impl Project {
             return;
         }
         let directory = self.directory.as_ref().map(|directory| directory.path().to_owned()).unwrap_or_default();
-        let copies = Copies { files, places: self.places.clone(), directory, fallback: Fallback::Host };
+        let places = self.places.clone();
+        let copies = Copies { files, places, directory, substitutes: BTreeMap::new(), fallback: Fallback::Host };
         self.overlay = Overlay { generation: self.overlay.generation + 1, copies: Some(Arc::new(copies)) };
     }
 

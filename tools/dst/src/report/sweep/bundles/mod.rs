@@ -28,13 +28,13 @@ use twox_hash::XxHash3_64;
 
 use crate::analysis::failing::FailingRun;
 use crate::analysis::shrink;
-use crate::base::output;
-use crate::catalog::inputs::Inputs;
+use crate::base::{files, output};
+use crate::catalog::inputs::{Inputs, private};
 use crate::catalog::saved::store::{self, Key};
 use crate::catalog::saved::{self, SavedRun};
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
-use crate::report::bundle::{self, MINIMAL, SCENARIO};
+use crate::report::bundle::{self, FROZEN, MINIMAL, SCENARIO};
 use crate::report::markup::code;
 use crate::report::shrink::Output;
 use crate::sweep::bugs::bugs_of;
@@ -53,7 +53,7 @@ pub(crate) struct Bundles {
     directory: PathBuf,
     /// Whether a bundle also gets the smallest scenario with its failure.
     shrinks: bool,
-    /// Whether runs of programs get no bundle, since their inputs may hold secrets.
+    /// Whether runs of programs get no bundle, since it has their code and their output.
     omits_programs: bool,
     /// The *early* bundles, which were written while the sweep was still running. The version of each reveals
     /// whether its directory has been replaced since.
@@ -142,7 +142,7 @@ impl Bundles {
         // Repeat the run with its saved inputs, because writing bundles may have changed a directory that it lists.
         let digest = failure.record.digest.as_deref().unwrap_or_default();
         let key = Key::of_name(failure.scenario.as_ref(), failure.seed, digest);
-        store::with_inputs_of(&key, &*batch.observer, || self.shrink_and_write(failure, subject, batch, may_shrink))
+        store::with_inputs_of(&key, &*batch.observer, || self.shrink_and_write(failure, subject, batch, may_shrink))?
     }
 
     fn shrink_and_write(
@@ -153,6 +153,7 @@ impl Bundles {
         may_shrink: bool,
     ) -> Result<Option<String>> {
         let destination = self.directory.join(directory_name(failure));
+        check_format(&destination)?;
         let mut minimal_scenario = None;
         failure.minimal = None;
         if self.shrinks && may_shrink && failure.shrink().is_some() {
@@ -196,10 +197,14 @@ impl Bundles {
             return Ok(());
         }
 
+        if check_format(&destination).is_err() {
+            // The final bundle reports this.
+            return Ok(());
+        }
         let draft = create_draft(&self.directory, failure, subject)?;
         let note = "The sweep ended before it had written the files of the run.";
         fs::write(draft.path().join("README.md"), readme::render(failure, &destination, draft.path(), Some(note)))?;
-        replace(draft, &destination, &self.directory)?;
+        publish(draft, &destination, subject)?;
         if let Some(batch) = batch
             && !failure.kind.ends_process()
         {
@@ -210,6 +215,12 @@ impl Bundles {
         }
         Ok(())
     }
+}
+
+/// Refuses to replace a bundle that a later version has written.
+fn check_format(bundle: &Path) -> Result<()> {
+    saved::file::check_format(&bundle.join(SCENARIO))?;
+    Inputs::check_format(bundle)
 }
 
 fn subject_of<'t, 'a>(failure: &Failure, subjects: &'t [RunSubject<'a>]) -> Option<&'t RunSubject<'a>> {
@@ -231,6 +242,16 @@ fn create_draft(parent: &Path, failure: &Failure, subject: &RunSubject<'_>) -> i
         saved::file::with_replay(subject.loaded.scenario.source(), &replay_table(failure)),
     )?;
     Ok(draft)
+}
+
+/// Makes a draft the bundle at `destination`. Its saved runs name the private files that they include, and lose their
+/// copies of these.
+fn publish(draft: TempDir, destination: &Path, subject: &RunSubject<'_>) -> io::Result<()> {
+    let source = subject.loaded.scenario.draft().source();
+    for file in [SCENARIO, FROZEN, MINIMAL].map(|name| draft.path().join(name)).iter().filter(|file| file.exists()) {
+        fs::write(file, saved::file::without_private_includes(&fs::read_to_string(file)?, source, draft.path()))?;
+    }
+    replace(draft, destination, files::directory(destination))
 }
 
 /// Shrinks the run of a failure. Returns the saved run for `file`, and its replay line.
@@ -295,7 +316,7 @@ fn write_bundle(
     drop(run_files);
 
     fs::write(directory.join("README.md"), readme::render(failure, destination, directory, note.as_deref()))?;
-    replace(draft, destination, parent)?;
+    publish(draft, destination, subject)?;
     // The note about a run that ends its process is expected, and is not an error of the sweep.
     Ok(if failure.kind.ends_process() { None } else { note })
 }
@@ -308,12 +329,13 @@ fn move_files(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies the inputs of a run, and of its shrunk version, to a new bundle in `parent`.
+/// Copies the inputs of a run, and of its shrunk version, to a new bundle in `parent`. Private files stay behind.
 fn store_inputs(inputs: Option<Inputs>, minimal: Option<&SavedRun>, bundle: &Path, parent: &Path) -> Result<()> {
     let Some(mut inputs) = inputs else { return Ok(()) };
     if let Some(of_minimal) = minimal.and_then(|run| run.inputs.as_ref()) {
         inputs.files.include(&of_minimal.files);
     }
+    inputs.omitted = private::find(&inputs);
     inputs.copy_to(bundle, &bundles_in(parent))?;
     inputs.write(bundle)
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::base::text;
-use crate::catalog::inputs;
+use crate::catalog::inputs::{self, Inputs};
 use crate::report::bundle::{DETAILS, FROZEN, MINIMAL, PAGE};
 use crate::report::markup::{block, code};
 use crate::sweep::failure::Failure;
@@ -20,6 +20,14 @@ pub(super) fn render(failure: &Failure, destination: &Path, directory: &Path, no
         text += &format!("{note}\n\n");
     }
     text += &table_of_files(failure, directory);
+    if let Ok(Inputs { omitted, places, .. }) = Inputs::read(directory)
+        && !omitted.is_empty()
+    {
+        text += "\nThese private files are left out, and a replay needs its own copies:\n\n";
+        for path in &omitted {
+            text += &format!("- {}\n", code(&path.strip_prefix(&places.project).unwrap_or(path).to_string_lossy()));
+        }
+    }
     text + "\nThe check reported:\n\n" + &block("text", explanation)
 }
 
@@ -41,7 +49,7 @@ fn table_of_files(failure: &Failure, directory: &Path) -> String {
         text += &format!("| `{file}` | {what} |\n");
     }
     if directory.join(inputs::MANIFEST).exists() {
-        let what = "every host file that the run read; **they may hold secrets**";
+        let what = "the host files that the run read, except for private ones";
         text += &format!("| `{}`, `{}/` | {what} |\n", inputs::MANIFEST, inputs::FILES);
     }
     if directory.join(DETAILS).exists() {
