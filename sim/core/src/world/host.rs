@@ -19,8 +19,6 @@ pub struct HostUse {
     /// The latest paths that were not found, and that lie outside of the host's visible files. The most recent comes
     /// last. The host is asked whether it has them only after a failed start.
     pub missing: VecDeque<String>,
-    /// See `ProgramsReport::probed`.
-    pub probed: BTreeSet<String>,
     /// See `ProgramsReport::hints`.
     pub hints: BTreeSet<String>,
     /// See `ProgramsReport::breakpoint_hits`.

@@ -148,9 +148,6 @@ pub struct ProgramsReport {
     /// What programs requested but were denied, although a real host might provide it. This includes calls such as
     /// `io_setup` and, for a program with an overlay, paths outside the overlay.
     pub declined: BTreeSet<String>,
-    /// The denied calls that are not in `declined`, because some runtimes try them at every start and work without
-    /// them. An example is `io_uring_setup`.
-    pub probed: BTreeSet<String>,
     /// Remarks that may explain a failure, such as a date that is too early for a certificate, or a daemon that the end
     /// of its step has killed. Some are guessed from phrases in the output, so no verdict may depend on them.
     pub hints: BTreeSet<String>,
@@ -362,7 +359,6 @@ impl Judged<'_> {
             programs.hints = std::mem::take(&mut world.host.hints);
             programs.excused_panics = std::mem::take(&mut world.faults.excused_panics).into_iter().collect();
             programs.declined = world.host.declined.drain(..).collect();
-            programs.probed = std::mem::take(&mut world.host.probed);
             if has_failed {
                 programs.preemptions = world.preemptions.take_happened();
             }

@@ -157,5 +157,5 @@ excuses! {
         "The loop may be waiting for another thread.";
     NotSimulated = "not-simulated",
         "The failure of a test. Its verdict is unknown instead.",
-        "Each seed fails after a declined request or in a presumed deadlock, and the test does not fail on the host.";
+        "Each seed fails after a declined request, or stays blocked beside running threads until `--timeout`.";
 }

@@ -7,8 +7,6 @@ use std::path::Path;
 use seedbed_core::base::Errno;
 use seedbed_core::world::{self, Passthrough};
 
-use crate::abi::Sysno;
-
 /// The most requests that are kept, so that a program that tries endless variations does not flood the report.
 const MAX_NOTES: usize = 100;
 
@@ -18,15 +16,6 @@ const MAX_MISSING: usize = 1000;
 /// Notes a request that is not simulated, and returns the error that a kernel or a container without it gives.
 pub(crate) fn decline(what: impl Display, error: Errno) -> Errno {
     note(what.to_string());
-    error
-}
-
-/// As [`decline`], for a call that most of its callers can do without.
-pub(crate) fn decline_probe(call: Sysno, error: Errno) -> Errno {
-    // The C library tries these in every program, so they would excuse any failure.
-    if !matches!(call, Sysno::clone3 | Sysno::rseq) {
-        world::with(|world| world.host.probed.insert(call.to_string()));
-    }
     error
 }
 

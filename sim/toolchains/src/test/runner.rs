@@ -19,15 +19,6 @@ pub enum Runner {
 }
 
 impl Runner {
-    /// Returns whether these tests passed on the host, given their output and their exit code.
-    pub fn passes(self, tests: &[String], lines: impl IntoIterator<Item = String>, code: i32) -> bool {
-        let mut judge = self.judge(tests);
-        for line in lines {
-            judge.read(&line);
-        }
-        judge.verdict(Ending { code, thread: ExitingThread::Unknown }) == Verdict::Passed
-    }
-
     /// Returns a reader for the output of one execution of these tests.
     pub fn judge(self, tests: &[String]) -> Box<dyn Judge> {
         match self {
@@ -59,7 +50,7 @@ pub enum ExitingThread {
     Main,
     /// Any other thread.
     Other,
-    /// The thread is not known, as in an execution on the host.
+    /// The thread is not known, as after an `exec` or in a signal handler.
     Unknown,
 }
 
@@ -306,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn on_the_host_the_summary_shows_that_libtest_has_finished() {
+    fn without_the_exiting_thread_the_summary_shows_that_libtest_has_finished() {
         let libtest = |output| verdict(Runner::Cargo, output, 0);
         // Each `x` is output of another thread in the middle of the summary.
         assert_eq!(libtest("running 1 test|test result: xokx. 1 passed; 0 failed; 0 ignored"), Verdict::Passed);

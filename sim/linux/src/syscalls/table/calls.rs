@@ -21,7 +21,7 @@ use crate::abi::stat::{Stat, Statfs, Statx};
 use crate::abi::time::{Itimerspec, Itimerval, TICK, Timespec, Timeval};
 use crate::abi::types::{EpollEvent, Rlimit, SegmentStatus};
 use crate::abi::{Fd, Ptr, Result, Sysno, require};
-use crate::host::declined::{decline, decline_probe};
+use crate::host::declined::decline;
 use crate::paths::{PathArg, of_descriptor};
 use crate::process::Thread;
 use crate::syscalls::credentials::Kind::{Group, User};

@@ -29,7 +29,7 @@ enum Support {
     Partial,
     /// The call fails as it would on a kernel or in a container that lacks it, and the report of the run lists it.
     Declined,
-    /// Like `Declined`, but the report keeps it apart. Common runtimes try the call at each start, and work without it.
+    /// Like `Declined`, but the report omits it. Common runtimes try the call at each start, and work without it.
     Probed,
 }
 
@@ -104,7 +104,6 @@ macro_rules! table {
                     let result = result.map(Returned::register);
                     match Support::$support {
                         Support::Declined => result.map_err(|error| decline(call, error)),
-                        Support::Probed => result.map_err(|error| decline_probe(call, error)),
                         _ => result,
                     }
                 })*)*

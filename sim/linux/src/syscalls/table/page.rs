@@ -20,7 +20,7 @@ Each call has one of four levels of support:
 | full | The call behaves as it does on Linux for an unprivileged process. |
 | partial | The note describes the differences from Linux. Unsupported operations, flags and options are declined. |
 | declined | The call fails as it would on a kernel or in a container that lacks it. The run continues, and if the run later fails, its report lists the call. |
-| probed | The call is declined but not listed in reports, because common runtimes try it at startup and work without it. Except for `clone3` and `rseq`, `dst test` names it if a test passes only on the host. |
+| probed | The call is declined but not listed in reports, because common runtimes try it at startup and work without it. |
 
 Any call that is not listed on this page is declined with `ENOSYS`. To see the calls that a program makes during a run,
 use `dst replay` with `--kind syscall`. See [Supported software](software.md) for programs that are known to run.

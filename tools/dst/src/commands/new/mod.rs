@@ -9,6 +9,7 @@ mod workflows;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
@@ -22,6 +23,10 @@ use crate::catalog::presets::presets;
 use crate::catalog::registry::{Entry, Registry, help_for_omitted};
 use crate::catalog::scenarios;
 use crate::commands::console::Console;
+use crate::exec::batch::Batch;
+use crate::exec::worker::Workers;
+use crate::exec::worker::limits::Limits;
+use crate::sweep::test::output::Simulator;
 
 /// `dst new`
 #[derive(Debug, Args)]
@@ -134,9 +139,9 @@ Examples:
 /// # Errors
 ///
 /// If the files cannot be generated or written, or exist already.
-pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     match &args.what {
-        NewWhat::Scenario(args) => write_scenario(args, registry, console),
+        NewWhat::Scenario(args) => write_scenario(args, registry, console, workers),
         NewWhat::Preset { name } => write_preset(name, console),
         NewWhat::System(args) => write_system(args, console),
         NewWhat::Workflows(args) => workflows::run(args, registry, console),
@@ -212,7 +217,12 @@ fn scenario_path(args: &NewScenarioArgs, template: Template<'_>) -> Result<PathB
     Ok(scenarios::path_of(system, name))
 }
 
-fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+fn write_scenario(
+    args: &NewScenarioArgs,
+    registry: &Registry<'_>,
+    console: &Console,
+    workers: Workers,
+) -> Result<Exit> {
     let template = find_template(&args.system, registry)?;
     check_flags(args, template)?;
     let file = scenario_path(args, template)?;
@@ -220,7 +230,10 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
     let text = match template {
         Template::Native(entry) if args.no_swarm => scenario::crashes(entry)?.to_string(),
         Template::Native(entry) => scenario::swarm(entry)?.to_string(),
-        Template::Preset => presets::scenario(&args.system, registry)?,
+        Template::Preset => {
+            let batch = &Batch::new(workers, Limits::default(), Arc::new(console.clone()));
+            presets::scenario(&args.system, Simulator { registry, batch })?
+        }
         Template::ComposeFile => {
             let scenario = compose::scenario(args.system.as_ref(), &args.suite, &args.server.command)?;
             // This comment lists what the import has left out, which the user should see at once.

@@ -5,7 +5,7 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::Result;
 use seedbed::Scenario;
@@ -17,12 +17,18 @@ use toml::{Table, Value};
 use super::programs::tomorrow;
 use crate::base::exit::BadScenarios;
 use crate::catalog::presets::presets;
-use crate::catalog::registry::Registry;
+use crate::catalog::programs;
 use crate::catalog::scenarios::load_draft;
+use crate::sweep::test::command::TestCommand;
+use crate::sweep::test::output::Simulator;
+use crate::sweep::test::suite::Settings;
 
 /// The servers of MariaDB and of MySQL. The preset `mariadb` can test both.
 const MARIADB: &str = "mariadbd";
 const MYSQL: &str = "mysqld";
+
+/// The virtual time in which a server must print its version.
+const TIME_FOR_VERSION: Duration = Duration::from_secs(60);
 
 /// A scenario that only extends a preset.
 fn load(name: &str) -> Result<Scenario> {
@@ -46,11 +52,11 @@ pub(super) fn files(name: &str) -> Result<Vec<(PathBuf, Vec<u8>)>> {
 }
 
 /// The text of a scenario that extends a preset. It has no path of this host, so that it can move to another.
-pub(super) fn scenario(name: &str, registry: &Registry<'_>) -> Result<String> {
+pub(super) fn scenario(name: &str, simulator: Simulator<'_>) -> Result<String> {
     let search_path: Vec<PathBuf> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
     let mut text = scenario_for_host(name, &search_path)?;
     if load(name)?.plan(0).map_err(BadScenarios::from)?.expect.known.iter().any(|known| known.avoid.is_some()) {
-        let release = installed_release(&compose(&text), registry).map_or("all".to_owned(), |it| it.to_string());
+        let release = installed_release(&compose(&text), simulator).map_or("all".to_owned(), |it| it.to_string());
         let comment = "Leaves out the causes of its known bugs. The summary of a sweep lists them.";
         text += &format!("\n[expect]\n{} # {comment}\n", assignment("avoid_known", &release));
     }
@@ -59,13 +65,16 @@ pub(super) fn scenario(name: &str, registry: &Registry<'_>) -> Result<String> {
 
 /// Asks the executables of a scenario for their versions, until one names a software among its `releases`. Returns
 /// `None` if the server is not installed, or if it is no executable, like a server in Java.
-fn installed_release(draft: &Draft, registry: &Registry<'_>) -> Option<Release> {
-    let loaded = load_draft(draft, registry).ok()?;
+fn installed_release(draft: &Draft, simulator: Simulator<'_>) -> Option<Release> {
+    let loaded = load_draft(draft, simulator.registry).ok()?;
+    let settings = Settings::new(programs::require("a preset").ok()?, TIME_FOR_VERSION).ok()?;
     let params = loaded.scenario.plan(0).ok()?.system_params();
     let names = params.get("releases")?.as_table()?;
     loaded.entry.description.executables.iter().find_map(|executable| {
-        let output = Command::new(executable.prepare().ok()?).arg("--version").stdin(Stdio::null()).output().ok()?;
-        release_in(&String::from_utf8_lossy(&output.stdout), names.keys())
+        let words = vec![executable.prepare().ok()?.display().to_string(), "--version".to_owned()];
+        let lines = TestCommand { words }.output(&settings, simulator).ok()?;
+        // Standard error is among these lines, and may begin with a warning.
+        lines.iter().find_map(|line| release_in(line, names.keys()))
     })
 }
 

@@ -9,7 +9,6 @@ mod go;
 mod plan;
 mod progress;
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -19,7 +18,7 @@ use anyhow::Result;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Command};
 use seedbed::ProgramsPlugin;
-use toolchains::test::variables::{RUST_LOG, provide_variables};
+use toolchains::test::variables::provide_variables;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output;
@@ -74,7 +73,7 @@ pub(crate) struct TestArgs {
     #[arg(long)]
     plain_loopback: bool,
     /// Set an environment variable, or pass it through from the host; the value is not saved. By default, tests get
-    /// only PATH, HOME, USER, RUST_LOG and the variables that Cargo or Go sets
+    /// only PATH, HOME, RUST_LOG and the variables that Cargo or Go sets
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// Fail a test that leaks goroutines, or that fails only if a thread stalls; by default these are warnings
@@ -129,10 +128,10 @@ Examples:
   cargo dst test ./... -run Sleeps -v            run matching Go tests
   cargo dst test -- ./run-tests.sh               run any command; it passes if it exits with 0
 
-A test that fails with every seed is run once on the host, to tell a bug from a simulator limitation. If the test \
-passes there and used a feature that is not simulated, the verdict is unknown (exit code 4). Doctests and targets with \
-`harness = false` are not run. The file `dst-test.toml` can list known failures. See \"Running your existing tests\" \
-in the Seedbed book.";
+No test runs outside the simulator. If every seed fails after a request for a feature that is not simulated, the \
+verdict is unknown (exit code 4), and the report has the command that runs the test on the host. Doctests and targets \
+with `harness = false` are not run. The file `dst-test.toml` can list known failures. See \"Running your existing \
+tests\" in the Seedbed book.";
 
 /// Lets the arguments of `dst test` have the spelling of Go, in which a long flag has one dash.
 ///
@@ -217,27 +216,12 @@ impl TestArgs {
         })
     }
 
-    fn settings(
-        &self,
-        directory: PathBuf,
-        time_limit: Duration,
-        programs: &'static dyn ProgramsPlugin,
-    ) -> Result<Settings> {
-        let mut env = BTreeMap::new();
-        for name in ["PATH", "HOME", "USER", RUST_LOG] {
-            if let Ok(value) = std::env::var(name) {
-                env.insert(name.to_owned(), value);
-            }
-        }
-        let secret_env = self.env.iter().map(|argument| parse_variable(argument)).collect::<Result<_>>()?;
+    fn settings(&self, time_limit: Duration, programs: &'static dyn ProgramsPlugin) -> Result<Settings> {
         Ok(Settings {
-            programs,
-            directory,
-            env,
-            secret_env,
-            time_limit,
+            secret_env: self.env.iter().map(|argument| parse_variable(argument)).collect::<Result<_>>()?,
             varies_loopback: !self.plain_loopback,
             is_strict: self.strict,
+            ..Settings::new(programs, time_limit)?
         })
     }
 }
@@ -269,7 +253,7 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     }
     let plan = &plan;
     // The plan of a cluster test has changed the working directory.
-    let settings = &args.settings(std::env::current_dir()?, plan.time_limit, programs)?;
+    let settings = &args.settings(plan.time_limit, programs)?;
     provide_variables(settings.secret_env.clone());
     let execution = Execution {
         plan,
@@ -294,12 +278,10 @@ fn run_and_report(args: &TestArgs, execution: &Execution<'_>) -> Result<Exit> {
     let lcov = args.coverage.lcov();
     let files = Files::begin(args.junit.as_deref(), args.markdown.as_deref(), lcov)?;
     let prepared = args.results.as_deref().map_or(Ok(()), output::prepare_directory);
-    let executed = prepared.and_then(|()| execution.run(args.request()?));
+    let executed = prepared.and_then(|()| execution.run(args.request()?, args.results.clone(), args.shard));
     let Executed { whole, suites, error } = executed.inspect_err(|error| reports::write_error(&files, error))?;
 
-    // After an error, a merge must not take the shard for a finished one.
-    let results = args.results.as_deref().filter(|_| error.is_none());
-    let mut summary = whole.summary(results, args.shard, flags::minimums(args.strict), batch);
+    let mut summary = whole.summary(error.is_some(), flags::minimums(args.strict), batch);
     let tests = suites.iter().flat_map(|results| &results.tests);
     for bug in tests.clone().flat_map(|test| &test.bugs) {
         // Only the result of the test knows the bundle.

@@ -4,7 +4,9 @@
 //! suites run one after the other. Within a suite the cases take turns, each with a *round* of seeds, so that a failure
 //! that is easy to find appears early.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -21,6 +23,7 @@ use crate::report::sweep::bundles::Bundles;
 use crate::report::test::{self as report, Counts, Results, Style};
 use crate::sweep::definition::Request;
 use crate::sweep::test::driver::TestDriver;
+use crate::sweep::test::output::Simulator;
 use crate::sweep::test::result::{TestResult, TestStatus};
 use crate::sweep::test::suite::{Case, Framework, LeftOut, ListedTest, Settings, Suite};
 use crate::sweep::test::whole::Whole;
@@ -81,26 +84,32 @@ pub(super) struct Executed {
 }
 
 impl Execution<'_> {
+    fn suites(&self) -> Result<Vec<Suite>> {
+        self.plan.framework.suites(self.settings, Simulator { registry: self.registry, batch: self.batch })
+    }
+
     /// Prints the names of the tests.
     pub(super) fn list(&self) -> Result<()> {
-        let mut suites = self.plan.framework.suites(self.settings)?;
+        let mut suites = self.suites()?;
         self.keep_shard(&mut suites)?;
         suites.iter().try_for_each(|suite| self.console.print_verbatim(&self.plan.style.list(suite)))
     }
 
-    /// Runs the tests. `request` is that of all shards together.
+    /// Runs the tests. `request` is that of all shards together, of which this may be one.
     ///
     /// # Errors
     ///
     /// If the tests cannot be listed, or none of them is to be run.
-    pub(super) fn run(&self, request: Request) -> Result<Executed> {
-        let mut suites = self.plan.framework.suites(self.settings)?;
-        let mut whole = self.define(request, &suites)?;
+    pub(super) fn run(&self, request: Request, results: Option<PathBuf>, shard: Option<Shard>) -> Result<Executed> {
+        let mut suites = self.suites()?;
+        let whole = RefCell::new(self.define(request, &suites)?.saved_in(results, shard));
         self.keep_shard(&mut suites)?;
 
         self.build(&suites);
         let mut all = Vec::new();
-        if let Err(error) = self.run_suites(&suites, &mut whole, &mut all) {
+        let outcome = self.run_suites(&suites, &whole, &mut all);
+        let whole = whole.into_inner();
+        if let Err(error) = outcome {
             return Ok(Executed { whole, suites: all, error: Some(error) });
         }
         self.print_notes(&suites, &all);
@@ -146,7 +155,7 @@ impl Execution<'_> {
     }
 
     /// Runs the suites in order, until a failure or a signal ends the command.
-    fn run_suites(&self, suites: &[Suite], whole: &mut Whole, all: &mut Vec<Results>) -> Result<()> {
+    fn run_suites(&self, suites: &[Suite], whole: &RefCell<Whole>, all: &mut Vec<Results>) -> Result<()> {
         let stop = &self.batch.stop;
         let mut time_left = self.request.budget;
         for (index, suite) in suites.iter().enumerate() {
@@ -163,7 +172,7 @@ impl Execution<'_> {
 
             let has_failed = Counts::of(&results.tests).failed > 0;
             all.push(results);
-            if stop.is_interrupted() || whole.has_no_worker || (has_failed && self.plan.stop != Stop::Never) {
+            if stop.is_interrupted() || whole.borrow().has_no_worker || (has_failed && self.plan.stop != Stop::Never) {
                 break;
             }
         }
@@ -233,7 +242,7 @@ impl Execution<'_> {
 
     /// Runs the tests of one executable in rounds, for at most this time. The result of each is printed as soon as it
     /// is known.
-    fn run_suite(&self, suite: &Suite, lasts: Option<Duration>, whole: &mut Whole) -> Result<Results> {
+    fn run_suite(&self, suite: &Suite, lasts: Option<Duration>, whole: &RefCell<Whole>) -> Result<Results> {
         let Execution { plan, settings, console, .. } = *self;
         console.print_verbatim(&plan.style.header(suite))?;
         let mut results = Results { target: suite.name.clone(), tests: Vec::new(), filtered_out: suite.filtered_out };
@@ -258,9 +267,15 @@ impl Execution<'_> {
     }
 
     /// Gives each case a round of seeds in turn, until all have their results.
-    fn run_rounds(&self, cases: &[Case<'_>], lasts: Option<Duration>, whole: &mut Whole) -> Result<Vec<TestResult>> {
+    fn run_rounds(
+        &self,
+        cases: &[Case<'_>],
+        lasts: Option<Duration>,
+        whole: &RefCell<Whole>,
+    ) -> Result<Vec<TestResult>> {
         let Execution { plan, console, registry, batch, request, .. } = *self;
-        let progress = Progress::new(console, &*plan.style, cases.len() as u64);
+        let progress =
+            Progress::new(console, &*plan.style, cases.len() as u64).with_bundles(self.bundles.as_ref(), batch);
         let mut driver = TestDriver {
             registry,
             batch,
@@ -270,6 +285,7 @@ impl Execution<'_> {
             wants_output: plan.shows_output,
             cases: cases.len(),
             listener: &progress,
+            whole,
         };
         let tests = driver.prepare(cases)?;
         driver.deadline = lasts.map(|lasts| Instant::now() + lasts);
@@ -285,7 +301,7 @@ impl Execution<'_> {
                 continue;
             }
 
-            let mut result = driver.conclude(search, whole)?;
+            let mut result = driver.conclude(search)?;
             if let Some(bundles) = &self.bundles {
                 report::write_bundles(bundles, &mut result, &driver)?;
             }

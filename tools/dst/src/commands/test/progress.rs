@@ -1,16 +1,22 @@
 //! What `dst test` shows while the tests of a suite run: a progress line, and each new bug.
 
 use std::cell::{Cell, RefCell};
+use std::slice;
 use std::time::Instant;
 
+use anyhow::Result;
 use seedbed::Report;
 
 use crate::base::text::count;
 use crate::commands::console::Console;
 use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
+use crate::exec::batch::Batch;
+use crate::exec::subject::RunSubject;
 use crate::report::sweep::announcement;
+use crate::report::sweep::bundles::Bundles;
 use crate::report::test::Style;
 use crate::sweep::engine::listener::Gauge;
+use crate::sweep::failure::Failure;
 use crate::sweep::test::driver::TestListener;
 use crate::sweep::totals::Counts;
 
@@ -24,6 +30,8 @@ pub(super) struct Progress<'a> {
     /// The number of cases that have their result.
     pub finished: Cell<u64>,
     cases: u64,
+    /// Where each new bug gets a preliminary bundle, and the batch that repeats its run.
+    bundles: Option<(&'a Bundles, &'a Batch)>,
 }
 
 impl<'a> Progress<'a> {
@@ -35,7 +43,12 @@ impl<'a> Progress<'a> {
             runs: RefCell::default(),
             finished: Cell::new(0),
             cases,
+            bundles: None,
         }
+    }
+
+    pub(super) fn with_bundles(self, bundles: Option<&'a Bundles>, batch: &'a Batch) -> Progress<'a> {
+        Progress { bundles: bundles.map(|bundles| (bundles, batch)), ..self }
     }
 }
 
@@ -50,6 +63,11 @@ impl TestListener for Progress<'_> {
         let (indicator, began) =
             shown.get_or_insert_with(|| (Indicator::new(self.console, self.cases, MAX_LOG_INTERVAL), Instant::now()));
         indicator.show(finished, &line, began.elapsed(), &line);
+    }
+
+    fn save(&self, failure: &Failure, subject: &RunSubject<'_>) -> Result<()> {
+        let Some((bundles, batch)) = self.bundles else { return Ok(()) };
+        bundles.write_early(failure, slice::from_ref(subject), Some(batch))
     }
 
     fn found(&self, test: &str, report: &Report, replay: &str) {

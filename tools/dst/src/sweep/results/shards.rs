@@ -92,7 +92,23 @@ impl SweepDirectory {
             Ok(State::Partial(other)) if other.bugs > bugs => return Ok(()),
             _ => {}
         }
+        self.write(index, totals, extension)
+    }
 
+    /// Saves the totals of a shard in place of any others.
+    ///
+    /// # Errors
+    ///
+    /// As [`SweepDirectory::save_partial`].
+    pub(crate) fn replace(&self, index: u64, totals: &Totals, is_partial: bool) -> Result<()> {
+        if is_partial && self.shard_file(index, DONE).exists() {
+            self.discard(index)?;
+        }
+        self.write(index, totals, if is_partial { PART } else { DONE })
+    }
+
+    fn write(&self, index: u64, totals: &Totals, extension: &str) -> Result<()> {
+        let bugs = totals.bugs.by_identity.len();
         let head = Head { sweep: self.name.clone(), index, counts: totals.counts, bugs };
         let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
         gzip.write_all(&bincode::options().serialize(&(head, totals))?)?;

@@ -92,10 +92,28 @@ impl<'a> TestDriver<'a> {
             let report = self.rerun(written, report)?;
             let announcement = Announcement { subject: self.write_scenario(written)?, scenario: 0, report };
             let replay = announcement.save(runs.seeds as u64, &*self.batch.observer);
-            self.listener.found(&test.name(), &announcement.report, &replay);
             announced.push(announcement);
+            self.save_announced(runs, &announced)?;
+            self.listener.found(&test.name(), &announced[announced.len() - 1].report, &replay);
         }
         Ok(())
+    }
+
+    /// Saves the failures of a test that is still running in the results and as bundles, since the command may be killed.
+    fn save_announced(&self, runs: &Runs<'_>, announced: &[Announcement<'_>]) -> Result<()> {
+        let mut tally = runs.tally.clone();
+        for report in runs.failed.iter().filter(|report| certain_failure(report).is_some()) {
+            tally.count(report.clone());
+        }
+        announced.iter().for_each(|announcement| tally.prefer_announced(announcement));
+
+        if let Some(newest) = announced.last() {
+            let failures = tally.summary(self.minimums, &self.batch.stop).failures;
+            for failure in failures.iter().filter(|failure| failure.identity == newest.failure().identity) {
+                self.listener.save(failure, &newest.subject)?;
+            }
+        }
+        self.whole.borrow_mut().add_unfinished(tally)
     }
 
     /// Reduces and confirms the bugs of a tally, which has counted these runs. The extension of the case ends the name
@@ -293,7 +311,8 @@ impl Needs {
         notes.extend(programs.hints.iter().cloned());
         let names = case.passed_on().join(", ");
         if !names.is_empty() {
-            notes.push(format!("the values of --env are not saved, so a replay needs {names} in its environment"));
+            notes
+                .push(format!("values that may be secret are not saved, so a replay needs {names} in its environment"));
         }
         notes
     }

@@ -1,16 +1,17 @@
 //! The tests of a Cargo workspace, which libtest runs.
 
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::PathBuf;
 
 use anyhow::Result;
 use seedbed::host::Executables;
 use toolchains::build::TestTarget;
 use toolchains::test::runner::Runner;
+use toolchains::test::variables::provide_variables;
 
-use super::suite::{Framework, LeftOut, ListedTest, Settings, Suite};
+use super::cargo_variables;
+use super::output::Simulator;
+use super::suite::{Case, Framework, LeftOut, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
-use crate::base::supervisor;
 use crate::catalog::test_expectations::TestExpectations;
 
 /// `cargo test` with its flags, and with those of libtest that select tests.
@@ -42,8 +43,11 @@ impl Cargo {
         (self.filters.is_empty() || self.filters.iter().any(matches)) && !self.skipped.iter().any(matches)
     }
 
-    fn suite(&self, target: TestTarget, settings: &Settings) -> Result<Suite> {
+    fn suite(&self, target: TestTarget, settings: &Settings, simulator: Simulator<'_>) -> Result<Suite> {
         let directory = PathBuf::from(target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str));
+        let mut env = target.env;
+        let secret_env = cargo_variables::take_private(&mut env, &directory);
+        provide_variables(secret_env.clone().into_iter().chain(settings.secret_env.clone()).collect());
         let mut suite = Suite {
             runner: Runner::Cargo,
             flags: self.flags.clone(),
@@ -55,16 +59,21 @@ impl Cargo {
                 .target_directory
                 .join(if self.built.is_some() { "cargo-test" } else { "dst-test" })
                 .join(&target.name),
-            overlays: vec![target.workspace, target.target_directory],
+            overlays: vec![target.workspace, target.target_directory, target.build_directory],
             name: target.name,
-            env: target.env,
+            env,
+            secret_env,
             tests: vec![ListedTest { name: "main".to_owned(), left_out: Some(LeftOut::NoHarness) }],
             filtered_out: 0,
         };
-        if target.has_harness {
-            let list = |flags| list(&suite, &target.path, settings, flags);
-            let all = list(&[])?;
-            let ignored = list(&["--ignored"])?;
+        if self.built.is_some() {
+            // The test that has started this command needs no proof that it exists.
+            suite.tests = self.filters.iter().map(|name| ListedTest { name: name.clone(), left_out: None }).collect();
+        } else if target.has_harness {
+            let list = |flags| list(Case::new(self, settings, &suite, &[]), flags, simulator);
+            let all = list(&["--list"])?;
+            let needs_ignored = self.ignored != Ignored::Included && all.iter().any(|name| self.selects(name));
+            let ignored = if needs_ignored { list(&["--list", "--ignored"])? } else { Vec::new() };
             let listed = |name: &String| {
                 let is_left_out = self.ignored == Ignored::LeftOut && ignored.contains(name);
                 ListedTest { name: name.clone(), left_out: is_left_out.then_some(LeftOut::Ignored) }
@@ -78,7 +87,7 @@ impl Cargo {
 }
 
 impl Framework for Cargo {
-    fn suites(&self, settings: &Settings) -> Result<Vec<Suite>> {
+    fn suites(&self, settings: &Settings, simulator: Simulator<'_>) -> Result<Vec<Suite>> {
         let help = "check that `cargo test` builds the tests with the same options";
         let targets = match &self.built {
             Some(target) => Ok(vec![target.clone()]),
@@ -89,7 +98,7 @@ impl Framework for Cargo {
         for target in &targets {
             Executables::add(&target.name, &target.path.canonicalize()?);
         }
-        targets.into_iter().map(|target| self.suite(target, settings)).collect()
+        targets.into_iter().map(|target| self.suite(target, settings, simulator)).collect()
     }
 
     fn args(&self, tests: &[String]) -> Vec<String> {
@@ -101,17 +110,32 @@ impl Framework for Cargo {
         flags.push("--");
         flags.into_iter().map(str::to_owned).chain(tests.iter().cloned()).collect()
     }
+
+    fn host_command(&self, suite: &Suite, tests: &[String]) -> Vec<String> {
+        // The flags may select several targets, of which the others normally lack these names.
+        let options = ["--", "--exact", "--include-ignored"].map(str::to_owned);
+        [&["cargo".to_owned(), "test".to_owned()][..], &suite.flags, &options, tests].concat()
+    }
 }
 
-/// The names that the executable lists on the host with these flags.
-fn list(suite: &Suite, executable: &Path, settings: &Settings, flags: &[&str]) -> Result<Vec<String>> {
-    let mut command = supervisor::command(executable)?;
-    command.envs(&suite.env).envs(&settings.secret_env).current_dir(&suite.directory).stdin(Stdio::null());
-    let listed = command.args(["--list", "--format=terse"]).args(flags).output()?;
-    if !listed.status.success() {
-        let title = format!("`{}` does not list its tests: {}", suite.name, listed.status);
-        return Err(BadInput::error(title, String::from_utf8_lossy(&listed.stderr).trim()));
+/// The names of the tests that the executable of a case lists with these flags.
+fn list(case: Case<'_>, flags: &[&str], simulator: Simulator<'_>) -> Result<Vec<String>> {
+    let args = Vec::from_iter(flags.iter().map(|flag| (*flag).to_owned()));
+    let (lines, report) = simulator.output(Case { args: Some(&args), ..case })?;
+    // The list ends with a line such as `3 tests, 0 benchmarks`.
+    let is_total = |line: &String| line.trim_end_matches('s').ends_with(" benchmark") && !line.contains(':');
+    if !lines.iter().any(is_total) {
+        let why = report.failure.map(|failure| failure.explanation).unwrap_or_default();
+        return Err(BadInput::error(format!("`{}` does not list its tests in the simulator", case.suite.name), why));
     }
-    let name = |line: &str| Some(line.strip_suffix(": test").or(line.strip_suffix(": benchmark"))?.to_owned());
-    Ok(String::from_utf8_lossy(&listed.stdout).lines().filter_map(name).collect())
+
+    let name = |line: &String| {
+        let mut name = line.strip_suffix(": test").or(line.strip_suffix(": benchmark"))?.to_owned();
+        // A name may happen to contain the value of a variable, which the run has masked.
+        for (variable, value) in case.suite.secret_env.iter().chain(&case.settings.secret_env) {
+            name = name.replace(&format!("${{{variable}}}"), value);
+        }
+        Some(name)
+    };
+    Ok(lines.iter().filter_map(name).collect())
 }

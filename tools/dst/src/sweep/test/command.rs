@@ -13,7 +13,8 @@ use toolchains::build::scratch_directory;
 use toolchains::test::runner::Runner;
 
 use super::go::WRITABLE;
-use super::suite::{Framework, ListedTest, Settings, Suite};
+use super::output::Simulator;
+use super::suite::{Case, Framework, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::catalog::test_expectations::TestExpectations;
@@ -26,8 +27,21 @@ pub(crate) struct TestCommand {
     pub words: Vec<String>,
 }
 
-impl Framework for TestCommand {
-    fn suites(&self, settings: &Settings) -> Result<Vec<Suite>> {
+impl TestCommand {
+    /// Returns the lines that the command prints in the simulator.
+    ///
+    /// # Errors
+    ///
+    /// If it cannot be simulated.
+    pub(crate) fn output(&self, settings: &Settings, simulator: Simulator<'_>) -> Result<Vec<String>> {
+        let suite = self.suite(settings)?;
+        let case = Case::new(self, settings, &suite, &[]);
+        case.build(simulator.registry)?;
+        Ok(simulator.output(case)?.0)
+    }
+
+    /// The suite whose only test is the command. It has no directory for scenarios yet.
+    fn suite(&self, settings: &Settings) -> Result<Suite> {
         let directory = &settings.directory;
         let path = settings.secret_env.get("PATH").or(settings.env.get("PATH"));
         let searched: Vec<PathBuf> = path.into_iter().flat_map(env::split_paths).collect();
@@ -50,7 +64,7 @@ impl Framework for TestCommand {
             is_below_root && it.canonicalize().is_ok_and(|real| !real.starts_with("/usr"))
         });
 
-        Ok(vec![Suite {
+        Ok(Suite {
             is_plain_build: false,
             name: program.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             runner: Runner::Command,
@@ -58,15 +72,29 @@ impl Framework for TestCommand {
             directory: directory.clone(),
             expectations: TestExpectations::load(directory)?,
             env: BTreeMap::from([("PWD".to_owned(), directory.display().to_string())]),
+            secret_env: BTreeMap::new(),
             overlays: own.collect(),
             helpers: Vec::new(),
-            scenarios: scratch_directory(directory).map_err(|error| BadInput::error(error.to_string(), WRITABLE))?,
+            scenarios: PathBuf::new(),
             tests: vec![ListedTest { name, left_out: None }],
             filtered_out: 0,
-        }])
+        })
+    }
+}
+
+impl Framework for TestCommand {
+    fn suites(&self, settings: &Settings, _: Simulator<'_>) -> Result<Vec<Suite>> {
+        // A mistake in the command must not leave a directory behind.
+        let suite = self.suite(settings)?;
+        let scratch = scratch_directory(&settings.directory);
+        Ok(vec![Suite { scenarios: scratch.map_err(|error| BadInput::error(error.to_string(), WRITABLE))?, ..suite }])
     }
 
     fn args(&self, _: &[String]) -> Vec<String> {
+        self.words.clone()
+    }
+
+    fn host_command(&self, _: &Suite, _: &[String]) -> Vec<String> {
         self.words.clone()
     }
 }

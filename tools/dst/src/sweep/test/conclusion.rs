@@ -1,9 +1,8 @@
 //! Settles the failing runs of a test after its last seed.
 //!
-//! A failing seed normally means a bug. But if no seed passes, the test may need something that is not simulated, so it
-//! is run once on the host. A failure that needs a long stall of a thread, or a leak of goroutines, is only a warning.
-
-use std::time::Duration;
+//! A failing seed normally means a bug. But if no seed passes, the test may need something that is not simulated. The
+//! test is never run on the host to find out, since it could change real files and servers there. A failure that needs
+//! a long stall of a thread, or a leak of goroutines, is only a warning.
 
 use anyhow::Result;
 use seedbed::system::Excuse;
@@ -12,7 +11,7 @@ use toolchains::test::{CLUSTER_BEGAN, NAME};
 
 use super::driver::{Test, TestDriver};
 use super::runs::{Runs, failure_of};
-use super::suite::{Case, HostOutcome};
+use super::suite::Case;
 use crate::analysis::work::is_presumed_deadlock;
 use crate::base::exit::BadInput;
 use crate::base::text;
@@ -21,11 +20,6 @@ use crate::sweep::bugs::Example;
 use crate::sweep::failure::Failure;
 use crate::sweep::summary::Summary;
 use crate::sweep::tally::Tally;
-
-/// The real time for which a test is run on the host if it deadlocks with every seed.
-const DEADLOCK_ON_HOST: Duration = Duration::from_secs(5);
-
-const PASSES_ON_HOST: &str = "no seed passed, but one run on the host passed, so the simulator may be the cause";
 
 impl<'a> TestDriver<'a> {
     /// Hands the runs that were kept to the tally: as bugs, or as runs without a verdict.
@@ -46,37 +40,25 @@ impl<'a> TestDriver<'a> {
     }
 
     fn count_failures(&self, test: &Test<'a>, case: Case<'_>, runs: &mut Runs<'_>) -> Result<()> {
-        let may_be_unsupported = runs.may_be_unsupported();
+        let doubt = why_undecided(runs);
         let failed = std::mem::take(&mut runs.failed);
         let first = failure_of(&failed[0]);
         if matches!(first.kind, FailureKind::Program { how: ProgramFailure::CannotLoad, .. }) {
             return Err(BadInput::error(&first.explanation, "see \"Supported software\" in the Seedbed book"));
         }
 
-        // The bugs are saved first, because a run on the host may change files that the failing runs have read.
         let mut with_bugs = runs.tally.clone();
         self.count_as_bugs(test, case, &mut with_bugs, &failed);
+        let comparison = how_to_compare(case, &failed).filter(|_| runs.passed == 0);
 
-        // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator.
-        let needs_host = runs.passed == 0 && can_host_decide(case, &failed) && !self.batch.stop.is_interrupted();
-        let on_host = if needs_host { self.try_on_host(case, &failed)? } else { HostOutcome::NotRun };
-        let passes_on_host = on_host == HostOutcome::Passed;
-
-        // A deadlock is only presumed if the test was blocked for longer than its `patience` while other threads ran.
-        // If such a test passes on the host, it is probably just too long for the simulator.
-        let why_excused = if passes_on_host && case.patience.is_some() && failed.iter().all(is_presumed_deadlock) {
-            Some("it did not end within --timeout, although it passes on the host; raise that limit".to_owned())
-        } else {
-            why_unsupported(&failed, on_host).filter(|_| may_be_unsupported)
-        };
-        if let Some(why) = why_excused {
+        if let Some(mut why) = doubt {
+            why.extend(comparison.map(|comparison| format!("\nnote: {comparison}")));
             runs.excuse(Excuse::NotSimulated, failed.len());
             count_as_undecided(&mut runs.tally, failed, &why, &with_bugs);
             return Ok(());
         }
-
-        for bug in with_bugs.totals.bugs.by_identity.values_mut().filter(|_| passes_on_host) {
-            bug.best.notes.push(PASSES_ON_HOST.to_owned());
+        for bug in with_bugs.totals.bugs.by_identity.values_mut() {
+            bug.best.notes.extend(comparison.clone());
         }
         runs.tally = with_bugs;
         Ok(())
@@ -142,20 +124,6 @@ impl<'a> TestDriver<'a> {
         }
         Ok(())
     }
-
-    /// Runs a test once without the simulator.
-    fn try_on_host(&self, case: Case<'_>, failed: &[Report]) -> Result<HostOutcome> {
-        let mut limit = self.batch.limits.run_time();
-        if failed.iter().all(|report| failure_of(report).kind.is_deadlock()) {
-            limit = limit.min(DEADLOCK_ON_HOST);
-        }
-        self.batch.observer.say(&format!("no seed passed, so `{}` is run once on the host\n", case.name()));
-
-        // The test may change files, of which idle workers would keep the old contents.
-        self.batch.end_idle_workers();
-        let executable = case.build(self.registry)?;
-        case.run_on_host(&executable, limit, &self.batch.stop)
-    }
 }
 
 /// Counts failing runs as runs without a verdict. Their example is the run of a bug in `confirmed`.
@@ -173,34 +141,32 @@ fn count_as_undecided(tally: &mut Tally<'_>, failed: Vec<Report>, why: &str, con
     }
 }
 
-/// Whether a run on the host would say anything about these failures.
-fn can_host_decide(case: Case<'_>, failed: &[Report]) -> bool {
+/// Says why the failures of a test may be the simulator's fault, if they may, and what the first of them was.
+fn why_undecided(runs: &Runs<'_>) -> Option<String> {
+    let first = &runs.failed[0];
+    let seeds = text::count(runs.failed.len() as u64, "seed");
+    let why = if runs.may_be_unsupported() {
+        let requests = Vec::from_iter(first.programs.declined.iter().map(String::as_str)).join(", ");
+        format!("{seeds} failed after requests that are not simulated: {requests}")
+    } else if runs.passed == 0 && runs.has_outlasted_timeout && runs.failed.iter().all(is_presumed_deadlock) {
+        "it was still blocked at --timeout, while other threads ran; raise that limit if it is only slow".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!("{why}\nwith seed {}, {}", first.seed, failure_of(first).explanation.trim_end()))
+}
+
+/// Tells the user how to run a test without the simulator, if that would say anything about these failures.
+fn how_to_compare(case: Case<'_>, failed: &[Report]) -> Option<String> {
     // A sanitizer has seen the bug itself, whereas the host might miss it.
     let has_sanitizer_report = failed.iter().any(|report| failure_of(report).kind.is_sanitizer_report());
     // The helpers of a Go test and the nodes of a cluster test exist only in the simulator.
     let needs_simulator =
         !case.suite.helpers.is_empty() || failed[0].counters.contains_key(CLUSTER_BEGAN) || case.suite.is_plain_build;
-    !has_sanitizer_report && !needs_simulator
-}
-
-/// For a test whose seeds have all failed after requests that the simulator declined, returns the message that blames
-/// these requests. Returns `None` unless the run on the host supports that conclusion.
-fn why_unsupported(failed: &[Report], on_host: HostOutcome) -> Option<String> {
-    // A request that only probes for a feature is usually harmless, so it does not excuse a hang on the host.
-    let has_needed_feature = failed.iter().all(|report| !report.programs.declined.is_empty());
-    let host = match on_host {
-        HostOutcome::Passed => "passed".to_owned(),
-        HostOutcome::Unfinished { limit } if has_needed_feature => {
-            format!("did not finish within {}", humantime::format_duration(limit))
-        }
-        HostOutcome::Unfinished { .. } | HostOutcome::Failed | HostOutcome::NotRun => return None,
-    };
-
-    let first = &failed[0];
-    let requests = first.programs.probed.iter().chain(&first.programs.declined);
-    Some(format!(
-        "{} failed after requests that are not simulated: {}\na run on the host {host}",
-        text::count(failed.len() as u64, "seed"),
-        Vec::from_iter(requests.map(String::as_str)).join(", "),
-    ))
+    if has_sanitizer_report || needs_simulator {
+        return None;
+    }
+    let words = case.framework.host_command(case.suite, case.tests);
+    let command = Vec::from_iter(words.iter().map(|word| text::quoted(word))).join(" ");
+    Some(format!("no seed passed; to compare, run it on the host, where it can change real data: {command}"))
 }

@@ -9,7 +9,6 @@
 
 use std::cell::RefCell;
 use std::ops::{ControlFlow, Range};
-use std::path::PathBuf;
 use std::slice;
 use std::time::{Duration, Instant};
 
@@ -35,6 +34,7 @@ use crate::exec::worker::task::Task;
 use crate::exec::worker::{self, Run};
 use crate::sweep::announcement::Announcement;
 use crate::sweep::definition::{Definition, Request};
+use crate::sweep::failure::Failure;
 use crate::sweep::summary::Minimums;
 use crate::sweep::tally::Tally;
 use crate::sweep::totals::Totals;
@@ -91,6 +91,13 @@ pub(crate) trait TestListener {
 
     /// Called with the first run of a test that has a failure, once that run is saved.
     fn found(&self, test: &str, report: &Report, replay: &str);
+
+    /// Called before [`TestListener::found`], to save the failure in further places.
+    ///
+    /// # Errors
+    ///
+    /// If it cannot be saved.
+    fn save(&self, failure: &Failure, subject: &RunSubject<'_>) -> Result<()>;
 }
 
 /// Runs the tests of a suite, with the options of one `dst test` command.
@@ -107,6 +114,7 @@ pub(crate) struct TestDriver<'a> {
     /// The number of cases that share the work.
     pub cases: usize,
     pub listener: &'a dyn TestListener,
+    pub whole: &'a RefCell<Whole>,
 }
 
 impl<'a> TestDriver<'a> {
@@ -191,7 +199,7 @@ impl<'a> TestDriver<'a> {
     /// # Errors
     ///
     /// If a run cannot be made.
-    pub(crate) fn conclude(&self, search: Search<'_, 'a>, whole: &mut Whole) -> Result<TestResult> {
+    pub(crate) fn conclude(&self, search: Search<'_, 'a>) -> Result<TestResult> {
         let began = Instant::now();
         let Search { test, case, spin_loops, mut runs, took, .. } = search;
         let mut case = Case { spin_loops: &spin_loops, ..case };
@@ -224,7 +232,7 @@ impl<'a> TestDriver<'a> {
             result.output = self.output_of(case, &result, runs.layout)?;
         }
         result.took = took + began.elapsed();
-        whole.add(runs.tally, &result);
+        self.whole.borrow_mut().add(runs.tally, &result)?;
         Ok(result)
     }
 
@@ -322,23 +330,23 @@ fn choose_patience(case: &mut Case<'_>, runs: &mut Runs<'_>) {
 }
 
 impl Case<'_> {
-    fn task<'r>(&self, registry: &'r Registry<'_>) -> Result<Task<'r>> {
+    pub(super) fn task<'r>(&self, registry: &'r Registry<'_>) -> Result<Task<'r>> {
         let scenario = self.scenario()?;
         let system = registry.of(scenario.draft()).context("the system `test` is built in")?.system;
         Ok(Task::new(scenario, system, Vec::new()))
     }
 
-    /// Builds the executable and its helpers, unless this process has done so, and returns the path of the former.
+    /// Builds the executable and its helpers, unless this process has done so.
     ///
     /// # Errors
     ///
     /// If the build fails.
-    pub(crate) fn build(&self, registry: &Registry<'_>) -> Result<PathBuf> {
-        let executables = self.task(registry)?.system.description().executables;
-        let built: Result<Vec<PathBuf>, _> = executables.iter().map(|executable| executable.prepare()).collect();
-        let mut built =
-            built.map_err(|error| BadInput::error(error.to_string(), "the tests must build on the host"))?;
-        // The helpers come first.
-        built.pop().context("a test has an executable")
+    pub(crate) fn build(&self, registry: &Registry<'_>) -> Result<()> {
+        for executable in self.task(registry)?.system.description().executables {
+            executable
+                .prepare()
+                .map_err(|error| BadInput::error(error.to_string(), "the tests must build on the host"))?;
+        }
+        Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! The tests of Go packages.
 
+use std::collections::BTreeMap;
 use std::env;
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use toolchains::build::{GoCommand, GoPackage, scratch_directory};
 use toolchains::test::runner::Runner;
 
 use super::go_pattern::Pattern;
-use super::suite::{Framework, ListedTest, Settings, Suite};
+use super::output::Simulator;
+use super::suite::{Framework, ListedTest, Settings, Suite, search_path};
 use crate::base::exit::BadInput;
 use crate::catalog::test_expectations::TestExpectations;
 
@@ -34,6 +36,12 @@ impl Go {
             && !self.skip.as_ref().is_some_and(|skip| skip.matches_all_of(test))
     }
 
+    /// The value of `-run` that selects these tests, with the subtests that the user has asked for.
+    fn pattern_of(&self, tests: &[String]) -> String {
+        let narrowed = |test: &String| self.run.as_ref().map_or(format!("^{test}$"), |run| run.narrowed_to(test));
+        tests.iter().map(narrowed).collect::<Vec<_>>().join("|")
+    }
+
     fn suite(&self, package: GoPackage, go: &GoCommand, go_root: &Path, directory: &Path) -> Result<Suite> {
         let GoPackage { import_path, dir, root, tests, helpers, .. } = package;
         if import_path == "command-line-arguments" {
@@ -41,7 +49,7 @@ impl Go {
         }
         let (selected, others): (Vec<_>, Vec<_>) = tests.into_iter().flatten().partition(|test| self.selects(test));
         // As under `go test`, a test that starts `go` gets the release that has built it. So does a replay.
-        let path = format!("{}/bin:{}", go_root.display(), env::var("PATH").unwrap_or_default());
+        let path = format!("{}/bin:{}", go_root.display(), search_path().unwrap_or_default());
         let mut env = go.env().clone();
         env.extend([("PATH".to_owned(), path), ("PWD".to_owned(), dir.display().to_string())]);
         let scratch = scratch_directory(directory).map_err(|error| BadInput::error(error.to_string(), WRITABLE))?;
@@ -50,6 +58,7 @@ impl Go {
             runner: Runner::Go,
             flags: self.flags.clone(),
             env,
+            secret_env: BTreeMap::new(),
             scenarios: scratch.join(dir.strip_prefix(directory).unwrap_or(Path::new(&import_path))),
             overlays: root.into_iter().chain([go_root.to_owned(), scratch]).collect(),
             helpers,
@@ -66,7 +75,7 @@ impl Go {
 pub(super) const WRITABLE: &str = "run `dst test` in a writable directory";
 
 impl Framework for Go {
-    fn suites(&self, settings: &Settings) -> Result<Vec<Suite>> {
+    fn suites(&self, settings: &Settings, _: Simulator<'_>) -> Result<Vec<Suite>> {
         let inherited =
             env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let go = GoCommand::new(&settings.directory, &self.flags, inherited);
@@ -79,11 +88,9 @@ impl Framework for Go {
     }
 
     fn args(&self, tests: &[String]) -> Vec<String> {
-        let narrowed = |test: &String| self.run.as_ref().map_or(format!("^{test}$"), |run| run.narrowed_to(test));
-        let run = tests.iter().map(narrowed).collect::<Vec<_>>().join("|");
         // Only `-test.v` tells a skipped test from one that has passed, and prints each line of a log at its time.
         let mut args = vec![
-            format!("-test.run={run}"),
+            format!("-test.run={}", self.pattern_of(tests)),
             "-test.v".to_owned(),
             "-test.paniconexit0".to_owned(),
             format!("-test.timeout={}s", self.timeout.as_secs_f64()),
@@ -96,5 +103,13 @@ impl Framework for Go {
         }
         args.extend(self.test_args.iter().cloned());
         args
+    }
+
+    fn host_command(&self, suite: &Suite, tests: &[String]) -> Vec<String> {
+        // A package outside any module can be named only by a relative path.
+        let within = env::current_dir().ok().and_then(|here| Some(suite.directory.strip_prefix(here).ok()?.to_owned()));
+        let package = within.map_or(suite.name.clone(), |within| format!("./{}", within.display()));
+        let selection = [package, "-count=1".to_owned(), format!("-run={}", self.pattern_of(tests))];
+        [&["go".to_owned(), "test".to_owned()][..], &suite.flags, &selection, &self.test_args].concat()
     }
 }

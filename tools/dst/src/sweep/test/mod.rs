@@ -9,6 +9,8 @@
 //! |---|---|
 //! | `suite` | the tests of one executable, their scenarios, and the trait `Framework`, which finds them |
 //! | `cargo`, `go`, `command` | the frameworks |
+//! | `cargo_variables` | the variables of Cargo whose values are not saved |
+//! | `output` | what an executable prints in one run |
 //! | `go_pattern` | the patterns of Go's `-run` and `-skip` |
 //! | `driver` | runs the seeds of one test, in rounds |
 //! | `budget` | how many seeds a test gets |
@@ -23,6 +25,7 @@
 mod blame;
 mod budget;
 pub(crate) mod cargo;
+mod cargo_variables;
 pub(crate) mod command;
 mod conclusion;
 mod culprits;
@@ -30,7 +33,7 @@ pub(crate) mod driver;
 pub(crate) mod fault_points;
 pub(crate) mod go;
 pub(crate) mod go_pattern;
-mod output;
+pub(crate) mod output;
 mod recheck;
 pub(crate) mod result;
 mod runs;

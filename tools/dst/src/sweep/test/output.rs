@@ -1,6 +1,7 @@
-//! What a test prints with one seed, for `--nocapture`.
+//! What an executable prints with one seed: a test for `--nocapture`, or the answer to an option such as `--list`.
 
 use anyhow::Result;
+use seedbed::Report;
 use seedbed::trace::{Kind, Payload, Record};
 use toolchains::test::output::{OutputPart, OutputParts, labelled};
 
@@ -8,6 +9,7 @@ use super::driver::TestDriver;
 use super::result::{TestResult, TestStatus};
 use super::suite::Case;
 use crate::base::exit::BadScenarios;
+use crate::catalog::registry::Registry;
 use crate::catalog::scenarios;
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
@@ -24,6 +26,31 @@ pub(super) enum Layout {
     Plain,
     /// Each with its virtual time and its node, and with the faults between them.
     Cluster,
+}
+
+/// Asks executables for information. Even that happens in the simulator, since a program may do anything at its start.
+#[derive(Clone, Copy)]
+pub(crate) struct Simulator<'a> {
+    pub registry: &'a Registry<'a>,
+    pub batch: &'a Batch,
+}
+
+impl Simulator<'_> {
+    /// Runs a case once, and returns all lines of its output with the report.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be made.
+    pub(super) fn output(self, case: Case<'_>) -> Result<(Vec<String>, Report)> {
+        let mut lines = Vec::new();
+        let task = case.without_stall().task(self.registry)?;
+        let report = self.batch.observe(&task, 0, &Capture::of_kinds([Kind::Log]), |item| {
+            if let Item::Record(Record { payload: Payload::Output { line, .. }, .. }) = item {
+                lines.push(line);
+            }
+        })?;
+        Ok((lines, report))
+    }
 }
 
 impl TestDriver<'_> {

@@ -80,6 +80,7 @@ impl<'a> TestDriver<'a> {
             let again = self.run_once(patient.with_stall_of(presumed), presumed.seed)?;
             if again.failure.as_ref().is_some_and(|failure| is_stuck(&failure.kind)) {
                 runs.is_deadlock_confirmed = true;
+                runs.has_outlasted_timeout = failure_of(&again).kind.is_limit();
                 return Ok(false);
             }
 

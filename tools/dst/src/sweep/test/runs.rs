@@ -69,6 +69,8 @@ pub(super) struct Runs<'a> {
     pub excused_panics: BTreeMap<String, (String, u64)>,
     /// Whether a presumed deadlock has remained with a higher limit.
     pub is_deadlock_confirmed: bool,
+    /// Whether that repetition has only run out of CPU time, so that the test might yet have ended.
+    pub has_outlasted_timeout: bool,
     /// The reports of the seeds that failed.
     pub failed: Vec<Report>,
     /// A run that passed but leaked goroutines, if possible without a stall.
@@ -104,6 +106,7 @@ impl<'a> Runs<'a> {
             disturbed: 0,
             excused_panics: BTreeMap::new(),
             is_deadlock_confirmed: false,
+            has_outlasted_timeout: false,
             failed: Vec::new(),
             leaked: None,
             awaiting_repetition: Vec::new(),
@@ -207,12 +210,12 @@ impl<'a> Runs<'a> {
     }
 
     /// Whether the simulator may be to blame for the failures. That is so if every run with a verdict has failed, each
-    /// after a request that the simulator declined, such as `io_setup`. That includes the calls with which runtimes
-    /// merely probe for a feature.
+    /// after a request that the simulator declined, such as `io_setup`. A sanitizer has seen a bug all the same.
     pub(super) fn may_be_unsupported(&self) -> bool {
         let all_failed = self.passed + self.untested == 0 && !self.failed.is_empty();
-        let was_denied = |report: &Report| !report.programs.declined.is_empty() || !report.programs.probed.is_empty();
-        all_failed && self.failed.iter().all(was_denied)
+        let is_doubtful =
+            |report: &Report| !report.programs.declined.is_empty() && !failure_of(report).kind.is_sanitizer_report();
+        all_failed && self.failed.iter().all(is_doubtful)
     }
 }
 

@@ -1,31 +1,30 @@
 //! Describes the tests that `dst test` runs, and generates their scenarios.
 //!
 //! A [`Framework`] finds one [`Suite`] for each test executable. A [`Case`] selects the tests of a suite that run in
-//! one process, which is usually a single test. It can be turned into a scenario, or be run on the host for comparison.
+//! one process, which is usually a single test. It can be turned into a scenario.
 //!
 //! The scenario varies the thread schedule in two ways. A *breakpoint* is an instruction at which the simulator may
 //! preempt a thread. A *stall* suspends one thread for a long time, as a busy host would.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Seek};
+use std::env;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use seedbed::fault_points::SEEDS_PER_BASELINE;
 use seedbed::host::Places;
 use seedbed::scenario::{ScenarioFile, WorkloadEntry};
 use seedbed::{Phase, ProgramsPlugin, Report, Scenario, Time};
 use toml::{Table, toml};
 use toolchains::test::runner::Runner;
+use toolchains::test::variables::RUST_LOG;
 use toolchains::test::{FAULT_POINTS_BEGAN, SETUP_ENDED, name_of_tests, places};
 
+use super::output::Simulator;
 use crate::analysis::work::PATIENCE;
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
-use crate::base::stop::Stop;
-use crate::base::supervisor;
 use crate::catalog::programs;
 use crate::catalog::test_expectations::TestExpectations;
 
@@ -48,6 +47,9 @@ const MAX_FILE_NAME: usize = 200;
 /// The directories of the host that a test sees, beside its own.
 const SYSTEM_DIRECTORIES: [&str; 2] = ["/etc", "/usr"];
 
+/// The name of the user that a node has by default.
+const USER: &str = "user";
+
 /// A way to build, select and start tests, together with the flags that the user has given for it.
 pub(crate) trait Framework {
     /// Finds the executables, and selects their tests.
@@ -55,10 +57,13 @@ pub(crate) trait Framework {
     /// # Errors
     ///
     /// If the tests cannot be listed.
-    fn suites(&self, settings: &Settings) -> Result<Vec<Suite>>;
+    fn suites(&self, settings: &Settings, simulator: Simulator<'_>) -> Result<Vec<Suite>>;
 
     /// The arguments with which an executable runs these tests, and no others.
     fn args(&self, tests: &[String]) -> Vec<String>;
+
+    /// The command with which the user can run these tests without the simulator, in the working directory.
+    fn host_command(&self, suite: &Suite, tests: &[String]) -> Vec<String>;
 }
 
 /// The settings that all tests of one `dst test` command share.
@@ -76,6 +81,33 @@ pub(crate) struct Settings {
     pub varies_loopback: bool,
     /// Whether a leak of goroutines, or a failure that needs a stall, fails its test instead of being a warning.
     pub is_strict: bool,
+}
+
+impl Settings {
+    /// The settings without any option, for the working directory.
+    ///
+    /// # Errors
+    ///
+    /// If that directory is gone.
+    pub(crate) fn new(programs: &'static dyn ProgramsPlugin, time_limit: Duration) -> Result<Settings> {
+        // These values are saved in scenarios, which may be committed. So they are only those that an exact replay needs.
+        let mut env = BTreeMap::from([("USER".to_owned(), USER.to_owned())]);
+        env.extend(search_path().map(|path| ("PATH".to_owned(), path)));
+        for name in ["HOME", RUST_LOG] {
+            env.extend(env::var(name).ok().map(|value| (name.to_owned(), value)));
+        }
+        let directory = env::current_dir()?;
+        let secret_env = BTreeMap::new();
+        Ok(Settings { programs, directory, env, secret_env, time_limit, varies_loopback: true, is_strict: false })
+    }
+}
+
+/// The user's `PATH`, without the absolute directories in which nothing can be found.
+pub(crate) fn search_path() -> Option<String> {
+    let path = env::var("PATH").ok()?;
+    let has_entries = |directory: &Path| directory.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+    let useful = path.split(':').filter(|entry| !entry.starts_with('/') || has_entries(entry.as_ref()));
+    Some(Vec::from_iter(useful).join(":"))
 }
 
 /// A test that the user has selected.
@@ -108,6 +140,8 @@ pub(crate) struct Suite {
     pub directory: PathBuf,
     /// The variables that the framework sets, which take precedence over the inherited ones.
     pub env: BTreeMap<String, String>,
+    /// Further variables of the framework, whose values may be secret. They are treated like those of `--env`.
+    pub secret_env: BTreeMap<String, String>,
     /// Further directories of the host that the tests see.
     pub overlays: Vec<PathBuf>,
     /// The [helpers](toolchains::build::GoPackage::helpers) of Go tests.
@@ -118,18 +152,6 @@ pub(crate) struct Suite {
     pub tests: Vec<ListedTest>,
     /// The number of tests that the user has not selected.
     pub filtered_out: usize,
-}
-
-/// The outcome of running a case without the simulator.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum HostOutcome {
-    NotRun,
-    Passed,
-    Failed,
-    /// The run has exceeded this much real time, or was interrupted.
-    Unfinished {
-        limit: Duration,
-    },
 }
 
 /// The start of a test that several seeds share.
@@ -174,6 +196,8 @@ pub(crate) struct Case<'a> {
     pub settings: &'a Settings,
     pub suite: &'a Suite,
     pub tests: &'a [String],
+    /// The arguments of the executable, if it is started for another purpose than to run `tests`.
+    pub args: Option<&'a [String]>,
     /// The instructions at which earlier runs have hung, and which now get breakpoints.
     pub spin_loops: &'a [String],
     /// The work after which a blocked test is presumed to be deadlocked, if there is such a limit.
@@ -201,6 +225,7 @@ impl<'a> Case<'a> {
             settings,
             suite,
             tests,
+            args: None,
             spin_loops: &[],
             patience: Some(PATIENCE),
             stall: None,
@@ -236,42 +261,14 @@ impl<'a> Case<'a> {
 
     /// The names of the variables whose values a scenario takes from the environment.
     pub(crate) fn passed_on(&self) -> Vec<String> {
-        self.settings.secret_env.keys().cloned().collect()
+        let names = BTreeSet::from_iter(self.settings.secret_env.keys().chain(self.suite.secret_env.keys()));
+        names.into_iter().cloned().collect()
     }
 
     /// The variables whose values may be saved.
     fn env(&self) -> BTreeMap<&String, &String> {
         let env = self.settings.env.iter().chain(&self.suite.env);
         env.filter(|(name, _)| !self.settings.secret_env.contains_key(*name)).collect()
-    }
-
-    /// Runs the case on the host, for at most `limit` of real time.
-    ///
-    /// # Errors
-    ///
-    /// If it cannot be started.
-    pub(super) fn run_on_host(&self, executable: &Path, limit: Duration, stop: &Stop) -> Result<HostOutcome> {
-        let mut command = supervisor::command(executable)?;
-        command.args(self.framework.args(self.tests)).envs(self.env()).envs(&self.settings.secret_env);
-        let mut output = tempfile::tempfile()?;
-        command.current_dir(&self.suite.directory).stdin(Stdio::null());
-        command.stdout(output.try_clone()?).stderr(output.try_clone()?);
-
-        let began = Instant::now();
-        let mut child = command.spawn().with_context(|| format!("cannot start `{}`", executable.display()))?;
-        while child.try_wait()?.is_none() && began.elapsed() < limit && !stop.is_interrupted() {
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        let status = child.try_wait()?;
-        supervisor::end(&mut child)?;
-
-        output.rewind()?;
-        let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
-        let lines = lines.map(|line| String::from_utf8_lossy(&line).into_owned());
-        let Some(status) = status else { return Ok(HostOutcome::Unfinished { limit }) };
-        // A process that was killed by a signal has no exit code, and has failed.
-        let passes = status.code().is_some_and(|code| self.suite.runner.passes(self.tests, lines, code));
-        Ok(if passes { HostOutcome::Passed } else { HostOutcome::Failed })
     }
 
     /// Generates the scenario of the case. The scenario has a path, but no file is written here.
@@ -320,7 +317,7 @@ impl<'a> Case<'a> {
             "flags": flags,
             "target": name,
             "tests": self.tests,
-            "args": self.framework.args(self.tests),
+            "args": self.args.map_or_else(|| self.framework.args(self.tests), <[String]>::to_vec),
             "directory": directory,
             "cpus": { "draw": [2, 4] },
             "overlays": overlays,

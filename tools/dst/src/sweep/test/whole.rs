@@ -1,7 +1,8 @@
 //! Adds up the sweeps of single tests to the sweep of the whole command, from which the exit code, the report files and
 //! the results directory follow.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use anyhow::Result;
 use seedbed::host::Executables;
@@ -21,10 +22,18 @@ use crate::sweep::summary::{Minimums, Summary};
 use crate::sweep::tally::Tally;
 use crate::sweep::totals::{Cost, Totals, Warning};
 
-/// The totals of the tests that have ended.
+/// The totals of all tests.
 pub(crate) struct Whole {
     definition: Definition,
+    /// Those of the tests that have ended.
     totals: Totals,
+    /// Those of each running test that has failed, by its row, as they were at its last new failure.
+    unfinished: BTreeMap<usize, Totals>,
+    /// The results directory, if there is one.
+    results: Option<PathBuf>,
+    shard: Option<Shard>,
+    /// The directory of this sweep in the results, once something has been saved.
+    directory: Option<SweepDirectory>,
     meter: Meter,
     /// Whether this host can make no further run.
     pub has_no_worker: bool,
@@ -44,13 +53,40 @@ impl Whole {
             definition.scenarios.push(Swept::of_scenario(&scenario, Expectations::of(&plan)));
         }
         let meter = Meter::new(Cost::default(), batch.jobs);
-        Ok(Whole { totals: Totals::new(&definition), definition, meter, has_no_worker: false })
+        Ok(Whole {
+            totals: Totals::new(&definition),
+            definition,
+            unfinished: BTreeMap::new(),
+            results: None,
+            shard: None,
+            directory: None,
+            meter,
+            has_no_worker: false,
+        })
     }
 
-    pub(super) fn add(&mut self, tally: Tally<'_>, result: &TestResult) {
+    /// The same sweep as one of several shards, or with a results directory for `dst merge` and the trends.
+    pub(crate) fn saved_in(self, results: Option<PathBuf>, shard: Option<Shard>) -> Whole {
+        Whole { results, shard, ..self }
+    }
+
+    fn row_of(&self, tally: &Tally<'_>) -> usize {
+        let test = &tally.definition.scenarios[0].test;
+        let row = self.definition.scenarios.iter().position(|row| row.test == *test);
+        row.expect("the sweep has a row for each test")
+    }
+
+    /// Saves the runs so far of a test that has failed. They count unless the test ends.
+    pub(super) fn add_unfinished(&mut self, tally: Tally<'_>) -> Result<()> {
+        self.unfinished.insert(self.row_of(&tally), tally.totals);
+        self.save_progress()
+    }
+
+    /// Adds a test that has ended, and saves its failures.
+    pub(super) fn add(&mut self, tally: Tally<'_>, result: &TestResult) -> Result<()> {
         let swept = &tally.definition.scenarios[0];
-        let row = self.definition.scenarios.iter().position(|row| row.test == swept.test);
-        let row = row.expect("the sweep has a row for each test");
+        let row = self.row_of(&tally);
+        let was_saved = self.unfinished.remove(&row).is_some();
         self.totals.add_scenario(row, tally.totals);
         self.totals.rows[row].took = result.took;
         self.has_no_worker |= tally.has_no_worker;
@@ -58,56 +94,67 @@ impl Whole {
             let text = format!("{}\n{}{}", warning.explanation, warning.note_lines(), warning.replay);
             self.totals.warnings.insert(Warning { system: swept.path.clone(), text });
         }
+        if was_saved || !result.bugs.is_empty() { self.save_progress() } else { Ok(()) }
     }
 
-    /// Returns the evaluated summary. With a results directory, also saves the totals for `dst merge` and the trends.
-    pub(crate) fn summary(
-        mut self,
-        results: Option<&Path>,
-        shard: Option<Shard>,
-        minimums: Minimums,
-        batch: &Batch,
-    ) -> Summary {
+    /// The totals of all tests, whether they have ended or not.
+    fn all_totals(&self) -> Totals {
+        let mut totals = self.totals.clone();
+        for (row, unfinished) in &self.unfinished {
+            totals.add_scenario(*row, unfinished.clone());
+        }
+        totals
+    }
+
+    /// Returns the evaluated summary, and saves the totals. After an error, the results stay as they were at the last
+    /// failure, so that a merge does not take the shard for a finished one.
+    pub(crate) fn summary(mut self, has_error: bool, minimums: Minimums, batch: &Batch) -> Summary {
         batch.end_idle_workers();
         self.totals.cost = self.meter.read();
         let is_interrupted = batch.stop.is_interrupted();
-        let saved = results.map(|results| self.save(results, shard, is_interrupted)).transpose();
+        let totals = self.all_totals();
+        let saved = if has_error { Ok(()) } else { self.save(&totals, is_interrupted) };
 
-        let mut summary = Summary::new(&self.definition, None, self.totals);
+        let mut summary = Summary::new(&self.definition, None, totals);
         summary.interrupted = is_interrupted;
-        let directory = saved.unwrap_or_else(|error| {
-            summary.errors.push(format!("{error:#}"));
-            None
-        });
+        let directory = self.directory.filter(|_| !has_error && saved.is_ok());
+        summary.errors.extend(saved.err().map(|error| format!("{error:#}")));
         symbols::add_code_coverage(
             &mut summary,
             &self.definition,
             directory.as_ref().map_or(Store::None, Store::Shard),
         );
         summary.judge(minimums);
-        if let Some(directory) = directory.filter(|_| shard.is_none()) {
+        if let Some(directory) = directory.filter(|_| self.shard.is_none()) {
             directory.add_to_trends(&mut summary);
         }
         summary
     }
 
-    fn save(&self, results: &Path, shard: Option<Shard>, is_interrupted: bool) -> Result<SweepDirectory> {
-        // The executables tell the sweeps of one commit apart. Shards build only those of their own tests, and must
-        // still agree on the definition.
-        let mut definition = self.definition.clone();
-        if shard.is_none() {
-            definition.executables = executables::identify(Executables::provided().paths)?;
+    fn save_progress(&mut self) -> Result<()> {
+        if self.results.is_none() {
+            return Ok(());
         }
-        let directory = SweepDirectory::create(results, definition)?;
+        let is_partial = true;
+        self.save(&self.all_totals(), is_partial)
+    }
 
+    fn save(&mut self, totals: &Totals, is_partial: bool) -> Result<()> {
+        let Some(results) = &self.results else { return Ok(()) };
+        let index = self.shard.unwrap_or(Shard::WHOLE).index;
+        let directory = match &self.directory {
+            Some(directory) => directory,
+            None => {
+                // The executables tell the sweeps of one commit apart. Shards build only those of their own tests, and
+                // must still agree on the definition.
+                let mut definition = self.definition.clone();
+                if self.shard.is_none() {
+                    definition.executables = executables::identify(Executables::provided().paths)?;
+                }
+                self.directory.insert(SweepDirectory::create(results, definition)?)
+            }
+        };
         // Tests are never resumed, so these totals replace any earlier ones.
-        let index = shard.unwrap_or(Shard::WHOLE).index;
-        directory.discard(index)?;
-        if is_interrupted {
-            directory.save_partial(index, &self.totals)?;
-        } else {
-            directory.save_final(index, &self.totals)?;
-        }
-        Ok(directory)
+        directory.replace(index, totals, is_partial)
     }
 }

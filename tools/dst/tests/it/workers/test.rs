@@ -2,16 +2,11 @@
 //! modules have tests that are `good`, `bad`, `flaky` or `slow`.
 
 use std::fs;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use e2e::{Ended, Exit, Project, assert_has};
-use nix::sys::signal::{Signal, kill, killpg};
-use nix::unistd::Pid;
 
-use super::{copy_in, is_alive, program, reset_signals_of_children, with_enough_time};
+use super::{copy_in, program, reset_signals_of_children, with_enough_time};
 
 const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
 
@@ -105,20 +100,20 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
     for part in [
         "bad::aborts ... FAILED, 2 of 2 seeds",
         "did not panic as expected",
-        "for another reason\n\nnote: it requested features that are not simulated: io_setup\n",
+        "not simulated: io_setup\n",
+        "for another reason",
         "thread 101 (bad::never_ends) waits",
         "exited with code 0 before it finished",
-        "0 passed; 5 failed; 1 unknown; 0 ignored; 0 skipped",
+        "0 passed; 4 failed; 2 unknown; 0 ignored; 0 skipped",
         "note: 1 target did not run",
     ] {
         assert_has(&printed, &[part]);
     }
-    assert!(!printed.contains("the simulator may be the cause"), "{printed}");
 
     let xml = fs::read_to_string(junit).unwrap();
     assert_has(
         &xml,
-        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="5""#, r#"type="test:failed""#, r#"type="unknown:test""#],
+        &[r#"name="suite/lib/suite" tests="6""#, r#"failures="4""#, r#"type="test:failed""#, r#"type="unknown:test""#],
     );
 }
 
@@ -216,73 +211,6 @@ fn the_value_of_a_passed_variable_is_written_to_no_file() {
     assert!(!any_file_contains(TOKEN, &Path::new(SUITE).join(scenario)));
 }
 
-/// Polls a condition, and panics with `problem` if it does not come true.
-fn wait_until(problem: &str, condition: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(600), "{problem}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-/// Reads a process id from a file, and removes the file.
-fn take_pid(file: &Path) -> i32 {
-    let pid = fs::read_to_string(file).unwrap().trim().parse().unwrap();
-    fs::remove_file(file).unwrap();
-    pid
-}
-
-/// The test `leaves_a_daemon` fails in the simulator, so `dst` repeats it on the host. There it starts a daemon, whose
-/// process id goes to the file `DAEMON`, and then waits for `LINGER` seconds.
-#[test]
-#[ignore = "slow: .ci/run slow"]
-fn no_process_of_a_run_on_the_host_survives() {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("daemon");
-    let line = |flags| format!("test a_daemon --seeds 1 --env DAEMON={} {flags} -- --ignored", file.display());
-
-    // The test ends by itself, or at the timeout.
-    suite()
-        .dst(&line("--env LINGER=0"))
-        .expect(Exit::Inconclusive)
-        .mentions(&["not simulated: /proc/self/sched", "on the host passed"]);
-    assert!(!is_alive(take_pid(&file)));
-    suite()
-        .dst(&line("--env LINGER=1000 --timeout 5s"))
-        .expect(Exit::Inconclusive)
-        .mentions(&["UNKNOWN", "did not finish within 5s"]);
-    assert!(!is_alive(take_pid(&file)));
-
-    // `dst` gets a signal, either alone or with its process group, as from Ctrl-C in a terminal.
-    for (signal, to_group) in
-        [(Signal::SIGINT, true), (Signal::SIGTERM, false), (Signal::SIGKILL, false), (Signal::SIGKILL, true)]
-    {
-        let mut command = suite().command(&line("--env LINGER=1000 --timeout 1h"));
-        let mut child = command.process_group(0).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        wait_until("the test has not started its daemon", || file.exists());
-        let daemon = take_pid(&file);
-        assert!(is_alive(daemon));
-
-        let pid = Pid::from_raw(child.id() as i32);
-        if to_group {
-            killpg(pid, signal).unwrap();
-        } else {
-            kill(pid, signal).unwrap();
-        }
-        let status = child.wait().unwrap();
-        assert!(!status.success());
-
-        // `dst` handles the signal, and ends the daemon before it exits. Only after SIGKILL may the daemon end later.
-        if signal == Signal::SIGKILL {
-            assert!(status.signal().is_some());
-        } else {
-            assert_eq!(status.signal(), None);
-            assert!(!is_alive(daemon), "{signal}");
-        }
-        wait_until("the daemon has survived", || !is_alive(daemon));
-    }
-}
-
 #[test]
 #[ignore = "slow: .ci/run slow"]
 fn seeds_vary_schedules_timers_hash_keys_and_loopback() {
@@ -360,7 +288,7 @@ fn a_command_is_judged_by_its_exit_code() {
     project
         .dst("test --seeds 2 -- bash host.sh")
         .expect(Exit::BugFound)
-        .mentions(&["2 of 2 seeds", "the simulator may be the cause"]);
+        .mentions(&["2 of 2 seeds", "can change real data: bash host.sh"]);
 
     project.dst("test -- no-such-command").expect(Exit::BadInput).mentions(&["expected a command after `--`"]);
     project.dst("test").expect(Exit::BadInput).mentions(&["expected a Cargo.toml or a go.mod"]);

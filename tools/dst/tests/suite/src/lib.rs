@@ -209,17 +209,6 @@ mod careless {
         assert_eq!(token, "", "of {} bytes", token.len());
     }
 
-    /// It fails in the simulator, so it is run on the real host. There it starts a daemon, which writes its id to
-    /// the file `$DAEMON`, and then waits for `$LINGER` seconds.
-    #[test]
-    #[ignore]
-    fn leaves_a_daemon() {
-        fs::read("/proc/self/sched").unwrap();
-        let script = r#"setsid sh -c 'sleep 1000 & echo $! > "$DAEMON.new"; mv "$DAEMON.new" "$DAEMON"'"#;
-        assert!(std::process::Command::new("sh").args(["-c", script]).status().unwrap().success());
-        thread::sleep(Duration::from_secs(env::var("LINGER").unwrap().parse().unwrap()));
-    }
-
     #[test]
     #[ignore]
     fn lists_its_package() {

@@ -8,8 +8,7 @@
 //! ROW=name cargo test --test it the_status_is_right -- --include-ignored
 //! ```
 //!
-//! A test can tell that it is simulated from the host name `test-0`. It is run on the host if no seed passes, so it
-//! must end there within seconds, and write only to its working directory.
+//! A test can tell that it is simulated from the host name `test-0`.
 
 mod command;
 pub(super) mod go;
