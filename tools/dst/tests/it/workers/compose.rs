@@ -64,15 +64,15 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
 }
 
 #[test]
-fn the_first_version_of_compose_is_refused() {
+fn a_version_of_compose_that_would_print_the_secrets_is_refused() {
     let project = isolated_project();
     project.write("compose.yaml", "services: {}");
 
     // Both commands for Compose are replaced by a script that prints an old version.
     for command in ["bin/docker", "bin/docker-compose"] {
-        project.write_executable(command, "#!/bin/sh\necho 1.29.2");
+        project.write_executable(command, "#!/bin/sh\necho 2.24.6");
     }
-    project.dst("new scenario compose.yaml app").expect(Exit::BadInput).says("in version 2 or later, found neither");
+    project.dst("new scenario compose.yaml app").expect(Exit::BadInput).says("in version 2.26 or later, found neither");
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn each_service_becomes_a_role() {
         [api]
         terminal = true
         image = "./layout"
-        env.A = "1"
+        env_file = ["api.env"]
         user = "app"
         restart_on_exit = true
         count = 2

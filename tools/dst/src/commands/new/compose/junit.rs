@@ -46,7 +46,12 @@ pub(super) fn report_path(service: &Service) -> Option<String> {
 /// Adds the options of [`RUNNERS`] to the entry point or the command of a service. Returns whether either calls a
 /// known runner.
 pub(super) fn add_runner_options(service: &mut Service) -> bool {
-    service.entrypoint.iter_mut().chain(&mut service.command).any(|words| match words.as_mut_slice() {
+    add_to_either(&mut service.written.entrypoint, &mut service.written.command);
+    add_to_either(&mut service.entrypoint, &mut service.command)
+}
+
+fn add_to_either(entrypoint: &mut Option<Vec<String>>, command: &mut Option<Vec<String>>) -> bool {
+    entrypoint.iter_mut().chain(command).any(|words| match words.as_mut_slice() {
         [.., option, line] if option == "-c" && line.contains(' ') => add_options_to_shell_line(line),
         _ => add_options(words),
     })

@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `project` | runs Compose, and reads its output |
+//! | `written`, `variables` | the texts with their references to variables; the placeholders for those |
 //! | `unsupported` | the keys that are left out or refused |
 //! | `suite`, `selection` | the service or the command of the tests; the servers that are imported |
 //! | `junit` | makes the tests write a report |
@@ -20,7 +21,9 @@ mod role;
 mod selection;
 mod suite;
 mod unsupported;
+mod variables;
 mod volumes;
+mod written;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -37,6 +40,7 @@ use self::selection::Extent;
 pub(super) use self::suite::SuiteArgs;
 use self::suite::{Origin, Suite};
 use self::unsupported::UnsupportedKeys;
+use self::variables::Variables;
 use super::programs::{SYSTEM, tomorrow};
 use crate::base::exit::BadInput;
 use crate::base::files;
@@ -110,7 +114,17 @@ pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Res
         roles.tables.insert(CLIENT.to_owned(), placeholder_client(&project).into());
     }
 
-    let Roles { tables, application } = roles;
+    let Roles { tables, application, variables } = roles;
+    let has_files = tables.values().any(|role| role.get("env_file").is_some());
+    let mut system = toml! { name = SYSTEM };
+    if has_files || !variables.0.is_empty() {
+        system.insert("variables_file".to_owned(), project.variables_file.clone().into());
+    }
+    if !variables.0.is_empty() {
+        system.insert("variables".to_owned(), variables.0.into());
+    }
+    system.insert("roles".to_owned(), tables.into());
+
     let mut swarm = toml! { application = application };
     if let Some(suite) = suite {
         swarm.insert("points".to_owned(), suite.points_per_swarm().into());
@@ -120,7 +134,7 @@ pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Res
     let setup_timeout = format!("{}s", setup_timeout(&project).as_secs());
     Ok(ScenarioFile {
         description: format!("The services of {}", file.display()),
-        system: toml! { name = SYSTEM roles = tables },
+        system,
         swarm: Some(swarm),
         run: toml! { setup_timeout = setup_timeout seeds_per_setup = seeds_per_setup quiet = "120s" date = date },
         comments: [(Part::System, remarks.join("\n")), (Part::Swarm, SWARM.into()), (Part::Run, RUN.into())].into(),
@@ -135,6 +149,7 @@ struct Roles {
     tables: Table,
     /// The names of the roles that run the user's own code.
     application: Vec<String>,
+    variables: Variables,
 }
 
 /// Converts the suite and each server into a role. `built` names the services whose images the project builds.
@@ -147,7 +162,8 @@ fn convert_services(
 ) -> Roles {
     let mut roles = Roles::default();
     if let Some(suite) = suite {
-        let converter = Converter { project, directory, name: &suite.name, service: &suite.service, unsupported };
+        let Suite { name, service, .. } = suite;
+        let converter = Converter { project, directory, name, service, unsupported, variables: &mut roles.variables };
         roles.tables.insert(CLIENT.to_owned(), converter.client(suite).into());
     }
 
@@ -164,7 +180,7 @@ fn convert_services(
         if roles.tables.contains_key(&role) {
             unsupported.refuse(format!("services.{name}"), "its role would have the name of another; rename it");
         }
-        let converter = Converter { project, directory, name, service, unsupported };
+        let converter = Converter { project, directory, name, service, unsupported, variables: &mut roles.variables };
         roles.tables.insert(role, converter.server(suite).into());
     }
     roles
@@ -182,7 +198,8 @@ fn refused_services(project: &Project, directory: &Path) -> BTreeSet<String> {
     let mut refused = BTreeSet::new();
     for (name, service) in &project.services {
         let mut unsupported = UnsupportedKeys::default();
-        Converter { project, directory, name, service, unsupported: &mut unsupported }.server(None);
+        let variables = &mut Variables::default();
+        Converter { project, directory, name, service, unsupported: &mut unsupported, variables }.server(None);
         if !unsupported.refusals.is_empty() {
             refused.insert(name.clone());
         }
@@ -194,7 +211,7 @@ fn refused_services(project: &Project, directory: &Path) -> BTreeSet<String> {
 fn check_top_level(project: &Project, unsupported: &mut UnsupportedKeys) {
     unsupported.add("", "", &project.other);
     for name in &project.unset {
-        unsupported.note(format!("${name}"), "the variable is not set, so Compose takes an empty string");
+        unsupported.note(format!("${name}"), "the variable is not set; a run needs it, unless you give it a default");
     }
     if project.services.is_empty() {
         unsupported.refuse("services".to_owned(), "no service would start; check COMPOSE_PROFILES");

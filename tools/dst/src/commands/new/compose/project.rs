@@ -1,17 +1,28 @@
 //! The output of `docker compose config --format json`, in which files are merged, variables are replaced, and each key
 //! has its long form. The fields named `other` collect the keys that are not converted.
+//!
+//! The import decides by these values, but writes the [texts with their references](super::written) to the scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 use anyhow::Result;
 use regex_lite::Regex;
 use seedbed::Time;
+use seedbed::scenario::Diagnostic;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use toolchains::environment::{Outside, Variables};
 
+use super::names::host_path;
+use super::written::{Uninterpolated, Written};
 use crate::base::exit::BadInput;
+use crate::base::files;
+
+/// Earlier versions of Compose put the contents of each `env_file` into their output, even without interpolation.
+const OLDEST_COMPOSE: (u32, u32) = (2, 26);
 
 /// The keys of a table that are not converted, with their values.
 pub(super) type Other = BTreeMap<String, serde_json::Value>;
@@ -32,6 +43,9 @@ pub(super) struct Project {
     /// The variables that the file uses and that have no value.
     #[serde(skip)]
     pub unset: Vec<String>,
+    /// The path of the `.env` beside the file, which need not exist.
+    #[serde(skip)]
+    pub variables_file: String,
     #[serde(flatten)]
     pub other: Other,
 }
@@ -64,6 +78,11 @@ pub(super) struct Service {
     pub scale: Option<u32>,
     pub deploy: Deploy,
     pub profiles: Vec<String>,
+    #[serde(skip)]
+    pub written: Written,
+    /// The keys whose [`written`](Service::written) texts would give other values than Compose does.
+    #[serde(skip)]
+    pub misread: Vec<String>,
     #[serde(flatten)]
     pub other: Other,
 }
@@ -74,6 +93,27 @@ impl Service {
         let published = self.ports.iter().filter(|port| port.protocol == "tcp").map(|port| port.target.into());
         let exposed = self.expose.iter().filter_map(|port| port.trim_end_matches("/tcp").parse::<u32>().ok());
         BTreeSet::from_iter(published.chain(exposed)).into_iter().collect()
+    }
+
+    /// Completes the written texts from the values that Compose has found, and notes where the two disagree. `of_files`
+    /// has the variables in the service's `env_file`, as a run will read them.
+    fn compare_texts(&mut self, of_files: &Variables) {
+        let Written { entrypoint, command, environment, .. } = &mut self.written;
+        for (key, values, words) in [("entrypoint", &self.entrypoint, entrypoint), ("command", &self.command, command)]
+        {
+            if words.as_ref().map(Vec::len) != values.as_ref().map(Vec::len) {
+                self.misread.push(key.to_owned());
+            }
+        }
+        for (name, value) in &self.environment {
+            match (environment.get(name), of_files.get(name)) {
+                (Some(Some(_)), _) => {}
+                (_, Some(read)) if Some(read) == value.as_ref() => _ = environment.remove(name),
+                (None, Some(_)) => self.misread.push(format!("env_file ({name})")),
+                // The service lists the variable without a value.
+                _ => _ = environment.insert(name.clone(), value.as_ref().map(|_| format!("${{{name}}}"))),
+            }
+        }
     }
 
     pub(super) fn replicas(&self) -> u32 {
@@ -98,6 +138,9 @@ pub(super) struct Mount {
 #[derive(Clone, Deserialize)]
 pub(super) struct FileDefinition {
     pub file: Option<PathBuf>,
+    /// The variable whose value is the text.
+    pub environment: Option<String>,
+    /// The text, with its references.
     pub content: Option<String>,
 }
 
@@ -205,15 +248,25 @@ impl Project {
             .map_err(|error| BadInput::error(format!("cannot read `{shown}`: {error}"), "correct the path"))?;
         // Compose has already applied the profiles to what it has printed.
         if file.extension().is_some_and(|extension| extension == "json") {
-            return Project::parse(file, &text);
+            return Project::parse(file, &text, &text);
         }
 
-        let all = run_compose(file, &["--profile", "*", "config", "--format", "json"])?;
-        let mut project = Project::parse(file, &all.output)?;
+        let config = ["--profile", "*", "config", "--format", "json"];
+        let all = run_compose(find_compose()?, file, &config)?;
+        // Even without interpolation, some versions fill in the variables that a service lists without a value.
+        let mut compose = find_compose()?;
+        let is_needed = |name: &str| ["PATH", "HOME"].contains(&name) || name.starts_with("DOCKER_");
+        compose.env_clear().envs(env::vars_os().filter(|(name, _)| is_needed(&name.to_string_lossy())));
+        compose.args(["--env-file", "/dev/null"]);
+        let uninterpolated = run_compose(compose, file, &[&config[..], &["--no-interpolate"]].concat())?;
+
+        let mut project = Project::parse(file, &all.output, &uninterpolated.output)?;
         project.unset = all.unset;
         if project.services.values().any(|service| !service.profiles.is_empty()) {
             // Compose refuses this if an active service depends on an inactive one. No profile counts as active then.
-            let active = run_compose(file, &["config", "--services"]).map(|printed| printed.output).unwrap_or_default();
+            let active = run_compose(find_compose()?, file, &["config", "--services"])
+                .map(|printed| printed.output)
+                .unwrap_or_default();
             for (name, service) in &project.services {
                 let is_active = service.profiles.is_empty() || active.lines().any(|line| line == name);
                 if !is_active {
@@ -236,14 +289,35 @@ impl Project {
             || (image.is_some() && self.services.values().any(|other| other.build.is_some() && other.image == *image))
     }
 
-    fn parse(file: &Path, json: &str) -> Result<Project> {
-        let shown = file.display();
+    /// Reads what Compose has printed with and without interpolation.
+    fn parse(file: &Path, json: &str, uninterpolated: &str) -> Result<Project> {
         // Compose doubles each `$`, so that it could read its own output.
-        serde_json::from_str(&json.replace("$$", "$")).map_err(|error| {
-            let help = "expected the output of `docker compose config --format json`, from version 2 or later";
-            BadInput::error(format!("cannot import `{shown}`: {error}"), help)
-        })
+        let mut project: Project = parse_json(file, &json.replace("$$", "$"))?;
+        let mut written: Uninterpolated = parse_json(file, uninterpolated)?;
+        project.variables_file = host_path(&files::directory(file).join(".env"));
+
+        let read = |path: &Path| fs::read(path);
+        let unreadable = |error: Diagnostic| BadInput::error(error.title, "correct that file");
+        let outside = Outside::new(Some(&project.variables_file), &read).map_err(unreadable)?;
+        for (name, service) in &mut project.services {
+            let keys = written.services.remove(name).unwrap_or_default();
+            service.written = Written::new(&keys, [&service.entrypoint, &service.command], &outside);
+            service.other.remove("env_file");
+            service.compare_texts(&outside.read_files(&service.written.env_files, &read).map_err(unreadable)?);
+        }
+        for (name, config) in &mut project.configs {
+            let content = written.configs.get(name).and_then(|keys| keys.get("content")?.as_str());
+            config.content = content.map(str::to_owned);
+        }
+        Ok(project)
     }
+}
+
+fn parse_json<T: DeserializeOwned>(file: &Path, json: &str) -> Result<T> {
+    serde_json::from_str(json).map_err(|error| {
+        let help = "expected the output of `docker compose config --format json`, from version 2 or later";
+        BadInput::error(format!("cannot import `{}`: {error}", file.display()), help)
+    })
 }
 
 /// What Compose has printed, and the variables that it has found unset.
@@ -253,8 +327,7 @@ struct ComposeOutput {
 }
 
 /// Runs Compose on a file and its override file.
-fn run_compose(file: &Path, args: &[&str]) -> Result<ComposeOutput> {
-    let mut compose = find_compose()?;
+fn run_compose(mut compose: Command, file: &Path, args: &[&str]) -> Result<ComposeOutput> {
     compose.arg("--file").arg(file);
     let overrides = [file.with_extension("override.yaml"), file.with_extension("override.yml")];
     if let Some(path) = overrides.iter().find(|path| path.exists()) {
@@ -277,14 +350,23 @@ fn run_compose(file: &Path, args: &[&str]) -> Result<ComposeOutput> {
 /// The command of Compose, which is either a plugin of Docker or an executable of its own.
 fn find_compose() -> Result<Command> {
     for (executable, args) in [("docker", &["compose"][..]), ("docker-compose", &[])] {
-        // Compose 1 cannot print JSON.
         let version = Command::new(executable).args(args).args(["version", "--short"]).output();
-        if version.is_ok_and(|output| output.status.success() && !output.stdout.starts_with(b"1.")) {
+        if version.is_ok_and(|output| output.status.success() && !is_too_old(&String::from_utf8_lossy(&output.stdout)))
+        {
             let mut command = Command::new(executable);
             command.args(args);
             return Ok(command);
         }
     }
     let help = "install Docker Compose, for example the package docker-compose of conda-forge; it needs no daemon";
-    Err(BadInput::error("expected `docker compose` or `docker-compose` in version 2 or later, found neither", help))
+    let (major, minor) = OLDEST_COMPOSE;
+    let title =
+        format!("expected `docker compose` or `docker-compose` in version {major}.{minor} or later, found neither");
+    Err(BadInput::error(title, help))
+}
+
+/// Whether a version is before [`OLDEST_COMPOSE`]. Some builds have only a word, such as `dev`.
+fn is_too_old(version: &str) -> bool {
+    let mut numbers = version.trim().trim_start_matches('v').split('.').map_while(|number| number.parse::<u32>().ok());
+    numbers.next().zip(numbers.next()).is_some_and(|version| version < OLDEST_COMPOSE)
 }

@@ -10,13 +10,19 @@ use seedbed::scenario::Presets;
 use toml::{Table, Value, toml};
 
 use super::dumps::{self, Store};
-use super::names::{CLIENT, escape_braces, host_names, host_path, role_name};
+use super::names::{CLIENT, host_names, host_path, role_name};
 use super::project::{Condition, Healthcheck, Other, Port, Project, Service, unless_zero};
 use super::suite::{Origin, Suite};
 use super::unsupported::UnsupportedKeys;
+use super::variables::Variables;
 
 /// The path of the script for a dump on its node.
 const DUMP: &str = "/seedbed/dump.sh";
+
+const NOTE_FIXED: &str = "it has the present values of its variables, since it must be known before a run";
+
+const MISREAD: &str =
+    "a run would give it another value than Compose does; quote each variable, and let it stand for one word";
 
 /// Converts the service `name` of a project.
 pub(super) struct Converter<'a> {
@@ -26,6 +32,7 @@ pub(super) struct Converter<'a> {
     pub name: &'a str,
     pub service: &'a Service,
     pub unsupported: &'a mut UnsupportedKeys,
+    pub variables: &'a mut Variables,
 }
 
 impl Converter<'_> {
@@ -167,20 +174,29 @@ impl Converter<'_> {
         let mut role = Table::new();
         set(&mut role, "image", self.image());
 
+        for key in &service.written.fixed {
+            self.note(key, NOTE_FIXED);
+        }
+        for key in &service.misread {
+            self.refuse(key, MISREAD);
+        }
+
         // Without an entry point, all words are arguments for the entry point of the image.
-        let mut words = service.entrypoint.iter().chain(&service.command).flatten();
+        let mut words = service.written.entrypoint.iter().chain(&service.written.command).flatten();
         if service.entrypoint.is_some() {
-            match words.next() {
+            words.next();
+            match service.entrypoint.iter().chain(&service.command).flatten().next() {
                 Some(command) => set(&mut role, "command", command.clone()),
                 None => self.refuse("entrypoint", "an empty entry point needs a `command`"),
             }
         }
-        set(&mut role, "args", Vec::from_iter(words.map(|word| escape_braces(word))));
+        set(&mut role, "args", Vec::from_iter(words.map(|word| self.template(word))));
 
         if service.replicas() != 1 {
             set(&mut role, "count", service.replicas());
         }
         set(&mut role, "env", self.environment());
+        set(&mut role, "env_file", Value::try_from(&service.written.env_files).expect("paths and flags are values"));
         set_if_some(&mut role, "user", service.user.clone());
         set_if_some(&mut role, "working_dir", service.working_dir.clone());
         set_if_some(&mut role, "hostname", service.hostname.clone());
@@ -188,6 +204,11 @@ impl Converter<'_> {
         set(&mut role, "files", self.files());
         set(&mut role, "shared_volumes", self.shared_volumes());
         role
+    }
+
+    /// Converts a written text, whose references become placeholders.
+    pub(super) fn template(&mut self, written: &str) -> String {
+        self.variables.template(written, &self.project.name)
     }
 
     fn image(&self) -> String {
@@ -204,9 +225,9 @@ impl Converter<'_> {
 
     fn environment(&mut self) -> Table {
         let mut env = Table::new();
-        for (name, value) in &self.service.environment {
+        for (name, value) in &self.service.written.environment {
             match value {
-                Some(value) => set(&mut env, name, escape_braces(value)),
+                Some(value) => set(&mut env, name, self.template(value)),
                 None => self.note(&format!("environment.{name}"), "it has no value"),
             }
         }
@@ -282,9 +303,9 @@ impl Converter<'_> {
         let mut check = Table::new();
         set(&mut check, "retry", health.first_interval().to_string());
         // The test is `["CMD-SHELL", LINE]`, `["CMD", WORD, ...]`, or empty for the check of the image.
-        match health.test.split_first() {
-            Some((form, words)) if form == "CMD-SHELL" => set(&mut check, "run", escape_braces(&words.join(" "))),
-            Some((_, words)) => set(&mut check, "run", Vec::from_iter(words.iter().map(|word| escape_braces(word)))),
+        match self.service.written.health_check.split_first() {
+            Some((form, words)) if form == "CMD-SHELL" => set(&mut check, "run", self.template(&words.join(" "))),
+            Some((_, words)) => set(&mut check, "run", Vec::from_iter(words.iter().map(|word| self.template(word)))),
             None => {}
         }
         set_if_some(&mut check, "timeout", unless_zero(health.timeout).map(|timeout| timeout.to_string()));

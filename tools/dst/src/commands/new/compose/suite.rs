@@ -1,6 +1,7 @@
 //! Finds the service that runs the tests of a Compose file, unless they run on the host. It becomes the client of the
 //! scenario.
 
+use std::collections::BTreeMap;
 use std::env;
 
 use anyhow::Result;
@@ -10,7 +11,9 @@ use seedbed::scenario::suggest;
 
 use super::junit::{add_runner_options, report_path};
 use super::project::{Project, Service};
+use super::written::{Written, literal};
 use crate::base::exit::BadInput;
+use crate::sweep::test::suite::search_path;
 
 /// The values of [`Suite::points_per_swarm`].
 const POINTS_FOR_COMPILED_TESTS: u8 = 7;
@@ -118,11 +121,14 @@ fn has_test_command(service: &Service) -> bool {
 /// A service that runs `command` in the working directory, with the whole file system of the host as its image.
 fn on_host(command: &[String]) -> Result<Service> {
     // Nothing else is taken from the environment, which may hold secrets.
-    let environment = ["HOME", "PATH"].map(|name| Some((name.to_owned(), Some(env::var(name).ok()?))));
+    let mut environment = BTreeMap::new();
+    for (name, value) in [("HOME", env::var("HOME").ok()), ("PATH", search_path())] {
+        environment.extend(value.map(|value| (name.to_owned(), Some(literal(&value)))));
+    }
     Ok(Service {
         entrypoint: Some(command.to_vec()),
         image: Some("/".to_owned()),
-        environment: environment.into_iter().flatten().collect(),
+        written: Written { environment, ..written_command(command) },
         working_dir: Some(env::current_dir()?.display().to_string()),
         ..Service::default()
     })
@@ -133,7 +139,9 @@ fn on_host(command: &[String]) -> Result<Service> {
 fn one_off_container(original: &Service, command: &[String]) -> Service {
     let Service { image, environment, user, working_dir, volumes, tmpfs, secrets, configs, depends_on, .. } =
         original.clone();
+    let Written { environment: variables, env_files, .. } = original.written.clone();
     Service {
+        written: Written { environment: variables, env_files, ..written_command(command) },
         entrypoint: Some(command.to_vec()),
         image,
         environment,
@@ -146,4 +154,9 @@ fn one_off_container(original: &Service, command: &[String]) -> Service {
         depends_on,
         ..Service::default()
     }
+}
+
+/// The texts of a service that only runs a command from the command line.
+fn written_command(command: &[String]) -> Written {
+    Written { entrypoint: Some(command.iter().map(|word| literal(word)).collect()), ..Written::default() }
 }

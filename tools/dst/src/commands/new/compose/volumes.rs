@@ -8,7 +8,7 @@ use std::path::Path;
 
 use toml::{Table, Value, toml};
 
-use super::names::{escape_braces, host_path};
+use super::names::host_path;
 use super::project::{FileDefinition, FileReference, Mount};
 use super::role::Converter;
 
@@ -59,13 +59,24 @@ impl Converter<'_> {
         let mut files = Table::new();
         for FileReference { source, target, other } in references {
             self.add_unsupported(table, other);
-            let Some(entry) = definitions.get(source).and_then(convert_definition) else {
-                self.unsupported.refuse(format!("{table}{source}"), "it needs an existing `file`, or `content`");
+            let Some(entry) = definitions.get(source).and_then(|definition| self.convert_definition(definition)) else {
+                self.unsupported
+                    .refuse(format!("{table}{source}"), "it needs an existing `file`, `environment` or `content`");
                 continue;
             };
             files.insert(absolute(directory, target.as_ref().unwrap_or(source)), entry);
         }
         files
+    }
+
+    /// The entry for a secret or a configuration file, unless it has neither an existing file nor a text.
+    fn convert_definition(&mut self, definition: &FileDefinition) -> Option<Value> {
+        match definition {
+            FileDefinition { file: Some(file), .. } if file.exists() => Some(toml! { host = (host_path(file)) }.into()),
+            FileDefinition { environment: Some(name), .. } => Some(self.template(&format!("${{{name}}}")).into()),
+            FileDefinition { content: Some(text), .. } => Some(self.template(text).into()),
+            _ => None,
+        }
     }
 
     /// The name of each shared volume, by its path.
@@ -163,15 +174,6 @@ impl Converter<'_> {
 fn has_contents(path: &Path) -> bool {
     let mut entries = path.read_dir().into_iter().flatten().flatten();
     path.is_file() || entries.any(|entry| !entry.file_name().to_string_lossy().starts_with(".git"))
-}
-
-/// The entry for a secret or a configuration file, unless it has neither an existing file nor a text.
-fn convert_definition(definition: &FileDefinition) -> Option<Value> {
-    match definition {
-        FileDefinition { file: Some(file), .. } if file.exists() => Some(toml! { host = (host_path(file)) }.into()),
-        FileDefinition { content: Some(text), .. } => Some(escape_braces(text).into()),
-        _ => None,
-    }
 }
 
 /// Resolves a path in the container, which may be relative to `directory`.
