@@ -51,6 +51,8 @@ mod retest;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod saved;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod secrets;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod shipping;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod start;
@@ -58,6 +60,8 @@ mod start;
 mod test;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_go;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod test_host;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_rows;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
