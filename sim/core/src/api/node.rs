@@ -6,15 +6,20 @@
 //! | to | use |
 //! |---|---|
 //! | make ids that no earlier boot has used, such as session ids | [`boot_id`] |
-//! | find out whether promises may have been made or forgotten, such as votes and leases | [`disk_state`] |
+//! | find out whether promises that were kept in files have been forgotten, such as votes | [`has_lost`], [`rely_on`] |
+//! | find out whether promises may have been made at all, such as leases | [`disk_state`] |
 //! | order the boots of a node that never loses its disk | [`incarnation`] |
 //!
 //! To order the boots of a node that may lose its disk, let each boot ask another node for a number.
 
+use std::io::{self, ErrorKind};
+use std::path::{Component, Path};
+
+use super::fs;
 pub use crate::base::DiskState;
 #[cfg(not(seedbed_real))]
 use crate::base::HostNumber;
-use crate::base::NodeId;
+use crate::base::{BootRecord, NodeId};
 use crate::world;
 
 impl NodeId {
@@ -59,15 +64,112 @@ pub fn boot_id() -> u64 {
 /// ```
 /// use seedbed::node::{self, DiskState};
 ///
-/// /// A server that has forgotten its votes must not vote again.
-/// fn may_vote() -> bool {
-///     node::disk_state() != DiskState::Lost
+/// /// An earlier boot may have granted leases that have not expired yet.
+/// fn must_wait_for_leases() -> bool {
+///     node::disk_state() != DiskState::New
 /// }
 /// ```
 ///
-/// A disk that was restored from a snapshot counts as kept, because nothing on it shows that it is out of date.
+/// A disk that was restored from a snapshot counts as kept, because nothing on it shows that it is out of date. So does
+/// a disk that has lost only some of its files. A node that keeps its promises in files therefore asks [`has_lost`].
 pub fn disk_state() -> DiskState {
     world::with(|world| world.node(world.kernel.here()).boot_record.disk_state())
+}
+
+/// Returns whether the current node has lost the data in a file or a directory.
+///
+/// That is so if the node has [lost its disk](DiskState::Lost), or if it has called [`rely_on`] for the path, and the
+/// path holds no data: it is missing, or it has only empty files. A node that has crashed before it could create its
+/// files has lost nothing.
+///
+/// ```
+/// use seedbed::{fs, node};
+///
+/// /// Returns the stored votes, or `None` if they are forgotten. The server must then never vote again.
+/// async fn recover() -> std::io::Result<Option<Vec<u8>>> {
+///     if node::has_lost("votes").await? {
+///         return Ok(None);
+///     }
+///     if !fs::try_exists("votes").await? {
+///         fs::write("votes.new", "none").await?;
+///         fs::File::open("votes.new").await?.sync_all().await?;
+///         fs::rename("votes.new", "votes").await?;
+///     }
+///     fs::sync_dir("").await?;
+///     node::rely_on("votes").await?;
+///     fs::read("votes").await.map(Some)
+/// }
+/// ```
+///
+/// Ask before you create any file at the path, because new data hides the loss from later calls. The contents of the
+/// files are not examined, so other damage needs checksums.
+///
+/// # Errors
+///
+/// Fails if the file system does. Another attempt may succeed.
+pub async fn has_lost(path: impl AsRef<Path>) -> io::Result<bool> {
+    let path = normalise(path.as_ref());
+    let record = boot_record();
+    if record.disk_state() == DiskState::Lost {
+        return Ok(true);
+    }
+    Ok(record.relied_on.contains(&path) && !holds_data(path).await?)
+}
+
+/// Records durably that a file or a directory holds data from now on, so that [`has_lost`] notices if it does not.
+///
+/// Call it on every boot, once the data and its name are synced, and before the node makes a promise that depends on
+/// them. The node itself must never leave the path without data afterwards. The record is kept beside the boot counter,
+/// outside the node's own files.
+///
+/// # Errors
+///
+/// Fails if a real node cannot write the record. Another attempt may succeed.
+pub async fn rely_on(path: impl AsRef<Path>) -> io::Result<()> {
+    let mut record = boot_record();
+    if !record.relied_on.insert(normalise(path.as_ref())) {
+        return Ok(());
+    }
+    world::with(|world| world.save_boot_record(record))
+}
+
+fn boot_record() -> BootRecord {
+    world::with(|world| world.node(world.kernel.here()).boot_record.clone())
+}
+
+/// Gives all spellings of a path the same text.
+fn normalise(path: &Path) -> String {
+    let mut names = Vec::new();
+    for component in path.components() {
+        match component {
+            Component::Normal(name) => names.push(name.to_string_lossy()),
+            Component::ParentDir => _ = names.pop(),
+            Component::CurDir | Component::RootDir | Component::Prefix(_) => {}
+        }
+    }
+    names.join("/")
+}
+
+/// Whether a file that is not empty is at the path or below it.
+async fn holds_data(path: String) -> io::Result<bool> {
+    // The path itself may be a link to another volume. Links below it are not followed, since they could form a cycle.
+    let metadata = match fs::metadata(&path).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+        metadata => metadata?,
+    };
+    let mut pending = vec![(path, metadata)];
+    while let Some((path, metadata)) = pending.pop() {
+        if metadata.is_dir() {
+            for name in fs::read_dir(&path).await? {
+                let entry = format!("{path}/{name}");
+                let metadata = fs::symlink_metadata(&entry).await?;
+                pending.push((entry, metadata));
+            }
+        } else if metadata.len() > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the node with the given name, if there is one.

@@ -53,7 +53,7 @@ pub(crate) mod slab;
 mod units;
 pub mod wait_queue;
 
-pub use boot::{BootRecord, DiskState};
+pub use boot::{BootRecord, DiskState, ReliedOn};
 pub use check::Violation;
 pub use diagnostic::{Diagnostic, Level};
 pub use effects::{Counters, Effects};

@@ -99,6 +99,14 @@ impl World {
         self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
     }
 
+    /// Replaces the boot record of the running node, atomically and durably. Only the real back end can fail here.
+    pub(crate) fn save_boot_record(&mut self, record: BootRecord) -> io::Result<()> {
+        if self.kernel.current.alive {
+            self.node(self.kernel.here()).boot_record = record;
+        }
+        Ok(())
+    }
+
     /// Takes a snapshot of the node's disk. Its contents depend on the file system, as those after a power loss do.
     pub(crate) fn snapshot_disk(&mut self, node: NodeId) {
         let now = self.kernel.now;
@@ -106,14 +114,14 @@ impl World {
             self.disks.first_loss_ns.get_or_insert(now);
         }
         self.disk_of(node).take_snapshot(now);
-        self.node(node).snapshot_boot_record = self.node(node).boot_record;
+        self.node(node).snapshot_boot_record = self.node(node).boot_record.clone();
     }
 
     /// Reverts the node's disk to its snapshot.
     pub(super) fn restore_disk(&mut self, node: NodeId) {
         self.effects.reverted += u64::from(self.disk_of(node).has_changed_since_snapshot());
         let taken_ns = self.disk_of(node).restore();
-        self.node(node).boot_record = self.node(node).snapshot_boot_record;
+        self.node(node).boot_record = self.node(node).snapshot_boot_record.clone();
         self.kernel.hash(Tag::Disk, u64::from(node.0), taken_ns);
         self.record_with(node, Kind::Disk, |_| {
             disk_fault("restore lost", format_args!(" all writes since the snapshot at {}", Stamp(taken_ns)))
