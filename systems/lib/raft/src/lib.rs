@@ -24,8 +24,8 @@
 //! | A transfer blocks proposals for one timeout at most | `transfer-ends`, `no-proposals-during-transfer` | `transfers` |
 //! | Appends and uncommitted commands keep their limits | `appends-are-limited`, `back-pressure-is-exact` | `swarm` |
 //!
-//! A server that has [lost its disk](seedbed::node::disk_state) has forgotten its votes, so it does not start. Replace
-//! it by a new server, with a membership change.
+//! A server that has [lost](seedbed::node::has_lost) its disk, its log or a snapshot that it needs has forgotten votes
+//! or entries, so it does not start. Replace it by a new server, with a membership change.
 //!
 //! # Modules
 //!

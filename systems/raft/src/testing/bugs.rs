@@ -150,7 +150,7 @@ fn replication<S: System>(m: &mut Manifest<S>) {
 
 fn snapshots<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.snapshot-after-failed-sync")
-        .breaks(["always:raft.restored-term-covers-the-log"])
+        .breaks(["always:raft.restored-term-covers-the-log", "durability"])
         .found_by("failed-syncs-swarm", 110);
     m.planted("raft.log-cut-before-snapshot")
         .breaks(["durability"])

@@ -3,14 +3,18 @@
 //! Records are only appended. An entry supersedes all earlier records of entries with the same or a higher index. When
 //! a snapshot is durable, the records that it replaces are removed from the front. The previous snapshot and the
 //! records after it are kept, so that a rotten snapshot loses nothing.
+//!
+//! The log shows whether a snapshot is missing, but nothing in the server's directory shows that the whole log is. So
+//! the server [relies on](node::rely_on) the log before it makes its first promise.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use seedbed::node::{self, DiskState};
-use seedbed::{GroupId, codec, observe, reachable, sometimes};
+use seedbed::{GroupId, codec, observe, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
 use storage::checkpointed::{Checkpointed, Opened};
+use storage::error::Context;
 use storage::snapshot::{Skipped, Snapshot};
 use storage::wal::{Finding, Location, Marking, Read};
 use storage::{StorageError, wal};
@@ -32,6 +36,8 @@ enum Record<'a> {
 /// The disk of a server.
 pub(super) struct Disk {
     store: Checkpointed,
+    /// The directory of the snapshots.
+    snapshots: String,
     /// The index of the entry in each record, oldest first.
     entries: VecDeque<(Index, u64)>,
     hard_state: HardState,
@@ -55,6 +61,9 @@ pub enum StartError {
     },
 }
 
+/// The error for a loss whose extent is not known.
+const UNKNOWN_LOSS: StartError = StartError::DataLoss { first: 0, last: 0 };
+
 /// The state that was found on the disk.
 pub(super) struct Found {
     pub disk: Disk,
@@ -68,23 +77,40 @@ pub(super) struct Found {
 impl Disk {
     /// Reads the disk. `first` is the snapshot of a server that has none yet: it has the initial members.
     pub(super) async fn open(dir: &str, segment: u64, first: SnapshotMeta) -> Result<Found, StartError> {
+        let log = format!("{dir}/log");
+        let snapshots = format!("{dir}/snapshots");
         // An empty log would pass for that of a new server, which is free to vote for anybody.
-        let mut is_wiped = node::disk_state() == DiskState::Lost;
-        if seedbed::planted!("raft.wiped-server-is-new") {
-            is_wiped = false;
+        let mut has_lost_log = node::has_lost(&log).await.context("examine", &log)?;
+        if planted!("raft.wiped-server-is-new") {
+            has_lost_log = false;
         }
-        if is_wiped {
-            return Err(StartError::DataLoss { first: 0, last: 0 });
+        if planted!("raft.server-without-log-is-new") {
+            has_lost_log = node::disk_state() == DiskState::Lost;
+        }
+        if has_lost_log {
+            sometimes!(node::disk_state() == DiskState::Kept, "raft: a server has lost its log, but not its disk");
+            return Err(UNKNOWN_LOSS);
         }
         let options = wal::Options {
-            dir: format!("{dir}/log"),
+            dir: log.clone(),
             segment,
             max_record: codec::LIMIT as usize,
             // A power failure must not look like rot: a server that cannot tell them apart does not start.
             marking: Marking::AfterBatch,
         };
-        let Opened { store, snapshot, skipped, recovery } =
-            Checkpointed::open(&format!("{dir}/snapshots"), options).await?;
+        let Opened { store, snapshot, skipped, recovery } = Checkpointed::open(&snapshots, options).await?;
+        node::rely_on(&log).await.context("rely on", &log)?;
+        // A term is logged before any snapshot is stored, so this log has taken the place of a lost one.
+        if snapshot.is_some() && recovery.last == 0 {
+            return Err(UNKNOWN_LOSS);
+        }
+        let mut has_lost_snapshots = node::has_lost(&snapshots).await.context("examine", &snapshots)?;
+        if planted!("raft.wiped-server-is-new") || planted!("raft.lost-snapshot-unnoticed") {
+            has_lost_snapshots = false;
+        }
+        if has_lost_snapshots {
+            return Err(UNKNOWN_LOSS);
+        }
         for finding in recovery.findings {
             // Torn records were not acknowledged. All others may have been.
             if let Finding::Corrupt { first, last } | Finding::Ambiguous { first, last } = finding {
@@ -99,7 +125,7 @@ impl Disk {
             None => (SnapshotFile { meta: first, start: 0, len: 0 }, None),
             Some(mut snapshot) => (SnapshotFile::read(&mut snapshot).await?, Some(snapshot)),
         };
-        let mut disk = Disk { store, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
+        let mut disk = Disk { store, snapshots, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
         let entries = disk.replay(kept.meta.last, &skipped).await?;
         disk.store.discard(&skipped).await;
         let restored = Restored { hard_state: disk.hard_state, snapshot: kept.meta.clone(), entries };
@@ -140,7 +166,7 @@ impl Disk {
                 }
             }
         }
-        if !entries.is_empty() && !has(&entries, snapshot) {
+        if (!entries.is_empty() || snapshot.index > highest) && !has(&entries, snapshot) {
             // The server crashed after it had stored the leader's snapshot, and before its log recorded that.
             reachable!("raft: a server finds a snapshot that its log does not know");
             entries.clear();
@@ -185,6 +211,13 @@ impl Disk {
     /// The log and the snapshots.
     pub(super) fn store(&self) -> Checkpointed {
         self.store.clone()
+    }
+
+    /// Makes sure that the loss of the snapshots is noticed. A leader's snapshot needs this, because it is acknowledged
+    /// before the log records it.
+    pub(super) fn rely_on_snapshots(&self) -> impl Future<Output = Result<(), StorageError>> + use<> {
+        let snapshots = self.snapshots.clone();
+        async move { node::rely_on(&snapshots).await.context("rely on", &snapshots) }
     }
 
     /// Reports the location of a durable entry on the disk.

@@ -176,6 +176,7 @@ impl Raft {
             return self.truncate_log(meta.last, store.older()).await;
         }
         store.commit(new.state).await?;
+        self.disk(|disk| disk.rely_on_snapshots())?.await?;
         let snapshot = store.snapshots().open_verified(meta.last.index).await?;
         self.install(kept, snapshot).await?;
         self.truncate_log(meta.last, store.older()).await
