@@ -19,7 +19,7 @@ use super::fs;
 pub use crate::base::DiskState;
 #[cfg(not(seedbed_real))]
 use crate::base::HostNumber;
-use crate::base::{BootRecord, NodeId};
+use crate::base::{BootRecord, NodeId, ReliedOn};
 use crate::world;
 
 impl NodeId {
@@ -78,9 +78,9 @@ pub fn disk_state() -> DiskState {
 
 /// Returns whether the current node has lost the data in a file or a directory.
 ///
-/// That is so if the node has [lost its disk](DiskState::Lost), or if it has called [`rely_on`] for the path, and the
-/// path holds no data: it is missing, or it has only empty files. A node that has crashed before it could create its
-/// files has lost nothing.
+/// That is so if the node has called [`rely_on`] for the path, and the path holds no data: it is missing, or it has only
+/// empty files. After the loss of [the whole disk](DiskState::Lost), it is so until the node relies on the path again. A
+/// node that has crashed before it could create its files has lost nothing.
 ///
 /// ```
 /// use seedbed::{fs, node};
@@ -110,10 +110,12 @@ pub fn disk_state() -> DiskState {
 pub async fn has_lost(path: impl AsRef<Path>) -> io::Result<bool> {
     let path = normalise(path.as_ref());
     let record = boot_record();
-    if record.disk_state() == DiskState::Lost {
-        return Ok(true);
+    let has_lost_disk = record.disk_state() == DiskState::Lost;
+    match record.relied_on {
+        ReliedOn::Paths(paths) if !paths.contains(&path) => Ok(has_lost_disk),
+        ReliedOn::Unknown if has_lost_disk => Ok(true),
+        ReliedOn::Paths(_) | ReliedOn::Unknown => Ok(!holds_data(path).await?),
     }
-    Ok(record.relied_on.contains(&path) && !holds_data(path).await?)
 }
 
 /// Records durably that a file or a directory holds data from now on, so that [`has_lost`] notices if it does not.

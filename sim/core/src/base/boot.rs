@@ -39,14 +39,6 @@ impl ReliedOn {
     /// What a node relies on before its first boot.
     pub const NOTHING: ReliedOn = ReliedOn::Paths(Vec::new());
 
-    /// Whether the path may have held data.
-    pub fn contains(&self, path: &str) -> bool {
-        match self {
-            ReliedOn::Paths(paths) => paths.iter().any(|known| known == path),
-            ReliedOn::Unknown => true,
-        }
-    }
-
     /// Adds a path, and returns whether that has changed anything.
     pub fn insert(&mut self, path: String) -> bool {
         match self {
