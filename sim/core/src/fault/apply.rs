@@ -7,7 +7,7 @@ use std::task::Waker;
 
 use super::describe::traced;
 use super::links::{cut_by, pairs};
-use super::{Fault, InFlight};
+use super::{DirectoryWipe, Fault, InFlight};
 use crate::base::{NodeId, glob_matches};
 use crate::kernel::BoxFuture;
 use crate::trace::digest::{Tag, hash_bytes};
@@ -60,6 +60,7 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             }
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
+        Fault::WipeDirectory(wipe) => world::crash(&wipe.nodes, Crash::Directory(&wipe.directory, wipe.leaves)),
         Fault::SnapshotDisk(nodes) => world::with(|world| nodes.iter().for_each(|&node| world.snapshot_disk(node))),
         Fault::RestoreDisk(nodes) => world::crash(nodes, Crash::Restore),
         Fault::CrashRestart(nodes) => crash_and_restart(nodes, hooks),
@@ -130,6 +131,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         | Fault::Kill(nodes)
         | Fault::Readdress(nodes)
         | Fault::Wipe(nodes)
+        | Fault::WipeDirectory(DirectoryWipe { nodes, .. })
         | Fault::RestoreDisk(nodes) => boot_unless_held_down(nodes, hooks),
         Fault::Terminate(nodes) => {
             // A server that has not shut down by now is killed.

@@ -1,6 +1,6 @@
 //! Faults as text, for traces and reports.
 
-use super::{Fault, InFlight, Nemesis};
+use super::{DirectoryWipe, Fault, InFlight, Leftover, Nemesis};
 use crate::base::NodeId;
 use crate::trace::{self, FaultClass};
 use crate::world::{FaultedMessage, World};
@@ -79,6 +79,14 @@ impl<N> Fault<N> {
             | Fault::DiskStall(nodes)
             | Fault::AbortJournal(nodes)
             | Fault::Isolate(nodes) => format!("{name} {}", list(nodes)),
+            Fault::WipeDirectory(DirectoryWipe { nodes, directory, leaves }) => {
+                let part = match leaves {
+                    Leftover::Nothing => "the directory",
+                    Leftover::EmptyDirectory => "everything in",
+                    Leftover::EmptyFiles => "the data of the files in",
+                };
+                format!("{name} {}, {part} {directory}", list(nodes))
+            }
             Fault::Partition { groups, in_flight } => {
                 let sides = groups.iter().map(list).collect::<Vec<_>>().join(" | ");
                 format!("{name} {{{sides}}}{}", in_flight_note(*in_flight))

@@ -10,6 +10,7 @@ mod describe;
 mod links;
 #[doc(hidden)]
 pub mod nemesis;
+mod wipe;
 
 use std::collections::BTreeMap;
 
@@ -20,9 +21,13 @@ pub use apply::{SystemHooks, apply, undo};
 pub use describe::describe;
 #[doc(hidden)]
 pub use nemesis::Nemesis;
+pub use wipe::DirectoryWipe;
+#[doc(hidden)]
+pub use wipe::Wipe;
 
 use crate::base::{Effects, NodeId, Offset, Size, Time};
 use crate::devices::disk::DiskPatch;
+pub use crate::devices::disk::Leftover;
 use crate::devices::net::LinkPatch;
 pub use crate::devices::net::MessageFault;
 pub use crate::world::DnsAnswer;
@@ -56,8 +61,14 @@ pub enum Fault<N> {
     },
     /// Crashes the nodes as `crash` does, and restarts them immediately. It does not count against `max_down`.
     CrashRestart(N),
-    /// Crashes the nodes and erases their disks. The nodes restart with empty disks when the fault is undone.
+    /// Crashes the nodes and erases their disks, or only one directory if a scenario names that. The nodes restart when
+    /// the fault is undone.
+    #[schemars(with = "Wipe<N>")]
     Wipe(N),
+    /// Crashes the nodes and erases one directory, while the rest of their disks stays. The nodes restart when the
+    /// fault is undone. A scenario writes this as `wipe` with a table.
+    #[serde(rename(serialize = "wipe"), skip_deserializing)]
+    WipeDirectory(DirectoryWipe<N>),
     /// Copies the nodes' disks for a later `restore_disk`, without disturbing the nodes. A snapshot holds what a power
     /// loss could leave at that moment, and replaces the node's previous snapshot.
     SnapshotDisk(N),
@@ -293,7 +304,7 @@ impl<N> Fault<N> {
             Fault::Readdress(_) => "readdress",
             Fault::KillProcess { .. } => "kill_process",
             Fault::CrashRestart(_) => "crash_restart",
-            Fault::Wipe(_) => "wipe",
+            Fault::Wipe(_) | Fault::WipeDirectory(_) => "wipe",
             Fault::SnapshotDisk(_) => "snapshot_disk",
             Fault::RestoreDisk(_) => "restore_disk",
             Fault::Pause(_) => "pause",
@@ -374,6 +385,7 @@ impl<N> Fault<N> {
             | Fault::Readdress(nodes)
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
+            | Fault::WipeDirectory(DirectoryWipe { nodes, .. })
             | Fault::SnapshotDisk(nodes)
             | Fault::RestoreDisk(nodes)
             | Fault::Pause(nodes)
@@ -414,6 +426,9 @@ impl<N> Fault<N> {
             Fault::KillProcess { nodes, matching } => Fault::KillProcess { nodes: rename(nodes), matching },
             Fault::CrashRestart(nodes) => Fault::CrashRestart(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
+            Fault::WipeDirectory(DirectoryWipe { nodes, directory, leaves }) => {
+                Fault::WipeDirectory(DirectoryWipe { nodes: rename(nodes), directory, leaves })
+            }
             Fault::SnapshotDisk(nodes) => Fault::SnapshotDisk(rename(nodes)),
             Fault::RestoreDisk(nodes) => Fault::RestoreDisk(rename(nodes)),
             Fault::Pause(nodes) => Fault::Pause(rename(nodes)),
@@ -528,6 +543,7 @@ impl Fault<Vec<NodeId>> {
             | Fault::Terminate(nodes)
             | Fault::Readdress(nodes)
             | Fault::Wipe(nodes)
+            | Fault::WipeDirectory(DirectoryWipe { nodes, .. })
             | Fault::RestoreDisk(nodes)
             | Fault::AbortJournal(nodes) => nodes,
             _ => &[],
@@ -539,6 +555,7 @@ impl Fault<Vec<NodeId>> {
     pub fn damages(&self) -> &[NodeId] {
         match self {
             Fault::Wipe(nodes)
+            | Fault::WipeDirectory(DirectoryWipe { nodes, .. })
             | Fault::RestoreDisk(nodes)
             | Fault::BitRot { nodes, .. }
             | Fault::BadSectors { nodes, .. } => nodes,
@@ -557,6 +574,7 @@ impl Fault<Vec<NodeId>> {
             | Fault::Readdress(nodes)
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
+            | Fault::WipeDirectory(DirectoryWipe { nodes, .. })
             | Fault::RestoreDisk(nodes)
             | Fault::AbortJournal(nodes)
             | Fault::KillProcess { nodes, .. }

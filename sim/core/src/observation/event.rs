@@ -229,7 +229,8 @@ crate::event! {
         /// Whether only the process died. In that case the page cache survives, so a check can require all written data
         /// to be present, whether or not it was synced.
         pub killed: bool,
-        /// Whether the node's disk was also wiped, or replaced by an earlier snapshot. Either loses synced data.
+        /// Whether the node's disk or one of its directories was also wiped, or the disk was replaced by an earlier
+        /// snapshot. Each of these loses synced data.
         pub wiped: bool,
     }
 }

@@ -108,6 +108,8 @@ pub enum Down {
     PowerLoss,
     /// The node lost its disk, and got an empty one or an earlier copy.
     DiskLoss,
+    /// The node lost power, and the data in one directory.
+    DirectoryLoss,
     /// The node's program exited and will be restarted.
     Exited,
 }

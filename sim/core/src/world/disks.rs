@@ -5,7 +5,7 @@ use std::io;
 use super::{Config, World, with};
 use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::base::{BootRecord, NodeId, Stamp};
-use crate::devices::disk::{ChosenState, Counts, Disk, DiskConfig};
+use crate::devices::disk::{ChosenState, Counts, Disk, DiskConfig, Leftover};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{Kind, Payload};
 
@@ -97,6 +97,17 @@ impl World {
         self.disk_of(node).wipe();
         self.node(node).boot_record = BootRecord::EMPTY;
         self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
+    }
+
+    /// Destroys the data in one of the node's directories that match a glob. The boot record stays.
+    pub(super) fn wipe_directory(&mut self, node: NodeId, pattern: &str, leaves: Leftover) {
+        let now = self.kernel.now;
+        // The power loss may have taken all of the data already.
+        let Some(directory) = self.disk_of(node).pick_directory(pattern, now) else { return };
+        self.kernel.hash(Tag::Disk, u64::from(node.0), hash_bytes(directory.as_bytes()) ^ leaves as u64);
+        for (path, inode) in self.disk_of(node).wipe_directory(&directory, leaves) {
+            self.record_with(node, Kind::Disk, |_| (format!("fault: wipe lost {path}"), Payload::Discarded { inode }));
+        }
     }
 
     /// Replaces the boot record of the running node, atomically and durably. Only the real back end can fail here.

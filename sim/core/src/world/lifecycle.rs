@@ -7,7 +7,7 @@ use super::events::announce;
 use super::{RoleMain, World, drop_deferred, with};
 use crate::base::ports::REPLY_PORT;
 use crate::base::{NodeId, Phase};
-use crate::devices::disk::ChosenState;
+use crate::devices::disk::{ChosenState, Leftover};
 use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
 use crate::trace::digest::Tag;
@@ -15,13 +15,15 @@ use crate::trace::{Down, Kind, Payload};
 
 /// The kinds of crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Crash {
+pub enum Crash<'a> {
     /// The process is killed. The page cache keeps its writes.
     Process,
     /// The node loses power, and may lose unsynced writes.
     Power,
     /// The node is lost with its disk.
     Disk,
+    /// The node loses power, and one of the directories that match a glob.
+    Directory(&'a str, Leftover),
     /// The node loses power, and its disk reverts to its snapshot, which must exist.
     Restore,
 }
@@ -61,7 +63,7 @@ impl World {
 
     /// Crashes one node, and returns the event to announce. A node whose process is dead can still lose power, and one
     /// without power can still lose its disk.
-    fn crash(&mut self, node: NodeId, crash: Crash, state: Option<&ChosenState>) -> Option<Crashed> {
+    fn crash(&mut self, node: NodeId, crash: Crash<'_>, state: Option<&ChosenState>) -> Option<Crashed> {
         let is_up = self.kernel.is_up(node);
         let loses_power = crash != Crash::Process && self.has_power(node);
         if loses_power {
@@ -72,13 +74,15 @@ impl World {
             Crash::Power if loses_power => ("crash", Down::PowerLoss),
             Crash::Disk if is_up => ("crash, disk lost", Down::DiskLoss),
             Crash::Disk => ("disk lost", Down::DiskLoss),
+            Crash::Directory(..) if is_up => ("crash, directory lost", Down::DirectoryLoss),
+            Crash::Directory(..) => ("directory lost", Down::DirectoryLoss),
             Crash::Restore if is_up => ("crash, disk restored", Down::DiskLoss),
             Crash::Restore => ("disk restored", Down::DiskLoss),
             Crash::Process | Crash::Power => return None,
         };
         self.record_with(node, Kind::Node, |_| (text.to_owned(), Payload::Down(down)));
         let killed = crash == Crash::Process;
-        let wiped = matches!(crash, Crash::Disk | Crash::Restore);
+        let wiped = matches!(crash, Crash::Disk | Crash::Directory(..) | Crash::Restore);
         if is_up {
             self.effects.ops_in_flight_at_crash += self.history.in_flight();
             self.history.retire_processes_of(node);
@@ -89,6 +93,7 @@ impl World {
         }
         match crash {
             Crash::Disk => self.wipe_disk(node),
+            Crash::Directory(pattern, leaves) => self.wipe_directory(node, pattern, leaves),
             Crash::Restore => self.restore_disk(node),
             Crash::Process | Crash::Power => {}
         }
@@ -103,12 +108,12 @@ pub fn set_main(node: NodeId, main: RoleMain) {
 
 /// Crashes nodes, all at once: listeners get the events when all are down. The futures are dropped now, or at the end
 /// of the current poll if that belongs to one of the nodes.
-pub fn crash(nodes: &[NodeId], crash: Crash) {
+pub fn crash(nodes: &[NodeId], crash: Crash<'_>) {
     crash_into(nodes, crash, None);
 }
 
 /// As [`crash`]. A power loss leaves `state`, or else a drawn outcome.
-pub fn crash_into(nodes: &[NodeId], crash: Crash, state: Option<&ChosenState>) {
+pub fn crash_into(nodes: &[NodeId], crash: Crash<'_>, state: Option<&ChosenState>) {
     let is_polled =
         with(|world| nodes.contains(&world.kernel.current.node) && world.kernel.is_up(world.kernel.current.node));
     let mut events = Vec::new();

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use seedbed_core::fault::{Fault, Nemesis};
+use seedbed_core::fault::{Fault, Nemesis, Wipe};
 use serde::de::value::StrDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, VariantAccess, Visitor};
 use serde::{Deserialize, de};
@@ -154,7 +154,7 @@ impl<'de> Visitor<'de> for ActionVisitor {
         let mut action = None;
         while let Some(key) = map.next_key_seed(KeySeed { alternative: false, taken: action.is_some() })? {
             action = Some(match key {
-                Key::Fault(name) => Action::Always(What::Fault(read_variant(name, &mut map)?)),
+                Key::Fault(name) => Action::Always(What::Fault(read_fault(name, &mut map)?)),
                 Key::Nemesis(name) => Action::Always(What::Nemesis(read_variant(name, &mut map)?)),
                 Key::OneOf | Key::Weight => Action::OneOf(map.next_value()?),
             });
@@ -177,7 +177,7 @@ impl<'de> Visitor<'de> for WeightedVisitor {
         let mut what = None;
         while let Some(key) = map.next_key_seed(KeySeed { alternative: true, taken: what.is_some() })? {
             match key {
-                Key::Fault(name) => what = Some(What::Fault(read_variant(name, &mut map)?)),
+                Key::Fault(name) => what = Some(What::Fault(read_fault(name, &mut map)?)),
                 Key::Nemesis(name) => what = Some(What::Nemesis(read_variant(name, &mut map)?)),
                 Key::Weight | Key::OneOf => weight = map.next_value()?,
             }
@@ -190,6 +190,14 @@ impl<'de> Visitor<'de> for WeightedVisitor {
 fn no_fault<E: Error>(expected: &dyn de::Expected) -> E {
     let help = suggest("", "all faults", What::names());
     Diagnostic::error("no fault is specified here").label(format!("expected {expected}")).help(help).into_serde()
+}
+
+/// Reads the value that `map` is at as the fault of that name.
+fn read_fault<'de, A: MapAccess<'de>>(name: &'static str, map: &mut A) -> Result<Fault<Targets>, A::Error> {
+    match name {
+        "wipe" => map.next_value::<Wipe<Targets>>().map(Fault::from),
+        _ => read_variant(name, map),
+    }
 }
 
 /// Reads the value that `map` is at as the variant of that name.

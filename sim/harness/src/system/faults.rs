@@ -80,8 +80,8 @@ pub(crate) fn note_permanent_failures(nodes: &[NodeId]) {
     FAILED_PERMANENTLY.with_borrow_mut(|known| known.extend(nodes));
 }
 
-/// Returns whether a fault has made the node's disk fail, run out of space or corrupt data. A server may then refuse to
-/// start. A disk that was only slow does not count, and neither does a power loss.
+/// Returns whether a fault has made the node's disk fail, run out of space, corrupt data or lose a directory. A server
+/// may then refuse to start. A disk that was only slow does not count, and neither does a power loss.
 pub fn has_had_disk_fault(node: NodeId) -> bool {
     WITH_DISK_FAULTS.with_borrow(|nodes| nodes.contains(&node))
 }

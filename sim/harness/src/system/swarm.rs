@@ -46,7 +46,8 @@ pub struct Swarm {
     pub full_disks: Affected,
     /// The nodes whose disks may have bit rot or unreadable sectors, or return wrong bytes.
     pub corruption: Affected,
-    /// The nodes that may lose their whole disk.
+    /// The nodes that may lose their whole disk, or one directory. Programs lose a directory only if `corruption`
+    /// includes them too.
     pub wipes: Affected,
     /// The nodes of which a minority of each group may lose power, be isolated or be paused forever. The others must
     /// then make progress. Such a run has no actions, corruption or wipes, since these need the missing nodes.

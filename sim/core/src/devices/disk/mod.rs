@@ -7,7 +7,7 @@
 //! corrupts durable sectors on the `media`. `states` lists all outcomes of a crash, and `fork` turns one into a second
 //! disk. `space` counts the used sectors. The `model` says what each file system may do. `losses` tells the trace
 //! what a crash takes. `permissions` says who may use a file. `export` copies the files to the host.
-//! `snapshot` keeps an earlier copy of the disk.
+//! `snapshot` keeps an earlier copy of the disk, and `wipe` destroys all of its files or some.
 
 mod changes;
 mod config;
@@ -37,6 +37,7 @@ mod sync;
 mod tear;
 #[cfg(test)]
 mod tests;
+mod wipe;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -57,6 +58,7 @@ pub use path::{path_from_bytes, path_to_bytes};
 pub use permissions::Caller;
 pub(crate) use shadow::WriteStamp;
 pub use states::{ChosenState, CrashStates};
+pub use wipe::Leftover;
 
 use crate::base::seed::{Draw, GOLDEN_RATIO, Key, Purpose, Seed, fold};
 use crate::trace::digest::hash_bytes;
@@ -149,6 +151,9 @@ const LISTING_DRAWS: u64 = 1 << 49;
 
 /// Likewise for the contents of snapshots.
 const SNAPSHOT_DRAWS: u64 = 1 << 50;
+
+/// Likewise for the choice of a directory to wipe.
+const WIPE_DRAWS: u64 = 1 << 51;
 
 impl Disk {
     /// The empty disk of the node with this name.
@@ -380,19 +385,6 @@ impl Disk {
         }
         self.assert_invariants();
         (outcome.counts, hash)
-    }
-
-    /// Replaces the disk by an empty one.
-    pub(crate) fn wipe(&mut self) {
-        self.device.empty = true;
-        self.device.aborted = None;
-        for (path, inode) in self.namespace.after(&BTreeSet::new()).files {
-            let len = self.wiped.entry(path).or_default();
-            *len = inode.content.borrow().durable_len.max(*len);
-        }
-        self.namespace = Namespace::new(self.space.model);
-        self.whiteouts.clear();
-        self.space = Space::new(self.space.model, self.space.limit.get());
     }
 
     /// The files after a crash.

@@ -5,7 +5,7 @@
 
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Set;
-use seedbed_core::fault::{Fault, MessageFault};
+use seedbed_core::fault::{DirectoryWipe, Fault, MessageFault};
 use seedbed_core::observation::errnos::errnos_of;
 use seedbed_core::world;
 
@@ -70,6 +70,15 @@ pub(super) fn restrict_to_affectable(mut fault: Fault<Vec<NodeId>>) -> Result<Fa
         Fault::Crash(nodes) | Fault::CrashRestart(nodes) => {
             nodes.retain(|&node| world::with(|world| world.has_power(node)));
         }
+        // The directory is chosen here, so that reports and frozen runs name it.
+        Fault::WipeDirectory(DirectoryWipe { nodes, directory, .. }) => {
+            let now = world::now();
+            let pick = |node, pattern: &str| world::with(|world| world.disk_of(node).pick_directory(pattern, now));
+            if let Some(chosen) = nodes.iter().find_map(|&node| pick(node, directory)) {
+                *directory = chosen;
+            }
+            nodes.retain(|&node| pick(node, directory).is_some());
+        }
         Fault::RestoreDisk(nodes) => nodes.retain(|&node| world::with(|world| world.disk_of(node).has_snapshot())),
         Fault::Kill(nodes)
         | Fault::Readdress(nodes)
@@ -95,6 +104,7 @@ pub(super) fn restrict_to_affectable(mut fault: Fault<Vec<NodeId>>) -> Result<Fa
 fn explain_no_node_left(fault: &Fault<Vec<NodeId>>, named: Set<NodeId>) -> String {
     match fault {
         Fault::BitRot { files, .. } | Fault::BadSectors { files, .. } => format!("no data in `{files}` was durable"),
+        Fault::WipeDirectory(wipe) => format!("no directory `{}` held data", wipe.directory),
         Fault::RestoreDisk(_) => "no `snapshot_disk` had copied the disk".to_owned(),
         Fault::KillProcess { matching: Some(text), .. } => format!("no process had `{text}` in its command line"),
         Fault::KillProcess { matching: None, .. } => "no program was running".to_owned(),

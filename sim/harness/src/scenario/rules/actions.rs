@@ -158,6 +158,10 @@ impl Validator<'_> {
                     self.report("`files` is empty", key("files"), "expected a path", help);
                 }
             }
+            Fault::WipeDirectory(wipe) if wipe.directory.is_empty() => {
+                let help = "name a directory, or let the seed choose one with \"*\"";
+                self.report("`directory` is empty", key("directory"), "expected a path", help);
+            }
             Fault::Reconfigure { with, .. } if with.contains_key("name") => {
                 self.report("a node cannot change to another system", key("with"), "`name` is not allowed here", "");
             }

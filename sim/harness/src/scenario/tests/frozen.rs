@@ -1,7 +1,7 @@
 use seedbed_core::api::fs::DiskPatch;
 use seedbed_core::api::net::LinkPatch;
 use seedbed_core::base::{Capacity, Iops, Latency, Offset, Size, Time};
-use seedbed_core::fault::{Fault, InFlight};
+use seedbed_core::fault::{DirectoryWipe, Fault, InFlight, Leftover};
 
 use super::{FULL, HEADER, description, nodes, scenario};
 use crate::scenario::freeze::FrozenFault;
@@ -57,6 +57,11 @@ fn faults() -> Vec<FrozenFault> {
         Fault::BadSectors { nodes: one(), sectors: 1, files: "*".to_owned() },
         Fault::Reconfigure { nodes: one(), with: toml::toml! { batch = 8 }, temporary: true },
         Fault::Action { name: "grow".to_owned(), args: toml::toml! { by = 2 }, on: None },
+        Fault::WipeDirectory(DirectoryWipe {
+            nodes: two(),
+            directory: "/wal".to_owned(),
+            leaves: Leftover::EmptyFiles,
+        }),
     ];
     let each = all.into_iter().enumerate().map(|(i, fault)| FrozenFault {
         name: format!("{}-{}", fault.name(), i + 1),

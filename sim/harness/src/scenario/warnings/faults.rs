@@ -11,7 +11,7 @@ use std::ops::Range;
 use seedbed_core::api::net::LinkPatch;
 use seedbed_core::base::Phase;
 use seedbed_core::base::collections::Set;
-use seedbed_core::fault::{Fault, Nemesis};
+use seedbed_core::fault::{DirectoryWipe, Fault, Nemesis};
 use toml::Spanned;
 
 use super::Linter;
@@ -86,6 +86,7 @@ impl Linter<'_, '_> {
             | Fault::Terminate(targets)
             | Fault::Readdress(targets)
             | Fault::Wipe(targets)
+            | Fault::WipeDirectory(DirectoryWipe { nodes: targets, .. })
             | Fault::AbortJournal(targets) => {
                 self.lint_budget(fault.name(), targets, within);
                 self.lint_client_loss(fault.name(), targets, within);

@@ -125,7 +125,8 @@ impl Disk {
             None => (SnapshotFile { meta: first, start: 0, len: 0 }, None),
             Some(mut snapshot) => (SnapshotFile::read(&mut snapshot).await?, Some(snapshot)),
         };
-        let mut disk = Disk { store, snapshots, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
+        let mut disk =
+            Disk { store, snapshots, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
         let entries = disk.replay(kept.meta.last, &skipped).await?;
         disk.store.discard(&skipped).await;
         let restored = Restored { hard_state: disk.hard_state, snapshot: kept.meta.clone(), entries };
