@@ -8,7 +8,7 @@ use seedbed::collections::Map;
 use seedbed::event::note;
 use seedbed::fs::{self, OpenOptions};
 use seedbed::sync::Mutex;
-use seedbed::{codec, observe, planted, reachable, sometimes};
+use seedbed::{codec, node, observe, planted, reachable, sometimes};
 use storage::checkpointed::{Checkpointed, Opened};
 use storage::error::Context;
 use storage::wal::{Marking, Read};
@@ -19,6 +19,12 @@ use super::{DIR, Record, Replica, Store, path_of, reserve, write_file};
 use crate::Handle;
 use crate::events::Damaged;
 
+/// The directory of the log.
+const LOG: &str = "chunk-log";
+
+/// The directory of the snapshots, which list the replicas.
+const LISTS: &str = "chunk-lists";
+
 impl Store {
     /// Opens the disk of this node, for chunks of so many bytes with blocks of so many.
     ///
@@ -28,15 +34,17 @@ impl Store {
     pub async fn open(chunk: u32, block: u32) -> Result<Store, StorageError> {
         note(Recovering);
         fs::create_dir_all(DIR).await.context("create", DIR)?;
+        discard_if_log_is_lost().await?;
         let max_record = chunk as usize + 8 * (chunk / block) as usize + 256;
         let log = wal::Options {
-            dir: "chunk-log".to_owned(),
+            dir: LOG.to_owned(),
             segment: 2 * max_record as u64,
             max_record,
             // Else a crash alone could leave it open whether a record was acknowledged.
             marking: Marking::AfterBatch,
         };
-        let Opened { store: disk, snapshot, skipped, .. } = Checkpointed::open("chunk-lists", log).await?;
+        let Opened { store: disk, snapshot, skipped, .. } = Checkpointed::open(LISTS, log).await?;
+        node::rely_on(LOG).await.context("rely on", LOG)?;
         let mut replicas = Map::new();
         let mut last = 0;
         if let Some(mut snapshot) = snapshot {
@@ -45,6 +53,8 @@ impl Store {
             last = snapshot.index();
             reserve(next);
         }
+        // The length that each file had when it was last known to be durable.
+        let mut synced: Map<u64, u32> = replicas.values().map(|of: &Replica| (of.file, of.len)).collect();
         let mut is_lost = disk.wal().first() > last + 1;
         let mut changes: Map<u64, Vec<(u32, Bytes)>> = Map::new();
         // A server that crashes often must get to its next snapshot, too.
@@ -55,8 +65,9 @@ impl Store {
                 Read::Record { payload, .. } => {
                     logged += payload.len();
                     let record = codec::decode(&payload).expect("a record is what was encoded");
-                    if let Record::Insert(_, Replica { file, .. }) = &record {
+                    if let Record::Insert(_, Replica { file, len, .. }) = &record {
                         reserve(*file);
+                        synced.insert(*file, *len);
                     }
                     replay(&mut replicas, &mut changes, record);
                 }
@@ -71,6 +82,12 @@ impl Store {
         }
         let mut damaged = Vec::new();
         for (handle, replica) in &mut replicas {
+            // A redo would fill the place of the missing bytes with zeros.
+            if has_shrunk(replica.file, synced.get(&replica.file).copied().unwrap_or(0)).await? {
+                reachable!("dfs: a chunkserver drops a replica whose file is missing or emptied");
+                damaged.push(*handle);
+                continue;
+            }
             if let Some(changes) = changes.get(&replica.file) {
                 replica.volatile.is_dirty = true;
                 if planted!("dfs.replayed-not-synced") {
@@ -131,6 +148,31 @@ impl Store {
         self.logged.set(0);
         Ok(())
     }
+}
+
+/// Makes the store an empty one if its whole log is gone. Without the later mutations, a list of replicas is stale.
+async fn discard_if_log_is_lost() -> Result<(), StorageError> {
+    if planted!("dfs.lost-log-ignored") {
+        return Ok(());
+    }
+    if node::has_lost(LOG).await.context("examine", LOG)? {
+        storage::clear_dir(LISTS).await?;
+        storage::clear_dir(LOG).await?;
+    }
+    Ok(())
+}
+
+/// Whether the file of a replica has fewer bytes than were synced.
+async fn has_shrunk(file: u64, synced: u32) -> Result<bool, StorageError> {
+    if planted!("dfs.lost-files-ignored") {
+        return Ok(false);
+    }
+    let path = path_of(file);
+    let len = match fs::metadata(&path).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+        metadata => metadata.context("examine", &path)?.len(),
+    };
+    Ok(len < u64::from(synced))
 }
 
 /// Removes the files that belong to none of these replicas.

@@ -1,5 +1,7 @@
 //! Durable directory entries, and atomic replacement of files.
 
+use std::io::ErrorKind;
+
 use seedbed::fs::{self, File};
 use seedbed::planted;
 use seedbed::task::boxed;
@@ -26,6 +28,23 @@ pub async fn create_dir(dir: &str) -> Result<(), StorageError> {
         sync(above).await?;
     }
     Ok(())
+}
+
+/// Removes the files in a directory durably, if it exists.
+///
+/// # Errors
+///
+/// Errors of the file system. Another attempt may succeed.
+#[boxed(?Send)]
+pub async fn clear_dir(dir: &str) -> Result<(), StorageError> {
+    let names = match fs::read_dir(dir).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        names => names.context("list", dir)?,
+    };
+    for name in names {
+        remove(&join(dir, &name)).await?;
+    }
+    sync(dir).await
 }
 
 /// Makes the names in a directory durable.

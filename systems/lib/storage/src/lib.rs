@@ -17,6 +17,9 @@
 //!   recovery has returned stays, and a record that it has not returned never reappears; neither does a truncated one.
 //! - After a failed write or sync, nothing is acknowledged until the log is opened again.
 //!
+//! A log whose directory was removed, or whose files were all emptied, can look new or merely shorter. So a system asks
+//! [`has_lost`](seedbed::node::has_lost) before it opens the log, and [relies on](seedbed::node::rely_on) it afterwards.
+//!
 //! On ext4 a log on a full disk can still be opened and truncated. XFS may refuse the new segment, and Btrfs the
 //! overwrite of a mark: those calls then fail until something else has freed space, and nothing is lost.
 //!
@@ -62,7 +65,7 @@ pub mod wal;
 mod window;
 
 pub use checkpointed::Checkpointed;
-pub use directory::{create_dir, replace};
+pub use directory::{clear_dir, create_dir, replace};
 pub use error::StorageError;
 pub use restart::{BackingOff, back_off, restart};
 pub use window::TRIES;

@@ -77,7 +77,9 @@ impl Invariant for ReplicasRecover {
         });
         on.note::<Recovered>(|this, moment, note| this.recovered(moment.node, note));
         on.fold::<Crashed>(|this, moment, event| {
-            this.allowed.retain(|(node, _), _| !event.wiped || *node != moment.node);
+            // A wipe may take any replica, but one that it spares must not go back to an earlier state.
+            let hit = this.allowed.iter_mut().filter(|((node, _), _)| event.wiped && *node == moment.node);
+            hit.for_each(|(_, allowed)| allowed.push(None));
         });
     }
 }
