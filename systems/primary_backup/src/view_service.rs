@@ -4,7 +4,6 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::node::DiskState;
 use seedbed::{codec, event, fs, node, observe, planted, rpc, select, sometimes, time};
 use storage::StorageError;
 use storage::error::Context;
@@ -21,16 +20,16 @@ const DRAFT: &str = "view.new";
 /// The boot function of the view service's node. After an error of its disk the service starts again from its last
 /// durable view. It does not recognise rotten sectors: the file of the view has no checksum.
 pub async fn boot(_: Rc<Params>) {
-    if node::disk_state() == DiskState::Lost {
-        // Starting over from view 1 could make a server without the data the primary.
-        tracing::error!("the view service has lost its disk, and will not serve again");
-        return std::future::pending().await;
-    }
     storage::restart(serve).await
 }
 
 /// Serves until the disk fails.
 async fn serve() -> Result<(), StorageError> {
+    if node::has_lost(FILE).await.context("examine", FILE)? {
+        // Starting over from view 1 could make a server without the data the primary.
+        tracing::error!("the view service has lost its view, and will not serve again");
+        return std::future::pending().await;
+    }
     let mut saved = load().await?;
     let mut core = Core::new(saved, clock());
     event::note(Started(core.decision()));
@@ -127,6 +126,7 @@ async fn load() -> Result<Decision, StorageError> {
     };
     file.sync_all().await.context("sync", FILE)?;
     fs::sync_dir("").await.context("sync the directory of", FILE)?;
+    node::rely_on(FILE).await.context("rely on", FILE)?;
     let bytes = fs::read(FILE).await.context("read", FILE)?;
     let saved: Decision = codec::decode(&bytes).expect("the view file is written whole");
     if saved.view.number == 0 {
@@ -154,5 +154,6 @@ async fn save(saved: &Decision) -> Result<(), StorageError> {
     if planted!("pb.view-not-durable") {
         return fs::rename(DRAFT, FILE).await.context("rename", DRAFT);
     }
-    storage::replace(&file, DRAFT, FILE).await
+    storage::replace(&file, DRAFT, FILE).await?;
+    node::rely_on(FILE).await.context("rely on", FILE)
 }

@@ -14,7 +14,7 @@ use primary_backup::messages::{Answer, Call, PORT, Service, VIEW_PORT, ViewReply
 use primary_backup::store::Request;
 use primary_backup::view::{FAILURE_TIMEOUT, PING};
 use primary_backup::{server, view_service};
-use seedbed::fault::Fault;
+use seedbed::fault::{DirectoryWipe, Fault, Leftover};
 use seedbed::models::{KvOp, KvRet};
 use seedbed::net::LinkConfig;
 use seedbed::{Job, NodeId, Simulated, node, rand, rpc, time};
@@ -267,6 +267,21 @@ mod basic_fail {
     fn an_only_server_that_restarted_does_not_serve() {
         assert_holds(LinkConfig::default(), 1, &Some(None), only_server_restarts);
         assert_detects("pb.empty-keeps-role", LinkConfig::default(), 1, &Some(None), only_server_restarts);
+    }
+
+    /// All nodes restart, and the view service has lost its file. A first view would have a primary without the data.
+    fn view_is_lost(lab: &mut Lab) -> Option<Option<String>> {
+        lab.put("a", "1")?;
+        lab.sim.crash(lab.servers[0]);
+        let wipe = DirectoryWipe { nodes: vec![lab.view], directory: "/".to_owned(), leaves: Leftover::Nothing };
+        drop(lab.sim.inject(Fault::WipeDirectory(wipe)));
+        lab.sim.boot(lab.servers[0]);
+        Some(lab.get("a"))
+    }
+
+    #[test]
+    fn a_view_service_without_its_file_does_not_start_over() {
+        assert_holds(LinkConfig::default(), 1, &Some(None), view_is_lost);
     }
 }
 

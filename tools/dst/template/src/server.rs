@@ -5,8 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::node::{self, DiskState};
-use seedbed::{codec, event, fs, observe, rpc, time};
+use seedbed::{codec, event, fs, node, observe, rpc, time};
 use serde::{Deserialize, Serialize};
 
 use super::Params;
@@ -46,10 +45,6 @@ event! {
 
 /// Runs whenever a server boots. After a crash, only the contents of its disk remain.
 pub(crate) async fn boot(_: Rc<Params>) {
-    if node::disk_state() == DiskState::Lost {
-        // It has forgotten writes that it acknowledged, so it must not count towards a majority again.
-        return std::future::pending().await;
-    }
     let mut calls = rpc::Server::<Replica>::bind(PORT).expect("nothing else has the port");
     // After a disk error, nobody knows what the file holds, so the server starts over from its disk.
     while let Err(error) = serve(&mut calls).await {
@@ -59,9 +54,15 @@ pub(crate) async fn boot(_: Rc<Params>) {
 }
 
 async fn serve(calls: &mut rpc::Server<Replica>) -> io::Result<()> {
+    if node::has_lost(FILE).await? {
+        // It has forgotten writes that it acknowledged, so it must not count towards a majority again.
+        tracing::error!("this server has lost its data, and will not serve again");
+        return Ok(());
+    }
     let mut entries = load().await?;
     // If the last process was killed before its sync, the file is only in the page cache.
     save(&entries).await?;
+    node::rely_on(FILE).await?;
     loop {
         let call = calls.recv().await;
         let (Request::Read { key } | Request::Write { key, .. }) = &call.request;
