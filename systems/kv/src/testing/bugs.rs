@@ -8,6 +8,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("kv.swap-in-two-steps").breaks(["linearizable"]).found_by("scans", 15).found_by("swarm", 150);
     m.planted("kv.unknown-reported-as-failed").breaks(["linearizable"]).found_by("sessions", 15).found_by("swarm", 80);
     m.planted("kv.delete-keeps-overhead").breaks(["always:kv.size-is-exact"]).found_by("swarm", 20);
+    m.planted("raft.server-without-log-is-new")
+        .breaks(["durability", "durable-vote", "monotonic"])
+        .found_by("lost-directories", 10)
+        .found_by("swarm", 600);
     rsm(m);
     // Delays.
     m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);

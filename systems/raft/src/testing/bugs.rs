@@ -19,6 +19,10 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
         .breaks(["durability", "durable-vote", "monotonic"])
         .found_by("wipe", 5)
         .found_by("swarm", 300);
+    m.planted("raft.server-without-log-is-new")
+        .breaks(["durability", "durable-vote", "monotonic"])
+        .found_by("lost-directories", 10)
+        .found_by("swarm", 600);
     m.planted("raft.vote-not-persisted")
         .breaks(["durable-vote", "election-safety"])
         .found_by("voters", 5)
@@ -152,6 +156,7 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.snapshot-after-failed-sync")
         .breaks(["always:raft.restored-term-covers-the-log", "durability"])
         .found_by("failed-syncs-swarm", 110);
+    m.planted("raft.lost-snapshot-unnoticed").breaks(["durability"]).found_by("lost-snapshots", 30);
     m.planted("raft.log-cut-before-snapshot")
         .breaks(["durability"])
         .found_by("snapshot-crash", 670)

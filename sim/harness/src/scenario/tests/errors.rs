@@ -351,6 +351,9 @@ fn invalid_disks_and_disk_faults_are_reported() {
         ("rot of nothing", "at = \"1s\"\ndo = { bit_rot = { nodes = \"server\", sectors = 0 } }"),
         ("rot below zero", "at = \"1s\"\ndo = { bit_rot = { nodes = \"server\", sectors = -1 } }"),
         ("rot of no file", "at = \"1s\"\ndo = { bad_sectors = { nodes = \"server\", files = \"\" } }"),
+        ("a wipe of no directory", "at = \"1s\"\ndo = { wipe = { nodes = \"server\" } }"),
+        ("a wipe of an empty path", "at = \"1s\"\ndo = { wipe = { nodes = \"server\", directory = \"\" } }"),
+        ("a wipe of files", "at = \"1s\"\ndo = { wipe = { nodes = \"server\", files = \"log\" } }"),
         (
             "while rot is active",
             "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n\

@@ -20,3 +20,4 @@ mod status;
 mod survives;
 mod syncs;
 mod units;
+mod wipes;

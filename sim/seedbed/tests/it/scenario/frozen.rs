@@ -27,6 +27,7 @@ for = { draw = ["20ms", "300ms"] }
 do = { one_of = [
     { weight = 2, crash = "random(server)" },
     { wipe = "random(server)" },
+    { wipe = { nodes = "random(server)", directory = "*", leaves = "empty_files" } },
     { snapshot_disk = "server" },
     { restore_disk = "random(server)" },
     { crash_restart = "random(2, server)" },

@@ -298,6 +298,15 @@ mod tests {
     }
 
     #[seedbed::test]
+    async fn a_snapshot_beside_a_log_without_records_is_a_loss() {
+        let mut disk = open().await.disk;
+        save(&mut disk, 5).await;
+        drop(disk);
+        let found = Disk::open("raft", 8192, SnapshotMeta::default()).await;
+        assert!(matches!(found, Err(StartError::DataLoss { .. })));
+    }
+
+    #[seedbed::test]
     async fn entries_follow_a_leaders_snapshot_also_if_some_came_while_it_was_written() {
         let mut disk = open().await.disk;
         disk.append(&persist(&[1, 2, 3])).unwrap();

@@ -157,6 +157,14 @@ fn init_runs_in_order_before_the_first_start_and_again_only_after_a_wipe() {
 }
 
 #[test]
+fn a_program_that_loses_a_directory_keeps_its_other_files_and_is_not_set_up_again() {
+    let init = "init = 'mkdir -p /data/log; echo entry >/data/log/1; echo vote >/data/state'";
+    let cluster = Cluster::running("echo {name} has $(cat /data/state /data/log/* 2>/dev/null).").server(init);
+    let log = cluster.brief_fault("100ms", "wipe = { nodes = 'server-1', directory = '/data/l*' }").log();
+    assert_has(&log, &["server-1 has vote entry.", "wipe server-1, the directory /data/log", "server-1 has vote."]);
+}
+
+#[test]
 fn an_init_that_leaves_nothing_on_the_disk_runs_only_once() {
     let log = Cluster::idle().server("init = 'echo {name} joins >&2'").brief_fault("10ms", "crash = 'server-1'").log();
     assert_eq!(log.matches("request: echo server-1 joins").count(), 1, "{log}");

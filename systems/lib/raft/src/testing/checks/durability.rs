@@ -129,7 +129,7 @@ impl Invariant for Ordering {
 /// A server restarts with every entry that was durable and was not replaced since. Exactly three kinds of damage excuse
 /// a server that reports lost records:
 ///
-/// - its disk was wiped;
+/// - its disk or a directory on it was wiped;
 /// - a file of its log is damaged;
 /// - its newest snapshot is damaged, and the log cannot replace it: it came from a leader, or no older snapshot is
 ///   intact.
