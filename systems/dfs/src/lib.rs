@@ -42,7 +42,7 @@
 //! | A surplus replica is dropped only if the goal and the number of zones stay | `always!` in `maintenance` | `zones` |
 //! | Rebalancing brings the servers of a zone within three chunks of each other | [`Placement`](testing::checks::Placement) | `uneven` |
 //! | A chunkserver recovers each replica with its version, length, checksums and content | [`ReplicasRecover`](testing::checks::ReplicasRecover) | `power-loss` |
-//! | A chunkserver that has lost a directory keeps no replica that depended on it | [`ReplicasRecover`](testing::checks::ReplicasRecover) | `lost-directories` |
+//! | A chunkserver that has lost a directory keeps no replica that depended on it | [`ReplicasRecover`](testing::checks::ReplicasRecover) | `lost-directories-swarm` |
 //! | The master restores all names, versions and leases from its disk | `same-state`, which compares the whole state | `swarm` |
 //! | The death of the master's leader costs a namespace operation one timeout | `[[expect.window]]` | `failover-time` |
 //!

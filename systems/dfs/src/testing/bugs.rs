@@ -75,14 +75,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("zones", 60)
         .found_by("swarm", 150);
     m.planted("dfs.version-not-logged").breaks(["replicas-recover"]).found_by("power-loss", 15).found_by("swarm", 80);
-    m.planted("dfs.lost-log-ignored")
-        .breaks(["replicas-recover"])
-        .found_by("lost-directories", 30)
-        .found_by("swarm", 600);
+    m.planted("dfs.lost-log-ignored").breaks(["replicas-recover"]).found_by("lost-directories-swarm", 100);
     m.planted("dfs.lost-files-ignored")
-        .breaks(["replicas-recover"])
-        .found_by("lost-directories", 30)
-        .found_by("swarm", 600);
+        .breaks(["replicas-recover", "damage-has-a-cause"])
+        .found_by("lost-directories-swarm", 100);
     // Delays.
     m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);
 }

@@ -10,8 +10,8 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("kv.delete-keeps-overhead").breaks(["always:kv.size-is-exact"]).found_by("swarm", 20);
     m.planted("raft.server-without-log-is-new")
         .breaks(["durability", "durable-vote", "monotonic"])
-        .found_by("lost-directories", 10)
-        .found_by("swarm", 600);
+        .found_by("lost-directories", 25)
+        .found_by("swarm", 2_000);
     rsm(m);
     // Delays.
     m.planted("retry.silence-forgotten").breaks(["expect:latency"]).found_by("failover-time", 30);

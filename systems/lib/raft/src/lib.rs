@@ -17,7 +17,7 @@
 //! | A server keeps its entries, or finds its disk damaged and stops taking part | [`Durability`](testing::checks::Durability), `keeps-acknowledged-entries`, `truncates-only-conflicts` | `bit-rot`, `unreliable` |
 //! | A server starts with the term, vote, log and membership of its disk, and with a snapshot of committed entries | [`Monotonic`](testing::checks::Monotonic), [`StateMachineSafety`](testing::checks::StateMachineSafety), `starts-with-its-disk`, `restored-log-is-contiguous`, `restored-term-covers-the-log` | `power-loss` |
 //! | Reads are linearizable; with leases while clocks drift by at most [`Config::clock_drift`] | [`FreshReads`](testing::checks::FreshReads), `reads-are-confirmed`, `reads-after-own-commit`, `respects-the-lease` | `leases` |
-//! | A server that has lost its log, or a snapshot that it needs, stays out | [`Durability`](testing::checks::Durability) | `lost-directories`, `lost-snapshots` |
+//! | A server that has lost its log, or a snapshot that it needs, stays out | [`Durability`](testing::checks::Durability) | `lost-directories`, `lost-snapshots-swarm` |
 //! | An election begins after one to two timeouts of silence | `no-early-election`, `election-in-time`, `heartbeats-in-time` | `timers` |
 //! | A server that comes back deposes no leader | `pre-vote-first`, `only-voters-campaign` | `undisturbed` |
 //! | A leader without a quorum steps down, and so does a removed leader | `steps-down-without-quorum`, `removed-leader-steps-down` | `isolated-leader`, `members` |

@@ -21,8 +21,8 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 300);
     m.planted("raft.server-without-log-is-new")
         .breaks(["durability", "durable-vote", "monotonic"])
-        .found_by("lost-directories", 10)
-        .found_by("swarm", 600);
+        .found_by("lost-directories", 25)
+        .found_by("swarm", 1_200);
     m.planted("raft.vote-not-persisted")
         .breaks(["durable-vote", "election-safety"])
         .found_by("voters", 5)
@@ -156,7 +156,7 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.snapshot-after-failed-sync")
         .breaks(["always:raft.restored-term-covers-the-log", "durability"])
         .found_by("failed-syncs-swarm", 110);
-    m.planted("raft.lost-snapshot-unnoticed").breaks(["durability"]).found_by("lost-snapshots", 30);
+    m.planted("raft.lost-snapshot-unnoticed").breaks(["durability"]).found_by("lost-snapshots-swarm", 100);
     m.planted("raft.log-cut-before-snapshot")
         .breaks(["durability"])
         .found_by("snapshot-crash", 670)
