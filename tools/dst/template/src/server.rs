@@ -56,8 +56,7 @@ pub(crate) async fn boot(_: Rc<Params>) {
 async fn serve(calls: &mut rpc::Server<Replica>) -> io::Result<()> {
     if node::has_lost(FILE).await? {
         // It has forgotten writes that it acknowledged, so it must not count towards a majority again.
-        tracing::error!("this server has lost its data, and will not serve again");
-        return Ok(());
+        return std::future::pending().await;
     }
     let mut entries = load().await?;
     // If the last process was killed before its sync, the file is only in the page cache.
