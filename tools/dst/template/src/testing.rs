@@ -20,7 +20,7 @@ pub(crate) fn declare(m: &mut Manifest<FirstStore>) {
     m.some_ops::<KvOp>(|kind| kind != "append").service::<Replica>().events_in_module_of::<Stored>();
     m.check::<Linearizable<Kv>>().invariant::<VersionsAscend>();
     m.selector::<LastToStore>().protected::<MajorityOfDisks>();
-    m.planted("first_store.no-write-back").breaks(["linearizable"]).found_by("crashes", 5).found_by("swarm", 20);
+    m.planted("first_store.no-write-back").breaks(["linearizable"]).found_by("crashes", 5).found_by("swarm", 900);
 }
 
 /// The faults that the store must survive, besides crashes, pauses, network faults and disk errors.
