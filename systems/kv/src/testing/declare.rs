@@ -27,6 +27,7 @@ pub(crate) fn declare(m: &mut Manifest<Kv>) {
         .suggest(Phase::Main, "mixed")
         .suggest(Phase::Final, "read-all");
     operator::declare(m, "kv", &[rsm::SERVER]);
+    operator::declare_replacement(m, "kv", &[rsm::SERVER]);
     rsm::testing::declare::<_, crate::store::Store>(m);
     m.check::<Linearizable<models::Store>>();
     bugs::declare(m);
@@ -35,6 +36,9 @@ pub(crate) fn declare(m: &mut Manifest<Kv>) {
 /// Returns the faults that the system survives with these parameters.
 pub(crate) fn swarm(params: &Params) -> Swarm {
     // With spares, a minority of the servers may be a majority of the voters.
-    let swarm = Swarm { permanent_failures: (params.spares == 0).into(), ..rsm::testing::swarm(&params.raft) };
+    let permanent_failures = (params.spares == 0).into();
+    // A replacement needs a lost server and a spare, so it has a scenario of its own.
+    let actions = Some(vec!["kv.transfer".to_owned(), "kv.members".to_owned()]);
+    let swarm = Swarm { permanent_failures, actions, ..rsm::testing::swarm(&params.raft) };
     rsm::testing::with_corruption(swarm, "kv", params.servers, params.spares)
 }

@@ -26,7 +26,8 @@
 //! | Appends and uncommitted commands keep their limits | `appends-are-limited`, `back-pressure-is-exact` | `swarm` |
 //!
 //! A server that has [lost](seedbed::node::has_lost) its disk, its log or a snapshot that it needs has forgotten votes
-//! or entries, so it does not start. Replace it by a new server, with a membership change.
+//! or entries, so it does not start. Replace it by a new server, with a membership change: see
+//! [`membership::Membership::step_to_replace`].
 //!
 //! # Modules
 //!

@@ -1,7 +1,7 @@
 //! Cluster membership and its changes by joint consensus (section 6; thesis, section 4.3).
 
 use seedbed::collections::Set;
-use seedbed::planted;
+use seedbed::{NodeId, planted};
 use serde::{Deserialize, Serialize};
 
 use crate::messages::Id;
@@ -101,6 +101,25 @@ impl Membership {
         Ok(Membership { voters: Joint { incoming, outgoing }, learners, demoted })
     }
 
+    /// The next change on the way to having `new` in place of all other servers on the node `old`, or `None` if they
+    /// are gone. The new server catches up as a learner before it takes over a vote (thesis, section 4.2.1).
+    ///
+    /// This membership must not be joint.
+    pub fn step_to_replace(&self, old: NodeId, new: Id) -> Option<NewMembers> {
+        let is_old = |id: &Id| id.node() == old && *id != new;
+        self.members().find(is_old)?;
+        let mut voters: Set<Id> = self.voters.incoming.voters().iter().copied().collect();
+        let mut learners: Set<Id> = self.learners.iter().copied().filter(|id| !is_old(id)).collect();
+        if !self.has(new) {
+            learners.insert(new);
+        } else if voters.iter().any(is_old) {
+            voters.retain(|id| !is_old(id));
+            voters.insert(new);
+            learners.remove(&new);
+        }
+        Some(NewMembers { voters, learners })
+    }
+
     /// The membership that follows a joint one: the incoming voters decide alone.
     pub fn leave_joint(&self) -> Membership {
         Membership {
@@ -180,6 +199,19 @@ mod tests {
     fn adding_a_learner_takes_one_step() {
         let with = Membership::of(ids(&[1, 2, 3])).enter_joint(&target(&[1, 2, 3], &[4])).unwrap();
         assert!(!with.is_joint() && with.has(Id(4)) && !with.voters.has(Id(4)));
+    }
+
+    #[test]
+    fn a_replacement_learns_before_it_votes_and_displaces_an_unfinished_one() {
+        let node = NodeId::new(3);
+        let [unfinished, new] = [7, 8].map(|generation| Id::new(node, generation));
+        let mut membership = Membership { learners: ids(&[4, unfinished.0]), ..Membership::of(ids(&[1, 2, 3])) };
+        for expected in [target(&[1, 2, 3], &[4, new.0]), target(&[1, 2, new.0], &[4])] {
+            assert_eq!(membership.step_to_replace(node, new).as_ref(), Some(&expected));
+            membership = membership.enter_joint(&expected).unwrap().leave_joint();
+        }
+        assert_eq!(membership.step_to_replace(node, new), None);
+        assert_eq!(membership.step_to_replace(NodeId::new(5), Id(6)), None);
     }
 
     #[test]

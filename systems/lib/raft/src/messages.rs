@@ -1,7 +1,7 @@
 //! Messages, log entries and persistent state, in the vocabulary of Figure 2.
 
 use bytes::Bytes;
-use seedbed::planted;
+use seedbed::{NodeId, planted};
 use serde::{Deserialize, Serialize};
 
 use crate::membership::Membership;
@@ -9,6 +9,19 @@ use crate::membership::Membership;
 /// The id of a server, unique within its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Id(pub u64);
+
+impl Id {
+    /// The id of a server on a node. The first server there has the generation 0, and its id is the node's number. A
+    /// server that replaces it needs a generation that the node has never had, since it knows none of its promises.
+    pub fn new(node: NodeId, generation: u32) -> Id {
+        Id(u64::from(generation) << 32 | node.index() as u64)
+    }
+
+    /// The node on which the server runs.
+    pub fn node(self) -> NodeId {
+        NodeId::new(self.0 as u16)
+    }
+}
 
 /// A term, from 1; 0 before the first election. Each term has at most one leader.
 pub type Term = u64;

@@ -5,7 +5,7 @@
 //! ([`Client`]), and a watch on leadership ([`Leadership`]). [`testing::ExecutedByAll`] measures the time until a
 //! command is executed everywhere. A system with one group of replicas begins with [`Params`] and
 //! [`testing::declare()`]: see the system `lock`. [`testing::operator::declare`] adds leadership transfers and
-//! membership changes to a system with any groups.
+//! membership changes to a system with any groups. [`replacement`] replaces a server that has lost its data.
 //!
 //! # Guarantees
 //!
@@ -89,6 +89,7 @@ mod leadership;
 mod monitor;
 mod notes;
 mod options;
+pub mod replacement;
 mod replica;
 pub mod service;
 mod session;
@@ -106,8 +107,9 @@ pub use cluster::{PORT, Params, SERVER, servers};
 pub use leadership::{Leadership, Stopped};
 pub use notes::Executed;
 pub use options::{Options, Reads};
+pub use raft::Id;
 use raft::Index;
-pub use replica::{Replica, SubmitError};
+pub use replica::{MAX_COMMAND_BYTES, Replica, SubmitError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 pub use session::{Limits, Outcome, Request, Sessions};

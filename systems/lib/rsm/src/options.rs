@@ -65,7 +65,7 @@ impl Options {
     /// The replica of this node in its home group, of which the first `voters` nodes vote at the beginning. The replica
     /// keeps its files in `dir`. Its id is the node's number.
     pub fn of_home_group(dir: &str, config: Config, mut voters: usize) -> Options {
-        let id = |node: NodeId| Id(node.index() as u64);
+        let id = |node: NodeId| Id::new(node, 0);
         let group = group::home();
         let nodes = group.nodes();
         // As a server of etcd that is to join a cluster, and is started with `--initial-cluster-state new`.

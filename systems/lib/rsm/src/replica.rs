@@ -26,6 +26,9 @@ use crate::{Leadership, Options, Reads, StateMachine, notes, watchdog};
 /// The greatest length of an entry in bytes.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
 
+/// The greatest length of an encoded command of a session. Its entry also has a time, a tag and two numbers.
+pub const MAX_COMMAND_BYTES: usize = MAX_ENTRY_BYTES - 28;
+
 /// The longest time that a request waits for its entry, or a query for the log. The client has then tried another
 /// server.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

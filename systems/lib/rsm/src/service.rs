@@ -8,7 +8,7 @@ use raft::membership::{NewMembers, Overview};
 use raft::{Id, Index, events};
 use seedbed::event::note_of;
 use seedbed::rpc::{Incoming, Server};
-use seedbed::{buggify, observe, select, task, time};
+use seedbed::{NodeId, buggify, observe, select, task, time};
 use serde::{Deserialize, Serialize};
 use storage::StorageError;
 
@@ -49,6 +49,13 @@ pub enum Admin {
     },
     /// Report the last applied entry and the members.
     Status,
+    /// Take the next step of a [replacement](crate::replacement). The reply is [`Reply::Status`] once it is complete.
+    Replace {
+        /// The node of the server that is replaced.
+        old: NodeId,
+        /// The server that takes its place.
+        new: Id,
+    },
 }
 
 /// The reply to a request.
@@ -57,7 +64,7 @@ pub enum Admin {
 pub enum Reply<S: StateMachine> {
     /// The outcome.
     Done(Outcome<S>),
-    /// The request is not executed: this server is not the leader. Names the leader, if it is known.
+    /// The request is not executed: this server is not the leader. Names the leader's node, if it is known.
     Elsewhere(Option<u64>),
     /// The request is not executed, and no server would take it: it is too large.
     TooLarge,
@@ -81,10 +88,28 @@ pub enum Reply<S: StateMachine> {
 /// answers every request with [`Reply::Gone`].
 pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, started: impl Fn(&Replica<S>)) {
     let mut server = Server::<Service<S>>::bind(port).expect("the port is free");
+    serve_until_lost(options, initial, &mut server, started).await;
+    loop {
+        server.recv().await.responder.send(&Reply::Gone);
+    }
+}
+
+/// As [`run`], but returns once the server has found that it has lost persistent state.
+pub async fn run_until_lost<S: StateMachine>(options: Options, initial: S, port: u16) {
+    let mut server = Server::<Service<S>>::bind(port).expect("the port is free");
+    serve_until_lost(options, initial, &mut server, |_| ()).await;
+}
+
+async fn serve_until_lost<S: StateMachine>(
+    options: Options,
+    initial: S,
+    server: &mut Server<Service<S>>,
+    started: impl Fn(&Replica<S>),
+) {
     let start = async || match Replica::start(options.clone(), initial.clone()).await {
         Ok(replica) => {
             started(&replica);
-            let error = serve(&replica, &mut server).await;
+            let error = serve(&replica, server).await;
             replica.close();
             Err(error)
         }
@@ -93,9 +118,6 @@ pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, start
     };
     let (first, last) = storage::restart(start).await;
     observe!(group: options.raft.group, events::LogLost { first, last });
-    loop {
-        server.recv().await.responder.send(&Reply::Gone);
-    }
 }
 
 /// Serves requests until the disk fails, and returns its error.
@@ -129,9 +151,8 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
             let target = NewMembers::of(&voters, &learners);
             return responder.send(&begun(raft, raft.change_membership(&target).is_ok()));
         }
-        Request::Admin(Admin::Status) => {
-            return responder.send(&Reply::Status { applied: replica.applied(), raft: raft.overview() });
-        }
+        Request::Admin(Admin::Status) => return responder.send(&status(&replica)),
+        Request::Admin(Admin::Replace { old, new }) => return responder.send(&replace(&replica, old, new)),
     };
     // Has the same effect as a lost reply.
     if buggify!("rsm.reply-dropped") {
@@ -139,7 +160,7 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
     }
     responder.send(&match result {
         Ok(outcome) => Reply::Done(outcome),
-        Err(SubmitError::NotLeader { leader }) => Reply::Elsewhere(leader.map(|id| id.0)),
+        Err(SubmitError::NotLeader { leader }) => elsewhere(leader),
         Err(SubmitError::Overwritten) => Reply::Elsewhere(None),
         Err(SubmitError::TooLarge) => Reply::TooLarge,
         Err(SubmitError::Unknown) => Reply::Unknown,
@@ -147,5 +168,29 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
 }
 
 fn begun<S: StateMachine>(raft: &Raft, begun: bool) -> Reply<S> {
-    if begun { Reply::Begun } else { Reply::Elsewhere(raft.leader().map(|id| id.0)) }
+    if begun { Reply::Begun } else { elsewhere(raft.leader()) }
+}
+
+fn elsewhere<S: StateMachine>(leader: Option<Id>) -> Reply<S> {
+    Reply::Elsewhere(leader.map(|id| id.node().index() as u64))
+}
+
+fn status<S: StateMachine>(replica: &Replica<S>) -> Reply<S> {
+    Reply::Status { applied: replica.applied(), raft: replica.raft().overview() }
+}
+
+/// The leader derives the step from its own membership, so concurrent replacements cannot undo each other.
+fn replace<S: StateMachine>(replica: &Replica<S>, old: NodeId, new: Id) -> Reply<S> {
+    let raft = replica.raft();
+    if raft.leads().is_none() {
+        return elsewhere(raft.leader());
+    }
+    let Overview { membership, is_committed, .. } = raft.overview();
+    if membership.is_joint() || !is_committed {
+        return Reply::Begun;
+    }
+    let Some(target) = membership.step_to_replace(old, new) else { return status(replica) };
+    // Raft refuses the step until the new server has caught up, and the operator asks again.
+    _ = raft.change_membership(&target);
+    Reply::Begun
 }

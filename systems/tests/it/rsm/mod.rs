@@ -5,3 +5,4 @@ mod groups;
 mod leadership;
 mod metrics;
 mod promises;
+mod replacement;

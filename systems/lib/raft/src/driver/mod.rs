@@ -48,8 +48,8 @@ use crate::messages::{Id, Index, Position, SnapshotMeta, Term};
 pub struct Options {
     /// The id of the server.
     pub id: Id,
-    /// The group of the server, to which its events belong. Servers are the nodes of the group, and the number of a
-    /// node is the id of its server.
+    /// The group of the server, to which its events belong. Servers run on the nodes of the group: see
+    /// [`Id::node`].
     pub group: GroupId,
     /// The configuration.
     pub config: Config,

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use seedbed::net::UdpSocket;
-use seedbed::{NodeId, codec, observe};
+use seedbed::{codec, observe};
 
 use super::jobs::Job;
 use super::{Apply, Raft};
@@ -83,7 +83,7 @@ impl Raft {
     }
 
     fn send(&self, message: &Message) {
-        let to = NodeId::new(message.to.0 as u16).port(self.0.options.port);
+        let to = message.to.node().port(self.0.options.port);
         let state = &mut *self.0.state.borrow_mut();
         let mut bytes = state.buffers.pop().unwrap_or_else(|| Vec::with_capacity(BUFFER));
         bytes.clear();
@@ -100,6 +100,10 @@ impl Raft {
             let bytes = socket.recv_from().await.payload;
             // Other datagrams do not come from servers.
             let Ok(message) = codec::decode::<Message>(&bytes) else { continue };
+            // The server that this one replaces on its node stays a member for a while, and still gets messages.
+            if message.to != self.0.options.id {
+                continue;
+            }
             {
                 let buffers = &mut self.0.state.borrow_mut().buffers;
                 if buffers.len() < BUFFERS && bytes.capacity() <= 4 * BUFFER {

@@ -1,16 +1,19 @@
 //! Actions of operators: transfers of leadership, changes of the membership, and waiting until the replicas have
 //! converged.
 
+use std::time::Duration;
+
 use raft::Id;
 use raft::membership::{NewMembers, Overview};
 use raft::testing::operator;
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs, group_of};
+use schemars::JsonSchema;
 use seedbed::task::boxed;
-use seedbed::{Addr, Client, GroupId, Manifest, NodeId, System};
+use seedbed::{Addr, Client, GroupId, Manifest, NodeId, System, time};
 use serde::{Deserialize, Serialize};
 
 use crate::service::{Admin, Reply, Request, Service};
-use crate::{At, PORT, StateMachine};
+use crate::{At, PORT, StateMachine, replacement};
 
 /// Declares the actions `SYSTEM.transfer` and `SYSTEM.members` on groups of replicas: those whose servers have one of
 /// these roles.
@@ -41,6 +44,42 @@ pub async fn members(args: MembershipArgs, roles: &[&str]) -> bool {
     let (voters, learners) = args.drawn(group);
     let target = NewMembers::of(&voters, &learners);
     change(group, Admin::Members { voters, learners }, &|overview| overview.has_reached(&target)).await
+}
+
+/// Arguments of a replacement.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ReplaceArgs {
+    /// The server that is replaced, by its position in the group, from 0; drawn by default.
+    pub old: Option<u64>,
+    /// The server that takes its place, by its position in the group, from 0; drawn by default.
+    pub new: Option<u64>,
+    /// The group of servers; drawn by default.
+    pub group: Option<String>,
+}
+
+/// How long an operator pursues a replacement.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Declares the action `SYSTEM.replace`, which performs a [replacement](crate::replacement) by a spare.
+pub fn declare_replacement<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'static str]) {
+    let name = format!("{system}.replace");
+    m.group_action(&name, roles, move |_: Client<S::Params>, args| replace(args, roles))
+        .positions(&name, &["old", "new"]);
+}
+
+/// Returns whether the replacement is complete.
+#[boxed(?Send)]
+async fn replace(args: ReplaceArgs, roles: &[&str]) -> bool {
+    let group = group_of(&args.group, roles);
+    let servers = operator::servers(group);
+    let server =
+        |position: Option<u64>| Id(position.map_or_else(|| operator::any(&servers), |nth| servers[nth as usize]));
+    let old = server(args.old).node();
+    let new = server(args.new);
+    let deadline = time::now() + PATIENCE;
+    replacement::commits_without::<Any>(group, old, deadline).await
+        && replacement::replace::<Any>(group, old, new, deadline).await
 }
 
 /// Waits until all members have applied what a server had applied at the beginning: see [`operator::converged`].
