@@ -10,11 +10,13 @@
 //! | `fs`, `net`, `tcp` | the API for files, datagrams and streams |
 //! | `event`, `probe` | events become log lines, and only `always!` is still checked |
 //! | `transport` | carries datagrams between processes, over TCP |
+//! | `lookup` | finds the addresses for host names |
 //! | `wire` | the handshake and the frames of those connections |
 
 pub mod event;
 pub mod fs;
 pub mod kernel;
+mod lookup;
 pub mod net;
 pub mod probe;
 mod tcp;
@@ -41,8 +43,10 @@ pub struct Member {
     pub address: Option<String>,
 }
 
+/// Replaces the stored record of a node's boots, atomically and durably.
+pub type SaveBootRecord = Box<dyn Fn(&BootRecord) -> io::Result<()>>;
+
 /// Everything that a process needs in order to run a node.
-#[derive(Debug)]
 pub struct Config {
     /// Identifies the cluster. Peers with another value are refused.
     pub fingerprint: u64,
@@ -54,8 +58,10 @@ pub struct Config {
     pub listener: Option<std::net::TcpListener>,
     /// The absolute path of the directory that stands for the node's disk.
     pub files: PathBuf,
-    /// The record of boots, which includes this boot and is already durable.
+    /// The record of boots, which includes this boot.
     pub boot_record: BootRecord,
+    /// Stores a change to that record.
+    pub save_boot_record: SaveBootRecord,
 }
 
 /// Runs `main` as the first task of the node, and exits the process with the code that it returns.

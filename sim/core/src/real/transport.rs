@@ -22,13 +22,13 @@ use tokio::task::{AbortHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
 use super::wire::{Frame, Greeting};
-use super::{net, world};
+use super::{lookup, net, world};
 use crate::base::ports::Datagram;
 use crate::base::{Addr, NodeId};
 
 /// How long a connection may be idle before it carries a heartbeat.
 const HEARTBEAT: Duration = Duration::from_millis(250);
-/// How long to wait for a connection, a greeting, or any bytes on an open connection.
+/// How long to wait for a lookup, a connection, a greeting, or any bytes on an open connection.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a connection has failed.
 const RECONNECT_DELAY: Duration = Duration::from_millis(20);
@@ -145,7 +145,9 @@ fn check(theirs: Greeting) -> io::Result<()> {
 /// Connects to a server, and returns the connection with the server's greeting.
 pub(super) async fn connect(from_port: u16, to: Addr) -> io::Result<(TcpStream, Greeting)> {
     let address = world::with(|world| world.nodes.get(to.node.index())?.address.clone());
-    let mut stream = timeout(TIMEOUT, TcpStream::connect(address.ok_or(ErrorKind::NetworkUnreachable)?)).await??;
+    let address = address.ok_or(ErrorKind::NetworkUnreachable)?;
+    let candidates = timeout(TIMEOUT, lookup::resolve(&address)).await??;
+    let mut stream = timeout(TIMEOUT, TcpStream::connect(&candidates[..])).await??;
     greeting(from_port, to).write(&mut stream).await?;
     let theirs = timeout(TIMEOUT, Greeting::read(&mut stream)).await??;
     check(theirs)?;

@@ -3,14 +3,16 @@
 use std::any::Any;
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
+use std::io;
 use std::mem::ManuallyDrop;
 use std::path::PathBuf;
 use std::rc::Rc;
 
 use super::kernel::Kernel;
+use super::lookup::Lookups;
 use super::net::Sockets;
 use super::transport::Links;
-use super::{Config, Member};
+use super::{Config, Member, SaveBootRecord};
 use crate::base::seed::{Key, Purpose, Seed};
 use crate::base::{BootRecord, GroupId, NodeId};
 
@@ -53,6 +55,8 @@ pub(crate) struct World {
     pub(super) fingerprint: u64,
     pub(super) files: PathBuf,
     pub(super) links: Links,
+    pub(super) lookups: Lookups,
+    save_boot_record: SaveBootRecord,
 }
 
 thread_local! {
@@ -71,15 +75,23 @@ pub(crate) fn try_with<R>(f: impl FnOnce(&mut World) -> R) -> Option<R> {
 }
 
 /// Makes this thread the thread of the node.
-pub(super) fn enter(Config { fingerprint, members, this, files, boot_record, .. }: Config) {
+pub(super) fn enter(Config { fingerprint, members, this, files, boot_record, save_boot_record, .. }: Config) {
     // The keys of std's hasher come from the operating system's random bytes.
     let entropy = RandomState::new();
     let boot_id = entropy.hash_one("boot id");
     let random = Seed(entropy.hash_one("seed")).key(Purpose::Node, "");
 
     let kernel = Kernel::new(this, boot_id);
-    let mut world =
-        World { kernel, nodes: Vec::new(), groups: Vec::new(), fingerprint, files, links: Links::default() };
+    let mut world = World {
+        kernel,
+        nodes: Vec::new(),
+        groups: Vec::new(),
+        fingerprint,
+        files,
+        links: Links::default(),
+        lookups: Lookups::new(),
+        save_boot_record,
+    };
     for (index, Member { spec, address }) in members.into_iter().enumerate() {
         let id = NodeId(index as u16);
         let home = world.join(id, spec.group);
@@ -89,7 +101,7 @@ pub(super) fn enter(Config { fingerprint, members, this, files, boot_record, .. 
             role: spec.role,
             address,
             home,
-            boot_record,
+            boot_record: boot_record.clone(),
             boot_id,
             random,
             draws: 0,
@@ -121,6 +133,12 @@ impl World {
 
     pub(crate) fn node(&mut self, id: NodeId) -> &mut Node {
         &mut self.nodes[id.index()]
+    }
+
+    pub(crate) fn save_boot_record(&mut self, record: BootRecord) -> io::Result<()> {
+        (self.save_boot_record)(&record)?;
+        self.node(self.kernel.here()).boot_record = record;
+        Ok(())
     }
 
     pub(crate) fn name_of(&self, id: NodeId) -> String {

@@ -60,7 +60,7 @@ mod session;
 mod workloads;
 
 #[cfg(seedbed_real)]
-pub use commands::{Command, run_command};
+pub use commands::{Command, Load, run_command};
 pub use session::{KeyValueClient, Request, Session};
 #[cfg(not(seedbed_real))]
 pub use workloads::{Mixed, first_write, mixed, read_all};

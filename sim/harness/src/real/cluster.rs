@@ -10,18 +10,22 @@ use std::rc::Rc;
 use seedbed_core::base::{Diagnostic, NodeId};
 use seedbed_core::real::Member;
 use serde::Deserialize;
-use twox_hash::XxHash3_64;
 
-use super::directory::{Directory, Identity};
-use super::{Error, Manifest, System};
-use crate::document::{ErrorKind, ReadError, overlay, read};
+use super::directory::Directory;
+use super::record::Identity;
+use super::settings::{self, Settings};
+use super::{Error, Manifest, System, format};
+use crate::document::{ErrorKind, ReadError};
 use crate::topology::{MAX_NODES, Topology};
 
+const FORMAT: u32 = 1;
 const FIRST_PORT: u16 = 7100;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ClusterFile {
+    #[serde(rename = "format")]
+    _format: Option<u32>,
     name: String,
     first_port: Option<u16>,
     #[serde(default)]
@@ -34,7 +38,8 @@ struct ClusterFile {
 pub(super) fn new_file(system: &str, settings: &str) -> String {
     let random = RandomState::new().hash_one(system) as u32;
     format!(
-        "# A node refuses the peers and the data directories of a cluster with another name or other settings.\n\
+        "format = {FORMAT}\n\
+         # A node refuses the peers and the data directories of a cluster with another name or other settings.\n\
          name = \"{system}-{random:08x}\"\n\
          # The servers listen on 127.0.0.1, at consecutive ports.\n\
          first_port = {FIRST_PORT}\n\n\
@@ -55,6 +60,18 @@ pub(super) struct Cluster<P> {
     /// determine the nodes' ids, who may vote, and the layout of the data.
     pub fingerprint: u64,
     name: String,
+    system: String,
+    settings: Rc<Settings>,
+    can_replace: bool,
+}
+
+/// What an executable adds to the contents of its cluster files.
+#[derive(Clone, Copy)]
+pub(super) struct Defaults {
+    /// A `[system]` table with the settings that apply unless a file has others.
+    pub settings: &'static str,
+    /// Whether the executable has the command `replace`.
+    pub can_replace: bool,
 }
 
 impl<P> Cluster<P> {
@@ -65,25 +82,25 @@ impl<P> Cluster<P> {
         })
     }
 
-    /// Parses the text of a cluster file. Settings that it leaves out come from `default_settings`, if they are there.
-    pub(super) fn parse<S>(system: &S, path: &Path, text: &str, default_settings: &str) -> Result<Cluster<P>, Error>
+    /// Parses the text of a cluster file.
+    pub(super) fn parse<S>(system: &S, path: &Path, text: &str, defaults: Defaults) -> Result<Cluster<P>, Error>
     where
         S: System<Params = P>,
-        P: serde::de::DeserializeOwned + schemars::JsonSchema + 'static,
+        P: serde::Serialize + serde::de::DeserializeOwned + schemars::JsonSchema + 'static,
     {
         let invalid = |problem: String, help: &str| Error::bad_input(format!("{}: {problem}", path.display()), help);
-        let file: ClusterFile = toml::from_str(text).map_err(|error| {
-            let help = "a cluster file has `name`, and may have `first_port`, [addresses] and [system]";
+        let malformed = |error: toml::de::Error| {
+            let help = "a cluster file has `name`, and may have `format`, `first_port`, [addresses] and [system]";
             invalid(error.to_string().trim_end().to_owned(), help)
-        })?;
+        };
+        format::take(&mut text.parse().map_err(malformed)?, path, FORMAT)?;
+        let file: ClusterFile = toml::from_str(text).map_err(malformed)?;
 
         let manifest = Manifest::<S>::new();
-        let mut defaults: BTreeMap<String, toml::Table> = toml::from_str(default_settings).expect("valid settings");
-        let mut settings = defaults.remove("system").unwrap_or_default();
-        overlay(&mut settings, &file.system);
-        let fingerprint = XxHash3_64::oneshot(format!("{}\n{}\n{settings}", file.name, manifest.name).as_bytes());
+        let mut tables: BTreeMap<String, toml::Table> = toml::from_str(defaults.settings).expect("valid settings");
+        let default_settings = tables.remove("system").unwrap_or_default();
         let invalid_settings = |error: ReadError| invalid(format!("in [system], {error}"), &help_for(&error));
-        let params: P = read(settings).map_err(invalid_settings)?;
+        let (params, settings) = Settings::read(default_settings, file.system.clone()).map_err(invalid_settings)?;
         let mut topology = Topology::default();
         system.build(&params, &mut topology);
         if topology.asked > MAX_NODES {
@@ -95,7 +112,16 @@ impl<P> Cluster<P> {
 
         let members = assign_addresses(topology, manifest.client_role.as_deref(), &file)
             .map_err(|problem| invalid(problem, "give each server its own address, such as \"10.0.0.1:7100\""))?;
-        Ok(Cluster { path: path.to_owned(), params: Rc::new(params), members, fingerprint, name: file.name })
+        Ok(Cluster {
+            path: path.to_owned(),
+            params: Rc::new(params),
+            members,
+            fingerprint: settings::fingerprint(&file.name, &manifest.name, &settings.effective),
+            name: file.name,
+            system: manifest.name,
+            settings: Rc::new(settings),
+            can_replace: defaults.can_replace,
+        })
     }
 
     fn nodes(&self, is_wanted: impl Fn(&Member) -> bool) -> Vec<NodeId> {
@@ -139,9 +165,14 @@ impl<P> Cluster<P> {
     /// The data directory of a node: `kv.data/server-0` beside `kv.toml`.
     pub(super) fn directory(&self, node: NodeId) -> Directory {
         let name = self.name_of(node);
-        let fingerprint = format!("{:016x}", self.fingerprint);
-        let identity = Identity { cluster: self.name.clone(), fingerprint, node: name.to_owned() };
-        Directory::new(self.path.with_extension("data").join(name), identity)
+        let identity = Identity {
+            cluster: self.name.clone(),
+            system: self.system.clone(),
+            node: name.to_owned(),
+            is_client: self.members[node.index()].address.is_none(),
+            settings: self.settings.clone(),
+        };
+        Directory::new(self.path.with_extension("data").join(name), identity, self.can_replace)
     }
 }
 

@@ -35,12 +35,14 @@ impl Error {
     pub(super) fn report(self) -> u8 {
         _ = writeln!(io::stderr(), "error: {self}");
         match self {
-            Error::Failed(_) => 1,
+            Error::Failed(_) => FAILED,
             Error::BadInput { .. } => BAD_INPUT,
         }
     }
 }
 
+/// The exit code of [`Error::Failed`].
+pub(super) const FAILED: u8 = 1;
 /// The exit code of [`Error::BadInput`].
 pub(super) const BAD_INPUT: u8 = 2;
 

@@ -1,31 +1,24 @@
 //! The command line of a system's real executable.
 
 use std::io;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
-use seedbed_core::base::{BootRecord, DiskState, NodeId};
-use seedbed_core::real::{self, Config};
+use clap::{Arg, ArgMatches, Args, FromArgMatches, Subcommand};
+use seedbed_core::base::NodeId;
 
-use super::cluster::{self, Cluster};
-use super::directory::{self, Locked};
-use super::error::BAD_INPUT;
-use super::{Error, Manifest, System, log, up};
-
-/// The exit code that shells give to a command that Ctrl-C has ended.
-const INTERRUPTED: u8 = 130;
+use super::cluster::{self, Cluster, Defaults};
+use super::log::Repeats;
+use super::node::{Node, ServerCommand, run_client};
+use super::{Error, Manifest, Replace, System, directory, log, replace, up};
 
 const TRUST: &str = "\
 Peers are trusted: there is no TLS or authentication, so whoever can connect to a server can read and change all data.
 Servers listen on loopback unless the cluster file lists other addresses.";
 
-#[derive(Parser)]
-struct CommandLine<C: Subcommand> {
-    #[command(subcommand)]
-    command: Command<C>,
+#[derive(Args)]
+struct Options {
     /// The cluster file. For NAME.toml, the data directories are in NAME.data [default: the system's name, with .toml]
     #[arg(long, global = true, value_name = "FILE")]
     cluster: Option<PathBuf>,
@@ -61,6 +54,21 @@ enum Command<C: Subcommand> {
     Client(C),
 }
 
+/// Only some systems have this command. The others may give its name to a client command.
+#[derive(Subcommand)]
+enum ReplaceCommand {
+    /// Replace a server whose data directory is damaged or lost
+    ///
+    /// Run this on the server's machine, while the other servers are running. It moves the old directory aside, copies
+    /// the data of the others, and exits once the cluster has accepted the new server. It is safe to interrupt and to
+    /// repeat.
+    Replace {
+        /// The server's name, such as server-0
+        #[arg(value_name = "NODE")]
+        name: String,
+    },
+}
+
 #[derive(Subcommand)]
 enum NoCommands {}
 
@@ -71,15 +79,16 @@ enum NoCommands {}
 ///     Executable::new(Kv).settings("[system]\nraft.segment = 16_777_216").main()
 /// }
 /// ```
-pub struct Executable<S> {
+pub struct Executable<S: System> {
     system: S,
     settings: &'static str,
+    replacement: Option<replace::Commands<S::Params>>,
 }
 
 impl<S: System> Executable<S> {
     /// Creates the executable of a system.
     pub fn new(system: S) -> Executable<S> {
-        Executable { system, settings: "[system]\n" }
+        Executable { system, settings: "[system]\n", replacement: None }
     }
 
     /// Replaces defaults that suit only tests, such as tiny files, by the keys of a `[system]` table in TOML. The
@@ -87,6 +96,15 @@ impl<S: System> Executable<S> {
     #[must_use]
     pub fn settings(self, settings: &'static str) -> Executable<S> {
         Executable { settings, ..self }
+    }
+
+    /// Adds the command `replace`. A server that has lost data then exits, with an error that names this command.
+    #[must_use]
+    pub fn replaceable(self) -> Executable<S>
+    where
+        S: Replace,
+    {
+        Executable { replacement: Some(replace::Commands::of::<S>()), ..self }
     }
 
     /// Runs the command on the command line, and returns its exit code: 0 for success, 1 if the command has failed,
@@ -103,37 +121,56 @@ impl<S: System> Executable<S> {
         Fut: Future<Output = Result<(), Error>>,
     {
         let manifest = Manifest::<S>::new();
-        let (CommandLine { command, cluster, verbose }, client_name) = parse_command_line::<C>(&manifest.doc);
+        let matches = command_line::<C>(&manifest.doc, self.replacement.is_some()).get_matches();
+        let Options { cluster, verbose } = parse(&matches);
         let path = cluster.unwrap_or_else(|| format!("{}.toml", manifest.name).into());
-        let load = || Cluster::parse(&self.system, &path, &Cluster::<()>::read_text(&path)?, self.settings);
-        let result = match command {
+        let load = || self.parse(&path, &Cluster::<()>::read_text(&path)?);
+        let on_server = |name: &str, command: ServerCommand<S::Params>| {
+            log::init(name, verbose, Repeats::Limited);
+            let cluster = load()?;
+            command(&cluster, cluster.find(name, &cluster.servers())?)
+        };
+
+        if let Some(commands) = &self.replacement
+            && let Ok(ReplaceCommand::Replace { name }) = ReplaceCommand::from_arg_matches(&matches)
+        {
+            return on_server(&name, commands.replace).unwrap_or_else(Error::report).into();
+        }
+        let result = match parse(&matches) {
             Command::Init { nodes } => self.init(&manifest.name, &path, &nodes).map(|()| 0),
             Command::Up => {
-                log::init(&manifest.name, verbose);
+                log::init(&manifest.name, verbose, Repeats::Written);
                 load().and_then(|cluster| up::run(&cluster, verbose))
             }
             Command::Node { name, exit_with_stdin } => {
-                log::init(&name, verbose);
                 if exit_with_stdin {
                     std::thread::spawn(exit_at_end_of_input);
                 }
-                load().and_then(|cluster| run_server(&cluster, manifest, &name))
+                match &self.replacement {
+                    Some(commands) => on_server(&name, commands.node),
+                    None => on_server(&name, run_role::<S>),
+                }
             }
             Command::Client(command) => load().and_then(|cluster| {
-                let (node, directory) = lock_client(&cluster, client_name.as_deref())?;
-                log::init(cluster.name_of(node), verbose);
+                let name = matches.subcommand().and_then(|(_, options)| options.get_one::<String>("client"));
+                let (node, _locked) = Node::client(&cluster, name.map(String::as_str))?;
+                log::init(cluster.name_of(node.id), verbose, Repeats::Limited);
                 let params = cluster.params.clone();
-                let main = run_client(async { client(params, command).await });
-                Err(run_node(&cluster, node, None, &directory, directory.count_boot()?, main))
+                Err(node.run(&cluster, run_client(async { client(params, command).await })))
             }),
         };
         result.unwrap_or_else(Error::report).into()
     }
 
+    fn parse(&self, path: &Path, text: &str) -> Result<Cluster<S::Params>, Error> {
+        let defaults = Defaults { settings: self.settings, can_replace: self.replacement.is_some() };
+        Cluster::parse(&self.system, path, text, defaults)
+    }
+
     fn init(&self, system: &str, path: &Path, names: &[String]) -> Result<(), Error> {
         let is_new = !path.exists();
         let text = if is_new { cluster::new_file(system, self.settings) } else { Cluster::<()>::read_text(path)? };
-        let cluster = Cluster::parse(&self.system, path, &text, self.settings)?;
+        let cluster = self.parse(path, &text)?;
         let mut servers = cluster.servers();
         if !names.is_empty() {
             let named = names.iter().map(|name| cluster.find(name, &servers)).collect::<Result<Vec<_>, _>>()?;
@@ -153,26 +190,35 @@ impl<S: System> Executable<S> {
             println!("wrote {}", path.display());
         }
         for server in servers {
-            let directory = cluster.directory(server).lock()?;
-            directory.initialise()?;
-            println!("initialised {}", directory.path().display());
+            let locked = cluster.directory(server).lock()?;
+            locked.initialise()?;
+            println!("initialised {}", locked.directory.path.display());
+        }
+        // A client needs a directory to lock, and could not create one once the disk is full.
+        if let Some(&client) = cluster.clients().first() {
+            cluster.directory(client).try_lock()?;
         }
         Ok(())
     }
 }
 
-/// Returns the command line, and the client that it names. Exits if it is invalid.
-fn parse_command_line<C: Subcommand>(about: &str) -> (CommandLine<C>, Option<String>) {
+fn command_line<C: Subcommand>(about: &str, can_replace: bool) -> clap::Command {
     let client = Arg::new("client").long("client").value_name("NODE").help(
         "The client to run as, such as client-3. Each machine must use other clients [default: the first one that is \
          not running on this machine]",
     );
-    let definition = CommandLine::<C>::command().about(about.to_owned()).long_about(None).after_help(TRUST);
-    let matches = definition
-        .mut_subcommands(|command| if C::has_subcommand(command.get_name()) { command.arg(&client) } else { command })
-        .get_matches();
-    let client = matches.subcommand().and_then(|(_, options)| options.try_get_one::<String>("client").ok()?);
-    (CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), client.cloned())
+    let mut definition = Command::<C>::augment_subcommands(Options::augment_args(clap::Command::new("seedbed")))
+        .mut_subcommands(|command| if C::has_subcommand(command.get_name()) { command.arg(&client) } else { command });
+    if can_replace {
+        definition = ReplaceCommand::augment_subcommands(definition);
+    }
+    let definition = definition.subcommand_required(true).arg_required_else_help(true);
+    definition.about(about.to_owned()).long_about(None).after_help(TRUST)
+}
+
+/// Takes a part of the command line. Exits if it is invalid.
+fn parse<T: FromArgMatches>(matches: &ArgMatches) -> T {
+    T::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
 }
 
 fn exit_at_end_of_input() {
@@ -180,65 +226,18 @@ fn exit_at_end_of_input() {
     std::process::exit(0);
 }
 
-fn run_server<S: System>(cluster: &Cluster<S::Params>, manifest: Manifest<S>, name: &str) -> Result<u8, Error> {
-    let node = cluster.find(name, &cluster.servers())?;
-    let role = &cluster.members[node.index()].spec.role;
-    let (_, boot) = manifest.roles.into_iter().find(|(known, _)| known == role).expect("`describe` declares each role");
+/// Runs the function of a server's role.
+fn run_role<S: System>(cluster: &Cluster<S::Params>, server: NodeId) -> Result<u8, Error> {
+    let role = &cluster.members[server.index()].spec.role;
+    let mut roles = Manifest::<S>::new().roles.into_iter();
+    let (_, boot) = roles.find(|(known, _)| known == role).expect("`describe` declares each role");
 
-    let directory = cluster.directory(node).lock()?;
-    let listener = cluster.listen(node)?;
-    let boot_record = directory.count_boot()?;
-    if boot_record.disk_state() == DiskState::Lost {
-        tracing::warn!(
-            "`{}` has been empty without `init`, so this node has lost its disk",
-            directory.path().display()
-        );
-    }
+    let (node, _locked) = Node::server(cluster, server)?;
     let params = cluster.params.clone();
     let main = async move {
         boot(params).await;
         // As in the simulator, the tasks that the function has spawned go on.
         std::future::pending().await
     };
-    Err(run_node(cluster, node, Some(listener), &directory, boot_record, main))
-}
-
-/// Locks the directory of the named client, or else of the first client that is not running.
-fn lock_client<P>(cluster: &Cluster<P>, name: Option<&str>) -> Result<(NodeId, Locked), Error> {
-    let clients = cluster.clients();
-    if let Some(name) = name {
-        let client = cluster.find(name, &clients)?;
-        return Ok((client, cluster.directory(client).lock()?));
-    }
-    for &client in &clients {
-        if let Some(directory) = cluster.directory(client).try_lock()? {
-            return Ok((client, directory));
-        }
-    }
-    let problem = format!("all {} clients of `{}` are running", clients.len(), cluster.path.display());
-    Err(Error::bad_input(problem, "wait for one to end"))
-}
-
-/// Runs a client command, and returns its exit code. Ctrl-C drops the command, so that it can remove temporary files.
-async fn run_client(command: impl Future<Output = Result<(), Error>>) -> u8 {
-    seedbed_core::select! {
-        _ = tokio::signal::ctrl_c() => INTERRUPTED,
-        // The log line is the error message.
-        () = real::foreign_cluster() => BAD_INPUT,
-        result = command => result.map_or_else(Error::report, |()| 0),
-    }
-}
-
-/// Runs a node until the process exits. Returns only if the node cannot start.
-fn run_node<P>(
-    cluster: &Cluster<P>,
-    this: NodeId,
-    listener: Option<TcpListener>,
-    directory: &Locked,
-    boot_record: BootRecord,
-    main: impl Future<Output = u8> + 'static,
-) -> Error {
-    let members = cluster.members.clone();
-    let files = std::path::absolute(directory.path()).expect("the directory has been opened");
-    real::run(Config { fingerprint: cluster.fingerprint, members, this, listener, files, boot_record }, main).into()
+    Err(node.run(cluster, main))
 }

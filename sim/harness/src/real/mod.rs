@@ -11,10 +11,18 @@ mod cluster;
 mod directory;
 mod error;
 mod executable;
+mod format;
+mod input;
 mod log;
+mod node;
+mod record;
+mod replace;
+mod settings;
 mod system;
 mod up;
 
 pub use error::Error;
 pub use executable::Executable;
+pub use input::read_stdin;
+pub use replace::Replace;
 pub use system::{Manifest, System};

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use schemars::JsonSchema;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::topology::Topology;
@@ -13,7 +14,7 @@ use crate::topology::Topology;
 /// A system whose nodes can be started as processes.
 pub trait System: Sized + 'static {
     /// The keys of the `[system]` table in a cluster file.
-    type Params: DeserializeOwned + JsonSchema + 'static;
+    type Params: Serialize + DeserializeOwned + JsonSchema + 'static;
 
     /// Declares the system's name and roles.
     fn describe(manifest: &mut Manifest<Self>);

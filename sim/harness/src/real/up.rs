@@ -3,6 +3,7 @@
 use std::io;
 use std::process::{ExitStatus, Stdio};
 
+use seedbed_core::base::NodeId;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -10,29 +11,39 @@ use tokio::task::JoinSet;
 
 use super::Error;
 use super::cluster::Cluster;
-use super::error::BAD_INPUT;
+use super::directory::Contents;
+use super::error::{BAD_INPUT, FAILED};
 
 /// Runs the servers until Ctrl-C or SIGTERM, and returns the exit code once all of them have ended.
 ///
 /// A server that exits is not restarted, so that the user can watch the others cope. If it has refused its input, it
 /// has printed the error, and the whole cluster stops.
 pub(super) fn run<P>(cluster: &Cluster<P>, is_verbose: bool) -> Result<u8, Error> {
-    check_servers(cluster)?;
+    let servers = check_servers(cluster)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    Ok(runtime.block_on(supervise(cluster, is_verbose))?)
+    Ok(runtime.block_on(supervise(cluster, servers, is_verbose))?)
 }
 
 /// Finds what the servers would refuse before any of them starts, so that a mistake is one error and changes nothing.
-fn check_servers<P>(cluster: &Cluster<P>) -> Result<(), Error> {
+///
+/// Returns the servers to start. Damage is no such mistake: the cluster may work without that server, and must run in
+/// order to replace it.
+fn check_servers<P>(cluster: &Cluster<P>) -> Result<Vec<NodeId>, Error> {
+    let mut servers = cluster.servers();
+    let mut damage = Vec::new();
     let mut missing = None;
     let mut has_run = false;
     for server in cluster.servers() {
-        match cluster.directory(server).read()? {
-            Some(record) => {
+        match cluster.directory(server).inspect()? {
+            Contents::Used(record) => {
                 cluster.directory(server).lock()?;
-                has_run |= record.boots > 0;
+                has_run |= record.boot.boots > 0;
             }
-            None => missing = missing.or(Some(server)),
+            Contents::Nothing => missing = missing.or(Some(server)),
+            Contents::Damaged(error) => {
+                servers.retain(|other| *other != server);
+                damage.push(error);
+            }
         }
         cluster.listen(server)?;
     }
@@ -41,15 +52,22 @@ fn check_servers<P>(cluster: &Cluster<P>) -> Result<(), Error> {
             format!("found no data directory for {} of `{}`", cluster.name_of(server), cluster.path.display());
         return Err(Error::bad_input(problem, "if the cluster is new, run `init` first"));
     }
-    Ok(())
+    // Without a server that has run, there is no cluster to keep going.
+    if !has_run && let Some(error) = damage.pop() {
+        return Err(error);
+    }
+    for error in damage {
+        error.report();
+    }
+    Ok(servers)
 }
 
-async fn supervise<P>(cluster: &Cluster<P>, is_verbose: bool) -> io::Result<u8> {
+async fn supervise<P>(cluster: &Cluster<P>, to_start: Vec<NodeId>, is_verbose: bool) -> io::Result<u8> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let (stop, stopped) = watch::channel(());
     let mut servers = JoinSet::new();
-    for server in cluster.servers() {
+    for server in to_start {
         let name = cluster.name_of(server).to_owned();
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["node", &name, "--exit-with-stdin", "--cluster"]).arg(&cluster.path);
@@ -68,6 +86,7 @@ async fn supervise<P>(cluster: &Cluster<P>, is_verbose: bool) -> io::Result<u8> 
         let Some((name, status)) = ended.transpose()? else { break 1 };
         match status? {
             status if status.code() == Some(BAD_INPUT.into()) => break BAD_INPUT,
+            status if status.code() == Some(FAILED.into()) => tracing::error!("{name} has failed, and stays down"),
             status => tracing::warn!("{name} has ended ({status}); the command `node {name}` starts it again"),
         }
     };
