@@ -12,6 +12,7 @@
 //! | A request takes effect at most once. After its session has expired, the outcome is unknown, and the request is not executed later | [`SessionRules`](rsm::testing::checks::SessionRules) | `lost-replies`, `sessions` |
 //! | Acknowledged writes survive the crash of all servers whose disks survive | `raft::testing::checks` | `power-loss` |
 //! | A command is refused, without effect, exactly if it would exceed the [limits](store::Limits) | the model of [`boundaries`](testing::workload::boundaries), `kv.size-is-exact` | `limits-swarm` |
+//! | A server that has lost its data can be [replaced](rsm::replacement), and no acknowledged write is lost | `raft::testing::checks`, `linearizable` | `lost-server` |
 //! | The limits of the store and [of sessions](rsm::Limits) bound the memory, since snapshots replace the log | `tests/memory.rs` | |
 //! | A dead leader costs a client one timeout, or the election if that takes longer | `[[expect.window]]` | `failover-time` |
 //! | A read at any server does not wait for the timeout of a dead follower | `[[expect.window]]` | `follower-reads` |
@@ -36,6 +37,8 @@
 
 pub mod client;
 mod params;
+#[cfg(seedbed_real)]
+mod replace;
 pub mod server;
 pub mod store;
 mod system;

@@ -1,4 +1,6 @@
 //! The replicated state machine: a map with size limits.
+//!
+//! Logs and snapshots store the variants of commands, queries and replies by their positions, so new ones come last.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,6 +21,9 @@ pub struct Limits {
 
 /// The overhead of a pair in bytes: two lengths.
 pub const PAIR: usize = 16;
+
+/// A page of keys ends once it has this many bytes, which is far below the size limit of a reply.
+const PAGE_BYTES: usize = 256 << 10;
 
 /// A write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,8 +53,8 @@ impl Command {
     /// Whether `reply` is a possible reply to this command.
     pub fn is_answered_by(&self, reply: Reply) -> bool {
         match self {
-            Command::Put(..) | Command::Append(..) => matches!(reply, Reply::Done | Reply::Refused),
-            Command::Cas(..) => matches!(reply, Reply::Swapped(_) | Reply::Refused),
+            Command::Put(..) | Command::Append(..) => matches!(reply, Reply::Done | Reply::Full | Reply::TooLong),
+            Command::Cas(..) => matches!(reply, Reply::Swapped(_) | Reply::Full | Reply::TooLong),
             Command::Delete(_) => matches!(reply, Reply::Deleted(_)),
         }
     }
@@ -71,8 +76,10 @@ pub enum Reply {
     Swapped(bool),
     /// A delete: whether the key was there.
     Deleted(bool),
-    /// The command has no effect, because it would exceed the [`Limits`].
-    Refused,
+    /// The command has no effect, because it would exceed [`Limits::total`].
+    Full,
+    /// The command has no effect, because it would exceed [`Limits::value`].
+    TooLong,
 }
 
 impl Reply {
@@ -86,7 +93,7 @@ impl Reply {
             Reply::Done => Ok(StoreRet::Done),
             Reply::Swapped(swapped) => Ok(StoreRet::Swapped(swapped)),
             Reply::Deleted(deleted) => Ok(StoreRet::Deleted(deleted)),
-            Reply::Refused => Err(OpError::Failed),
+            Reply::Full | Reply::TooLong => Err(OpError::Failed),
         }
     }
 }
@@ -98,6 +105,13 @@ pub enum Query {
     Get(String),
     /// A range scan: the first key, the end (exclusive), and the most pairs to return.
     Scan(String, String, usize),
+    /// One page of the keys that begin with a prefix.
+    Keys {
+        /// The prefix.
+        prefix: String,
+        /// The last key of the previous page.
+        after: Option<String>,
+    },
 }
 
 /// The answer to a query.
@@ -107,6 +121,8 @@ pub enum Answer {
     Value(Option<String>),
     /// Keys in ascending order, with their values.
     Pairs(Vec<(String, String)>),
+    /// Keys in ascending order. The page after the last key is empty.
+    Keys(Vec<String>),
 }
 
 /// The map.
@@ -137,13 +153,13 @@ impl Store {
         self.map.range::<str, _>((after, Bound::Unbounded)).map(|(key, value)| (&**key, &**value))
     }
 
-    /// Sets a value and returns `done`, or [`Reply::Refused`] if that would exceed the limits.
+    /// Sets a value and returns `done`, or the reply that names the limit which this would exceed.
     pub fn set(&mut self, key: String, value: String, done: Reply) -> Reply {
         let before = self.map.get(&key).map_or(0, |value| PAIR + key.len() + value.len());
         let after = self.bytes - before + PAIR + key.len() + value.len();
         if value.len() > self.limits.value || after > self.limits.total {
             self.check_size("refusing", &key);
-            return Reply::Refused;
+            return if value.len() > self.limits.value { Reply::TooLong } else { Reply::Full };
         }
         self.bytes = after;
         self.hash ^= hash(&key, &value);
@@ -155,6 +171,20 @@ impl Store {
         }
         self.check_size("setting", &key);
         done
+    }
+
+    fn page_of_keys(&self, prefix: &str, after: Option<&str>) -> Vec<String> {
+        let start = after.map_or(Bound::Included(prefix), Bound::Excluded);
+        let mut page = Vec::new();
+        let mut bytes = 0;
+        for (key, _) in self.map.range::<str, _>((start, Bound::Unbounded)) {
+            if bytes >= PAGE_BYTES || !key.starts_with(prefix) {
+                break;
+            }
+            bytes += PAIR + key.len();
+            page.push(key.clone());
+        }
+        page
     }
 
     /// Checks the size after a change of `key`, since a wrong size has a symptom only at the limit. The sum is cheap
@@ -190,7 +220,7 @@ impl StateMachine for Store {
             Command::Append(key, value) => {
                 let before = self.map.get(&key).map_or("", |before| before);
                 if before.len() + value.len() > self.limits.value {
-                    return Reply::Refused;
+                    return Reply::TooLong;
                 }
                 let whole = [before, &value].concat();
                 self.set(key, whole, Reply::Done)
@@ -227,6 +257,7 @@ impl StateMachine for Store {
                 sometimes!(range.next().is_some(), "kv: a scan ends at its limit");
                 Answer::Pairs(pairs)
             }
+            Query::Keys { prefix, after } => Answer::Keys(self.page_of_keys(prefix, after.as_deref())),
         }
     }
 
@@ -294,13 +325,13 @@ mod tests {
     #[test]
     fn what_does_not_fit_is_refused_and_changes_nothing() {
         let mut store = store();
-        assert_eq!(put(&mut store, "a", "123456789"), Reply::Refused);
+        assert_eq!(put(&mut store, "a", "123456789"), Reply::TooLong);
         assert_eq!(put(&mut store, "a", "12345678"), Reply::Done);
-        assert_eq!(apply(&mut store, Command::Append("a".into(), "9".into())), Reply::Refused);
+        assert_eq!(apply(&mut store, Command::Append("a".into(), "9".into())), Reply::TooLong);
         assert_eq!(put(&mut store, "b", "12345678"), Reply::Done);
         assert_eq!(store.bytes(), 2 * PAIR + 18);
         let full = store.clone();
-        assert_eq!(put(&mut store, "c", "12"), Reply::Refused);
+        assert_eq!(put(&mut store, "c", "12"), Reply::Full);
         assert_eq!(store, full);
         // What takes another's place needs no room of its own.
         assert_eq!(put(&mut store, "b", "87654321"), Reply::Done);

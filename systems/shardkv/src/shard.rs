@@ -105,7 +105,7 @@ impl Shard {
     pub fn get(&self, key: &str) -> Option<String> {
         match self.store.query(&store::Query::Get(key.to_owned())) {
             store::Answer::Value(value) => value,
-            store::Answer::Pairs(_) => None,
+            store::Answer::Pairs(_) | store::Answer::Keys(_) => None,
         }
     }
 
