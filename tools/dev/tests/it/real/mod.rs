@@ -4,14 +4,21 @@
 //!
 //! | module | what |
 //! |---|---|
+//! | [`damage`] | servers that have lost data or have a full disk, and their replacement |
+//! | [`formats`] | stored cluster files and data directories, their versions and their settings |
+//! | [`kv`] | the client commands of `kv` |
 //! | [`nodes`] | starting and stopping nodes, and what they refuse |
 //! | [`programs`] | sweeps of the real executables |
 //! | [`systems`] | the other example systems, and their clients |
 
+mod damage;
+mod formats;
+mod kv;
 mod nodes;
 mod programs;
 mod systems;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -66,6 +73,15 @@ impl Cluster {
         Cluster { project, system, first_port }
     }
 
+    /// A cluster of `kv` with these lines in its `[system]` table.
+    fn kv_with(settings: &str) -> Cluster {
+        let project = Project::new(build("kv"));
+        let first_port = free_ports();
+        project.write("kv.toml", format!("name = 'test'\nfirst_port = {first_port}\n[system]\n{settings}\n"));
+        project.dst("init").expect(Exit::Passed);
+        Cluster { project, system: "kv", first_port }
+    }
+
     /// Runs a command of the system's executable to its end.
     fn run(&self, line: &str) -> Ended {
         self.project.dst(line)
@@ -95,13 +111,20 @@ impl Cluster {
     fn servers(&self) -> Vec<String> {
         let directories = self.project.path(format!("{}.data", self.system)).read_dir().unwrap();
         let mut names = Vec::from_iter(directories.map(|entry| entry.unwrap().file_name().into_string().unwrap()));
-        names.retain(|name| !name.starts_with("client-"));
+        names.retain(|name| !name.starts_with("client-") && !name.contains(".replaced-"));
         names.sort();
         names
     }
 
     fn start_all(&self) -> Vec<Process> {
         self.servers().iter().map(|server| self.start(server)).collect()
+    }
+
+    /// The contents of all files in or below a directory of the project, by their paths within it.
+    fn contents(&self, directory: &str) -> BTreeMap<String, Vec<u8>> {
+        let paths = self.project.shell(&format!("cd {directory} && find . -type f")).out;
+        let read = |path| std::fs::read(self.project.path(directory).join(path)).unwrap();
+        paths.lines().map(|path| (path.to_owned(), read(path))).collect()
     }
 
     /// Removes a file or a directory below the data directory of the cluster.

@@ -1,13 +1,14 @@
 //! Starting and stopping real nodes, and what they refuse.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
 use std::thread::sleep;
 use std::time::Duration;
 
-use e2e::{Exit, Project, assert_has};
+use e2e::{Exit, Project, assert_has, run};
 use seedbed::seed::{Seed, Sequence};
 
 use super::{Cluster, Process, build, free_ports, wait_until};
@@ -178,6 +179,17 @@ fn a_node_outlives_its_log() {
     cluster.run("boot").expect(Exit::Passed);
 }
 
+/// Returns the fingerprint of a server's cluster, which it sends even to a peer that it refuses.
+fn fingerprint(port: u16) -> [u8; 8] {
+    let mut answer = [[0; 8]; 2];
+    wait_until(|| {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        let greeting = [*b"seedbed1", [0; 8], [0; 8]].concat();
+        stream.write_all(&greeting).and_then(|()| stream.read_exact(answer.as_flattened_mut())).is_ok()
+    });
+    answer[1]
+}
+
 #[test]
 #[ignore = "builds the real back end: .ci/run real"]
 fn malformed_bytes_close_only_their_connection() {
@@ -186,9 +198,7 @@ fn malformed_bytes_close_only_their_connection() {
     cluster.run("put colour green").expect(Exit::Passed);
 
     // The greeting of the node 50, which is a client, to the node 0.
-    let record: toml::Table = cluster.project.read("kv.data/server-0/seedbed-node.toml").parse().unwrap();
-    let fingerprint = u64::from_str_radix(record["owner"]["fingerprint"].as_str().unwrap(), 16).unwrap();
-    let greeting = [*b"seedbed1", fingerprint.to_be_bytes(), [0, 50, 0, 0, 0, 0, 0, 0]].concat();
+    let greeting = [*b"seedbed1", fingerprint(cluster.first_port + 1), [0, 50, 0, 0, 0, 0, 0, 0]].concat();
     let connect = || TcpStream::connect(("127.0.0.1", cluster.first_port)).unwrap();
     let _silent = Vec::from_iter((0..100).map(|_| connect()));
 
@@ -210,21 +220,49 @@ fn malformed_bytes_close_only_their_connection() {
     cluster.run("get colour").expect(Exit::Passed).prints("green");
 }
 
-/// The third server is down, and lacks the write. If the empty one voted for it, the write would be lost.
+/// A library that replaces the C library's name lookups. That of `stuck.test` never ends. Any other name stands for
+/// loopback, and takes longer than the timeout of a connection.
+const SLOW_LOOKUPS: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
+#include <string.h>
+#include <unistd.h>
+
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
+    if (strcmp(name, "stuck.test") == 0) {
+        write(2, "stuck lookup\n", 13);
+        for (;;) pause();
+    }
+    usleep(1500000);
+    typeof(getaddrinfo) *next = dlsym(RTLD_NEXT, "getaddrinfo");
+    return next("127.0.0.1", service, hints, result);
+}
+"#;
+
 #[test]
 #[ignore = "builds the real back end: .ci/run real"]
-fn a_server_that_has_lost_its_directory_does_not_vote() {
+fn slow_name_lookups_hold_up_neither_syncs_nor_connections() {
     let cluster = Cluster::new("kv");
-    let first_two = ["server-0", "server-1"].map(|server| cluster.start(server));
-    cluster.run("put colour green").expect(Exit::Passed);
-    drop(first_two);
-    cluster.remove("server-1/*");
+    let project = &cluster.project;
+    project.write("slow.c", SLOW_LOOKUPS);
+    run(&mut project.command_of("cc", "-shared -fPIC slow.c -o slow.so -ldl")).expect_success();
+    let addresses = format!("server-1 = 'slow.test:{}'\nserver-2 = 'stuck.test:1'", cluster.first_port + 1);
+    // The file for the servers shares the data directories, and the client has only numeric addresses.
+    project.write("names/kv.toml", project.read("kv.toml").replace("# NODE = \"HOST:PORT\"", &addresses));
+    project.shell("ln -s ../kv.data names/kv.data");
 
-    let _last_two = ["server-1", "server-2"].map(|server| cluster.start(server));
-    assert_eq!(cluster.run("get colour").status.code(), Some(1));
-    assert_has(&cluster.log("server-1"), &["WARN", "ERROR"]);
-    let _first = cluster.start("server-0");
-    cluster.run("get colour").expect(Exit::Passed).prints("green");
+    let names = ["server-0", "server-1"];
+    let _servers = names.map(|name| {
+        let log = File::create(project.path(format!("{name}.log"))).unwrap();
+        let mut command = project.command(&format!("node {name} --verbose --cluster names/kv.toml"));
+        Process(command.env("LD_PRELOAD", project.path("slow.so")).stderr(log).spawn().unwrap())
+    });
+    // A node has 16 threads for syncs.
+    wait_until(|| names.iter().any(|name| cluster.log(name).matches("no connection with server-2").count() > 16));
+
+    cluster.run("put colour green").expect(Exit::Passed);
+    assert!(names.iter().all(|name| cluster.log(name).matches("stuck lookup").count() <= 1));
 }
 
 #[test]
