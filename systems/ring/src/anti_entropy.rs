@@ -18,14 +18,32 @@ pub(super) fn batch() -> usize {
     if buggify!("ring.small-batch") { 2 } else { 32 }
 }
 
+/// Which of two nodes gets the versions that it lacks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Direction {
+    /// Both do.
+    Both,
+    /// Only the one that has begun the exchange.
+    Pull,
+}
+
 impl Node {
     /// Synchronizes some partitions with another node, in both directions. Returns how many keys differed; none if the
     /// other node did not answer. Partial progress stays.
     pub(super) async fn synchronize(&self, other: NodeId, partitions: &[u32]) -> Option<usize> {
-        self.monitor.exchange(other, partitions, self.exchange(other, partitions)).await
+        self.monitor
+            .exchange(other, partitions, Direction::Both, self.exchange(other, partitions, Direction::Both))
+            .await
     }
 
-    async fn exchange(&self, other: NodeId, partitions: &[u32]) -> Option<usize> {
+    /// Like [`Node::synchronize`], but sends no versions.
+    pub(super) async fn fetch(&self, other: NodeId, partitions: &[u32]) -> Option<usize> {
+        self.monitor
+            .exchange(other, partitions, Direction::Pull, self.exchange(other, partitions, Direction::Pull))
+            .await
+    }
+
+    async fn exchange(&self, other: NodeId, partitions: &[u32], direction: Direction) -> Option<usize> {
         let mut open: VecDeque<Span> = partitions.iter().map(|partition| self.span(*partition)).collect();
         let mut differing = 0;
         while !open.is_empty() {
@@ -41,6 +59,9 @@ impl Node {
                         let before = self.store.within(span, usize::MAX);
                         differing += theirs.iter().filter(|(key, versions)| before.get(*key) != Some(versions)).count();
                         self.or_restart(self.store.merge(&theirs).await)?;
+                        if direction == Direction::Pull {
+                            continue;
+                        }
                         let mut mine = self.store.within(span, usize::MAX);
                         mine.retain(|key, versions| theirs.get(key) != Some(versions));
                         differing += mine.keys().filter(|key| !theirs.contains_key(*key)).count();
@@ -71,7 +92,7 @@ impl Node {
             let pause = self.params.anti_entropy_interval.duration();
             time::sleep(pause + rand::duration(Duration::ZERO, pause / 4)).await;
             let others = self.others(&[Status::Up, Status::Leaving]);
-            if others.is_empty() || !self.has_gossiped.get() {
+            if others.is_empty() || !self.is_ready() {
                 continue;
             }
             let other = others[rand::below(others.len() as u64) as usize];

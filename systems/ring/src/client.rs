@@ -44,6 +44,8 @@ pub struct Client {
     owners: Map<String, Vec<NodeId>>,
     /// The nodes that have not answered, and until when they are avoided.
     silent: Map<NodeId, Instant>,
+    /// The epochs of the nodes that have lost data.
+    epochs: Map<NodeId, u64>,
 }
 
 /// How long a client avoids a node that has not answered.
@@ -64,6 +66,7 @@ impl Client {
             known: Map::new(),
             owners: Map::new(),
             silent: Map::new(),
+            epochs: Map::new(),
         }
     }
 
@@ -158,13 +161,22 @@ impl Client {
             let Some((node, as_hint)) = self.choose(key) else { return ControlFlow::Continue(()) };
             // Each attempt is another request: a node never executes one that it has refused.
             let id = self.requests.next_id();
-            let request = Request::Put(Put { key: key.to_owned(), id, write: write.clone(), as_hint });
+            let epoch = self.epochs.get(&node).copied().unwrap_or(0);
+            let sent = time::now();
+            let request = Request::Put(Put { key: key.to_owned(), id, epoch, write: write.clone(), as_hint });
             match attempt.call::<Ring>(node.port(PORT), &request).await {
                 Some(Reply::Written(..)) if planted!("ring.own-writes-forgotten") => {
                     return ControlFlow::Break(Ok(value.into_iter().collect()));
                 }
                 Some(Reply::Written(versions, true)) => return ControlFlow::Break(Ok(self.remember(key, &versions))),
                 Some(Reply::Owners(owners)) => drop(self.owners.insert(key.to_owned(), owners)),
+                Some(Reply::OtherEpoch { epoch, uptime }) => {
+                    self.epochs.insert(node, epoch);
+                    // Only an earlier start of the node can have executed it. The factor allows for drifting clocks.
+                    if uptime <= 2 * sent.elapsed() {
+                        return ControlFlow::Break(Err(OpError::Unknown));
+                    }
+                }
                 // Nothing was done.
                 Some(Reply::Failed) => drop(self.silent.insert(node, time::now() + AVOIDED / 10)),
                 reply => {

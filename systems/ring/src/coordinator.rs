@@ -28,7 +28,7 @@ impl Node {
     fn may_coordinate(&self) -> bool {
         let waits = !self.params.sloppy && self.view.rings().changes.len() > 1;
         sometimes!(waits, "ring: strict quorums wait for concurrent changes");
-        self.has_gossiped.get() && !waits
+        self.is_ready() && !waits
     }
 
     /// Reads a key from its owners, and repairs those that have stale versions (read repair).
@@ -115,7 +115,18 @@ impl Node {
     /// Executes a client's write. No reply if it was executed before: then the client does not wait
     /// for this one.
     pub(super) async fn put(&self, put: &Put, permit: Permit<'_>, responder: Responder<Ring>) {
-        let Put { key, id, write, as_hint } = put;
+        let Put { key, id, epoch, write, as_hint } = put;
+        // This may be the duplicate of a request that the node has executed or refused, and then forgotten.
+        let mut is_of_other_epoch = *epoch != self.store.epoch();
+        if planted!("ring.forgotten-requests-executed") {
+            is_of_other_epoch = false;
+        }
+        if is_of_other_epoch {
+            return respond(
+                responder,
+                &Reply::OtherEpoch { epoch: self.store.epoch(), uptime: self.started.elapsed() },
+            );
+        }
         let rings = self.view.rings();
         let fenced = self.fenced();
         let partition = rings.layout.partition_of(key);
@@ -148,8 +159,8 @@ impl Node {
             let count =
                 |of: &[NodeId]| stored.iter().filter(|node| of.contains(node) || !owners.contains(node)).count();
             let is_done = |of: &&[NodeId]| count(of) >= self.params.write_quorum().min(of.len());
-            // The fence applies to this node's own copy too.
-            let is_in_view = self.params.sloppy || self.view.is_current(&rings);
+            // The fence applies to this node's own copy too, and the node's next start may have lost that copy.
+            let is_in_view = self.params.sloppy || self.view.is_current(&rings) && !self.has_stopped();
             is_in_view && rings.owners(partition).iter().all(is_done)
         };
         let mut responder = Some(responder);

@@ -11,6 +11,18 @@ event! {
         pub keys: u64,
     }
 
+    /// A node has lost data, and counts towards no strict quorum until it has caught up.
+    "ring.catching_up" => pub struct CatchingUp {
+        /// The number of keys that it has left.
+        pub keys: u64,
+    }
+
+    /// A node that had lost data has fetched its partitions again.
+    "ring.caught_up" => pub struct CaughtUp {
+        /// The number of its keys.
+        pub keys: u64,
+    }
+
     /// A node coordinates a client's write.
     "ring.written" => pub struct Written {
         /// The key.

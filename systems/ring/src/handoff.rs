@@ -21,7 +21,7 @@ impl Node {
     pub(super) async fn hand_off(self) {
         loop {
             time::sleep(self.params.handoff_interval.duration()).await;
-            if !self.has_gossiped.get() {
+            if !self.is_ready() {
                 continue;
             }
             // Anti-entropy that was under way when the node was removed may have brought keys.

@@ -16,22 +16,26 @@
 //! Nodes join and leave while clients go on, also with strict quorums (`rebalancing`). Membership and failure detection
 //! use gossip, after SWIM (`gossip`, [`members`]).
 //!
+//! A node that loses some or all of its files keeps what is left ([`store`]), and gets the rest from the other owners.
+//! With strict quorums, it counts towards no quorum until it has done so (`catch_up`).
+//!
 //! # Promises
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
 //! | No acknowledged write is lost: it is there, or was overwritten by a client that had seen it | [`NothingLost`](testing::checks::NothingLost) | `partition`, `hinted-handoff` |
-//! | An overwritten or deleted value is never resurrected | [`NoResurrection`](testing::checks::NoResurrection) | `deletes` |
+//! | An overwritten or deleted value is never resurrected | [`NoResurrection`](testing::checks::NoResurrection) | `deletes`, `lost-log` |
 //! | Per key, a client has read-your-writes and monotonic reads | [`SessionGuarantees`](testing::checks::SessionGuarantees) | `partition` |
-//! | With strict quorums and R + W > N, a read reflects every earlier write, also while members change | [`FreshReads`](testing::checks::FreshReads) | `strict`, `strict-members` |
+//! | With strict quorums and R + W > N, a read reflects every earlier write, also while members change and after a loss of data | [`FreshReads`](testing::checks::FreshReads) | `strict`, `strict-members`, `strict-wipe` |
 //! | With strict quorums, an acknowledged write is on W owners of each later ring | [`OnQuorum`](testing::checks::OnQuorum) | `strict-members` |
+//! | With strict quorums, a node that has lost data counts again only when it has its acknowledged writes back | [`OnQuorum`](testing::checks::OnQuorum) | `strict-wipe`, `catch-up-swarm`, `catch-up-together`, `rot-swarm` |
 //! | Operations go on in each part of a partitioned network, and without a zone | `during` in `[expect]` | `partition`, `hinted-handoff`, `zones` |
 //! | A slow replica delays only the operations that it coordinates, or whose quorum needs it | `[[expect.window]]` | `slow-replica` |
 //! | An overload ends with its cause, unless `load_shedding = false` | `[[expect.window]]` | `large/ring/overload` |
 //! | After the faults are healed, membership and replicas converge, and each node has only keys that it owns | [`workload::settle`](testing::workload::settle), the final workload | `members` |
 //! | A key has `replicas` distinct owners, in distinct zones or within the load bound | [`Placement`](testing::checks::Placement) | `zones`, `balance` |
 //! | A node restores from its disk what it had: copies, requests and view | [`RestoredState`](testing::checks::RestoredState) | `power-loss` |
-//! | A node executes a request at most once, and no two writes have one dot | [`UniqueWrites`](testing::checks::UniqueWrites) | `deletes`, `rot-swarm` |
+//! | A node executes a request at most once, and no two writes have one dot, also after a loss of data | [`UniqueWrites`](testing::checks::UniqueWrites) | `deletes`, `rot-swarm`, `catch-up-swarm` |
 //! | A hint is deleted only after its delivery, and a tombstone only when all members agree | [`SafeDeletion`](testing::checks::SafeDeletion) | `hinted-handoff`, `deletes` |
 //! | Anti-entropy leaves no difference that was there at its start | [`AntiEntropy`](testing::checks::AntiEntropy) | `partition` |
 //! | Each step follows its rule: quorums, fallback nodes, read repair, merges, probes, suspicion, transfers | `always!` in `monitor` and [`store`] | `swarm` |
@@ -43,14 +47,16 @@
 //!
 //! # Limits
 //!
-//! A node whose log is damaged keeps the records that are left. If it so keeps a deleted value whose tombstone all
-//! others have purged, the value is resurrected. A read does not distinguish a deleted key from one that was never
-//! written. Only dead nodes can be removed, one at a time. Version vectors are not pruned: they have an entry for each
-//! copy that the key ever had, until it is deleted.
+//! A write survives the loss of W - 1 of its copies, and a removed node counts as such a loss. A node cannot notice that
+//! its disk was replaced by an older copy. One that loses both of its snapshots and also the records of a delete may
+//! resurrect the value. With sloppy quorums, a node that loses its view uses the first one until it has gossiped.
 //!
-//! With strict quorums, a change of members waits for every member but a removed one. Reads and writes fail while two
-//! changes are announced at once. A node that has lost data still counts for quorums, so a read may be stale then.
-//! With siblings, a client that has missed a delete and its tombstone keeps the deleted value in its session.
+//! A read does not distinguish a deleted key from one that was never written. Only dead nodes can be removed, one at a
+//! time. Version vectors are not pruned: they have an entry for each copy that the key ever had, until it is deleted.
+//!
+//! With strict quorums, a catch-up and a change of members wait for every member but a removed one. Reads and writes
+//! fail while two changes are announced at once. With siblings, a client that has missed a delete and its tombstone
+//! keeps the deleted value in its session.
 //!
 //! Clients do not avoid a coordinator that is slow but answers in time. A client whose write was shed learns nothing,
 //! and reports an unknown outcome after its timeout.
@@ -65,6 +71,7 @@
 mod admission;
 mod anti_entropy;
 mod calls;
+mod catch_up;
 pub mod client;
 mod coordinator;
 pub mod events;

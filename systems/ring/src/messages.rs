@@ -1,5 +1,7 @@
 //! The requests to a node.
 
+use std::time::Duration;
+
 use kit::session::RequestId;
 use seedbed::NodeId;
 use seedbed::rpc::Service;
@@ -34,7 +36,7 @@ pub enum Request {
     },
     /// Who owns a key? [`Reply::Owners`].
     Owners(String),
-    /// A client writes a key: [`Reply::Written`], or [`Reply::Owners`] if this is none of them.
+    /// A client writes a key: [`Reply::Written`], [`Reply::Owners`] if this is none of them, or [`Reply::OtherEpoch`].
     Put(Put),
     /// What does this node have of a key? [`Reply::Versions`].
     Read(String),
@@ -74,6 +76,8 @@ pub struct Put {
     pub key: String,
     /// The name of the request.
     pub id: RequestId,
+    /// The node's [epoch](crate::store::Store::epoch), as far as the client knows.
+    pub epoch: u64,
     /// The write.
     pub write: Write,
     /// No owner answers: this node should take the write as a hint.
@@ -112,6 +116,13 @@ pub enum Reply {
     Up(Option<Members>),
     /// The node has a later view than the request, which may have been executed all the same.
     OtherView(Members),
+    /// The node has lost data, and does not execute the write. It may have done so before its last start.
+    OtherEpoch {
+        /// Its present epoch.
+        epoch: u64,
+        /// The time since that start.
+        uptime: Duration,
+    },
     /// The node's membership table and its keys.
     Status {
         /// The members.

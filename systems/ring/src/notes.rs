@@ -6,6 +6,7 @@ use kit::session::RequestId;
 use seedbed::NodeId;
 
 use crate::Params;
+use crate::anti_entropy::Direction;
 use crate::store::{Contents, Entries, Record};
 use crate::version::Context;
 use crate::view::Rings;
@@ -15,6 +16,9 @@ pub(crate) struct Opening(pub Rc<Params>);
 
 /// A node has read this from its disk.
 pub(crate) struct Restored(pub Contents);
+
+/// A node counts towards quorums from now on, until its next start.
+pub(crate) struct Counts;
 
 /// A node has appended records to its log. A crash may keep any of them.
 pub(crate) struct Appended(pub Rc<[Record]>);
@@ -43,6 +47,7 @@ pub(crate) struct ExchangeBegan {
     pub id: u64,
     pub other: NodeId,
     pub partitions: Vec<u32>,
+    pub direction: Direction,
 }
 
 /// Anti-entropy has ended.

@@ -13,7 +13,8 @@
 //! 3. Each owner that knows of the change transfers its partitions to all of their next owners. The change is committed
 //!    when all members have done so in the same view. So concurrent changes are committed one after another.
 //!
-//! A node that is being removed is not waited for. With R > 1 and W > 1, each quorum has another node.
+//! A node that is being removed is not waited for. With R > 1 and W > 1, each quorum has another node. A node
+//! that has lost data does its part after it has caught up.
 
 use seedbed::collections::Map;
 use seedbed::{NodeId, observe, planted, sometimes, time};
@@ -23,12 +24,17 @@ use crate::members::{Member, Members, Status};
 use crate::messages::{Reply, Request};
 use crate::monitor;
 use crate::server::Node;
+use crate::store::Entries;
 
 impl Node {
     /// Begins to join, unless keys of an earlier membership are left: their tombstones may be purged.
     pub(super) async fn join(&self) -> Option<()> {
         let is_ready = self.status() == Status::Joining || self.store.is_empty().await;
-        if is_ready { self.announce(self.me, Status::Left, Status::Joining).await } else { None }
+        if !is_ready {
+            return None;
+        }
+        self.or_restart(self.store.scrub(&Entries::new()).await)?;
+        self.announce(self.me, Status::Left, Status::Joining).await
     }
 
     /// Begins to remove a dead node. With sloppy quorums that takes effect at once.
@@ -72,6 +78,7 @@ impl Node {
             time::sleep(self.params.handoff_interval.duration()).await;
             let node = self.step();
             let (next, is_ready) = match self.status() {
+                _ if self.is_behind() => continue,
                 Status::Left => continue,
                 Status::Leaving | Status::Draining if planted!("ring.leaves-with-its-keys") => (Status::Left, true),
                 Status::Draining => (Status::Left, self.store.is_empty().await && self.status() == Status::Draining),

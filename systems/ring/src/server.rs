@@ -6,6 +6,7 @@ use std::rc::Rc;
 use kit::tasks::Tasks;
 use seedbed::event::note;
 use seedbed::rpc::{Incoming, Server};
+use seedbed::time::Instant;
 use seedbed::{NodeId, group, node, observe, planted, reachable, select, task};
 use storage::StorageError;
 
@@ -17,7 +18,7 @@ use crate::members::{Members, Status};
 use crate::merkle::Span;
 use crate::messages::{Difference, PORT, Reply, Request, Ring};
 use crate::monitor::{self, Monitor};
-use crate::notes::{Opening, Read};
+use crate::notes::{Counts, Opening, Read};
 use crate::store::{Entries, Store};
 use crate::view::{Rings, View};
 
@@ -32,6 +33,11 @@ pub async fn boot(params: Rc<Params>) {
         tasks.spawn(node.clone().anti_entropy());
         tasks.spawn(node.clone().rebalance());
         tasks.spawn(node.clone().purge_tombstones());
+        if node.is_behind() {
+            tasks.spawn(node.clone().catch_up());
+        } else {
+            note(Counts);
+        }
         loop {
             select! {
                 Some(error) = failure.recv() => return Err(error),
@@ -50,6 +56,8 @@ pub(super) struct Node {
     pub view: Rc<View>,
     pub store: Rc<Store>,
     pub admission: Rc<Admission>,
+    /// When it had opened its store.
+    pub started: Instant,
     /// Whether it has gossiped with another node since its start, or is the only member. Until then it may not know
     /// that it was removed.
     pub has_gossiped: Rc<Cell<bool>>,
@@ -66,8 +74,7 @@ impl Node {
         params: &Rc<Params>,
     ) -> Result<(Node, seedbed::sync::mpsc::UnboundedReceiver<StorageError>), StorageError> {
         note(Opening(params.clone()));
-        let top = params.partitions.trailing_zeros() as u8;
-        let store = Store::open(top, params.conflicts).await?;
+        let store = Store::open(params).await?;
         let all = group::home().nodes();
         let members = store.members().unwrap_or_else(|| Members::initial(&all, params.nodes));
         let (failed, failure) = seedbed::sync::mpsc::unbounded_channel();
@@ -77,6 +84,7 @@ impl Node {
             view: Rc::new(View::new(members, params)),
             store: Rc::new(store),
             admission: Rc::new(Admission::new(params)),
+            started: Instant::now(),
             has_gossiped: Rc::new(Cell::new(all.len() == 1)),
             transferred: Rc::default(),
             fence: None,
@@ -133,6 +141,17 @@ impl Node {
     /// The reply to a request that needs no coordination.
     pub(super) async fn reply(&self, from: NodeId, request: &Request) -> Reply {
         match request {
+            // Its copies or its view may be older than those that it has vouched for.
+            Request::Read(_)
+            | Request::Merge(_)
+            | Request::MayPurge(..)
+            | Request::Join
+            | Request::Leave
+            | Request::Status
+                if self.is_behind() =>
+            {
+                Reply::Failed
+            }
             Request::Owners(key) => Reply::Owners(self.alive_owners(key)),
             // The sender's ring is out of date.
             Request::Read(key) if !self.owns(self.view.rings().layout.partition_of(key)) => Reply::Failed,
@@ -145,7 +164,7 @@ impl Node {
             Request::Merge(entries) => self.merge(entries).await,
             Request::Compare(spans) => Reply::Differ(self.differences(spans)),
             Request::MayPurge(entries, members) => {
-                self.merge_members(members).await.map_or(Reply::Failed, |()| Reply::Keys(self.purgeable(entries)))
+                self.agree_to_purge(entries, members).await.map_or(Reply::Failed, Reply::Keys)
             }
             Request::Purge(entries) => self.or_restart(self.store.remove(entries, || true).await).map(drop).into(),
             Request::Ping(hash) => {
@@ -163,6 +182,16 @@ impl Node {
             Request::Get { .. } | Request::Put(_) | Request::Fenced(..) => Reply::Failed,
             Request::Status => Reply::Status { members: Members::clone(&self.view.members()), keys: self.store.keys() },
         }
+    }
+
+    /// Whether this node may act on its own view and copies.
+    pub(super) fn is_ready(&self) -> bool {
+        self.has_gossiped.get() && !self.is_behind()
+    }
+
+    /// Whether the disk has failed, and this task has outlived the start of the node that it belongs to.
+    pub(super) fn has_stopped(&self) -> bool {
+        self.failed.is_closed()
     }
 
     /// Reports an error of the disk, which restarts the node.

@@ -3,6 +3,9 @@
 //! A node that has missed a delete would resurrect the value. So a tombstone stays for a grace period, and is purged
 //! only if all members agree: each has the same tombstone, unchanged for so long, or nothing. The request also tells
 //! them of removed nodes, which are not asked, and from which they accept nothing afterwards.
+//!
+//! A node that loses its log falls back on a snapshot. So before it agrees, it replaces the snapshots that may still
+//! have the deleted value.
 
 use std::time::Duration;
 
@@ -22,13 +25,15 @@ const BATCH: usize = 50;
 const SCANS: u32 = 4;
 
 impl Node {
-    /// The keys for which this node has the same tombstone, expired, or nothing.
-    pub(super) fn purgeable(&self, entries: &Entries) -> Vec<String> {
+    /// The keys for which this node has the same tombstone, expired, or nothing. None if the disk fails.
+    pub(super) async fn agree_to_purge(&self, entries: &Entries, members: &Members) -> Option<Vec<String>> {
+        self.merge_members(members).await?;
+        self.or_restart(self.store.scrub(entries).await)?;
         let old = self.store.tombstones(self.params.grace());
         let may_go = |(key, versions): &(&String, &super::version::Versions)| {
             old.get(*key) == Some(*versions) || self.store.get(key).is_empty()
         };
-        entries.iter().filter(may_go).map(|(key, _)| key.clone()).collect()
+        Some(entries.iter().filter(may_go).map(|(key, _)| key.clone()).collect())
     }
 
     /// Purges expired tombstones in the partitions of which this node is the first owner.
@@ -40,13 +45,16 @@ impl Node {
             let old = self.store.tombstones(self.params.grace()).into_iter();
             let mut old: Entries = old.filter(|(key, _)| is_first(key)).take(BATCH).collect();
             let others = self.others(&Status::MEMBERS);
-            if old.is_empty() || !self.has_gossiped.get() {
+            if old.is_empty() || !self.is_ready() {
                 continue;
             }
             reachable!("ring: the grace period of a tombstone ends");
             observe!(PurgeProposed { keys: old.len() as u64 });
             // To propose is to agree, even if a write replaces this copy before the others have answered.
             event::note(Agreed(old.clone()));
+            if self.or_restart(self.store.scrub(&old).await).is_none() {
+                return;
+            }
             if !planted!("ring.tombstones-purged-early") {
                 let proposal = Request::MayPurge(old.clone(), Members::clone(&self.view.members()));
                 for (_, reply) in self.ask_all(&others, &proposal).await {

@@ -43,10 +43,11 @@ fn a_run_without_the_last_read_is_no_pass() {
 /// The monitor or an invariant finds these bugs first, so the searches for them do not test these checks.
 #[test]
 fn each_check_finds_a_bug_by_itself() {
-    let [deletes, strict, members] = [
+    let [deletes, strict, members, wipe] = [
         include_str!("../../../scenarios/ring/deletes.toml"),
         include_str!("../../../scenarios/ring/strict.toml"),
         include_str!("../../../scenarios/ring/strict-members.toml"),
+        include_str!("../../../scenarios/ring/strict-wipe.toml"),
     ];
     let by_time = "conflicts = 'last-writer-wins'";
     for (check, bug, text, system) in [
@@ -57,6 +58,7 @@ fn each_check_finds_a_bug_by_itself() {
         ("fresh-reads", "ring.strict-quorum-counts-fallbacks", strict, by_time),
         ("acknowledged-on-quorum", "ring.only-the-changing-node-transfers", members, ""),
         ("fresh-reads", "ring.only-the-changing-node-transfers", members, ""),
+        ("fresh-reads", "ring.counts-after-data-loss", wipe, ""),
     ] {
         let scenario = with(text, system);
         seeds::find(&format!("{check} finds {bug}"), 300, |seed| {

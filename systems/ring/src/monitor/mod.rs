@@ -6,7 +6,7 @@
 //!
 //! | file | rules |
 //! |---|---|
-//! | this file | the replies of a replica; fencing; the partitions of anti-entropy |
+//! | this file | the replies of a replica, also while it is behind; fencing; the partitions of anti-entropy |
 //! | `quorums` | reads, read repair, writes, fallback nodes |
 //! | `versions` | merges, and the dots of writes |
 //! | `gossip` | probes, suspicion, the merge of membership tables |
@@ -23,6 +23,7 @@ use std::rc::Rc;
 use seedbed::event::note;
 use seedbed::{NodeId, always};
 
+use crate::anti_entropy::Direction;
 use crate::members::{Members, Status};
 use crate::messages::{Reply, Request};
 use crate::notes::{Agreed, ExchangeBegan, ExchangeEnded};
@@ -120,10 +121,11 @@ impl Monitor {
         &self,
         other: NodeId,
         partitions: &[u32],
+        direction: Direction,
         exchange: impl Future<Output = Option<T>>,
     ) -> Option<T> {
         let id = self.records.exchanges.replace(self.records.exchanges.get() + 1);
-        note(ExchangeBegan { id, other, partitions: partitions.to_vec() });
+        note(ExchangeBegan { id, other, partitions: partitions.to_vec(), direction });
         let result = exchange.await;
         note(ExchangeEnded { id, is_complete: result.is_some() });
         self.step().synchronized.borrow_mut().extend(result.is_some().then(|| (other, partitions.to_vec())));
@@ -153,6 +155,13 @@ pub(crate) async fn answer(node: &Node, from: NodeId, request: &Request) -> Repl
     let step = node.monitor.step();
     let reply = node.reply(from, request).await;
     let owns = |key: &str| step.rings.owners(step.rings.layout.partition_of(key)).concat().contains(&node.me);
+    let counts =
+        matches!((request, &reply), (_, Reply::Versions(_)) | (Request::Merge(_) | Request::Transferred, Reply::Ok));
+    always!(
+        !counts || !node.is_behind(),
+        "ring.no-quorum-before-catch-up",
+        "answers {request:?} before it has caught up"
+    );
     match (request, &reply) {
         (Request::Read(key), Reply::Versions(versions)) => {
             always!(

@@ -145,7 +145,7 @@ pub(crate) fn written(node: &Node, key: &str, versions: &Versions, is_done: bool
     let hints = if sloppy { stored.iter().filter(is_fallback).count() } else { 0 };
     let missing = |of: &[NodeId]| of.iter().filter(|owner| !stored.contains(*owner)).count();
     let has_quorum = rings.iter().all(|of| missing(of) <= hints + of.len().saturating_sub(node.params.write_quorum()));
-    let is_due = has_quorum && (sloppy || node.view.is_current(&step.rings));
+    let is_due = has_quorum && (sloppy || node.view.is_current(&step.rings) && !node.has_stopped());
     always!(
         is_done == is_due,
         "ring.write-has-quorum",
@@ -158,8 +158,8 @@ pub(crate) fn written(node: &Node, key: &str, versions: &Versions, is_done: bool
     }
 }
 
-/// A coordinator has gossiped since its start, unless it was the only member. It asks all owners: with sloppy quorums,
-/// all that are alive.
+/// A coordinator has gossiped since its start, unless it was the only member, and has caught up. It asks all owners:
+/// with sloppy quorums, all that are alive.
 fn coordinates(node: &Node, key: &str, owners: &Set<NodeId>, calls: &[&Call]) {
     let step = node.monitor.step();
     let sloppy = node.params.sloppy;
@@ -168,6 +168,12 @@ fn coordinates(node: &Node, key: &str, owners: &Set<NodeId>, calls: &[&Call]) {
         "ring.coordinator-has-gossiped",
         key,
         "coordinates a request for {key} before it has gossiped"
+    );
+    always!(
+        !node.is_behind(),
+        "ring.coordinator-has-caught-up",
+        key,
+        "coordinates a request for {key} before it has caught up"
     );
     let is_due = |owner: &&NodeId| **owner != node.me && (!sloppy || step.was_alive(node, **owner));
     let skipped = owners.iter().filter(is_due).find(|owner| calls.iter().all(|call| call.to != **owner));

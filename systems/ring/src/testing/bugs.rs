@@ -28,7 +28,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("partition", 15)
         .found_by("swarm", 20);
     m.planted("ring.reads-up-to-a-loss")
-        .breaks(["restored-state", "unique-writes"])
+        .breaks(["restored-state", "unique-writes", "acknowledged-on-quorum"])
         .found_by("power-loss", 100)
         .found_by("rot-swarm", 30);
     m.planted("ring.snapshot-forgets-requests").breaks(["restored-state:requests"]).found_by("swarm", 80);
@@ -61,6 +61,20 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         ])
         .found_by("strict-members", 15)
         .found_by("members-swarm", 15);
+    m.planted("ring.counts-after-data-loss")
+        .breaks(["acknowledged-on-quorum"])
+        .found_by("strict-wipe", 5)
+        .found_by("catch-up-swarm", 15);
+    m.planted("ring.restart-forgets-data-loss").breaks(["acknowledged-on-quorum"]).found_by("catch-up-swarm", 60);
+    m.planted("ring.catches-up-from-one-owner")
+        .breaks(["acknowledged-on-quorum"])
+        .found_by("strict-wipe", 15)
+        .found_by("catch-up-swarm", 60);
+    m.planted("ring.forgotten-requests-executed").breaks(["unique-writes:request"]).found_by("catch-up-swarm", 80);
+    m.planted("ring.snapshots-keep-purged-values")
+        .breaks(["no-resurrection"])
+        .found_by("lost-log", 15)
+        .found_by("catch-up-swarm", 300);
     m.planted("ring.reads-wait-for-all").breaks(["expect:p90"]).found_by("slow-replica", 5);
     m.planted("ring.writes-wait-for-all").breaks(["expect:p50"]).found_by("slow-replica", 5);
     m.planted("ring.admits-everything").breaks(["expect:ok"]).found_by("../large/ring/overload", 10);

@@ -61,10 +61,11 @@ pub(crate) fn swarm(params: &Params) -> Swarm {
         drift_ppm: if params.conflicts == Conflicts::Siblings { 50_000 } else { 0 },
         ..Swarm::default()
     };
-    // One node may lose data if each write is on another one too, and no node with a copy leaves. That node still
-    // counts for quorums, so the store must not have promised fresh reads.
-    match params.spares == 0 && params.write_quorum() >= 2 && !params.is_strict() {
-        true => Swarm { corruption: "node-0".into(), actions: Some(Vec::new()), ..swarm },
-        false => swarm,
+    // One node may lose data if each write is on another one too.
+    if params.spares > 0 || params.write_quorum() < 2 {
+        return swarm;
     }
+    // A removal would lose a second disk. Only a strict node recovers its view before it acts on it.
+    let actions = if params.sloppy { Vec::new() } else { vec!["ring.join".to_owned(), "ring.leave".to_owned()] };
+    Swarm { corruption: "node-0".into(), wipes: "node-0".into(), actions: Some(actions), ..swarm }
 }

@@ -6,12 +6,14 @@ use seedbed::event::On;
 use seedbed::{NodeId, violation};
 
 use super::replicas::Replicas;
+use crate::anti_entropy::Direction;
 use crate::notes::{Applied, ExchangeBegan, ExchangeEnded, Restored};
 use crate::store::{Place, Record};
 use crate::version::Context;
 
 /// When anti-entropy or a transfer says that it is complete, each of its two nodes has received all that the other one
-/// had of its partitions at the start, and has kept. So Merkle trees hide no difference.
+/// had of its partitions at the start, and has kept. So Merkle trees hide no difference. In a catch-up, this holds for
+/// the node that fetches.
 #[derive(Default)]
 pub struct AntiEntropy {
     replicas: Replicas,
@@ -49,7 +51,7 @@ impl Invariant for AntiEntropy {
             }
             Ok(())
         });
-        on.note::<ExchangeBegan>(|this, moment, ExchangeBegan { id, other, partitions }| {
+        on.note::<ExchangeBegan>(|this, moment, ExchangeBegan { id, other, partitions, direction }| {
             let layout = this.replicas.of(moment.node).params.layout();
             let mut due = Vec::new();
             for (from, to) in [(moment.node, *other), (*other, moment.node)] {
@@ -60,6 +62,7 @@ impl Invariant for AntiEntropy {
                     }
                 }
             }
+            due.retain(|due| *direction == Direction::Both || due.to == moment.node);
             this.due.insert((moment.node, *id), due);
             Ok(())
         });

@@ -68,7 +68,7 @@ impl Replicas {
                     Record::Set(place, copy, _) => replica.set(place, &copy.versions, time::now()),
                     Record::Remove(places) => replica.copies.retain(|place, _| !places.contains(place)),
                     Record::Clear => replica.copies.clear(),
-                    Record::Refused(_) | Record::Members(_) => {}
+                    Record::Refused(_) | Record::Members(_) | Record::Loss { .. } | Record::Blank => {}
                 }
             }
             Ok(())

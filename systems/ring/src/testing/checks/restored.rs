@@ -33,7 +33,7 @@ impl State {
             Record::Set(place, copy, _) => (vec![place.clone()], Some(copy)),
             Record::Remove(places) => (places.clone(), None),
             Record::Clear => (self.copies.keys().cloned().collect(), None),
-            Record::Refused(_) | Record::Members(_) => (Vec::new(), None),
+            Record::Refused(_) | Record::Members(_) | Record::Loss { .. } | Record::Blank => (Vec::new(), None),
         };
         for place in places {
             let states = self.copies.entry(place).or_insert_with(|| vec![None]);

@@ -6,17 +6,15 @@ use seedbed::collections::{Map, Set};
 use seedbed::event::On;
 use seedbed::{NodeId, ensure, violation};
 
-use super::replicas::watch_damage;
 use crate::notes::{Applied, Refused, Restored};
 use crate::store::{Copy, Place, Record};
 use crate::version::Actor;
 
-/// No two writes have one dot, and no node restores an actor that has used later dots, however damaged its disk is
-/// (`dot`). An undamaged node executes a request at most once, never after a later one of its client, and never one
-/// that it refuses (`request`).
+/// No two writes have one dot, and no node restores an actor that has used later dots (`dot`). A node executes a
+/// request at most once, never after a later one of its client, and never one that it refuses (`request`). Both hold
+/// however damaged its disk is.
 #[derive(Default)]
 pub struct UniqueWrites {
-    damaged: Set<NodeId>,
     /// The highest counter that each actor has used for a key, by the key's position.
     used: Map<(u64, Actor), u64>,
     /// Of each node and client: the latest request that was executed or refused, and all that were executed.
@@ -39,7 +37,7 @@ impl UniqueWrites {
         let is_wrong = if executes { id.number <= *latest } else { executed.contains(&id.number) };
         *latest = id.number.max(*latest);
         executed.extend(executes.then_some(id.number));
-        match (is_wrong && !self.damaged.contains(&node), executes) {
+        match (is_wrong, executes) {
             (true, true) => {
                 Err(violation!(about = "request", request = id, "executes {id:?}, a duplicate or overtaken"))
             }
@@ -53,7 +51,6 @@ impl Invariant for UniqueWrites {
     const NAME: &'static str = "unique-writes";
 
     fn subscribe(on: &mut On<Self>) {
-        watch_damage(on, |this| &mut this.damaged);
         on.note::<Restored>(|this, _, Restored(contents)| {
             contents.copies.iter().try_for_each(|(place, copy)| this.advance(place, copy, 0))
         });

@@ -1,6 +1,10 @@
 //! The durable state of a node: its copies of keys, and its membership table.
+//!
+//! A store that has lost data opens with what is left, and says so ([`Store::is_incomplete`]).
 
-use std::cell::RefCell;
+mod recovery;
+
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,15 +17,14 @@ use seedbed::time::{Instant, SystemTime};
 use seedbed::{always, buggify, codec, observe, planted, rand};
 use serde::{Deserialize, Serialize};
 use storage::StorageError;
-use storage::checkpointed::{Checkpointed, Opened};
-use storage::wal::{Marking, Options, Read};
+use storage::checkpointed::Checkpointed;
 
 use crate::events::{Stored, TombstoneStored};
 use crate::hashing::position_of;
 use crate::members::Members;
 use crate::merkle::{Digest, MerkleTree, Span};
 use crate::monitor;
-use crate::notes::{Appended, Applied, Restored};
+use crate::notes::{Appended, Applied};
 use crate::version::{Actor, Conflicts, Versions, Write};
 
 /// Some keys with their versions.
@@ -62,6 +65,24 @@ pub(crate) enum Record {
     Clear,
     /// A membership table, which is merged into the saved one: concurrent saves lack each other's news.
     Members(Members),
+    /// The store has lost data, and begins this epoch.
+    Loss { epoch: u64 },
+    /// Changes nothing.
+    Blank,
+}
+
+/// What a store knows of its losses of data. In a snapshot it follows the [`Contents`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Losses {
+    epoch: u64,
+    is_incomplete: bool,
+}
+
+/// When a tombstone was written.
+struct Tombstone {
+    since: Instant,
+    /// The index of its record, or a later one.
+    index: u64,
 }
 
 /// The content of the disk.
@@ -79,9 +100,11 @@ pub struct Store {
     top: u8,
     conflicts: Conflicts,
     contents: RefCell<Contents>,
+    losses: Cell<Losses>,
     tree: RefCell<MerkleTree>,
-    /// The tombstones, and when each was written.
-    tombstones: RefCell<BTreeMap<Place, Instant>>,
+    tombstones: RefCell<BTreeMap<Place, Tombstone>>,
+    /// A snapshot with this index or a later one has no value of a copy that was removed.
+    removed: Cell<u64>,
     /// Serialises changes: each is computed from the result of the one before.
     changing: Mutex<()>,
 }
@@ -93,60 +116,15 @@ const SNAPSHOT: u64 = 200;
 const AUDIT: u64 = 32;
 
 impl Store {
-    /// Opens the disk of this node. The tree's largest spans have `top` bits.
-    ///
-    /// # Errors
-    ///
-    /// Errors of the disk: another attempt may succeed.
-    pub async fn open(top: u8, conflicts: Conflicts) -> Result<Store, StorageError> {
-        let log =
-            Options { dir: "log".to_owned(), segment: 64 << 10, max_record: 64 << 10, marking: Marking::default() };
-        let Opened { store: disk, snapshot, .. } = Checkpointed::open("snapshots", log).await?;
-        let mut contents = Contents::default();
-        let mut last = 0;
-        if let Some(mut snapshot) = snapshot {
-            contents = snapshot.get().await?;
-            last = snapshot.index();
-        }
-        let store = Store {
-            disk,
-            top,
-            conflicts,
-            contents: RefCell::default(),
-            tree: RefCell::new(MerkleTree::new(top)),
-            tombstones: RefCell::default(),
-            changing: Mutex::new(()),
-        };
-        contents.copies.into_iter().for_each(|(place, copy)| store.put(place, Some(copy)));
-        {
-            let mut now = store.contents.borrow_mut();
-            now.members = contents.members;
-            if !planted!("ring.snapshot-forgets-requests") {
-                now.served = contents.served;
-            }
-        }
-        // Other nodes have what is lost, perhaps with dots that this node would use again: so it takes new actors.
-        // Copies whose removal is lost are back, and a later record may have an older version vector.
-        let after_a_loss = || store.contents.borrow_mut().copies.values_mut().for_each(|copy| copy.actor = None);
-        // If all snapshots are corrupt, the records that they had replaced are lost too.
-        let first = store.disk.wal().first().max(last + 1);
-        if first > last + 1 {
-            after_a_loss();
-        }
-        let mut reader = store.disk.wal().read(first);
-        while let Some(read) = reader.next().await? {
-            match read {
-                Read::Record { payload, .. } => {
-                    store.apply(codec::decode(&payload).expect("a record is what was encoded"));
-                }
-                Read::Lost { .. } if planted!("ring.reads-up-to-a-loss") => break,
-                Read::Lost { .. } => after_a_loss(),
-            }
-        }
-        drop(reader);
-        note(Restored(store.contents.borrow().clone()));
-        store.audit();
-        Ok(store)
+    /// Whether the store has lost data since it was last [complete](Store::set_complete).
+    pub fn is_incomplete(&self) -> bool {
+        self.losses.get().is_incomplete
+    }
+
+    /// A number that changes whenever the store loses data, and with it the memory of clients' requests. It is 0 at
+    /// first.
+    pub fn epoch(&self) -> u64 {
+        self.losses.get().epoch
     }
 
     /// What is known of a key.
@@ -191,7 +169,7 @@ impl Store {
     /// The tombstones that have at least this age.
     pub fn tombstones(&self, age: Duration) -> Entries {
         let tombstones = self.tombstones.borrow();
-        let old = tombstones.iter().filter(|(_, since)| since.elapsed() >= age).map(|((_, key), _)| key);
+        let old = tombstones.iter().filter(|(_, it)| it.since.elapsed() >= age).map(|((_, key), _)| key);
         old.map(|key| (key.clone(), self.get(key))).collect()
     }
 
@@ -309,6 +287,40 @@ impl Store {
         self.log(vec![Record::Members(members)]).await
     }
 
+    /// Notes durably that the store has again all that it had lost.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk. The store may be complete after the next start.
+    pub async fn set_complete(&self) -> Result<(), StorageError> {
+        let _changing = self.changing.lock().await;
+        let losses = Losses { is_incomplete: false, ..self.losses.get() };
+        self.checkpoint(losses).await?;
+        self.losses.set(losses);
+        Ok(())
+    }
+
+    /// Writes snapshots until neither has a value that was removed, or that a tombstone of one of these keys has
+    /// replaced. A loss of the log then cannot bring such a value back.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk.
+    pub async fn scrub(&self, keys: &Entries) -> Result<(), StorageError> {
+        if planted!("ring.snapshots-keep-purged-values") {
+            return Ok(());
+        }
+        let _changing = self.changing.lock().await;
+        let index_of = |key: &String| self.tombstones.borrow().get(&place(key)).map(|tombstone| tombstone.index);
+        let due = keys.keys().filter_map(index_of).fold(self.removed.get(), u64::max);
+        while self.disk.older().unwrap_or(0) < due {
+            // Each snapshot needs an index of its own.
+            self.log(vec![Record::Blank]).await?;
+            self.checkpoint(self.losses.get()).await?;
+        }
+        Ok(())
+    }
+
     fn apply(&self, record: Record) {
         match record {
             Record::Set(place, copy, by) => {
@@ -326,6 +338,13 @@ impl Store {
             Record::Members(members) => {
                 drop(self.contents.borrow_mut().members.get_or_insert_default().merge(&members))
             }
+            Record::Loss { epoch } => {
+                self.losses.set(Losses { epoch, is_incomplete: true });
+                // Other nodes have what is lost, perhaps with dots that this node would use again. So it takes new
+                // actors.
+                self.contents.borrow_mut().copies.values_mut().for_each(|copy| copy.actor = None);
+            }
+            Record::Blank => {}
         }
     }
 
@@ -335,9 +354,14 @@ impl Store {
         let hash = |copy: &Copy| copy.hash(place.0);
         let after = copy.as_ref().map(hash);
         let mut tombstones = self.tombstones.borrow_mut();
+        let index = self.disk.wal().last();
+        let replaced = tombstones.remove(&place);
         match &copy {
-            Some(copy) if copy.versions.is_tombstone() => drop(tombstones.insert(place.clone(), Instant::now())),
-            _ => drop(tombstones.remove(&place)),
+            Some(copy) if copy.versions.is_tombstone() => {
+                tombstones.insert(place.clone(), Tombstone { since: Instant::now(), index });
+            }
+            Some(_) => {}
+            None => self.removed.set(self.removed.get().max(replaced.map_or(index, |tombstone| tombstone.index))),
         }
         let before = match copy {
             Some(copy) => copies.insert(place.clone(), copy),
@@ -405,14 +429,27 @@ impl Store {
         }
         let records = index.saturating_sub(self.disk.newest().unwrap_or(0));
         if records >= SNAPSHOT || records >= SNAPSHOT / 20 && buggify!("ring.early-snapshot") {
-            let contents = self.contents.borrow().clone();
-            let mut writer = self.disk.begin(index).await?;
-            writer.put(&contents).await?;
-            self.disk.commit(writer).await?;
-            if let Some(older) = self.disk.older() {
-                self.disk.truncate_prefix(older + 1).await?;
-            }
+            self.checkpoint(self.losses.get()).await?;
         }
         Ok(())
+    }
+
+    /// Writes a snapshot, and truncates the log.
+    async fn checkpoint(&self, losses: Losses) -> Result<(), StorageError> {
+        self.write_snapshot(losses).await?;
+        if let Some(older) = self.disk.older() {
+            self.disk.truncate_prefix(older + 1).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_snapshot(&self, losses: Losses) -> Result<(), StorageError> {
+        let contents = self.contents.borrow().clone();
+        let mut writer = self.disk.begin(self.disk.wal().last()).await?;
+        writer.put(&contents).await?;
+        if losses != Losses::default() {
+            writer.put(&losses).await?;
+        }
+        self.disk.commit(writer).await
     }
 }
