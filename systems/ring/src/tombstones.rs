@@ -1,8 +1,9 @@
 //! Garbage collection of tombstones.
 //!
 //! A node that has missed a delete would resurrect the value. So a tombstone stays for a grace period, and is purged
-//! only if all members agree: each has the same tombstone, unchanged for so long, or nothing. The request also tells
-//! them of removed nodes, which are not asked, and from which they accept nothing afterwards.
+//! only if all members agree: each has had the same tombstone, or nothing, for so long. So no message with the value is
+//! still on its way. The request also tells them of removed nodes, which are not asked, and from which they accept
+//! nothing afterwards.
 //!
 //! A node that loses its log falls back on a snapshot. So before it agrees, it replaces the snapshots that may still
 //! have the deleted value.
@@ -25,21 +26,33 @@ const BATCH: usize = 50;
 const SCANS: u32 = 4;
 
 impl Node {
-    /// The keys for which this node has the same tombstone, expired, or nothing. None if the disk fails.
+    /// The keys for which this node has had the same tombstone, or nothing, for the grace period. None if the disk
+    /// fails.
     pub(super) async fn agree_to_purge(&self, entries: &Entries, members: &Members) -> Option<Vec<String>> {
         self.merge_members(members).await?;
         self.or_restart(self.store.scrub(entries).await)?;
         let old = self.store.tombstones(self.params.grace());
         let may_go = |(key, versions): &(&String, &super::version::Versions)| {
-            old.get(*key) == Some(*versions) || self.store.get(key).is_empty()
+            old.get(*key) == Some(*versions) || self.has_long_had_nothing(key)
         };
         Some(entries.iter().filter(may_go).map(|(key, _)| key.clone()).collect())
+    }
+
+    /// Whether this node has had no value of a key for the grace period. It may have handed one off just now.
+    fn has_long_had_nothing(&self, key: &str) -> bool {
+        let grace = self.params.grace();
+        let mut is_recent = self.started.elapsed() < grace || self.store.was_removed_within(key, grace);
+        if planted!("ring.purge-overtakes-hints") {
+            is_recent = false;
+        }
+        self.store.get(key).is_empty() && !is_recent
     }
 
     /// Purges expired tombstones in the partitions of which this node is the first owner.
     pub(super) async fn purge_tombstones(self) {
         loop {
             time::sleep(self.params.grace().max(Duration::from_millis(100)) / SCANS).await;
+            self.store.expire_removals(self.params.grace());
             let rings = self.view.rings();
             let is_first = |key: &str| rings.now.owners(rings.layout.partition_of(key)).first() == Some(&self.me);
             let old = self.store.tombstones(self.params.grace()).into_iter();

@@ -105,6 +105,8 @@ pub struct Store {
     tombstones: RefCell<BTreeMap<Place, Tombstone>>,
     /// A snapshot with this index or a later one has no value of a copy that was removed.
     removed: Cell<u64>,
+    /// The copies that were recently removed, and since when each has had no value.
+    absent: RefCell<BTreeMap<Place, Instant>>,
     /// Serialises changes: each is computed from the result of the one before.
     changing: Mutex<()>,
 }
@@ -171,6 +173,16 @@ impl Store {
         let tombstones = self.tombstones.borrow();
         let old = tombstones.iter().filter(|(_, it)| it.since.elapsed() >= age).map(|((_, key), _)| key);
         old.map(|key| (key.clone(), self.get(key))).collect()
+    }
+
+    /// Forgets the removals that have at least this age.
+    pub fn expire_removals(&self, age: Duration) {
+        self.absent.borrow_mut().retain(|_, since| since.elapsed() < age);
+    }
+
+    /// Whether a key was removed less than this long ago. Earlier starts are not known.
+    pub fn was_removed_within(&self, key: &str, age: Duration) -> bool {
+        self.absent.borrow().get(&place(key)).is_some_and(|since| since.elapsed() < age)
     }
 
     /// Executes a client's write, durably. None if it was executed before, or is overtaken by a later one of its
@@ -361,7 +373,11 @@ impl Store {
                 tombstones.insert(place.clone(), Tombstone { since: Instant::now(), index });
             }
             Some(_) => {}
-            None => self.removed.set(self.removed.get().max(replaced.map_or(index, |tombstone| tombstone.index))),
+            None => {
+                let removal = replaced.unwrap_or(Tombstone { since: Instant::now(), index });
+                self.removed.set(self.removed.get().max(removal.index));
+                self.absent.borrow_mut().insert(place.clone(), removal.since);
+            }
         }
         let before = match copy {
             Some(copy) => copies.insert(place.clone(), copy),

@@ -46,6 +46,7 @@ impl Store {
             tree: RefCell::new(MerkleTree::new(top)),
             tombstones: RefCell::default(),
             removed: Cell::new(disk.wal().last()),
+            absent: RefCell::default(),
             changing: Mutex::new(()),
             disk,
         };

@@ -39,6 +39,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["safe-deletion:tombstone"])
         .found_by("deletes", 15)
         .found_by("swarm", 80);
+    m.planted("ring.purge-overtakes-hints").breaks(["safe-deletion:tombstone"]).found_by("catch-up-swarm", 60);
     m.planted("ring.anti-entropy-only-pulls").breaks(["anti-entropy"]).found_by("swarm", 15);
     m.planted("ring.strict-quorum-counts-fallbacks")
         .breaks(["always:ring.fallbacks-replace-silent-owners", "always:ring.write-has-quorum"])
@@ -74,7 +75,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("ring.snapshots-keep-purged-values")
         .breaks(["no-resurrection"])
         .found_by("lost-log", 15)
-        .found_by("catch-up-swarm", 300);
+        .found_by("catch-up-swarm", 600);
     m.planted("ring.reads-wait-for-all").breaks(["expect:p90"]).found_by("slow-replica", 5);
     m.planted("ring.writes-wait-for-all").breaks(["expect:p50"]).found_by("slow-replica", 5);
     m.planted("ring.admits-everything").breaks(["expect:ok"]).found_by("../large/ring/overload", 10);

@@ -17,7 +17,7 @@ use crate::view::Rings;
 /// A node deletes a copy for one of three reasons:
 ///
 /// - It does not own the key, and all owners have stored its versions (`hint`).
-/// - The copy is a tombstone, and each member has had it for the grace period, or has had nothing (`tombstone`).
+/// - The copy is a tombstone, and each member has had it, or nothing, for the grace period (`tombstone`).
 /// - The node was removed, or it has left and the copy is also on a member (`all`).
 #[derive(Default)]
 pub struct SafeDeletion {
@@ -32,13 +32,14 @@ pub struct SafeDeletion {
 }
 
 impl SafeDeletion {
-    /// Whether a node has had this tombstone for the grace period, or has nothing.
+    /// Whether a node has had this tombstone, or no value, for the grace period.
     fn has_expired(&self, node: NodeId, place: &Place, tombstone: &Versions) -> bool {
         let replica = self.replicas.of(node);
-        replica
-            .copies
-            .get(place)
-            .is_none_or(|(has, since)| has == tombstone && since.elapsed() >= replica.params.grace())
+        let grace = replica.params.grace();
+        match replica.copies.get(place) {
+            Some((has, since)) => has == tombstone && since.elapsed() >= grace,
+            None => replica.removed.get(place).unwrap_or(&replica.opened).elapsed() >= grace,
+        }
     }
 
     fn removes(&mut self, node: NodeId, rings: &Rings, place: &Place) -> Result<(), Violation> {
@@ -102,7 +103,7 @@ impl Invariant for SafeDeletion {
                     this.has_expired(moment.node, &place(key), tombstone),
                     about = "tombstone",
                     key,
-                    "agrees to the purge of {key}, and has not had its tombstone for the grace period"
+                    "agrees to the purge of {key}, and has not had its tombstone, or nothing, for the grace period"
                 );
                 this.agreed.insert((place(key), moment.node), tombstone.clone());
             }

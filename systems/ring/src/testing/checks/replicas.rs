@@ -29,9 +29,11 @@ pub(super) fn watch_damage<T: Default + 'static>(on: &mut On<T>, of: fn(&mut T) 
 pub(super) struct Replica {
     pub params: Rc<Params>,
     /// When it began to read its disk, by its clock.
-    opened: Instant,
+    pub opened: Instant,
     /// Its copies, and since when it has them, by its clock.
     pub copies: Map<Place, (Versions, Instant)>,
+    /// When it has removed copies that had values, since its start.
+    pub removed: Map<Place, Instant>,
     /// All dots that it ever had of each key.
     ever: Map<Place, Context>,
 }
@@ -40,6 +42,12 @@ impl Replica {
     fn set(&mut self, place: &Place, versions: &Versions, since: Instant) {
         self.ever.entry(place.clone()).or_default().merge(versions.context());
         self.copies.insert(place.clone(), (versions.clone(), since));
+    }
+
+    fn remove(&mut self, place: &Place) {
+        if self.copies.remove(place).is_some_and(|(versions, _)| !versions.values().is_empty()) {
+            self.removed.insert(place.clone(), time::now());
+        }
     }
 }
 
@@ -52,7 +60,8 @@ impl Replicas {
     pub(super) fn watch<T: Default + 'static>(on: &mut On<T>, of: fn(&mut T) -> &mut Replicas) {
         on.note::<Opening>(move |this, moment, Opening(params)| {
             let (copies, ever) = of(this).0.remove(&moment.node).map(|old| (old.copies, old.ever)).unwrap_or_default();
-            of(this).0.insert(moment.node, Replica { params: params.clone(), opened: time::now(), copies, ever });
+            let replica = Replica { params: params.clone(), opened: time::now(), copies, removed: Map::new(), ever };
+            of(this).0.insert(moment.node, replica);
             Ok(())
         });
         on.note::<Restored>(move |this, moment, Restored(contents)| {
@@ -66,7 +75,7 @@ impl Replicas {
             for record in records.iter() {
                 match record {
                     Record::Set(place, copy, _) => replica.set(place, &copy.versions, time::now()),
-                    Record::Remove(places) => replica.copies.retain(|place, _| !places.contains(place)),
+                    Record::Remove(places) => places.iter().for_each(|place| replica.remove(place)),
                     Record::Clear => replica.copies.clear(),
                     Record::Refused(_) | Record::Members(_) | Record::Loss { .. } | Record::Blank => {}
                 }
