@@ -56,10 +56,9 @@ impl SafeDeletion {
                 lacks.map_or("the members change".to_owned(), |owner| format!("its owner {} needs them", owner.name()));
             return Err(violation!(about = "hint", key, "deletes {:?} of {key}, and {why}", versions.values()));
         }
-        let agrees = |of: &NodeId| match *of == node {
-            true => self.has_expired(node, place, versions),
-            false => self.agreed.get(&(place.clone(), *of)) == Some(versions),
-        };
+        // An agreement outlasts a restart, which begins the grace period again.
+        let has_agreed = |of: NodeId| self.agreed.get(&(place.clone(), of)) == Some(versions);
+        let agrees = |of: &NodeId| has_agreed(*of) || *of == node && self.has_expired(node, place, versions);
         let mut members = rings.members.iter().filter(|(_, of)| of.status != Status::Left).map(|(of, _)| of);
         let objects = members.find(|of| !agrees(of));
         match objects.filter(|_| !self.purged.contains(&(place.clone(), versions.hash()))) {
