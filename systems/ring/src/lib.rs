@@ -47,9 +47,9 @@
 //!
 //! # Limits
 //!
-//! A write survives the loss of W - 1 of its copies, and a removed node counts as such a loss. A node cannot notice that
-//! its disk was replaced by an older copy. One that loses both of its snapshots and also the records of a delete may
-//! resurrect the value. With sloppy quorums, a node that loses its view uses the first one until it has gossiped.
+//! A write survives the loss of W - 1 of its copies, and a removed node counts as such a loss. A node cannot notice
+//! that its disk was replaced by an older copy. One that loses both of its snapshots and also the records of a delete
+//! may resurrect the value. With sloppy quorums, a node that loses its view uses the first one until it has gossiped.
 //!
 //! A read does not distinguish a deleted key from one that was never written. Only dead nodes can be removed, one at a
 //! time. Version vectors are not pruned: they have an entry for each copy that the key ever had, until it is deleted.
