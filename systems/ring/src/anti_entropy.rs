@@ -86,22 +86,22 @@ impl Node {
         Some(())
     }
 
-    /// Periodically synchronizes the common partitions with a random node.
+    /// Periodically synchronizes the common partitions with a random node that has some.
     pub(super) async fn anti_entropy(self) {
         loop {
             let pause = self.params.anti_entropy_interval.duration();
             time::sleep(pause + rand::duration(Duration::ZERO, pause / 4)).await;
-            let others = self.others(&[Status::Up, Status::Leaving]);
+            // In a large ring, most nodes have no partition in common with this one.
+            let rings = self.view.rings();
+            let owners = |partition: &u32| rings.now.owners(*partition);
+            let own: Vec<u32> = (0..self.params.partitions).filter(|of| owners(of).contains(&self.me)).collect();
+            let mut others = self.others(&[Status::Up, Status::Leaving]);
+            others.retain(|other| own.iter().any(|of| owners(of).contains(other)));
             if others.is_empty() || !self.is_ready() {
                 continue;
             }
             let other = others[rand::below(others.len() as u64) as usize];
-            let rings = self.view.rings();
-            let is_common = |partition: &u32| {
-                let owners = rings.now.owners(*partition);
-                owners.contains(&self.me) && owners.contains(&other)
-            };
-            let common: Vec<u32> = (0..self.params.partitions).filter(is_common).collect();
+            let common: Vec<u32> = own.into_iter().filter(|of| owners(of).contains(&other)).collect();
             let node = self.step();
             if let Some(keys @ 1..) = node.synchronize(other, &common).await {
                 observe!(Synchronized { keys: keys as u64 });
