@@ -17,6 +17,7 @@
 //! | [`repository`] | every unit test is run; the layout of the packages |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`stamp`] | the commit that the build script puts into `dst` |
+//! | [`stored`] | a specimen of each version of each stored format |
 //! | [`template`] | the tests of the crate that `dst new system` writes |
 //! | [`examples`] | the commands in help texts, READMEs and docs |
 //! | [`book`] | the output, scenarios and code that the README and the book show; links |
@@ -45,6 +46,7 @@ mod repository;
 mod schema;
 mod seeds;
 mod stamp;
+mod stored;
 #[path = "../../src/systems.rs"]
 mod systems;
 #[allow(dead_code, reason = "it has a `main`")]
