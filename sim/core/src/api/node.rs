@@ -78,9 +78,9 @@ pub fn disk_state() -> DiskState {
 
 /// Returns whether the current node has lost the data in a file or a directory.
 ///
-/// That is so if the node has called [`rely_on`] for the path, and the path holds no data: it is missing, or it has only
-/// empty files. After the loss of [the whole disk](DiskState::Lost), it is so until the node relies on the path again. A
-/// node that has crashed before it could create its files has lost nothing.
+/// That is so if the node has called [`rely_on`] for the path, and the path holds no data: it is missing, or it has
+/// only empty files. After the loss of [the whole disk](DiskState::Lost), it is so until the node relies on the path
+/// again. A node that has crashed before it could create its files has lost nothing.
 ///
 /// ```
 /// use seedbed::{fs, node};

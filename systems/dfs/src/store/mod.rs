@@ -6,8 +6,8 @@
 //!
 //! A server that cannot redo a mutation does not start, unless the file is corrupt.
 //!
-//! If the log has lost a record, or is gone altogether, any replica may be stale. The server then drops all of them, and
-//! they are re-replicated. It also drops each replica whose file was removed or emptied.
+//! If the log has lost a record, or is gone altogether, any replica may be stale. The server then drops all of them,
+//! and they are re-replicated. It also drops each replica whose file was removed or emptied.
 
 mod blocks;
 pub(crate) mod notes;

@@ -18,7 +18,8 @@
 //! - After a failed write or sync, nothing is acknowledged until the log is opened again.
 //!
 //! A log whose directory was removed, or whose files were all emptied, can look new or merely shorter. So a system asks
-//! [`has_lost`](seedbed::node::has_lost) before it opens the log, and [relies on](seedbed::node::rely_on) it afterwards.
+//! [`has_lost`](seedbed::node::has_lost) before it opens the log, and [relies on](seedbed::node::rely_on) it
+//! afterwards.
 //!
 //! On ext4 a log on a full disk can still be opened and truncated. XFS may refuse the new segment, and Btrfs the
 //! overwrite of a mark: those calls then fail until something else has freed space, and nothing is lost.

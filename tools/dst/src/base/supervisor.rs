@@ -10,7 +10,8 @@
 //!                                     └─ workers
 //! ```
 //!
-//! A signal may reach any of the three, or all at once. Each passes it down as SIGTERM, which only asks for the results.
+//! A signal may reach any of the three, or all at once. Each passes it down as SIGTERM, which only asks for the
+//! results.
 
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt, ExitStatusExt};

@@ -183,7 +183,8 @@ impl Inputs {
         Ok(())
     }
 
-    /// Makes the later runs of this process use the copies in a directory, and this host's versions of the omitted files.
+    /// Makes the later runs of this process use the copies in a directory, and this host's versions of the omitted
+    /// files.
     pub(crate) fn provide(&self, directory: &Path, fallback: Fallback) {
         turn::make_exclusive();
         let places = Places::current();

@@ -91,8 +91,12 @@ impl<'a> Input<'a> {
 
     /// Whether the user keeps the file from others.
     fn is_guarded(&self, git: &Repository, places: &Places) -> bool {
-        // A closed home directory or project says nothing about a single file in it.
-        let is_closed = |directory: &Path| !contains_user(directory, places) && lacks(directory, OTHERS_SEARCH);
+        // That the whole project lies in a closed directory says nothing about a single file of it.
+        let is_of_project =
+            self.location.starts_with(repository_of(&places.project.join(".git")).unwrap_or(&places.project));
+        let is_closed = |directory: &Path| {
+            !(is_of_project && places.project.starts_with(directory)) && lacks(directory, OTHERS_SEARCH)
+        };
         let is_unreadable = lacks(&self.contents, OTHERS_READ) || self.directories().any(is_closed);
         !git.tracked.contains(&self.location) && (git.ignores(&self.location) || is_unreadable || self.is_dotenv())
     }
@@ -149,7 +153,8 @@ impl Software {
         for file in files.filter(|file| file.location.with_file_name("").ends_with("bin") && file.is_code()) {
             installations.extend(file.directories().nth(1).map(Path::to_owned));
         }
-        installations.retain(|directory| !contains_user(directory, &places));
+        // `~/.local` has the data of other applications too.
+        installations.retain(|directory| !contains_user(directory, &places) && !directory.ends_with(".local"));
         Software { places, images, installations }
     }
 
@@ -169,8 +174,10 @@ impl Software {
             let is_usual = is_among(directory.file_name(), &SOFTWARE_DIRECTORIES)
                 || is_among(directory.extension(), &PACKAGE_EXTENSIONS)
                 || self.installations.contains(directory);
-            // An ignored file in a tracked `lib` or `build` is no build output.
-            is_marked || (is_usual && git.ignores(directory) == git.ignores(&file.location))
+            // An ignored file in a tracked `build` is no build output, and nor is a closed file in an open `/var/lib`.
+            let is_alike = git.ignores(directory) == git.ignores(&file.location)
+                && (lacks(directory, OTHERS_READ) || !lacks(&file.contents, OTHERS_READ));
+            is_marked || (is_usual && is_alike)
         })
     }
 }

@@ -140,7 +140,8 @@ fn relative(file: &Path, directory: &Path) -> PathBuf {
     path
 }
 
-/// Replaces the digest in the file of a corpus entry, with its format and version, and leaves the rest of its text as it is.
+/// Replaces the digest in the file of a corpus entry, with its format and version, and leaves the rest of its text as
+/// it is.
 ///
 /// # Errors
 ///

@@ -99,7 +99,8 @@ impl<'a> TestDriver<'a> {
         Ok(())
     }
 
-    /// Saves the failures of a test that is still running in the results and as bundles, since the command may be killed.
+    /// Saves the failures of a test that is still running in the results and as bundles, since the command may be
+    /// killed.
     fn save_announced(&self, runs: &Runs<'_>, announced: &[Announcement<'_>]) -> Result<()> {
         let mut tally = runs.tally.clone();
         for report in runs.failed.iter().filter(|report| certain_failure(report).is_some()) {

@@ -90,7 +90,8 @@ impl Settings {
     ///
     /// If that directory is gone.
     pub(crate) fn new(programs: &'static dyn ProgramsPlugin, time_limit: Duration) -> Result<Settings> {
-        // These values are saved in scenarios, which may be committed. So they are only those that an exact replay needs.
+        // These values are saved in scenarios, which may be committed. So they are only those that an exact replay
+        // needs.
         let mut env = BTreeMap::from([("USER".to_owned(), USER.to_owned())]);
         env.extend(search_path().map(|path| ("PATH".to_owned(), path)));
         for name in ["HOME", RUST_LOG] {

@@ -225,6 +225,29 @@ fn a_bundle_leaves_out_private_files_and_a_replay_asks_for_them() {
 }
 
 #[test]
+fn a_closed_home_directory_keeps_its_settings_but_not_its_software() {
+    let home = empty_project();
+    home.write(".config/tool/settings", MARKER);
+    home.write(".local/lib/site-packages/module.py", "public");
+    home.write("project/data", "public");
+    home.write(
+        "project/s.toml",
+        format!(
+            "[system]\nname = 'programs'\n[system.roles.client]\ncommand = 'sh'\nhistory.model = 'none'\n\
+         args = ['-c', 'cat /h/.config/*/* /h/.local/*/*/* /h/project/data >/dev/null; exit 3']\n\
+         files.'/h'.host = '{}'\n[[workload]]\nname = 'program'",
+            home.directory().display()
+        ),
+    );
+    home.shell("chmod -R go+rX .; chmod 700 .");
+
+    let project = Project::at(home.path("project"), program()).with_env("HOME", home.directory());
+    project.dst("sweep s.toml --seeds 1 --bundles bugs --no-shrink").expect(Exit::BugFound);
+    let bundle = only_bundle(&project, "bugs");
+    assert_eq!(["settings", "module.py", "data"].map(|name| copy_in(&bundle, name).is_some()), [false, true, true]);
+}
+
+#[test]
 #[ignore = "slow: .ci/run slow"]
 fn the_private_variables_that_cargo_sets_are_not_saved() {
     let script = r#"fn main() {
@@ -272,6 +295,8 @@ fn a_compose_import_refers_to_variables_and_resolves_them_when_it_runs() {
     project.write("compose.yaml", COMPOSE_FILE);
     project.write(".env", "FROM_FILE=file-s3cr3t\nLISTED=listed-s3cr3t");
     project.write("app.env", "KEY=\"key-s3cr3t\"\nSPACED=a b # comment");
+    project.write("compose.override.yaml", "services: { api: { environment: { LOCAL: override-s3cr3t } } }");
+    track(&project, "*.env *.override.yaml");
     let imported = project.dst("new scenario compose.yaml app").expect(Exit::Passed);
     assert!(!imported.text().contains(MARKER));
     assert_eq!(files_with(MARKER, &project.path("scenarios")), [] as [PathBuf; 0]);

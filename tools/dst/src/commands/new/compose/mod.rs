@@ -213,6 +213,11 @@ fn check_top_level(project: &Project, unsupported: &mut UnsupportedKeys) {
     for name in &project.unset {
         unsupported.note(format!("${name}"), "the variable is not set; a run needs it, unless you give it a default");
     }
+    if let Some(file) = &project.private_override {
+        let why = "the file is private, and its values would be committed; to include it, merge the files with \
+                   `docker compose config --no-interpolate`";
+        unsupported.note(file.display().to_string(), why);
+    }
     if project.services.is_empty() {
         unsupported.refuse("services".to_owned(), "no service would start; check COMPOSE_PROFILES");
     }

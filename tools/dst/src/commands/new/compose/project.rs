@@ -20,6 +20,7 @@ use super::names::host_path;
 use super::written::{Uninterpolated, Written};
 use crate::base::exit::BadInput;
 use crate::base::files;
+use crate::catalog::inputs::private;
 
 /// Earlier versions of Compose put the contents of each `env_file` into their output, even without interpolation.
 const OLDEST_COMPOSE: (u32, u32) = (2, 26);
@@ -43,6 +44,9 @@ pub(super) struct Project {
     /// The variables that the file uses and that have no value.
     #[serde(skip)]
     pub unset: Vec<String>,
+    /// The override file, if it was left out because it is private.
+    #[serde(skip)]
+    pub private_override: Option<PathBuf>,
     /// The path of the `.env` beside the file, which need not exist.
     #[serde(skip)]
     pub variables_file: String,
@@ -262,6 +266,7 @@ impl Project {
 
         let mut project = Project::parse(file, &all.output, &uninterpolated.output)?;
         project.unset = all.unset;
+        project.private_override = override_of(file).filter(|path| private::is_private(path));
         if project.services.values().any(|service| !service.profiles.is_empty()) {
             // Compose refuses this if an active service depends on an inactive one. No profile counts as active then.
             let active = run_compose(find_compose()?, file, &["config", "--services"])
@@ -326,11 +331,15 @@ struct ComposeOutput {
     unset: Vec<String>,
 }
 
-/// Runs Compose on a file and its override file.
+/// The override file that Compose would merge with a file.
+fn override_of(file: &Path) -> Option<PathBuf> {
+    [file.with_extension("override.yaml"), file.with_extension("override.yml")].into_iter().find(|path| path.exists())
+}
+
+/// Runs Compose on a file and its override file. A private one is left out, since it may spell out passwords.
 fn run_compose(mut compose: Command, file: &Path, args: &[&str]) -> Result<ComposeOutput> {
     compose.arg("--file").arg(file);
-    let overrides = [file.with_extension("override.yaml"), file.with_extension("override.yml")];
-    if let Some(path) = overrides.iter().find(|path| path.exists()) {
+    if let Some(path) = override_of(file).filter(|path| !private::is_private(path)) {
         compose.arg("--file").arg(path);
     }
     let output = compose.args(args).output()?;
