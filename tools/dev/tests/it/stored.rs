@@ -96,7 +96,7 @@ fn a_record_for_the_trends_opens_but_shards_belong_to_their_build() {
     let project = specimens(1);
     project.shell("mkdir shards; mv results/sweeps shards");
     project.dst("merge results --trends trends.html").expect(Exit::Passed).mentions(&["12 runs", "linearizable"]);
-    project.dst("merge shards").expect(Exit::BadInput).says("format 12");
+    project.dst("merge shards/sweeps/cf2e1106-58d67b72cefa").expect(Exit::BadInput).says("format 12");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn assert_refused(project: &Project, line: &str) {
     let checksums = || project.shell("find . -type f -exec cksum {} + | sort").out;
     let before = checksums();
     let ended = project.dst(line).expect(Exit::BadInput);
-    assert_eq!(ended.times_said("format 99"), 1, "{ended}");
+    assert_eq!(ended.text().matches("format 99").count(), 1, "{ended}");
     assert_eq!(checksums(), before, "{ended}");
 }
 
