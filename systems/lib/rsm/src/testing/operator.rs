@@ -61,7 +61,7 @@ pub struct ReplaceArgs {
 /// How long an operator pursues a replacement.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Declares the action `SYSTEM.replace`, which performs a [replacement](crate::replacement) by a spare.
+/// Declares the action `SYSTEM.replace`, which performs a [replacement] by a spare.
 pub fn declare_replacement<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'static str]) {
     let name = format!("{system}.replace");
     m.group_action(&name, roles, move |_: Client<S::Params>, args| replace(args, roles))

@@ -239,17 +239,21 @@ fn each_bug_of_the_shop_is_found_alone() {
     let copy = tempfile::tempdir().unwrap();
     let mut shell = shop_in(copy.path());
     shell.check("./build-images && echo IMAGES=./target/images >.env", "");
+    let import_with = |shell: &mut Shell, bug: &str| {
+        shell.check(&format!("dst new scenario compose.yaml {bug}"), "...\n");
+        shell.check(&format!("sed -i s/:-all/:-{bug}/ scenarios/programs/{bug}.toml"), "");
+    };
     let others = [
         ("stale-price", "wrong-result:POST /set-price"),
         ("lost-job", "wrong-effect:POST /checkout:shipments"),
         ("old-address", "no-recovery:api"),
     ];
     for (bug, signature) in others {
-        shell.check(&format!("PLANTED={bug} dst new scenario compose.yaml {bug}"), "...\n");
+        import_with(&mut shell, bug);
         let expected = format!("...\n  program:{signature}  programs, …\n...\nFAIL, …\n");
         shell.check(&format!("dst sweep scenarios/programs/{bug}.toml --seeds 160 --fail-fast"), &expected);
     }
-    shell.check("PLANTED=none dst new scenario compose.yaml none", "...\n");
+    import_with(&mut shell, "none");
     shell.check("dst sweep scenarios/programs/none.toml --seeds 256", "...\nPASS: 256 runs, … 0 failed, 0 unknown…\n");
 }
 

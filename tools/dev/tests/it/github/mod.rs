@@ -130,19 +130,20 @@ fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
 fn a_sweep_without_all_shards_is_red_until_a_rerun_has_finished_them() {
     let mut github = new_crate_from_git();
     // A shard must still have work left when its signal arrives.
-    github.edit(NIGHTLY, "--seeds 20", "--seeds 2000");
+    github.edit(NIGHTLY, "--seeds 10 ", "--seeds 150 ");
     github.run(NIGHTLY, &[("shard 1", Fault::Lost), ("shard 2", Fault::Lost)], &["merge", "shard 1", "shard 2"]);
     assert_has(&github.summary, &["found none"]);
 
     github.attempt(&[("shard 1", Fault::Lost), ("shard 2", Fault::TimedOut("json"))], &["merge", "shard 1", "shard 2"]);
-    assert_has(&github.summary, &["shard 1 of 2 is missing", "shard 2 of 2 was interrupted after"]);
-    assert!(github.storage.artifacts["sweep-report-2"].contains_key(Path::new("report.html")));
+    assert_has(&github.summary, &["shard 1 of 2 is missing", "shard 2 of 2 is still running, or was interrupted"]);
 
     github.attempt(&[("shard 1", Fault::Lost)], &["merge", "shard 1"]);
-    assert_has(&github.summary, &["shard 1 of 2 is missing", "1,000 runs"]);
+    assert_has(&github.summary, &["shard 1 of 2 is missing", "150 runs"]);
+    assert_has(&github.log, &["resuming after"]);
+    assert!(github.storage.artifacts["sweep-report-3"].contains_key(Path::new("report.html")));
 
     github.attempt(&[], &[]);
-    assert_has(&github.summary, &["# Passed", "2,000 runs"]);
+    assert_has(&github.summary, &["# Passed", "300 runs"]);
     assert_eq!(github.remembered(), 1);
 }
 

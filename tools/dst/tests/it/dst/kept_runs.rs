@@ -55,7 +55,9 @@ fn a_sweep_makes_only_the_kept_run() {
     let run = format!("tests/scenarios/calm.toml {}", u64::MAX);
     let kept = Kept::new(&run, Exit::Passed);
     let digest = dst(&format!("replay {run} --json")).last()["digest"].take();
-    assert!(kept.text().ends_with(&format!("[replay]\nseed = {}\ndigest = {digest}\n", u64::MAX)), "{}", kept.text());
+    let version = env!("CARGO_PKG_VERSION");
+    let table = format!("[replay]\nformat = 2\nseed = {}\ndigest = {digest}\nversion = \"{version}\"\n", u64::MAX);
+    assert!(kept.text().ends_with(&table), "{}", kept.text());
     assert_eq!(kept.0.dst("replay @/run.toml --json").expect(Exit::Passed).last()["digest"], digest);
     for flags in ["", "--seeds 5", "--strict"] {
         assert_eq!(kept.0.dst(&format!("sweep @ --json {flags}")).expect(Exit::Passed).last()["runs"], 1);

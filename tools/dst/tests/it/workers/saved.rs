@@ -317,7 +317,8 @@ fn only_a_fix_counts_as_fixed() {
 fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
     let ci = Checkout::new();
 
-    // The copy of a private file must be private too.
+    // A bundle has a closed file only if Git tracks it, and the copy must be closed too.
+    ci.shell("git init --quiet . && git add serve");
     fs::set_permissions(ci.path("serve"), fs::Permissions::from_mode(0o600)).unwrap();
     let summary = ci.dst(&format!("{SWEEP} --json --bundles bugs --no-shrink")).expect(Exit::BugFound).summary();
     let bundle = ci.path(summary["failures"][0]["bundle"].as_str().unwrap());

@@ -215,7 +215,7 @@ fn each_way_to_fail_is_a_failure() {
     let printed = module.dst("test ./bad ./shared -count 2 -timeout 5m --timeout 5s").expect(Exit::BugFound).text();
     assert_has(&printed, &["panic: on purpose", "os.Exit(0)", "test timed out after 5m0s", "want:\n    goodbye"]);
     assert_has(&printed, &["FAIL\texample.com/suite/bad\t", "\t5 failed", "ok  \texample.com/suite/shared"]);
-    assert_eq!(printed.matches("the simulator may be the cause").count(), 1, "{printed}");
+    assert_has(&printed, &["go test ./bad -count=1 '-run=^TestNeedsTheHost$'"]);
 
     let printed = module.dst("test ./bad ./shared -count 1 -failfast").expect(Exit::BugFound).text();
     assert!(printed.contains("\t1 failed") && !printed.contains("suite/shared"), "{printed}");

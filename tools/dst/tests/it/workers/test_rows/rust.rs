@@ -74,7 +74,7 @@ const DEFECTS: &[Defect] = &[
     ("deadlocks_at_times_after_a_declined_call", Fails("is deadlocked"),
         "io_setup(); let lock = Mutex::new(()); let held = lock.lock(); if sometimes() { lock.lock(); }"),
     ("fails_everywhere_after_a_declined_call", Unknown("io_setup"), "io_setup(); panic!();"),
-    ("fails_only_here", Fails("cargo test --tests -- --exact --include-ignored fails_only_here"),
+    ("fails_only_here", Fails("cargo test --lib -- --exact --include-ignored fails_only_here"),
         "assert!(!is_simulated());"),
     ("fails_only_here_after_a_phrase", Fails("set `date`"), r#"assert!(!is_simulated(), "not yet valid");"#),
     ("fails_only_here_with_the_words_of_dns", Fails("can be resolved"),
