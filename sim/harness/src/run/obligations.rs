@@ -18,8 +18,10 @@ use serde::{Deserialize, Serialize};
 use super::ended::Ended;
 pub(crate) use super::injector::DRAWN;
 use super::judge::Judged;
+use crate::scenario::action::What;
 use crate::scenario::counters::STATES_OPENED;
-use crate::scenario::plan::{FaultRule, Panics, What, WorkloadTable};
+use crate::scenario::fault_rule::FaultRule;
+use crate::scenario::plan::{Panics, WorkloadTable};
 use crate::system::obligations::{Attempts, Ledger, take_ledger};
 use crate::system::{Excuse, Excuses, ObligationKind, of_role};
 

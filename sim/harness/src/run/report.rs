@@ -22,7 +22,7 @@ use super::prepare::{Prepared, Run};
 use super::{Executed, Execution, failpoints};
 use crate::metric::{Metrics, WindowFigures};
 use crate::scenario::freeze::FrozenFault;
-use crate::scenario::plan::Replay;
+use crate::scenario::replay::Replay;
 use crate::scenario::{self, Bounds, KnownBug};
 use crate::system::{Evidence, Excuse, Excuses, Release, releases};
 

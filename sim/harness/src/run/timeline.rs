@@ -15,8 +15,8 @@ use super::injector::Rule;
 use super::options::{Capture, Variant, Worker};
 use super::prepare::Run;
 use super::{Execution, RunError, Scope};
+use crate::scenario::action::{Action, What};
 use crate::scenario::after::After;
-use crate::scenario::plan::{Action, What};
 use crate::scenario::{Plan, Scenario, Targets};
 use crate::system::DynSystem;
 

@@ -11,8 +11,36 @@ use serde::de::{DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, Var
 use serde::{Deserialize, de};
 
 use super::error::{Diagnostic, suggest};
-use super::plan::{Action, Weighted, What};
 use super::target::Targets;
+
+/// The effect of a rule.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// The rule injects the same fault each time.
+    Always(What),
+    /// The rule draws one of several weighted alternatives each time.
+    OneOf(Vec<Weighted>),
+    /// The rule injects no fault. Other rules can follow it, and refer to its match.
+    Nothing,
+}
+
+/// One fault, or a nemesis that injects several faults.
+#[derive(Clone, Debug, PartialEq)]
+pub enum What {
+    /// A single fault.
+    Fault(Fault<Targets>),
+    /// A nemesis, which injects a pattern of faults.
+    Nemesis(Nemesis<Targets>),
+}
+
+/// One alternative of a weighted choice among faults.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Weighted {
+    /// The probability relative to the other alternatives. The default is 1.
+    pub weight: u64,
+    /// The fault or nemesis.
+    pub what: What,
+}
 
 impl Action {
     /// How a scenario writes [`Action::Nothing`].

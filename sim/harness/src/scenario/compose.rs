@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 
 use super::error::{Diagnostic, suggest};
-use super::plan::Replay;
+use super::replay::Replay;
 use super::source::{self, Source, SpanOrigin};
 use super::{known, merge, paths, translate};
 use crate::document::{self, Table, Value};

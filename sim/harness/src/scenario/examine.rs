@@ -8,12 +8,13 @@ use std::ops::Range;
 
 use seedbed_core::fault::Fault;
 
+use super::action::What;
 use super::check::{unknown_names, unmet_preconditions};
 use super::draw::Choices;
 use super::error::{Diagnostic, Level, ScenarioError};
 use super::locate::{Places, alternative};
 use super::parse::{DistinctProblems, Draft, MAX_PASSES, Sample, Scenario, args_span};
-use super::plan::{Plan, What};
+use super::plan::Plan;
 use super::recovery::Suppressed;
 use super::warnings::Warnings;
 use crate::document::{ErrorKind, ReadError, Step, Table};

@@ -10,9 +10,11 @@ use seedbed_core::fault::Fault;
 use serde::Serialize;
 use toml::{Table, Value};
 
+use super::fault_rule::Every;
 use super::file::{FaultEntry, ScenarioFile, WorkloadEntry};
 use super::parse::Scenario;
-use super::plan::{Every, Expect, Plan, Replay, RunTable, WorkloadTable};
+use super::plan::{Expect, Plan, RunTable, WorkloadTable};
+use super::replay::Replay;
 use crate::document::from_toml;
 
 /// An injected fault, with the nodes that it hit and a unique name.

@@ -3,7 +3,7 @@
 //! A file is parsed once with [`Scenario::parse`]. For each seed, [`Scenario::plan`] then makes all draws and returns a
 //! typed [`Plan`]. Errors report the file, line and column. For the format, see "Scenario files" in the Seedbed book.
 
-mod action;
+pub(crate) mod action;
 pub(crate) mod after;
 mod bounds;
 mod budget;
@@ -15,6 +15,7 @@ mod draw;
 mod entries;
 mod error;
 mod examine;
+pub(crate) mod fault_rule;
 mod file;
 mod fractions;
 pub(crate) mod freeze;
@@ -30,6 +31,7 @@ pub(crate) mod plan;
 pub(crate) mod point;
 mod read;
 mod recovery;
+pub(crate) mod replay;
 pub(crate) mod roster;
 mod rules;
 mod schema;
@@ -41,6 +43,8 @@ mod warnings;
 pub(crate) mod when;
 pub(crate) mod window;
 
+#[doc(hidden)]
+pub use action::{Action, Weighted, What};
 #[doc(hidden)]
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions, unknown_function};
@@ -55,6 +59,8 @@ pub use error::{Place, ScenarioError, suggest, suggest_closest};
 #[doc(hidden)]
 pub use examine::{Examined, examine};
 #[doc(hidden)]
+pub use fault_rule::{Every, FOREVER_NS, FaultRule};
+#[doc(hidden)]
 pub use file::{FaultEntry, Part, ScenarioFile, WorkloadEntry};
 pub(crate) use freeze::freeze;
 #[doc(hidden)]
@@ -65,11 +71,10 @@ pub use max_down::MaxDown;
 pub use parse::Draft;
 pub(crate) use parse::Scenario;
 #[doc(hidden)]
-pub use plan::{
-    Action, CrashStatesTable, DECLARED, Every, Expect, FOREVER_NS, FaultRule, KNOWN, Panics, Plan, PointName, Replay,
-    RunTable, Sighting, Weighted, What, WorkloadTable,
-};
+pub use plan::{CrashStatesTable, DECLARED, Expect, KNOWN, Panics, Plan, RunTable, WorkloadTable};
 pub use read::read;
+#[doc(hidden)]
+pub use replay::{PointName, Replay, Sighting};
 pub use schema::schema;
 #[doc(hidden)]
 pub use seedbed_core::base::glob_matches;

@@ -4,33 +4,28 @@
 //! index of keys in the book.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::ops::Range;
 
 use schemars::JsonSchema;
 use seedbed_core::api::fs::DiskConfig;
 use seedbed_core::api::net::LinkConfig;
 use seedbed_core::base::collections::Set;
 use seedbed_core::base::{Date, Phase, Time, glob_matches};
-use seedbed_core::fault::{Fault, Nemesis};
 use seedbed_core::kernel::{ListedPreemption, Policy};
 use serde::de::value::{Error as ValueError, StrDeserializer};
-use serde::de::{Error, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-use super::after::After;
 use super::bounds::Bounds;
 use super::counters::Availability;
+use super::fault_rule::FaultRule;
 use super::known::{AvoidKnown, Known};
 use super::max_down::MaxDown;
 use super::point::PointTable;
+use super::replay::Replay;
 use super::schema;
-use super::target::{Target, Targets};
-use super::when::{Edge, Trigger, Until, When};
+use super::target::Targets;
 use super::window::{WindowTable, is_occurrence_of};
 use crate::document::overlay;
-use crate::system::Witness;
 use crate::system::{Description, Instance, NodeSpec, Swarm};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
@@ -410,319 +405,6 @@ impl WorkloadTable {
     /// Whether the workload runs on this client.
     pub(crate) fn runs_on(&self, client: &NodeSpec) -> bool {
         self.on.as_ref().is_none_or(|on| on.get_ref().names(client))
-    }
-}
-
-/// `[[fault]]`: a fault and its trigger.
-#[derive(Clone, Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct FaultRule {
-    /// The name of the rule, which other rules and reports use, and from which its random draws are derived. The
-    /// default is its position in the file, such as `fault-1`. Disabled rules are counted too.
-    #[serde(default)]
-    #[schemars(with = "Option<String>")]
-    pub name: Option<Spanned<String>>,
-    /// Fires this long after the start of the main phase: once, or with `every` for the first time.
-    #[serde(default)]
-    #[schemars(with = "Option<Time>")]
-    pub at: Option<Spanned<Time>>,
-    /// Fires periodically, at a fixed or drawn interval, until the end of the main phase.
-    #[serde(default)]
-    #[schemars(with = "Option<Every>")]
-    pub every: Option<Spanned<Every>>,
-    /// Fires at an event, an operation, a message, a system call or a function. Together with `at`, `every` or `after`,
-    /// it fires at the first match after the time that these give.
-    #[serde(default)]
-    #[schemars(with = "Option<When>")]
-    pub when: Option<Spanned<When>>,
-    /// Fires when the named fault is undone or, if that fault has neither `for` nor `until`, as soon as it has fired.
-    /// With `{ start_of = NAME }`, it fires when that fault starts.
-    #[serde(default)]
-    #[schemars(with = "Option<After>")]
-    pub after: Option<Spanned<After>>,
-    /// Restricts the rule to the times when the named fault is active.
-    #[serde(default, rename = "while")]
-    #[schemars(with = "Option<String>")]
-    pub during: Option<Spanned<String>>,
-    /// The delay between the trigger and the fault.
-    #[serde(default)]
-    pub delay: Time,
-    /// The duration of the fault. By default, it lasts until the end of the main phase. With `"forever"` it outlasts
-    /// the heal, and the other nodes must make progress without those that it affects.
-    #[serde(default, rename = "for")]
-    pub lasts: Option<Every>,
-    /// Ends the fault at the next match of a trigger, or at the end of the named fault. `for` is then its longest
-    /// duration.
-    #[serde(default)]
-    #[schemars(with = "Option<Until>")]
-    pub until: Option<Spanned<Until>>,
-    /// The maximum number of times that the rule fires. The default is 1, or unlimited with `every`.
-    #[serde(default)]
-    pub times: Option<u64>,
-    /// The fault or nemesis to inject. With `one_of`, an alternative is drawn each time the rule fires. With
-    /// `"nothing"`, the rule only marks a moment for other rules.
-    #[serde(rename = "do")]
-    #[schemars(with = "Action")]
-    pub what: Spanned<Action>,
-    /// Whether a sweep may pass although the fault has never taken effect.
-    #[serde(default)]
-    pub optional: bool,
-}
-
-impl FaultRule {
-    /// Returns the trigger in `when` or in `until`, if the rule has one there.
-    pub(crate) fn trigger(&self, edge: Edge) -> Option<Trigger<'_>> {
-        match edge {
-            Edge::When => {
-                let when = self.when.as_ref()?;
-                Some(Trigger { edge, when: when.get_ref(), span: when.span() })
-            }
-            Edge::Until => {
-                let until = self.until.as_ref()?;
-                let Until::Match(when) = until.get_ref() else { return None };
-                Some(Trigger { edge, when, span: until.span() })
-            }
-        }
-    }
-
-    /// Returns all triggers. `until` comes first, so that the match which starts a fault does not also end it.
-    pub(crate) fn triggers(&self) -> impl Iterator<Item = Trigger<'_>> {
-        [Edge::Until, Edge::When].into_iter().filter_map(|edge| self.trigger(edge))
-    }
-
-    /// Returns the targets of the rule's faults and triggers, each with the span of the key that has it.
-    pub(crate) fn targets(&self) -> Vec<(&Targets, Range<usize>)> {
-        let of_faults = self.what.get_ref().all().into_iter().flat_map(What::targets);
-        let mut all = Vec::from_iter(of_faults.map(|targets| (targets, self.what.span())));
-        for Trigger { when, span, .. } in self.triggers() {
-            all.extend(when.targets().map(|targets| (targets, span.clone())));
-        }
-        all
-    }
-
-    /// Whether a condition or a target of the rule needs a field of an event or a message.
-    pub(crate) fn reads_fields(&self) -> bool {
-        let has_conditions = |when: &When| when.has_fields() && !when.fields.is_empty();
-        self.triggers().any(|trigger| has_conditions(trigger.when))
-            || self.targets().iter().any(|(targets, _)| targets.fields().next().is_some())
-    }
-
-    /// Whether those fields may belong to a message, as opposed to an event.
-    pub(crate) fn reads_fields_of_messages(&self) -> bool {
-        let has_message = self.triggers().any(|trigger| trigger.when.message().is_some());
-        let is_referring = || {
-            self.triggers().any(|trigger| trigger.when.references().next().is_some())
-                || self.targets().iter().any(|(targets, _)| targets.fields().any(|field| field.rule.is_some()))
-        };
-        self.reads_fields() && (has_message || is_referring())
-    }
-
-    /// The names of the other rules that must have fired before this one can.
-    pub(crate) fn prerequisites(&self) -> Vec<&str> {
-        let mut names = Vec::from_iter(self.after.as_ref().map(|after| after.get_ref().rule()));
-        names.extend(self.during.as_ref().map(|during| during.get_ref().as_str()));
-        let when = self.when.as_ref().map(Spanned::get_ref);
-        names.extend(when.into_iter().flat_map(When::references).map(|(_, rule)| rule));
-        let of_faults = self.what.get_ref().all().into_iter().flat_map(What::targets);
-        let targets = of_faults.chain(when.into_iter().flat_map(When::targets));
-        names.extend(targets.flat_map(|targets| &targets.0).flat_map(Target::rules));
-        names
-    }
-}
-
-/// A duration that is either fixed (`"2s"`) or drawn at each use (`{ draw = ["1s", "4s"] }`).
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Every {
-    /// A fixed duration.
-    Fixed(Time),
-    /// A duration that is drawn uniformly from a range.
-    Drawn {
-        /// The bounds of the range, both inclusive.
-        draw: (Time, Time),
-    },
-    /// `"forever"`, which only `for` can be.
-    Forever,
-}
-
-/// [`Every::Forever`] as a number of nanoseconds.
-pub const FOREVER_NS: u64 = u64::MAX;
-
-impl fmt::Display for Every {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Every::Fixed(time) => fmt::Display::fmt(time, f),
-            Every::Drawn { draw: (low, high) } => write!(f, "{low} to {high}"),
-            Every::Forever => f.write_str(FOREVER),
-        }
-    }
-}
-
-const FOREVER: &str = "forever";
-
-impl Every {
-    /// Returns the duration of a fault that lasts this many nanoseconds, or [`FOREVER_NS`].
-    pub fn from_nanos(ns: u64) -> Every {
-        if ns == FOREVER_NS { Every::Forever } else { Every::Fixed(Time::from_nanos(ns)) }
-    }
-
-    /// The minimum and the maximum.
-    pub(super) fn ends(&self) -> (Time, Time) {
-        match *self {
-            Every::Fixed(time) => (time, time),
-            Every::Drawn { draw } => draw,
-            Every::Forever => (Time::from_nanos(FOREVER_NS), Time::from_nanos(FOREVER_NS)),
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for Every {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        /// The table of a drawn time, with serde's own errors for keys and types.
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Drawn {
-            draw: (Time, Time),
-        }
-
-        struct EveryVisitor;
-        impl<'de> Visitor<'de> for EveryVisitor {
-            type Value = Every;
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a duration such as \"2s\" or { draw = [\"1s\", \"4s\"] }")
-            }
-            fn visit_str<E: Error>(self, text: &str) -> Result<Every, E> {
-                if text == FOREVER {
-                    return Ok(Every::Forever);
-                }
-                Time::deserialize(serde::de::value::StrDeserializer::new(text)).map(Every::Fixed)
-            }
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Every, A::Error> {
-                let Drawn { draw } = Drawn::deserialize(serde::de::value::MapAccessDeserializer::new(map))?;
-                Ok(Every::Drawn { draw })
-            }
-        }
-
-        deserializer.deserialize_any(EveryVisitor)
-    }
-}
-
-/// The effect of a rule.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Action {
-    /// The rule injects the same fault each time.
-    Always(What),
-    /// The rule draws one of several weighted alternatives each time.
-    OneOf(Vec<Weighted>),
-    /// The rule injects no fault. Other rules can follow it, and refer to its match.
-    Nothing,
-}
-
-/// One fault, or a nemesis that injects several faults.
-#[derive(Clone, Debug, PartialEq)]
-pub enum What {
-    /// A single fault.
-    Fault(Fault<Targets>),
-    /// A nemesis, which injects a pattern of faults.
-    Nemesis(Nemesis<Targets>),
-}
-
-/// One alternative of a weighted choice among faults.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Weighted {
-    /// The probability relative to the other alternatives. The default is 1.
-    pub weight: u64,
-    /// The fault or nemesis.
-    pub what: What,
-}
-
-/// `[replay]`: one run of the scenario. With `digest` or `frozen`, the file is a saved run.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Replay {
-    /// The format of the saved run. Without this key it is 1.
-    pub format: Option<u32>,
-    /// The seed of the run.
-    pub seed: u64,
-    /// The planted bugs to enable.
-    #[serde(default)]
-    pub planted: Vec<String>,
-    /// (Unstable) The world digest of a frozen run. If it is set, the file describes only this run, whatever the seed.
-    pub frozen: Option<String>,
-    /// The digest of the run. If it is set, a sweep executes this run, and further seeds only if it has changed.
-    pub digest: Option<String>,
-    /// The version of Seedbed for which the digest holds.
-    pub version: Option<String>,
-    /// The scenario from which the run was frozen, shrunk or bundled, relative to the project. A search for its bug
-    /// uses that scenario, if it exists.
-    pub from: Option<String>,
-    /// The names of the faults that took effect. A search in which one of them never does is inconclusive.
-    #[serde(default)]
-    pub faults: Vec<String>,
-    /// The signature of the failure that the run had when it was saved.
-    pub failure: Option<String>,
-    /// The checks, tests, tables and operations by which that failure showed. A search counts only the runs in which
-    /// each of them had something to examine.
-    #[serde(default)]
-    pub witnesses: Vec<Witness>,
-    /// How often a sweep had that failure: the number of failing runs, and the number of all runs.
-    pub rate: Option<[u64; 2]>,
-    /// The signatures of the other failures of that sweep, which a fix of this one need not remove.
-    #[serde(default)]
-    pub other_failures: Vec<String>,
-    /// The request of a test suite at one of whose points the run has failed. A search tries all points of that
-    /// request.
-    pub request: Option<String>,
-    /// For a shrunk run, how often this file had that failure with other seeds, in the form of `rate`.
-    pub shrunk_rate: Option<[u64; 2]>,
-    /// The fault point of a cluster test at which the run has failed. A search tries it first.
-    pub point: Option<PointName>,
-    /// The kinds of site at which that test had fault points, such as `message` or `rename`. A search names those that
-    /// are gone.
-    #[serde(default)]
-    pub sites: Vec<String>,
-    /// (Unstable) The spin loops of the run. A replay would otherwise take `--timeout` to find each of them again.
-    #[serde(default)]
-    pub spin_loops: Vec<String>,
-    /// The other scenarios in which that sweep had the same bug. A search tries a sample of each.
-    #[serde(default)]
-    pub also_in: Vec<Sighting>,
-}
-
-/// What a sweep has seen of a bug in one scenario. The keys mean the same as in `[replay]`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Sighting {
-    /// The file, relative to the project.
-    pub scenario: String,
-    /// The number of its runs that had the bug, and the number of all its runs.
-    pub rate: Option<[u64; 2]>,
-    /// The faults that took effect in all runs with the bug.
-    #[serde(default)]
-    pub faults: Vec<String>,
-    /// The request of a test suite at one of whose points the bug has occurred.
-    pub request: Option<String>,
-    /// The signatures of its other failures.
-    #[serde(default)]
-    pub other_failures: Vec<String>,
-}
-
-/// Identifies a fault point of a cluster test. Unlike the number of the point, it survives most edits of the code.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct PointName {
-    /// The fault and its site, in words.
-    pub what: String,
-    /// Its position among the points with the same words, in the order of the run, from 1.
-    pub nth: u64,
-}
-
-impl Replay {
-    /// The format in which runs are saved. Format 2 has added `version`, and format 3 `also_in`.
-    pub const FORMAT: u32 = 3;
-
-    /// Whether the table records what its run did, so that a replay can be compared with it.
-    pub fn is_saved_run(&self) -> bool {
-        self.frozen.is_some() || self.digest.is_some()
     }
 }
 

@@ -18,7 +18,7 @@ use seedbed_core::world;
 use super::ending::Ending;
 use super::rule::{Alternative, Origin, Rule};
 use super::targets::FiringMatch;
-use crate::scenario::plan::FOREVER_NS;
+use crate::scenario::fault_rule::FOREVER_NS;
 
 /// An entry of the agenda. Entries with the same time are performed in the order of the variants and their fields: for
 /// example, faults are undone before new ones are applied, and rules fire in the order of the file.

@@ -18,8 +18,9 @@ use super::ending::Endable;
 use super::rule::{Alternative, Origin};
 use super::targets::{FiringMatch, Involved};
 use super::{Injector, budget};
+use crate::scenario::action::What;
+use crate::scenario::fault_rule::FOREVER_NS;
 use crate::scenario::permanent;
-use crate::scenario::plan::{FOREVER_NS, What};
 use crate::system::{OPERATOR, RoleMain, faults, of_role};
 
 /// Where in a run a fault fires.

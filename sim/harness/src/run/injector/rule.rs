@@ -19,7 +19,8 @@ use twox_hash::XxHash3_64;
 use super::miss::{Condition, Miss};
 use super::occurrences::Matcher;
 use super::targets::Involved;
-use crate::scenario::plan::{Action, Every, FOREVER_NS, FaultRule, What};
+use crate::scenario::action::{Action, What};
+use crate::scenario::fault_rule::{Every, FOREVER_NS, FaultRule};
 use crate::scenario::when::{Edge, When};
 use crate::system::obligations::Attempts;
 

@@ -11,9 +11,9 @@ use seedbed_core::fault::Fault;
 use toml::{Table, Value};
 
 use super::NameChecker;
+use crate::scenario::action::What;
 use crate::scenario::error::{Diagnostic, suggest_closest};
 use crate::scenario::locate::Item;
-use crate::scenario::plan::What;
 use crate::scenario::target::Target;
 use crate::system::{NodeSpec, OPERATOR};
 

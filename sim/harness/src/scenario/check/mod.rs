@@ -20,11 +20,12 @@ use seedbed_core::fault::Fault;
 use toml::Table;
 
 use self::targets::Resolution;
+use super::action::What;
 use super::error::{Diagnostic, ScenarioError, nearest, suggest, suggest_closest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
-use super::plan::{CrashStatesTable, Panics, Plan, What, WorkloadTable};
+use super::plan::{CrashStatesTable, Panics, Plan, WorkloadTable};
 use super::translate::diagnostic;
 use super::when::Trigger;
 use crate::system::{Description, Instance, NodeSpec, OPERATOR};

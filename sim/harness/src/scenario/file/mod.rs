@@ -13,8 +13,10 @@ use serde::Deserialize;
 use toml::{Table, Value};
 
 use super::error::{Diagnostic, ScenarioError};
+use super::fault_rule::Every;
 use super::parse::Scenario;
-use super::plan::{Every, Expect, Replay};
+use super::plan::Expect;
+use super::replay::Replay;
 use super::source::Source;
 use super::target::Targets;
 use super::when::When;

@@ -13,7 +13,9 @@ use toml::{Table, Value};
 
 use super::{FaultEntry, Part, ScenarioFile, WorkloadEntry};
 use crate::document::quoted_key;
-use crate::scenario::plan::{Every, Expect, Replay};
+use crate::scenario::fault_rule::Every;
+use crate::scenario::plan::Expect;
+use crate::scenario::replay::Replay;
 
 /// The longest value that shares one line with its key. With the key, such a line stays within 120 columns.
 const MAX_INLINE: usize = 80;

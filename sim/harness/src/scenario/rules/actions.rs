@@ -10,8 +10,9 @@ use seedbed_core::fault::{Fault, MAX_DRIFT_PPM, MIN_DRIFT_PPM, Nemesis};
 use seedbed_core::observation::errnos::errnos_of;
 
 use super::Validator;
+use crate::scenario::action::{Action, Weighted, What};
+use crate::scenario::fault_rule::{Every, FaultRule};
 use crate::scenario::locate::Item;
-use crate::scenario::plan::{Action, Every, FaultRule, Weighted, What};
 use crate::scenario::target::{Target, Targets};
 
 impl Validator<'_> {

@@ -12,8 +12,8 @@ use toml::Spanned;
 use super::Validator;
 use crate::scenario::after::After;
 use crate::scenario::error::suggest;
+use crate::scenario::fault_rule::FaultRule;
 use crate::scenario::locate::Item;
-use crate::scenario::plan::FaultRule;
 use crate::scenario::target::{Party, Targets};
 use crate::scenario::when::{Edge, Trigger, Until, When};
 

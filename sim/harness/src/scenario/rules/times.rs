@@ -6,8 +6,9 @@ use seedbed_core::base::Time;
 use toml::Spanned;
 
 use super::{MainLength, Validator};
+use crate::scenario::action::Action;
+use crate::scenario::fault_rule::{Every, FaultRule};
 use crate::scenario::locate::key_at;
-use crate::scenario::plan::{Action, Every, FaultRule};
 use crate::scenario::swarm;
 
 /// A fault that happens more often than this in a run leaves no time for anything else.

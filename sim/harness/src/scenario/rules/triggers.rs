@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use super::Validator;
+use crate::scenario::fault_rule::FaultRule;
 use crate::scenario::locate::{Item, key_at};
-use crate::scenario::plan::FaultRule;
 use crate::scenario::target::Target;
 use crate::scenario::when::{Awaited, Edge, PATH, Trigger, When};
 

@@ -17,10 +17,12 @@ use seedbed_core::base::Time;
 use seedbed_core::fault::{Fault, Nemesis};
 use serde_json::{Value, json};
 
+use super::action::Action;
 use super::bounds::Bounds;
 use super::conditions::{Conditions, FIELD, OPERATORS, SAME_AS};
+use super::fault_rule::Every;
 use super::max_down::MaxDown;
-use super::plan::{Action, Every, Plan};
+use super::plan::Plan;
 use super::target::Targets;
 use super::window::Threshold;
 use crate::system::{Description, DynSystem, Schemas};

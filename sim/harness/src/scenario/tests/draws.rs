@@ -1,7 +1,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{FULL, HEADER, scenario};
-use crate::scenario::plan::{Action, Every};
+use crate::scenario::action::Action;
+use crate::scenario::fault_rule::Every;
 use crate::scenario::{Plan, Scenario};
 
 fn draws(source: &str, seed: u64) -> BTreeMap<String, String> {

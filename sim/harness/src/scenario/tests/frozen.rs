@@ -4,8 +4,9 @@ use seedbed_core::base::{Capacity, Iops, Latency, Offset, Size, Time};
 use seedbed_core::fault::{DirectoryWipe, Fault, InFlight, Leftover};
 
 use super::{FULL, HEADER, description, nodes, scenario};
+use crate::scenario::action::{Action, What};
 use crate::scenario::freeze::FrozenFault;
-use crate::scenario::plan::{Action, Replay, What};
+use crate::scenario::replay::Replay;
 use crate::scenario::{check, freeze};
 
 fn frozen() -> Replay {

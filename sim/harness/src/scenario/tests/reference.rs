@@ -8,7 +8,8 @@ use seedbed_core::api::fs::DiskConfig;
 use seedbed_core::api::net::LinkConfig;
 
 use super::{HEADER, scenario};
-use crate::scenario::plan::{RunTable, What};
+use crate::scenario::action::What;
+use crate::scenario::plan::RunTable;
 use crate::system::Swarm;
 
 /// The pages that describe the keys common to all systems. The unit tests of this crate are compiled as a part of

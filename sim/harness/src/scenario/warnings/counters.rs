@@ -7,11 +7,12 @@ use seedbed_core::api::probe::{PROBES, ProbeKind};
 use seedbed_core::base::glob_matches;
 
 use super::Linter;
+use crate::scenario::action::Action;
 use crate::scenario::bounds::Bounds;
 use crate::scenario::counters::{Availability, counted, counted_as, help_for_metric, wrong_unit};
 use crate::scenario::error::{Diagnostic, nearest, suggest, suggest_closest};
 use crate::scenario::locate::{Item, key_at, value_at};
-use crate::scenario::plan::{Action, DECLARED, KNOWN};
+use crate::scenario::plan::{DECLARED, KNOWN};
 use crate::scenario::{is_occurrence_of, swarm};
 
 /// The tables that bound counters.

@@ -16,10 +16,11 @@ use seedbed_core::fault::{DirectoryWipe, Fault, Nemesis};
 use toml::Spanned;
 
 use super::Linter;
+use crate::scenario::action::{Action, What};
 use crate::scenario::conditions::values::unwrapped;
 use crate::scenario::error::{Diagnostic, suggest_closest};
+use crate::scenario::fault_rule::{Every, FaultRule};
 use crate::scenario::locate::{Item, table_at, value_at};
-use crate::scenario::plan::{Action, Every, FaultRule, What};
 use crate::scenario::target::{Count, Target, Targets};
 use crate::scenario::when::{Trigger, When};
 

@@ -17,13 +17,14 @@ use seedbed_core::base::collections::{Map, Set};
 use seedbed_core::fault::Fault;
 use toml::Spanned;
 
+use super::action::What;
 use super::bounds::Bounds;
 use super::budget::Nodes;
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
 use super::known::setting;
 use super::locate::{Item, Places, key_at, value_at};
-use super::plan::{Plan, What};
+use super::plan::Plan;
 use super::target::Targets;
 use crate::document::{Table, Value};
 use crate::system::{Description, Instance};

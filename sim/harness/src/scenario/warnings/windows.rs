@@ -3,9 +3,10 @@
 use seedbed_core::fault::Fault;
 
 use super::Linter;
+use crate::scenario::action::{Action, What};
 use crate::scenario::error::{Diagnostic, suggest};
+use crate::scenario::fault_rule::{Every, FaultRule};
 use crate::scenario::locate::{key_at, value_at};
-use crate::scenario::plan::{Action, Every, FaultRule, What};
 use crate::scenario::window::{Relation, WindowTable};
 
 impl Linter<'_, '_> {
