@@ -8,6 +8,8 @@ pub use crate::run::forks::branch::{Branch, BreakAt, Unreached};
 pub use crate::run::forks::reseed::{Reseed, Stream};
 #[doc(hidden)]
 pub use crate::run::forks::snapshots::{Snapshots, Usage};
+#[doc(hidden)]
+pub use crate::run::injector::strikes::{Strike, Strikes};
 pub use crate::run::obligations::{Obligation, Stop};
 pub use crate::run::options::RunOptions;
 #[doc(hidden)]

@@ -18,6 +18,8 @@ use crate::options::Options;
 const ADDED: &str = "added_since_the_build";
 /// The name of the test that searches for the planted bugs. Only the systems know them, so they share one test.
 const PLANTED: &str = "planted_bugs";
+/// The name of the test that runs the regression scenarios. A project may get its first one without a rebuild.
+const KEPT: &str = "regression_scenarios";
 
 /// Generates the module of tests. `source` is the file that calls the macro, and `package` is the directory of its
 /// `Cargo.toml`.
@@ -42,6 +44,7 @@ pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Resul
     });
     let added = Ident::new(ADDED, Span::call_site());
     let planted = Ident::new(PLANTED, Span::call_site());
+    let kept = Ident::new(KEPT, Span::call_site());
     Ok(quote! {
         mod scenario {
             #(#tests)*
@@ -57,6 +60,11 @@ pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Resul
             #[::core::prelude::v1::test]
             fn #planted() {
                 super::__scenario_test(#PLANTED, |test, systems, home| test.planted_bugs(systems, home, #directory));
+            }
+
+            #[::core::prelude::v1::test]
+            fn #kept() {
+                super::__scenario_test(#KEPT, |test, systems, home| test.kept_scenarios(systems, home, #directory));
             }
         }
 
@@ -136,7 +144,7 @@ fn relative(to: &Path, from: &Path) -> io::Result<PathBuf> {
 
 /// Returns a distinct function name for each file.
 fn names(files: &[String]) -> Vec<Ident> {
-    let mut taken = BTreeSet::from([ADDED.to_owned(), PLANTED.to_owned(), "gen".to_owned()]);
+    let mut taken = BTreeSet::from([ADDED.to_owned(), PLANTED.to_owned(), KEPT.to_owned(), "gen".to_owned()]);
     let name = |file: &String| {
         let stem = file.strip_suffix(".toml").unwrap_or(file);
         let words = stem.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());

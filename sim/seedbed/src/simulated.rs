@@ -14,7 +14,8 @@
 /// and explain the run. See [`testing`] for the environment variables that select the seeds.
 ///
 /// The test `scenario::planted_bugs` checks each [`found_by`](system::Planted::found_by) of the systems whose scenario,
-/// `scenarios/SYSTEM/NAME.toml`, belongs in the directory.
+/// `scenarios/SYSTEM/NAME.toml`, belongs in the directory. The test `scenario::regression_scenarios` runs those that
+/// `dst replay --keep` has written for the systems to the directory `seeds`, beside the one of the scenarios.
 ///
 /// Cargo does not rebuild when a file is added to the directory. Until the next build, the test
 /// `scenario::added_since_the_build` runs any new files. To test several directories, call the macro in a separate
@@ -76,8 +77,8 @@ pub use seedbed_core::world::Mutation;
 pub use seedbed_core::{boundary, check, fault, trace};
 #[doc(hidden)]
 pub use seedbed_harness::{
-    Branch, BreakAt, Measured, Planned, ProgramsPlugin, Reseed, Snapshots, Stream, Unreached, Usage, attempt, control,
-    failpoints, fault_points, is_mostly_vacuous, main_begins, tally, timeline,
+    Branch, BreakAt, Measured, Planned, ProgramsPlugin, Reseed, Snapshots, Stream, Strike, Strikes, Unreached, Usage,
+    attempt, control, failpoints, fault_points, is_mostly_vacuous, main_begins, tally, timeline,
 };
 pub use seedbed_harness::{
     Client, DynSystem, Manifest, Obligation, Outcome, ProgramsReport, Report, RunError, RunOptions, Scenario, Stop,

@@ -229,16 +229,51 @@ fn the_faults_of_a_swarm_are_frozen_shrunk_and_explained() {
     let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/loses_a_write.toml");
     let whole = dst(&format!("replay {run} --keep {file} --freeze --force"), BUG_FOUND);
     assert!(!dst(&format!("replay {file}"), BUG_FOUND).contains("NOT THE SAME RUN"));
+    let listed_faults = || std::fs::read_to_string(file).unwrap().matches("\ncall = 1\n").count();
+    let frozen = listed_faults();
+    assert!(frozen > 0, "{whole}");
 
     // Shrinking keeps at least one fault of the swarm.
     dst(&format!("shrink {run} --max-runs 60 --force -o {file}"), SUCCESS);
     assert_contains(&std::fs::read_to_string(file).unwrap(), &["quiet = ", r#"faults = ["swarm"]"#]);
-    // A replay prints each fault with its time and its name, as in `1.5s swarm-..`.
-    let count_faults = |replay: &str| replay.matches("s swarm-").count();
-    let left = count_faults(&dst(&format!("replay {file}"), BUG_FOUND));
     // The first run that fails may already have no fault to spare.
-    assert!(0 < left && left <= count_faults(&whole), "{left}\n{whole}");
+    assert!((1..=frozen).contains(&listed_faults()), "{whole}");
     assert_contains(&dst(&format!("explain {file} --text"), SUCCESS), &["fault: "]);
+}
+
+#[test]
+fn a_kept_failure_fails_with_other_seeds() {
+    let report = failure_of("loses_a_write", &[("DST_SEEDS", "40")]);
+    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/loses_a_write-kept.toml");
+    let line = format!("replay {} --keep {file} --max-runs 150 --force --json", replay_arguments(&report));
+    assert_contains(&dst(&line, BUG_FOUND), &[r#""kind":"regression""#]);
+
+    let kept = std::fs::read_to_string(file).unwrap();
+    let (scenario, _) = kept.split_once("[replay]").unwrap();
+    std::fs::write(file, scenario).unwrap();
+    dst(&format!("sweep {file} --seeds 5000..5020 --fail-fast"), BUG_FOUND);
+}
+
+#[test]
+fn a_run_in_format_3_has_only_the_firings_that_it_names() {
+    let report = failure_of("loses_a_write", &[("DST_SEEDS", "40")]);
+    let (scenario, run) = replay_arguments(&report).split_once(' ').unwrap();
+    let (seed, _) = run.split_once('@').unwrap();
+    let text = std::fs::read_to_string(std::path::Path::new("../..").join(scenario)).unwrap();
+    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/loses_a_write-named.toml");
+    let replay = |firings: &[String], code| {
+        let run = format!("[run]\nfirings = {firings:?}\n");
+        std::fs::write(file, format!("{}\n[replay]\nformat = 3\nseed = {seed}\n", text.replace("[run]\n", &run)))
+            .unwrap();
+        dst(&format!("replay {file}"), code)
+    };
+
+    // The report prints each fault with its time and its rule, as in `1.5s swarm-crash: ..`.
+    let words = report.split(|c: char| c.is_whitespace() || c == ':' || c == '.');
+    let rules = words.filter(|word| word.starts_with("swarm-"));
+    let all = Vec::from_iter(rules.flat_map(|rule| (0..50).map(move |round| format!("1/{rule}/{round}"))));
+    replay(&all, BUG_FOUND);
+    assert!(!replay(&["1/swarm-none/0".to_owned()], SUCCESS).contains("s swarm-"));
 }
 
 #[test]

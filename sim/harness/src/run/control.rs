@@ -41,7 +41,8 @@ pub struct Rules(pub(super) Range<usize>);
 pub enum Choice {
     /// The workload has asked for exactly these faults. The budget does not apply, and shrinking keeps them.
     Workload,
-    /// The faults are drawn from the seed. The number counts such requests within the run.
+    /// The faults are drawn from the seed, unless the scenario of the run lists others in their place. The number
+    /// counts such requests within the run.
     Seed(u64),
 }
 
@@ -177,7 +178,14 @@ impl Control<'_> {
 
         // Planning normally precedes the run, and must not see or disturb the simulated C library.
         let passthrough = Passthrough::begin();
-        let scenario = Scenario::parse_open_ended("request", text)?;
+        let (listed, origin) = match choice {
+            Choice::Workload => (None, Origin::Call),
+            Choice::Seed(call) => match self.prepared.run.plan.faults_of_call(call) {
+                Some(listed) => (Some(listed), Origin::Listed(call)),
+                None => (None, Origin::Draws(call)),
+            },
+        };
+        let scenario = Scenario::parse_open_ended("request", listed.as_deref().unwrap_or(text))?;
         let description = system.description();
         let mut plan = scenario.plan_for(system, &description, seed)?;
         scenario::check(&scenario, &plan, &description, &injector.nodes())?;
@@ -199,10 +207,6 @@ impl Control<'_> {
         }
         drop(passthrough);
 
-        let origin = match choice {
-            Choice::Workload => Origin::Call,
-            Choice::Seed(number) => Origin::Draws(number),
-        };
         Ok(Rules(injector.add_rules(&plan, Seed(seed), origin)))
     }
 

@@ -101,6 +101,7 @@ impl Run<'_> {
         boundary::enter(self.world(capture.recorder.take()), || {
             let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
             let prepared = self.prepare(&execution)?;
+            prepared.injector.notes_selectors.set(capture.freeze);
             if let Some(request) = capture.branch.take() {
                 prepared.branch(request)?;
                 // A branch has left its scenario, so there is nothing to report.

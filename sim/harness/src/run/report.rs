@@ -15,6 +15,7 @@ use twox_hash::XxHash3_128;
 
 use super::ended::Ended;
 use super::forks::crash_states::restart::Noted;
+use super::injector::strikes::Strikes;
 use super::judge::Judged;
 use super::obligations::{Obligation, failed_actions};
 use super::options::Capture;
@@ -133,6 +134,9 @@ pub struct Report {
     pub measured: Measured,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
+    /// What the faults of that file have hit.
+    #[doc(hidden)]
+    pub strikes: Option<Strikes>,
     /// The client operations, if they were requested. Only a self-describing format such as JSON can read them back.
     pub history: Option<Vec<history::Line>>,
 }
@@ -183,6 +187,10 @@ pub struct ProgramsReport {
     /// Whether the swarm of a cluster test has disturbed it, if it has one.
     #[doc(hidden)]
     pub is_disturbed: Option<bool>,
+    /// The number of nodes that a cluster test has added.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub added_nodes: u64,
 }
 
 /// What was measured during a run, and may differ when it is repeated.
@@ -271,11 +279,12 @@ impl Judged<'_> {
     pub(super) fn conclude(self, execution: &Execution<'_>, capture: &Capture, noted: Noted) -> Executed {
         let faults_of_first_execution = execution.restart.as_ref().map(|restart| restart.faults);
         let frozen = capture.freeze.then(|| self.freeze(faults_of_first_execution));
+        let strikes = capture.freeze.then(|| self.ended.prepared.injector.strikes());
         let history = capture.history.then(|| self.ended.history());
         let start_error = self.start_error();
         let loss = self.ended.prepared.loss().cloned();
 
-        let mut report = Report { frozen, history, ..self.report() };
+        let mut report = Report { frozen, strikes, history, ..self.report() };
         if let Some(loss) = loss {
             loss.mention_in(&mut report);
         }
@@ -330,6 +339,7 @@ impl Judged<'_> {
             programs,
             measured: Measured { setup_cpu, ..Measured::default() },
             frozen: None,
+            strikes: None,
             history: None,
         }
     }
@@ -351,6 +361,7 @@ impl Judged<'_> {
         let mut programs = std::mem::take(&mut self.ended.programs);
         programs.releases = releases();
         programs.is_disturbed = self.ended.prepared.injector.is_disturbed_by_draws();
+        programs.added_nodes = (self.ended.prepared.injector.node_count() - self.ended.prepared.nodes.len()) as u64;
         failpoints::mention_in(&mut programs);
         programs.unmatched_replies = self.ended.finished.history.unmatched_replies();
         if let Some(notes) = &mut self.ended.prepared.attempt {
@@ -377,8 +388,12 @@ impl Judged<'_> {
         let frozen = Some(format!("{world:032x}"));
         let replay = Replay { seed: run.seed, planted: run.variant.planted.clone(), frozen, ..Replay::default() };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
-        let drawn = [failpoints::drawn_firings(), injector.drawn_firings()];
-        plan.run.firings = drawn.into_iter().flatten().reduce(|some, others| [some, others].concat());
+        plan.run.firings = failpoints::drawn_firings();
+        if let Some(max_down) = injector.max_down_of_calls() {
+            // Even an empty list keeps the swarms of the test from adding faults to the listed ones.
+            plan.run.firings.get_or_insert_default();
+            plan.run.max_down = max_down;
+        }
 
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.

@@ -5,10 +5,10 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// The moment of another fault that a rule follows.
-#[derive(Clone, Debug, PartialEq, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum After {
     /// The end of the fault with this name.
@@ -22,7 +22,7 @@ pub enum After {
 
 impl After {
     /// The name of the other fault.
-    pub(crate) fn rule(&self) -> &str {
+    pub fn rule(&self) -> &str {
         let (After::End(name) | After::Start { start_of: name }) = self;
         name
     }

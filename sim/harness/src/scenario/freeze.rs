@@ -24,7 +24,9 @@ pub(crate) struct FrozenFault {
     pub name: String,
     /// The fault, with its resolved targets.
     pub fault: Fault<Vec<String>>,
-    /// The time at which the fault fired, from the beginning of the main phase.
+    /// The call of a cluster test that has started its rule.
+    pub call: Option<u64>,
+    /// The time at which the fault fired, from that call or else from the beginning of the main phase.
     pub at: Time,
     /// The trigger that finds its moment within that nanosecond, if it fired inside a poll or a delivery.
     pub when: Option<Table>,
@@ -73,6 +75,7 @@ fn fault_entry(fault: &FrozenFault) -> FaultEntry {
     let when = fault.when.clone().map(|when| from_toml(when).expect("the injector has written a valid trigger"));
     FaultEntry {
         name: Some(fault.name.clone()),
+        call: fault.call,
         at: Some(fault.at),
         when,
         lasts: fault.lasts,

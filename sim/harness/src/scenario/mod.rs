@@ -20,6 +20,7 @@ mod file;
 mod fractions;
 pub(crate) mod freeze;
 mod known;
+pub(crate) mod listed;
 mod locate;
 pub(crate) mod max_down;
 mod merge;
@@ -45,6 +46,8 @@ pub(crate) mod window;
 
 #[doc(hidden)]
 pub use action::{Action, Weighted, What};
+#[doc(hidden)]
+pub use after::After;
 #[doc(hidden)]
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions, unknown_function};

@@ -23,7 +23,7 @@ use super::recovery::{Recovery, Suppressed};
 use super::rules::MainLength;
 use super::source::Source;
 use super::swarm::Generator;
-use super::{entries, locate, paths, rules, translate};
+use super::{entries, listed, locate, paths, rules, translate};
 use crate::document::{self, ErrorKind, ReadError, Table};
 use crate::system::{Description, DynSystem};
 
@@ -155,6 +155,7 @@ impl Draft {
         // A disabled workload still keeps the system from suggesting one for its phase, so the phases are noted first.
         let mut phases = entries::phases(&tree);
         recovery.problems.extend(entries::remove_disabled(&mut tree));
+        let listed = listed::take(&mut tree, &mut recovery.problems);
 
         // The swarm adds what the file leaves open.
         let mut faults_off = Vec::new();
@@ -169,7 +170,7 @@ impl Draft {
         }
 
         // The finished tree is deserialized and validated. Errors that only follow from a removed part are suppressed.
-        let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, faults_off, phases, ..plan });
+        let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, listed, faults_off, phases, ..plan });
         let Recovery { mut problems, suppressed, .. } = recovery;
         if let Some(plan) = &plan {
             let found = rules::problems(plan, &tree, &suppressed, self.length);

@@ -19,6 +19,7 @@ use super::bounds::Bounds;
 use super::counters::Availability;
 use super::fault_rule::FaultRule;
 use super::known::{AvoidKnown, Known};
+use super::listed::ListedFault;
 use super::max_down::MaxDown;
 use super::point::PointTable;
 use super::replay::Replay;
@@ -65,7 +66,7 @@ pub struct Plan {
     #[serde(default)]
     pub expect: Expect,
     /// The run that a command uses if it is given this file without a seed. A sweep ignores the table unless it has
-    /// `frozen` or `digest`.
+    /// `digest`, `frozen` or `seeds`.
     #[serde(default)]
     pub replay: Option<Replay>,
     /// (Unstable) The hash of each input of a recorded run. A replay that diverges names the first that differs.
@@ -74,6 +75,9 @@ pub struct Plan {
     /// Every draw that was made: its key path, such as `system.servers` or `fault[cut].at`, and its value as TOML.
     #[serde(skip)]
     pub draws: Vec<(String, String)>,
+    /// The faults that a cluster test gets in place of those that it starts.
+    #[serde(skip)]
+    pub(crate) listed: Vec<ListedFault>,
     /// The keys of `[swarm]` whose kinds of fault are off, and the rules that it leaves out.
     #[serde(skip)]
     pub(crate) faults_off: Vec<String>,
@@ -95,6 +99,31 @@ impl Plan {
     /// Returns the table `[replay]` if the file is a frozen run.
     pub fn frozen(&self) -> Option<&Replay> {
         self.replay.as_ref().filter(|replay| replay.frozen.is_some())
+    }
+
+    /// Returns the text of a scenario with the faults that replace those of a call, or `None` if the seed draws them.
+    pub(crate) fn faults_of_call(&self, call: u64) -> Option<String> {
+        // A run in format 1 to 3 has no entries, but the names of the drawn firings that it keeps.
+        let prefix = format!("{call}/");
+        let has_no_firing = self.run.firings.as_ref().is_some_and(|all| !all.iter().any(|it| it.starts_with(&prefix)));
+        if self.listed.is_empty() && !has_no_firing {
+            return None;
+        }
+
+        let entries = self.listed.iter().filter(|listed| *listed.call.get_ref() == call);
+        let entries = Vec::from_iter(entries.map(|listed| listed.entry.clone()));
+        let name = self.system_name();
+        let max_down = toml::Value::try_from(&self.run.max_down).expect("it was read from TOML");
+        let mut scenario = toml::toml! {
+            system.name = name
+            run = { main = "24h", max_down = max_down }
+            fault = entries
+        };
+        // A frozen run may have empty lists of nodes.
+        if self.frozen().is_some() {
+            scenario.extend(toml::toml! { replay = { seed = 0, frozen = "" } });
+        }
+        Some(scenario.to_string())
     }
 
     /// The name of the system under test.
@@ -258,8 +287,8 @@ pub struct RunTable {
     /// another thread. A loop that is listed here may spin for ever, and `dst` need not find it first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spin_loops: Vec<String>,
-    /// (Unstable) The knobs and failpoints of a cluster test that are on, and the firings of the rules in its swarms
-    /// and files, as `dst shrink` writes them. If it is set, no others occur.
+    /// (Unstable) The knobs and failpoints of a cluster test that are on, as `dst shrink` writes them. If it is set, no
+    /// others are, and the swarms and files of the test inject only the `[[fault]]` entries with `call`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub firings: Option<Vec<String>>,
     /// (Unstable) Injects one fault at one point of a test suite, in place of the run's faults and workloads. A swarm

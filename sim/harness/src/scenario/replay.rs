@@ -1,12 +1,15 @@
 //! The table `[replay]`, which makes a scenario a saved run. The comments of its fields become the JSON schema, and the
 //! index of keys in the book.
 
+use std::num::NonZeroU64;
+use std::ops::RangeInclusive;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::system::Witness;
 
-/// `[replay]`: one run of the scenario. With `digest` or `frozen`, the file is a saved run.
+/// `[replay]`: one run of the scenario. With `digest`, `frozen` or `seeds`, the file is a saved run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Replay {
@@ -14,6 +17,9 @@ pub struct Replay {
     pub format: Option<u32>,
     /// The seed of the run.
     pub seed: u64,
+    /// The number of seeds that a sweep runs, from `seed` on. With this key, the file is a regression scenario, whose
+    /// digest a sweep ignores.
+    pub seeds: Option<NonZeroU64>,
     /// The planted bugs to enable.
     #[serde(default)]
     pub planted: Vec<String>,
@@ -88,11 +94,26 @@ pub struct PointName {
 }
 
 impl Replay {
-    /// The format in which runs are saved. Format 2 has added `version`, and format 3 `also_in`.
-    pub const FORMAT: u32 = 3;
+    /// The format in which runs are saved. Format 2 has added `version`, format 3 `also_in`, and format 4 `seeds` and
+    /// the faults of cluster tests.
+    pub const FORMAT: u32 = 4;
+
+    /// The directory in which a project keeps its saved runs, and in which tests look for regression scenarios.
+    pub const CORPUS: &str = "seeds";
+
+    /// The seeds that a sweep runs if this is a saved run.
+    pub fn own_seeds(&self) -> RangeInclusive<u64> {
+        let further = self.seeds.filter(|_| self.is_regression()).map_or(0, |seeds| seeds.get() - 1);
+        self.seed..=self.seed.saturating_add(further)
+    }
 
     /// Whether the table records what its run did, so that a replay can be compared with it.
     pub fn is_saved_run(&self) -> bool {
-        self.frozen.is_some() || self.digest.is_some()
+        self.frozen.is_some() || self.digest.is_some() || self.seeds.is_some()
+    }
+
+    /// Whether the file is a regression scenario, which guards against its bug with several seeds.
+    pub fn is_regression(&self) -> bool {
+        self.seeds.is_some() && self.frozen.is_none()
     }
 }

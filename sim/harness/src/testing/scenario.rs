@@ -12,7 +12,7 @@ use super::template::{Subject, serve_if_template};
 use super::{RunResult, Test, describe, quoted};
 use crate::run::options::RunOptions;
 use crate::run::{run, validate};
-use crate::scenario::{Draft, Plan, Presets, Scenario, Source};
+use crate::scenario::{Draft, Plan, Presets, Replay, Scenario, Source};
 use crate::system::{DynSystem, Witness};
 use crate::tally::{Consequence, Expectations, Extent, Obligations, Shortfall, Tally, rated_failures};
 
@@ -44,15 +44,32 @@ impl Test {
         }
     }
 
+    /// Runs the regression scenarios that the project keeps for these systems, unless they are within `directory`.
+    #[doc(hidden)]
+    #[track_caller]
+    pub fn kept_scenarios(&self, systems: &[&dyn DynSystem], home: &Path, directory: &str) {
+        let corpus = Path::new(Replay::CORPUS);
+        if !home.join(corpus).is_dir() {
+            return;
+        }
+        let files = files(&home.join(corpus)).unwrap_or_else(|error| panic!("cannot read {corpus:?}: {error}"));
+        for file in files.iter().map(|file| corpus.join(file)).filter(|file| !file.starts_with(directory)) {
+            if is_regression_of(systems, &home.join(&file)) {
+                self.scenario(systems, home, &file.display().to_string());
+            }
+        }
+    }
+
     fn try_scenario(&self, systems: &[&dyn DynSystem], home: &Path, file: &str) -> Result<(), String> {
         let scenario = load(home, file)?;
         let system = find_system(systems, scenario.system(), file)?;
         validate(system, &scenario).map_err(|error| error.to_string())?;
 
-        // A saved run is a file that records one run. It brings its own seed and planted bugs.
+        // A saved run is a file that records one run. It brings its own seeds and planted bugs.
         let plan = scenario.plan(0).map_err(|error| error.to_string())?;
         let saved_run = plan.replay.as_ref().filter(|replay| replay.is_saved_run());
-        let seeds = saved_run.map_or_else(|| self.seeds(), |replay| replay.seed..=replay.seed);
+        let seeds = saved_run.map_or_else(|| self.seeds(), Replay::own_seeds);
+        let single_run = saved_run.filter(|replay| !replay.is_regression());
         let planted = saved_run.map_or(&[][..], |replay| &replay.planted);
 
         let run_seed = |seed| match run(system, &scenario, seed, RunOptions::default().planted(planted)) {
@@ -71,11 +88,11 @@ impl Test {
 
         let add = |sums: &mut Sums, result: &RunResult| sums.add(&plan, result);
         let silent_witnesses = saved_run.map(|replay| replay.witnesses.clone()).unwrap_or_default();
-        let recorded = saved_run.and_then(|replay| replay.digest.as_deref());
+        let recorded = single_run.and_then(|replay| replay.digest.as_deref());
         let mut search = Search::new(self, &subject, &run_seed);
         search.expect_digest(recorded);
         let mut searched = search.first_failure(seeds, Sums { silent_witnesses, ..Sums::default() }, &add);
-        let mut extent = if saved_run.is_some() { Extent::OneRun } else { Extent::Seeds };
+        let mut extent = if single_run.is_some() { Extent::OneRun } else { Extent::Seeds };
 
         // If the digest is not the recorded one, the code has changed the run, which may now pass by luck. Further
         // seeds then search for its bug.
@@ -123,6 +140,14 @@ impl Test {
         }
         text
     }
+}
+
+/// Whether a file is a regression scenario of one of the systems. One without a readable system counts, so that its
+/// error is shown.
+fn is_regression_of(systems: &[&dyn DynSystem], file: &Path) -> bool {
+    let draft = Draft::load(file, &Presets::default());
+    let is_own = |(name, _): (String, _)| systems.iter().any(|system| system.description().name == name);
+    draft.span_of(&["replay", "seeds"]).is_some() && draft.system().is_none_or(is_own)
 }
 
 pub(super) fn load(home: &Path, file: &str) -> Result<Scenario, String> {

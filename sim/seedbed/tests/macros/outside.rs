@@ -187,6 +187,27 @@ fn a_saved_run_that_has_changed_gets_further_seeds() {
 }
 
 #[test]
+fn a_regression_scenario_in_the_corpus_runs_with_its_own_seeds() {
+    let package = tempfile::tempdir().unwrap();
+    fs::create_dir_all(package.path().join("tests/macros/scenarios")).unwrap();
+    fs::create_dir(package.path().join("seeds")).unwrap();
+    let test = format!("CARGO_MANIFEST_DIR='{}' cargo test subjects::scenario::regression", package.path().display());
+    let with = |text: &str, variables: &str, code| {
+        fs::write(package.path().join("seeds/kept.toml"), text).unwrap();
+        run(&format!("{variables} {test}"), code)
+    };
+
+    let kept = format!("{CALM}[replay]\nseed = 7\nseeds = 40\n");
+    with(&kept, "", 0);
+    assert_eq!(after("replay:", &with(&kept, "MISBEHAVE=fail", 101)), "cargo dst replay seeds/kept.toml 7");
+    // A quarter of the seeds fail here.
+    with(&kept, "DST_SEEDS=1 MISBEHAVE=counter", 101);
+    with(&format!("{kept}[[fault]]\nat = '1s'\nfor = '1s'\ndo.disk_stall = 'server'"), "", 101);
+    // Another package has the tests of that system.
+    with(&kept.replace("sleeper", "other"), "MISBEHAVE=fail", 0);
+}
+
+#[test]
 fn a_scenario_must_find_a_planted_bug_as_declared() {
     let test = "cargo test --exact planted::scenario::planted_bugs";
     // The variables for seeds do not shorten the search.

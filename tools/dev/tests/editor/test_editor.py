@@ -15,7 +15,8 @@ from language_server import LanguageServer
 ROOT = Path(__file__).resolve().parents[4]
 BUILT = Path(os.environ["BUILT"]).resolve()
 
-SERVERS = [["taplo", "lsp", "stdio"], ["tombi", "lsp", "--offline"]]
+TAPLO = ["taplo", "lsp", "stdio"]
+TOMBI = ["tombi", "lsp", "--offline"]
 
 # What follows the name of the system in a scenario of the new crate, with `|` as the cursor, and one of the offers.
 COMPLETIONS = [
@@ -39,8 +40,8 @@ class Project(unittest.TestCase):
         self.addCleanup(directory.cleanup)
         self.project = Path(directory.name).resolve()
 
-    def with_each_server(self, check):
-        for command in SERVERS:
+    def with_each_server(self, check, servers=(TAPLO, TOMBI)):
+        for command in servers:
             with self.subTest(server=command[0]):
                 server = LanguageServer(command, self.project)
                 try:
@@ -124,6 +125,13 @@ class Clone(Project):
             self.assertEqual({file: messages for file, messages in found.items() if messages}, {})
 
         self.with_each_server(check)
+
+    def test_tombi_completes_the_fields_of_an_event(self):
+        def check(server):
+            text = '[system]\nname = "kv"\n[[fault]]\nwhen = { event = "raft.compacted", where = { | } }\n'
+            self.assertIn("index", server.completions("scenarios/kv/new.toml", text))
+
+        self.with_each_server(check, [TOMBI])
 
     def test_the_parameters_of_a_system_are_completed(self):
         text = '[system]\nname = "kv"\n|\n'

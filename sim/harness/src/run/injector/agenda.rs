@@ -19,6 +19,7 @@ use super::ending::Ending;
 use super::rule::{Alternative, Origin, Rule};
 use super::targets::FiringMatch;
 use crate::scenario::fault_rule::FOREVER_NS;
+use crate::scenario::max_down::MaxDown;
 
 /// An entry of the agenda. Entries with the same time are performed in the order of the variants and their fields: for
 /// example, faults are undone before new ones are applied, and rules fire in the order of the file.
@@ -72,10 +73,16 @@ pub(super) struct InjectedFault {
     /// The description of the fault.
     pub text: String,
     pub at_ns: u64,
+    /// The virtual time from which the times of its rule count.
+    pub zero_ns: u64,
+    /// The nodes that each selector found just before, if the run is to be frozen.
+    pub selected: Vec<(String, Vec<NodeId>)>,
     /// If the fault fired at a match, a trigger that finds exactly that match again.
     pub when: Option<toml::Table>,
     /// The duration in nanoseconds, or `None` if the fault is momentary or lasts until the heal.
     pub lasts: Option<u64>,
+    /// The duration that it would have had if no cluster test had ended it. The test does so again in a frozen run.
+    pub planned: Option<u64>,
 }
 
 /// A firing whose trigger has matched in the current poll.
@@ -107,10 +114,10 @@ pub(super) struct State {
     /// All faults so far, in the order of injection.
     pub injected: Vec<InjectedFault>,
 
-    /// The key `firings` of `[run]`. If it is set, the drawn rules of a cluster test have only these firings.
+    /// The key `firings` of `[run]`. If it names firings of drawn rules, as in format 1 to 3, they have no others.
     pub listed_firings: Option<Vec<String>>,
-    /// The firings that the drawn rules of a cluster test have had so far.
-    pub drawn_firings: Vec<String>,
+    /// The fault budget of the swarms and files that a cluster test has started, if there are any.
+    pub max_down_of_calls: Option<MaxDown>,
 
     /// Whether a fault is being applied or undone. This can cause events, which may trigger other rules.
     pub is_applying: bool,
@@ -200,6 +207,13 @@ impl State {
         let injected = &mut self.injected[active.injected];
         assert!(at >= injected.at_ns, "fault {id} would end before it began");
         injected.lasts = Some(at - injected.at_ns);
+    }
+
+    /// As [`State::set_end`], for an end that a rule has decided.
+    pub(super) fn plan_end(&mut self, id: u32, at: u64) {
+        self.set_end(id, at);
+        let injected = &mut self.injected[self.active[&id].injected];
+        injected.planned = injected.lasts;
     }
 
     /// Returns the ids of the active faults that satisfy a condition, in the order of injection.

@@ -134,7 +134,7 @@ impl State {
     fn shorten(&mut self, id: u32, at: u64) {
         let active = self.active.get(&id).expect("its ending has not been pruned");
         if active.ends.is_none_or(|ends| at < ends) {
-            self.set_end(id, at);
+            self.plan_end(id, at);
             self.push(at, Due::Undo { id });
         }
     }

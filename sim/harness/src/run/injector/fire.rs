@@ -52,9 +52,9 @@ impl Injector {
             return;
         }
 
-        // The number of the round selects the draws. A shrunk cluster test admits only some of the rounds.
+        // The number of the round selects the draws. A saved cluster test may admit only some rounds.
         let round = state.rules[index].begin_round();
-        let is_admitted = state.admit_firing(index, round);
+        let is_admitted = state.admits_firing(index, round);
 
         let rule = &mut state.rules[index];
         let drawn = if is_admitted { rule.alternative(round) } else { None };
@@ -107,7 +107,7 @@ impl Injector {
     /// Whether the fault budget applies to a rule. It does not if the exact faults are prescribed.
     fn has_budget(&self, rule: usize) -> bool {
         match self.state.borrow().rules[rule].origin {
-            Origin::Scenario => !self.is_frozen.get(),
+            Origin::Scenario | Origin::Listed(_) => !self.is_frozen.get(),
             Origin::Call | Origin::Point => false,
             Origin::Draws(_) => true,
         }
@@ -182,6 +182,8 @@ impl Injector {
             FiringPoint::BetweenSteps => None,
         };
 
+        let selected = if self.notes_selectors.get() { self.selections() } else { Vec::new() };
+
         let mut state = self.state.borrow_mut();
         let rule = &state.rules[cause.alternative.rule];
         let record = InjectedFault {
@@ -191,8 +193,11 @@ impl Injector {
             fault: fault.clone(),
             text,
             at_ns: world::now(),
+            zero_ns: rule.began_ns,
+            selected,
             when,
             lasts,
+            planned: lasts,
         };
         state.injected.push(record);
     }

@@ -15,7 +15,7 @@ use seedbed_core::world;
 
 use super::agenda::InjectedFault;
 use super::occurrences::Matcher;
-use super::{Injector, Origin, Rule};
+use super::{Injector, Rule};
 use crate::metric::FaultSpan;
 use crate::run::obligations::Obligation;
 use crate::scenario::action::Action;
@@ -127,8 +127,7 @@ impl Injector {
     pub(crate) fn frozen_faults(&self) -> Vec<FrozenFault> {
         let state = self.state.borrow();
         let mut frozen = Vec::new();
-        // The faults of a cluster test are left out, because the test requests them again.
-        for injected in state.injected.iter().filter(|injected| injected.origin == Origin::Scenario) {
+        for injected in state.injected.iter().filter(|injected| injected.origin.is_frozen_by_fault()) {
             // In a run that is frozen already, the names are unique without a number.
             let mut name = injected.name.clone();
             if !self.is_frozen.get() {
@@ -137,9 +136,10 @@ impl Injector {
             frozen.push(FrozenFault {
                 name,
                 fault: self.freeze_fault(injected.fault.clone()),
-                at: Time::from_nanos(injected.at_ns - state.main_begins),
+                call: injected.origin.call(),
+                at: Time::from_nanos(injected.at_ns - injected.zero_ns),
                 when: injected.when.clone(),
-                lasts: injected.lasts.map(Every::from_nanos),
+                lasts: injected.planned.map(Every::from_nanos),
             });
         }
         frozen

@@ -21,7 +21,7 @@
 //! | `targets`, `feasibility`, `budget` | which nodes a fault hits, and whether it is skipped |
 //! | `fire`, `nemesis`, `parameters` | applying and undoing faults |
 //! | `requested` | rules that are added during the run |
-//! | `log`, `miss`, `situation` | what the report says about the rules |
+//! | `log`, `miss`, `situation`, `strikes` | what the report says about the rules |
 
 mod agenda;
 mod budget;
@@ -37,6 +37,7 @@ mod parameters;
 mod requested;
 mod rule;
 mod situation;
+pub(crate) mod strikes;
 mod targets;
 mod triggers;
 
@@ -80,6 +81,8 @@ pub(super) struct Injector {
     restart_budget: Cell<Option<u64>>,
     /// Whether the scenario is a frozen run, which lists its exact faults.
     is_frozen: Cell<bool>,
+    /// Whether each fault is recorded with the nodes that the selectors find at its time.
+    pub notes_selectors: Cell<bool>,
     seed: Cell<Seed>,
     /// The switch to another seed that the options ask for, until its time has come.
     pending_reseed: Cell<Option<Reseed>>,
@@ -110,6 +113,7 @@ impl Injector {
             max_down: RefCell::default(),
             restart_budget: Cell::new(None),
             is_frozen: Cell::new(false),
+            notes_selectors: Cell::new(false),
             seed: Cell::new(seed),
             pending_reseed: Cell::new(reseed),
             performed_reseed: Cell::new(None),
@@ -206,6 +210,7 @@ impl Injector {
         let mut state = self.state.borrow_mut();
         for index in first..state.rules.len() {
             let rule = &mut state.rules[index];
+            rule.began_ns = now;
             if rule.entry.when.is_some() {
                 rule.begin_waiting(now);
             } else if let Some(after) = rule.first_due() {

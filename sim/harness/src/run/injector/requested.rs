@@ -25,6 +25,7 @@ use crate::document::from_toml;
 use crate::run::obligations::Obligation;
 use crate::scenario::action::Action;
 use crate::scenario::fault_rule::FOREVER_NS;
+use crate::scenario::max_down::{Limit, MaxDown};
 use crate::scenario::roster::Roster;
 use crate::scenario::target::Targets;
 use crate::scenario::{FaultRule, Plan};
@@ -42,7 +43,7 @@ impl Rule {
         let name = match self.origin {
             Origin::Call | Origin::Point => kind,
             Origin::Draws(_) if self.entry.optional => DRAWN,
-            Origin::Scenario | Origin::Draws(_) => return,
+            Origin::Scenario | Origin::Draws(_) | Origin::Listed(_) => return,
         };
         note_attempts(ObligationKind::Fault, name, 1);
         note_effects(ObligationKind::Fault, name, 1);
@@ -53,6 +54,10 @@ impl Injector {
     /// All nodes so far.
     pub(crate) fn nodes(&self) -> Vec<NodeSpec> {
         self.roster.borrow().nodes.clone()
+    }
+
+    pub(crate) fn node_count(&self) -> usize {
+        self.roster.borrow().nodes.len()
     }
 
     /// The positions of the nodes that targets select by name, role, group or zone, whether they are up or not.
@@ -71,13 +76,17 @@ impl Injector {
             self.max_down.replace(plan.run.max_down.clone());
             self.set_nodes(self.nodes(), plan.run.zones);
         }
-        if origin != Origin::Call && plan.faults.iter().all(|rule| rule.optional) {
+        if matches!(origin, Origin::Draws(_)) && plan.faults.iter().all(|rule| rule.optional) {
             // The request itself is counted, so that a sweep notices if it never leads to a fault.
             note_required(ObligationKind::Fault, DRAWN);
             note_attempts(ObligationKind::Fault, DRAWN, 1);
         }
 
         let mut state = self.state.borrow_mut();
+        // A frozen run has one budget for all calls, which must allow what any of them has done.
+        if origin != Origin::Call && state.max_down_of_calls != Some(MaxDown::each(Limit::All)) {
+            state.max_down_of_calls = Some(plan.run.max_down.clone());
+        }
         state.reopen_main();
         let first = state.rules.len();
         for mut rule in Rule::from_entries(&plan.faults, seed) {
@@ -179,7 +188,7 @@ impl Injector {
     pub(crate) fn obligations_of_files(&self) -> Vec<Obligation> {
         let mut all = Vec::new();
         for rule in self.state.borrow().rules.iter().filter(|rule| !rule.entry.optional) {
-            let Origin::Draws(number) = rule.origin else { continue };
+            let Some(number) = rule.origin.call() else { continue };
             let mut obligations = obligations_of(rule);
             // The request counts as an attempt, since a test has too few seeds to enforce a trigger that never fires.
             if rule.attempts.is_empty() && matches!(rule.entry.what.get_ref(), Action::Always(_)) {
@@ -199,7 +208,7 @@ impl Injector {
     /// Describes the drawn rules whose faults were skipped, if there are any.
     pub(crate) fn skipped_draws(&self) -> Option<String> {
         let state = self.state.borrow();
-        let skipped = state.rules.iter().filter(|it| matches!(it.origin, Origin::Draws(_)) && !it.skipped.is_empty());
+        let skipped = state.rules.iter().filter(|it| it.origin.call().is_some() && !it.skipped.is_empty());
         skipped.map(summarize).reduce(|all, next| format!("{all}; {next}"))
     }
 
@@ -313,7 +322,7 @@ impl Injector {
     /// If a cluster test has drawn rules, returns whether any of their faults has disturbed it.
     pub(crate) fn is_disturbed_by_draws(&self) -> Option<bool> {
         let state = self.state.borrow();
-        let drawn = state.rules.iter().enumerate().filter(|(_, rule)| matches!(rule.origin, Origin::Draws(_)));
+        let drawn = state.rules.iter().enumerate().filter(|(_, rule)| rule.origin.call().is_some());
         let has_disturbed = |(index, rule): (usize, &Rule)| {
             let faults = state.injected.iter().filter(|it| it.rule == index && is_disturbing(&it.fault));
             faults.count() as u64 > rule.idle
@@ -321,11 +330,9 @@ impl Injector {
         drawn.map(has_disturbed).max()
     }
 
-    /// Returns the value of `firings` in `[run]` that repeats this run, if a cluster test has drawn rules.
-    pub(crate) fn drawn_firings(&self) -> Option<Vec<String>> {
-        let state = self.state.borrow();
-        let has_draws = state.rules.iter().any(|rule| matches!(rule.origin, Origin::Draws(_)));
-        has_draws.then(|| state.drawn_firings.clone())
+    /// The fault budget of the swarms and files that a cluster test has started, if there are any.
+    pub(crate) fn max_down_of_calls(&self) -> Option<MaxDown> {
+        self.state.borrow().max_down_of_calls.clone()
     }
 }
 
@@ -362,16 +369,11 @@ impl State {
         (is_restarting || !origins.is_empty()) && !origins.contains(&Origin::Call)
     }
 
-    /// Returns whether `firings` in `[run]` allows this round of a rule, and records the firing if so. The shrinker
-    /// removes drawn faults from a cluster test by removing their names, such as `0/swarm-crash/2`, from that list.
-    pub(super) fn admit_firing(&mut self, index: usize, round: u64) -> bool {
+    /// Whether `firings` in `[run]` allows this round of a rule. A saved run in format 1 to 3 names the firings that it
+    /// keeps, as in `1/swarm-crash/2`.
+    pub(super) fn admits_firing(&self, index: usize, round: u64) -> bool {
         let rule = &self.rules[index];
-        let Origin::Draws(number) = rule.origin else { return true };
-        let name = format!("{number}/{}/{round}", rule.name);
-        let is_admitted = self.listed_firings.as_ref().is_none_or(|listed| listed.contains(&name));
-        if is_admitted {
-            self.drawn_firings.push(name);
-        }
-        is_admitted
+        let (Origin::Draws(number), Some(listed)) = (rule.origin, &self.listed_firings) else { return true };
+        listed.contains(&format!("{number}/{}/{round}", rule.name))
     }
 }

@@ -60,8 +60,25 @@ pub(crate) enum Origin {
     Call,
     /// The rule has the one fault of a fault point. No budget applies to it either.
     Point,
-    /// A cluster test has drawn the rule from its n-th swarm or scenario file. `firings` in `[run]` applies to it.
+    /// A cluster test has drawn the rule from its n-th swarm or scenario file.
     Draws(u64),
+    /// The scenario [lists](crate::scenario::listed) the rule in place of that swarm or file.
+    Listed(u64),
+}
+
+impl Origin {
+    /// The number of the swarm or the file.
+    pub(super) fn call(self) -> Option<u64> {
+        match self {
+            Origin::Draws(call) | Origin::Listed(call) => Some(call),
+            Origin::Scenario | Origin::Call | Origin::Point => None,
+        }
+    }
+
+    /// Whether a frozen run lists the faults. A cluster test asks for the others again.
+    pub(super) fn is_frozen_by_fault(self) -> bool {
+        self == Origin::Scenario || self.call().is_some()
+    }
 }
 
 /// See [`Control::on_match`](crate::run::control::Control::on_match).
@@ -75,6 +92,8 @@ pub(crate) struct Rule {
     /// The key of the rule's random draws.
     pub key: Key,
 
+    /// The virtual time from which its times count.
+    pub began_ns: u64,
     /// How often the rule has come up on the agenda.
     pub times_due: u64,
     /// The number of firings on the agenda that a trigger or `after` has scheduled.
@@ -133,6 +152,7 @@ impl Rule {
             key: seed.key(Purpose::Nemesis, &name),
             name,
             entry: entry.clone(),
+            began_ns: 0,
             times_due: 0,
             scheduled: 0,
             tried: 0,

@@ -83,7 +83,14 @@ pub(super) fn unknown_names(
 
     names.check_crash_states(plan);
     names.check_panics(plan.run.panics);
-    names.check_max_down(&plan.run.max_down);
+    // The nodes of a cluster test are known only when it calls for faults, which are checked then.
+    if !description.marks_end_of_setup {
+        names.check_max_down(&plan.run.max_down);
+        for listed in &plan.listed {
+            let problem = Diagnostic::error("`call` applies only to a cluster test").at(listed.call.span());
+            names.report(problem.label(format!("`{}` is none", description.name)).help("remove this key"));
+        }
+    }
     for listed in plan.run.preemptions.iter().flatten() {
         names.check_preempted_node(&listed.on);
     }

@@ -12,6 +12,7 @@ use seedbed_core::kernel::ListedPreemption;
 use serde::Deserialize;
 use toml::{Table, Value};
 
+use super::after::After;
 use super::error::{Diagnostic, ScenarioError};
 use super::fault_rule::Every;
 use super::parse::Scenario;
@@ -168,10 +169,14 @@ pub struct FaultEntry {
     pub name: Option<String>,
     /// `enabled`: a boolean or a draw.
     pub enabled: Option<Value>,
+    /// `call`.
+    pub call: Option<u64>,
     /// `at`.
     pub at: Option<Time>,
     /// `every`.
     pub every: Option<Every>,
+    /// `after`.
+    pub after: Option<After>,
     /// `when`.
     pub when: Option<When>,
     /// `while`.
@@ -182,6 +187,8 @@ pub struct FaultEntry {
     /// `for`.
     #[serde(rename = "for")]
     pub lasts: Option<Every>,
+    /// `times`.
+    pub times: Option<u64>,
     /// `do`. It stays a TOML value, because the shrinker edits the targets and numbers of all kinds of fault alike.
     #[serde(rename = "do")]
     pub what: Value,
@@ -197,12 +204,15 @@ impl FaultEntry {
             comment: None,
             name: None,
             enabled: None,
+            call: None,
             at: None,
             every: None,
+            after: None,
             when: None,
             during: None,
             delay: None,
             lasts: None,
+            times: None,
             what: what.into(),
             optional: false,
         }

@@ -111,6 +111,7 @@ impl Display for Replay {
         writeln!(f, "[replay]")?;
         write_optional(f, "format", self.format.as_ref())?;
         writeln!(f, "seed = {}", self.seed)?;
+        write_optional(f, "seeds", self.seeds)?;
         write_list(f, "planted", &self.planted)?;
         write_optional(f, "frozen", self.frozen.as_ref())?;
         write_optional(f, "digest", self.digest.as_ref())?;
@@ -158,12 +159,15 @@ impl Display for FaultEntry {
         writeln!(f, "[[fault]]")?;
         write_optional(f, "name", self.name.as_ref())?;
         write_optional(f, "enabled", self.enabled.as_ref())?;
+        write_optional(f, "call", self.call)?;
         write_optional(f, "at", self.at.map(time))?;
         write_optional(f, "every", self.every.map(duration))?;
+        write_optional(f, "after", self.after.as_ref())?;
         write_optional(f, "when", self.when.as_ref())?;
         write_optional(f, "while", self.during.as_ref())?;
         write_optional(f, "delay", self.delay.map(time))?;
         write_optional(f, "for", self.lasts.map(duration))?;
+        write_optional(f, "times", self.times)?;
         write_optional(f, "optional", self.optional.then_some(true))?;
         match self.what.get("one_of").and_then(Value::as_array) {
             Some(alternatives) => {

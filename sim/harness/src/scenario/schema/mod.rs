@@ -21,6 +21,7 @@ use super::action::Action;
 use super::bounds::Bounds;
 use super::conditions::{Conditions, FIELD, OPERATORS, SAME_AS};
 use super::fault_rule::Every;
+use super::listed::CALL;
 use super::max_down::MaxDown;
 use super::plan::Plan;
 use super::target::Targets;
@@ -41,7 +42,7 @@ pub fn schema(systems: &[&dyn DynSystem]) -> Value {
     let mut root = generator.into_root_schema_for::<Plan>().to_value();
     root["title"] = json!("A Seedbed scenario");
 
-    // `extends`, `enabled` and draws are resolved before a `Plan` is read, so its types do not have them.
+    // `extends`, `enabled`, `call` and draws are resolved before a `Plan` is read, so its types do not have them.
     root["properties"]["extends"] = json!({
         "description": "The preset or the file on which the scenario builds. In a list, the keys to omit follow it, as in `[\"etcd\", \"-swarm\"]`",
         "anyOf": [{ "type": "string" }, { "type": "array", "items": { "type": "string" } }],
@@ -53,6 +54,10 @@ pub fn schema(systems: &[&dyn DynSystem]) -> Value {
             json!({ "description": "Whether the entry is part of the run", "type": "boolean", "default": true });
         root.pointer_mut(entries).expect("entries have keys")["enabled"] = enabled;
     }
+    root[TYPES]["FaultRule"]["properties"][CALL] = json!({
+        "description": "In a saved run of a cluster test, the call of `swarm` or `scenario` whose faults the entry replaces, counted from 1. Its times count from that call",
+        "type": "integer",
+    });
     for value in root[TYPES].as_object_mut().expect("types are definitions").values_mut() {
         if let Ok(schema) = <&mut Schema>::try_from(value) {
             Drawable.transform(schema);
@@ -224,7 +229,7 @@ schemas! {
         json_schema!({ "type": ["string", "array"], "items": { "type": "string" } })
     };
     Conditions, "Conditions", "A value or a condition for each of some fields", |_generator| {
-        json_schema!({ "type": "object", "additionalProperties": reference("Condition") })
+        json_schema!({ "type": "object" })
     };
     Bounds, "Bounds", "A minimum, or a table with `min`, `max` or both", |generator| {
         let bound = json!({ "anyOf": [{ "type": "integer", "minimum": 0 }, generator.subschema_for::<Time>()] });

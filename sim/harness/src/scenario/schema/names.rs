@@ -30,7 +30,7 @@ pub(super) fn offer(types: &mut Value, known: &[(Description, Schemas)]) {
         let about = format!("A field of {}", Vec::from_iter(owners).join(", "));
         (field, json!({ "description": about, "allOf": [reference("Condition")] }))
     });
-    types["Conditions"]["anyOf"] = json!([{ "properties": Value::Object(fields.collect()) }, {}]);
+    types["Conditions"]["properties"] = Value::Object(fields.collect());
 
     let keyed = systems().flat_map(|system| &system.keyed_selectors).map(|it| format!("{}(field(NAME))", it.name));
     let plain = systems().flat_map(|system| system.selectors.iter().chain(&system.roles)).cloned();

@@ -65,6 +65,7 @@ fn faults() -> Vec<FrozenFault> {
         }),
     ];
     let each = all.into_iter().enumerate().map(|(i, fault)| FrozenFault {
+        call: None,
         name: format!("{}-{}", fault.name(), i + 1),
         fault,
         at: Time::from_nanos(1_000 + i as u64),

@@ -131,6 +131,10 @@ fn rows(prefix: &str, schema: &Value) -> Vec<[String; 4]> {
         let path = format!("{prefix}{name}");
         let default = if key.is_required { "required".to_owned() } else { default(&key.schema["default"]) };
         all.push([format!("`{path}`"), type_name(key.schema), default, prose(key.description)]);
+        // For editors, this table has the fields of all systems.
+        if name == "where" {
+            continue;
+        }
         all.extend(rows(&format!("{path}."), key.schema));
         for form in forms(key.schema) {
             all.extend(rows(&format!("{path}[]."), &form["items"]));

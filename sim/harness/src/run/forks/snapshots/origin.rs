@@ -103,6 +103,7 @@ fn setup_of(plan: &Plan) -> String {
         workloads,
         expect,
         faults: _,
+        listed: _,
         crash_states: _,
         description: _,
         swarm: _,
