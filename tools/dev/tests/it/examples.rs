@@ -273,6 +273,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
         // `crate::new` checks all scenarios.
         ["check", flags @ ..] if flags.iter().all(|flag| flag.starts_with("--")) => &[SCENARIO],
         ["compare", ..] if !has("--seeds") => &["--seeds", "1"],
+        ["replay", ..] if has("--keep") && !has("--freeze") && !has("--max-runs") => &["--max-runs", "20"],
         ["shrink", ..] => &["--max-runs", "2"],
         ["explain", ..] if has("--likelihood") => &["--tries", "1"],
         _ => &[],

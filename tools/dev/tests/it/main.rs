@@ -15,6 +15,7 @@
 //! | [`programs`] | the example programs, the presets and the published failures, with what `.ci/run` installs |
 //! | [`reference`] | the pages of the book that are generated from the code |
 //! | [`real`] | the real back end, on this host and as a program |
+//! | [`regressions`] | the regression scenarios that `--keep` writes, and the commands that use them |
 //! | [`repository`] | every unit test is run; the layout of the packages |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`stamp`] | the commit that the build script puts into `dst` |
@@ -44,6 +45,7 @@ mod one_build;
 mod programs;
 mod real;
 mod reference;
+mod regressions;
 mod repository;
 mod schema;
 mod seeds;

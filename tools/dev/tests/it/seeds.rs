@@ -9,5 +9,6 @@ fn every_kept_run_passes() {
     assert!(["pass", "drifted"].contains(&verdict), "{verdict}: {} {}", summary["failures"], summary["unmet"]);
     let files = summary["scenarios"].as_array().unwrap().len();
     assert!(files >= 9, "{files}");
-    assert_eq!(summary["passed"], files, "each file is one run");
+    assert_eq!(summary["passed"], summary["runs"]);
+    assert!(summary["runs"].as_u64() > Some(files as u64), "a regression scenario has several runs");
 }

@@ -84,6 +84,17 @@ fn a_saved_run_keeps_the_other_scenarios_of_its_bug() {
     }
 }
 
+/// Version 4 has changed the same two.
+#[test]
+fn a_regression_scenario_keeps_its_seeds() {
+    for project in [specimens(4), with_stored_runs(specimens(4))] {
+        let replay = &project.read("seeds/kept.toml").parse::<toml::Table>().unwrap()["replay"];
+        project.dst("sweep seeds --json").expect(Exit::Passed).expect_json(json!({ "runs": replay["seeds"] }));
+        project.dst("sweep seeds --planted pb.stale-read").expect(Exit::BugFound);
+        project.dst("replay seeds/kept.toml --json").expect_json(json!({ "seed": replay["seed"] }));
+    }
+}
+
 #[test]
 fn a_bundle_without_a_private_file_takes_that_from_the_project() {
     let project = specimens(2);

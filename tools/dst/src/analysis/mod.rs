@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `failing` | a failing run, from which the searches start |
 //! | `shrink` | the smallest scenario that still has the failure |
+//! | `generalize` | a scenario that has the failure with most seeds |
 //! | `rate` | how many seeds it takes to tell whether a failure still occurs |
 //! | `failpoints` | the knobs and the failpoints that were on in a cluster test |
 //! | `work` | the cost of a run of a test, and whether its deadlock is only presumed |
@@ -16,6 +17,7 @@ pub(crate) mod crash_states;
 pub(crate) mod failing;
 pub(crate) mod failpoints;
 pub(crate) mod file_systems;
+pub(crate) mod generalize;
 pub(crate) mod likelihood;
 pub(crate) mod metrics;
 pub(crate) mod nearest;

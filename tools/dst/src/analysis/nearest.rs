@@ -10,6 +10,7 @@ use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
 use check::sort;
+use seedbed::Strike;
 use seedbed::scenario::ScenarioFile;
 use seedbed::{ListedPreemption, Outcome, Reseed, Time};
 
@@ -109,15 +110,15 @@ fn without_a_preemption<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> R
 /// The candidates that lack one fault, each with the time of that fault.
 fn without_a_fault<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> Result<Vec<(u64, Side<'a>)>> {
     let mut candidates = Vec::new();
-    for (index, fault) in failing.frozen.faults.iter().enumerate() {
-        let at_ns = failing.report.main_begins_ns + fault.at.expect("freezing gives each fault a time").nanos();
+    // The report and the frozen run list the faults in the same order, but a cluster test has further ones of its own.
+    let strikes = failing.report.strikes.iter().flat_map(|strikes| &strikes.all);
+    for (index, &Strike { at_ns, position, .. }) in strikes.take(failing.frozen.faults.len()).enumerate() {
         if at_ns > failing.failure.at_ns {
             continue;
         }
         let mut file = failing.frozen.clone();
         file.faults.remove(index);
-        // The report and the frozen run list the faults in the same order.
-        let line = failing.report.faults.get(index).map_or("", |line| line.trim());
+        let line = failing.report.faults.get(position).map_or("", |line| line.trim());
         candidates.push((at_ns, edited(subject, failing.report.seed, &file, &format!("the fault {line}"))?));
     }
     Ok(candidates)

@@ -95,7 +95,12 @@ impl Loaded<'_> {
         self.replay.as_ref().filter(|replay| replay.is_saved_run())
     }
 
-    /// The seed of the only run that a sweep makes of a saved run.
+    /// The `[replay]` table, if the file is a regression scenario.
+    pub(crate) fn regression(&self) -> Option<&Replay> {
+        self.replay.as_ref().filter(|replay| replay.is_regression())
+    }
+
+    /// The seed of a saved run, which is the only one that a sweep runs unless the file is a regression scenario.
     pub(crate) fn only_seed(&self) -> Option<u64> {
         self.saved_run().map(|replay| replay.seed)
     }
@@ -147,6 +152,25 @@ pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
         return Err(BadInput::error("there are no scenarios in these directories", HELP_IF_NONE));
     }
     Ok(found.into_iter().collect())
+}
+
+/// The files of the regression scenarios in the corpus of the project, each with its text.
+///
+/// # Errors
+///
+/// If the corpus cannot be read.
+pub(crate) fn regressions() -> Result<Vec<(PathBuf, String)>> {
+    let corpus = Path::new(Replay::CORPUS);
+    let mut files = BTreeSet::new();
+    if corpus.is_dir() {
+        walk(corpus, Scope::All, &mut files)?;
+    }
+    let mut found = Vec::new();
+    for file in files {
+        let text = crate::base::files::read_text(&file)?;
+        found.extend(super::saved::file::has_seeds(&text).then_some((file, text)));
+    }
+    Ok(found)
 }
 
 /// Whether [`DIRECTORY`] is here and has a scenario.

@@ -11,7 +11,7 @@
 //! | `explain`, `export` | one run as a page or a narrative, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle` | the files of one run |
 //! | `trends` | many sweeps across commits: bugs by state, and the page of `merge --trends` |
-//! | `sweep`, `test`, `shrink`, `retest` | the results of these commands |
+//! | `sweep`, `test`, `shrink`, `retest`, `kept` | the results of these commands, and of `replay --keep` |
 //! | `likelihood` | the chart of `explain --likelihood` |
 
 pub(crate) mod bundle;
@@ -19,6 +19,7 @@ mod checked;
 pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod file_systems;
+pub(crate) mod kept;
 pub(crate) mod likelihood;
 pub(crate) mod markup;
 pub(crate) mod metrics;

@@ -101,6 +101,10 @@ pub(crate) struct Bug {
     requests: BTreeMap<usize, String>,
     /// The run with the fewest events, if possible among those without an earlier failure; on a tie, the first.
     pub best: Example,
+    /// The best run of each other scenario, since the same failure may have another cause there. A hang has none,
+    /// because its confirmation takes a whole timeout.
+    #[serde(default)]
+    pub elsewhere: BTreeMap<usize, Example>,
     /// For a hang, all other runs, since each may turn out to be only slow. A sweep tolerates few hangs.
     #[serde(default)]
     other_hangs: Vec<Example>,
@@ -117,6 +121,11 @@ pub(crate) struct Bug {
 }
 
 impl Bug {
+    /// The best run of a scenario that has shown the bug.
+    pub(super) fn example_in(&self, scenario: usize) -> &Example {
+        self.elsewhere.get(&scenario).unwrap_or(&self.best)
+    }
+
     /// Adds other runs with the same bug.
     fn add(&mut self, other: Bug) {
         self.count += other.count;
@@ -148,6 +157,13 @@ impl Bug {
             self.other_hangs.extend(other.other_hangs);
             self.other_hangs.push(worse);
             sort::by_key(&mut self.other_hangs, Example::cost);
+        } else if !worse.kind.is_limit() {
+            for example in other.elsewhere.into_values().chain([worse]) {
+                if self.elsewhere.get(&example.scenario).is_none_or(|known| example.cost() < known.cost()) {
+                    self.elsewhere.insert(example.scenario, example);
+                }
+            }
+            self.elsewhere.remove(&self.best.scenario);
         }
     }
 
@@ -158,6 +174,7 @@ impl Bug {
     fn forget(&mut self, scenario: usize) -> bool {
         self.count -= self.scenarios.remove(&scenario).unwrap_or(0);
         self.examples.retain(|(_, other)| *other != scenario);
+        self.elsewhere.remove(&scenario);
         self.other_hangs.retain(|hang| hang.scenario != scenario);
         if let Some(suspects) = &mut self.suspects {
             suspects.retain(|suspect| suspect.scenario != scenario);
@@ -271,7 +288,7 @@ impl Example {
 /// How many examples are kept besides the best one.
 const EXAMPLES: usize = 5;
 
-/// The bugs that a sweep has found. The size of this value depends on the number of bugs, not on the number of runs.
+/// The bugs that a sweep has found. The size of this value does not depend on the number of runs.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Bugs {
     /// The bugs, by system and identity.
@@ -308,6 +325,7 @@ impl Bugs {
                 faults: [(scenario, saved::effective_faults(report))].into(),
                 requests: best.record.request.iter().map(|request| (scenario, request.clone())).collect(),
                 best,
+                elsewhere: BTreeMap::new(),
                 other_hangs: Vec::new(),
                 examples: vec![(report.seed, scenario)],
                 suspects: Suspect::of(scenario, report).map(|suspect| vec![suspect]),
@@ -399,10 +417,16 @@ impl Bugs {
         others.into_iter().cloned().collect()
     }
 
-    /// The table `[replay]` of the best run of a bug. The other arguments are those of [`Bugs::complete`].
-    pub(super) fn record_of(&self, bug: &Bug, swept: &[Swept], runs: impl Fn(usize) -> u64) -> Replay {
-        let record = self.complete(bug.best.record.clone(), bug, bug.best.scenario, swept, runs);
-        Replay { rate: record.rate.filter(|_| !bug.best.is_reduced), ..record }
+    /// The table `[replay]` of an example of a bug. The other arguments are those of [`Bugs::complete`].
+    pub(super) fn record_of(
+        &self,
+        example: &Example,
+        bug: &Bug,
+        swept: &[Swept],
+        runs: impl Fn(usize) -> u64,
+    ) -> Replay {
+        let record = self.complete(example.record.clone(), bug, example.scenario, swept, runs);
+        Replay { rate: record.rate.filter(|_| !example.is_reduced), ..record }
     }
 
     /// Removes the best example of a hang, and returns it. The next best run takes its place, if there is one.
@@ -484,7 +508,15 @@ pub(super) fn replay_table_of_failure(subject: &RunSubject<'_>, report: &Report,
         known.rate = None;
         known.also_in.clear();
     }
-    Replay { digest: record.digest, failure: record.failure, witnesses: record.witnesses, ..known }
+    Replay {
+        seed: record.seed,
+        seeds: None,
+        planted: record.planted,
+        digest: record.digest,
+        failure: record.failure,
+        witnesses: record.witnesses,
+        ..known
+    }
 }
 
 #[cfg(test)]

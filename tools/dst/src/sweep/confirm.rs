@@ -29,7 +29,7 @@ enum Repetition {
     Inconclusive,
 }
 
-/// Repeats the run of each bug, and counts differing runs as nondeterministic.
+/// Repeats the best run of each bug in each scenario, and counts differing runs as nondeterministic.
 pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop, observer: &dyn Observer) {
     // The retraction of a hang gives that bug another best run, and may add a bug. So the bugs are searched anew after
     // each repetition.
@@ -38,6 +38,13 @@ pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop,
         let subjects = tally.subjects;
         confirm_bug(tally, &key, &subjects[run.scenario], runners, stop, observer);
         repeated.push((key, run));
+    }
+
+    let bugs = tally.totals.bugs.by_identity.iter();
+    let elsewhere = bugs.flat_map(|(key, bug)| bug.elsewhere.values().map(|example| (key.clone(), example.clone())));
+    for (key, example) in Vec::from_iter(elsewhere) {
+        let subjects = tally.subjects;
+        confirm_example(tally, &key, &example, &subjects[example.scenario], runners, stop, observer);
     }
 }
 
@@ -50,10 +57,22 @@ pub(super) fn confirm_bug(
     stop: &Stop,
     observer: &dyn Observer,
 ) {
-    let best = &tally.totals.bugs.by_identity[key].best;
-    let run = Run { scenario: best.scenario, seed: best.seed };
-    match repeat(&key.identity, best, run, runners, stop) {
-        Repetition::Same(again) => tally.save(key, subject, &again, observer),
+    let best = tally.totals.bugs.by_identity[key].best.clone();
+    confirm_example(tally, key, &best, subject, runners, stop, observer);
+}
+
+fn confirm_example(
+    tally: &mut Tally<'_>,
+    key: &BugKey,
+    example: &Example,
+    subject: &RunSubject<'_>,
+    runners: &Runners<'_>,
+    stop: &Stop,
+    observer: &dyn Observer,
+) {
+    let run = Run { scenario: example.scenario, seed: example.seed };
+    match repeat(&key.identity, example, run, runners, stop) {
+        Repetition::Same(again) => tally.save(key, run.scenario, subject, &again, observer),
         Repetition::Differs(how) => tally.add_differing(run, how),
         Repetition::OnlySlow(again) => tally.retract_hang(key, subject, *again),
         Repetition::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),

@@ -107,8 +107,11 @@ pub(crate) struct Swept {
     pub test: Option<TestName>,
     /// The planted bugs that are on.
     pub planted: Vec<String>,
-    /// The seed of the only run of a frozen run or corpus entry.
+    /// The seed of the only run of a frozen run or corpus entry, or the first seed of a regression scenario.
     pub frozen_seed: Option<u64>,
+    /// The number of seeds of a regression scenario. The budget does not apply to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_seeds: Option<u64>,
     /// The seeds of a test suite in a sweep without a given extent. The budget does not apply to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_tier: Option<FirstTier>,
@@ -156,7 +159,12 @@ impl Swept {
         Swept {
             planted: planted.clone(),
             frozen_seed: loaded.only_seed(),
-            digest: loaded.saved_run().and_then(name::recorded).map(str::to_owned),
+            own_seeds: loaded.regression().map(|replay| replay.own_seeds().end() - replay.seed + 1),
+            digest: loaded
+                .saved_run()
+                .filter(|replay| !replay.is_regression())
+                .and_then(name::recorded)
+                .map(str::to_owned),
             ..Swept::of_scenario(&loaded.scenario, loaded.expectations.clone())
         }
     }
@@ -171,6 +179,7 @@ impl Swept {
             test: TestName::of(scenario),
             planted: Vec::new(),
             frozen_seed: None,
+            own_seeds: None,
             first_tier: None,
             digest: None,
             expect: bounds,
@@ -179,6 +188,11 @@ impl Swept {
             known_rates,
             situations,
         }
+    }
+
+    /// Whether a sweep makes only the one run that the file has saved.
+    pub(super) fn is_single_run(&self) -> bool {
+        self.frozen_seed.is_some() && self.own_seeds.is_none()
     }
 
     /// What the scenario expects of the sum of its runs.
@@ -258,13 +272,16 @@ impl Definition {
         let first = self.request.first_seed();
         let count = self.request.seeds.as_ref().map_or(u64::MAX - first, SeedSet::len);
         let seeds = self.scenarios.iter().map(|swept| match swept.frozen_seed {
-            Some(seed) => (seed, 1),
+            Some(seed) => (seed, swept.own_seeds.unwrap_or(1)),
             None => (first, swept.first_tier.map_or(count, |tier| tier.runs)),
         });
         let mut plan = Plan::new(seeds, shard, self.request.budget, spent);
         for (scenario, swept) in self.scenarios.iter().enumerate() {
             if let Some(FirstTier { runs, last_seed }) = swept.first_tier {
                 plan.fix_runs(scenario, runs, last_seed);
+            }
+            if let Some((first, runs)) = swept.frozen_seed.zip(swept.own_seeds) {
+                plan.fix_runs(scenario, runs, first + (runs - 1));
             }
             if let Some(seeds) = self.request.seeds_with_gaps().filter(|_| swept.frozen_seed.is_none()) {
                 plan.list_seeds(scenario, seeds.clone());

@@ -23,6 +23,8 @@ pub(crate) struct Drift {
     pub found: String,
     /// Whether it has programs, whose digests differ with every build and between hosts.
     pub has_programs: bool,
+    /// Whether the sweep has planted further bugs. The digest is then that of another run, and must not be recorded.
+    pub has_other_bugs: bool,
     pub further_seeds: FurtherSeeds,
     /// The number of these seeds that could have shown the bug, and have passed.
     pub passed_seeds: u64,
@@ -43,8 +45,8 @@ pub(crate) enum FurtherSeeds {
 impl Drift {
     /// Returns the drift if the scenario is a saved run, and the report has another digest than its file.
     pub(super) fn detect(subject: &RunSubject<'_>, report: &Report) -> Option<Drift> {
-        // With further planted bugs it is another run, whose digest must not be recorded.
-        let record = subject.loaded.saved_run().filter(|record| record.planted == subject.planted)?;
+        // A regression scenario has had all its seeds anyway.
+        let record = subject.loaded.saved_run().filter(|record| !record.is_regression())?;
         let found = name::differing_digest(record, report)?;
         let expected = name::recorded(record)?.to_owned();
         Some(Drift {
@@ -52,6 +54,7 @@ impl Drift {
             expected,
             scenario: report.scenario.clone(),
             has_programs: report.has_programs(),
+            has_other_bugs: record.planted != subject.planted,
             further_seeds: FurtherSeeds::NotRun,
             passed_seeds: 0,
             trials: 0,

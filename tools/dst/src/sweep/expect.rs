@@ -33,9 +33,9 @@ impl Summary {
             return;
         }
         for row in &self.scenarios {
-            let extent = if row.frozen_seed.is_some() {
+            let extent = if row.is_single_run() {
                 Extent::OneRun
-            } else if self.is_timed {
+            } else if self.is_timed && row.own_seeds.is_none() {
                 Extent::Time
             } else {
                 Extent::Seeds

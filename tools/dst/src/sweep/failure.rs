@@ -7,7 +7,7 @@ use seedbed::FailureKind;
 use seedbed::scenario::Replay;
 use serde::Serialize;
 
-use super::bugs::{Bug, BugKey};
+use super::bugs::{self, Bug, BugKey};
 use super::definition::{Swept, TestName};
 use super::totals::Totals;
 use crate::analysis::file_systems::FileSystems;
@@ -66,6 +66,12 @@ pub(crate) struct Failure {
     pub scenarios: BTreeMap<String, u64>,
     /// The first few runs that show the bug.
     pub examples: Vec<Example>,
+    /// The same failure in each other scenario, where it may have another cause, with the shortest run of that scenario.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub elsewhere: Vec<Failure>,
+    /// Whether this is one of those.
+    #[serde(skip)]
+    pub is_elsewhere: bool,
     /// The directory with everything about that run, if bundles were asked for.
     pub bundle: Option<String>,
     /// The command that replays the smallest scenario with the same failure, if there is one in the bundle.
@@ -132,6 +138,11 @@ impl Failure {
         self.repeats && is_bug && !self.is_later
     }
 
+    /// The failure with the shortest run of a scenario that has shown it.
+    pub(crate) fn in_scenario(&self, path: &str) -> &Failure {
+        self.elsewhere.iter().find(|other| other.scenario == path).unwrap_or(self)
+    }
+
     /// The notes as lines of text.
     pub(crate) fn note_lines(&self) -> String {
         self.notes.iter().map(|note| format!("note: {note}\n")).collect()
@@ -161,19 +172,28 @@ pub(super) fn list_failures(totals: &Totals, scenarios: &[Swept]) -> Vec<Failure
     let mut bugs = Vec::from_iter(totals.bugs.by_identity.clone());
     // A test that fails only after another one probably has the same cause, so it is listed last.
     sort::by_key(&mut bugs, |(_, bug)| (bug.best.is_later, bug.best.scenario, bug.best.seed));
-    bugs.into_iter().map(|(key, bug)| to_failure(key, bug, totals, scenarios)).collect()
+    bugs.into_iter().map(|(key, bug)| to_failure(&key, &bug, totals, scenarios)).collect()
 }
 
 /// Converts a bug of the totals to its reported form, which names scenarios by their paths instead of their indices.
-fn to_failure(key: BugKey, bug: Bug, totals: &Totals, scenarios: &[Swept]) -> Failure {
-    let BugKey { system, test, identity } = key;
-    let scenario = bug.best.scenario;
-    let repeats = !totals.unrepeated.contains(&(scenario, bug.best.seed));
-    let record = totals.bugs.record_of(&bug, scenarios, |index| totals.rows[index].counts.runs);
+fn to_failure(key: &BugKey, bug: &Bug, totals: &Totals, scenarios: &[Swept]) -> Failure {
+    let in_other_scenario = |example: &bugs::Example| {
+        let mut failure = with_example(key, bug, example.clone(), totals, scenarios);
+        failure.scenarios.retain(|path, _| *path == scenarios[example.scenario].path);
+        failure.examples.retain(|run| failure.scenarios.contains_key(&run.scenario));
+        Failure { count: failure.scenarios.values().sum(), is_elsewhere: true, file_systems: None, ..failure }
+    };
+    let elsewhere = bug.elsewhere.values().map(in_other_scenario).collect();
+    Failure { elsewhere, ..with_example(key, bug, bug.best.clone(), totals, scenarios) }
+}
+
+fn with_example(key: &BugKey, bug: &Bug, best: bugs::Example, totals: &Totals, scenarios: &[Swept]) -> Failure {
+    let BugKey { system, test, identity } = key.clone();
+    let repeats = !totals.unrepeated.contains(&(best.scenario, best.seed));
+    let record = totals.bugs.record_of(&best, bug, scenarios, |index| totals.rows[index].counts.runs);
 
     let path = |scenario: usize| scenarios[scenario].path.clone();
-    let example = |(seed, scenario)| Example { scenario: path(scenario), seed };
-    let best = bug.best;
+    let example = |&(seed, scenario): &(u64, usize)| Example { scenario: path(scenario), seed };
     Failure {
         // The virtual time of a process's death is unknown.
         at_ns: (!best.kind.ends_process()).then_some(best.at_ns),
@@ -193,10 +213,12 @@ fn to_failure(key: BugKey, bug: Bug, totals: &Totals, scenarios: &[Swept]) -> Fa
         seed: best.seed,
         events: best.events,
         explanation: best.explanation,
-        scenarios: bug.scenarios.into_iter().map(|(scenario, count)| (path(scenario), count)).collect(),
-        examples: bug.examples.into_iter().map(example).collect(),
+        scenarios: bug.scenarios.iter().map(|(scenario, count)| (path(*scenario), *count)).collect(),
+        examples: bug.examples.iter().map(example).collect(),
         repeats,
-        file_systems: bug.file_systems.filter(|_| repeats),
+        file_systems: bug.file_systems.clone().filter(|_| repeats),
+        elsewhere: Vec::new(),
+        is_elsewhere: false,
         bundle: None,
         minimal: None,
     }

@@ -36,6 +36,9 @@ pub(crate) struct Hit {
     /// The other enabled bugs that break the same check, so that the failure may be theirs.
     #[serde(default)]
     pub rivals: Vec<String>,
+    /// Whether the run has never reached a planted bug, so that it would fail without one too.
+    #[serde(default)]
+    pub has_other_cause: bool,
 }
 
 impl Search {
@@ -62,6 +65,7 @@ impl Search {
             signature: failure.signature.clone(),
             replay: subject.task().named_replay_line(report),
             rivals: subject.planted.iter().filter(is_rival).cloned().collect(),
+            has_other_cause: !has_reached_bug(report),
         };
         let found = shown.is_some() && first.rivals.is_empty();
         let after_seeds = found.then_some(position + 1);
@@ -86,8 +90,11 @@ impl Search {
 /// The failure by which a run exposes an enabled bug. A failure counts only if the run reached a planted site, or ended
 /// its process and so left no counters.
 pub(crate) fn shown_by<'r>(bug: &PlantedInfo, report: &'r Report) -> Option<&'r Failure> {
-    let is_reached = report.counters.get("planted").is_some_and(|&count| count > 0) || death::is_death(report);
-    report.violations().find(|failure| is_reached && bug.is_broken_by(&failure.signature))
+    report.violations().find(|failure| has_reached_bug(report) && bug.is_broken_by(&failure.signature))
+}
+
+fn has_reached_bug(report: &Report) -> bool {
+    report.counters.get("planted").is_some_and(|&count| count > 0) || death::is_death(report)
 }
 
 #[cfg(test)]

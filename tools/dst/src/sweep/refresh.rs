@@ -13,7 +13,7 @@ impl Summary {
     pub(crate) fn refresh_digests(&mut self) {
         for drift in std::mem::take(&mut self.drifted) {
             let is_unmet = self.unmet.iter().chain(&self.unenforced).any(|unmet| unmet.scenario == drift.scenario);
-            if is_unmet || drift.further_seeds != FurtherSeeds::Passed {
+            if is_unmet || drift.has_other_bugs || drift.further_seeds != FurtherSeeds::Passed {
                 self.drifted.push(drift);
                 continue;
             }

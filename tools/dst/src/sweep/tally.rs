@@ -63,10 +63,18 @@ impl<'a> Tally<'a> {
     }
 
     /// Saves the best run of a bug with its inputs, given the report of its repetition.
-    pub(super) fn save(&self, key: &BugKey, subject: &RunSubject<'_>, report: &Report, observer: &dyn Observer) {
+    pub(super) fn save(
+        &self,
+        key: &BugKey,
+        scenario: usize,
+        subject: &RunSubject<'_>,
+        report: &Report,
+        observer: &dyn Observer,
+    ) {
         let Totals { bugs, rows, .. } = &self.totals;
         let bug = &bugs.by_identity[key];
-        let record = bugs.record_of(bug, &self.definition.scenarios, |index| rows[index].counts.runs);
+        let record =
+            bugs.record_of(bug.example_in(scenario), bug, &self.definition.scenarios, |index| rows[index].counts.runs);
         subject.task().save(record, report, observer);
     }
 
@@ -78,7 +86,7 @@ impl<'a> Tally<'a> {
         let Some(bug) = bugs.by_identity.get(&BugKey::new(swept, announced.failure())) else { return };
         let record = announced.record();
         // The confirmation saves the best run.
-        if bug.scenarios.contains_key(scenario) && bug.best.record != record {
+        if bug.scenarios.contains_key(scenario) && bug.example_in(*scenario).record != record {
             let record =
                 bugs.complete(record, bug, *scenario, &self.definition.scenarios, |index| rows[index].counts.runs);
             subject.task().save(record, report, observer);
@@ -90,6 +98,7 @@ impl<'a> Tally<'a> {
         let Announcement { subject, scenario, report } = announced;
         let key = BugKey::new(&self.definition.scenarios[*scenario], announced.failure());
         if let Some(bug) = self.totals.bugs.by_identity.get_mut(&key) {
+            bug.elsewhere.clear();
             bug.best = Example::new(*scenario, subject, report, announced.failure());
         }
     }

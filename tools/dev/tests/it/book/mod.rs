@@ -86,7 +86,7 @@ fn check_each(pages: impl IntoIterator<Item = PathBuf>, check: fn(&Path) -> usiz
 /// Unlike the other pages, the README is checked by `cargo test`.
 #[test]
 fn the_blocks_of_the_readme_are_real() {
-    assert_eq!(check_page(&fs::read_to_string(root().join(README)).unwrap()), 1);
+    assert_eq!(check_page(&fs::read_to_string(root().join(README)).unwrap()), 2);
 }
 
 /// The variable `DST_PAGE` selects the pages whose paths contain its value.

@@ -29,7 +29,7 @@ impl Section {
         [Section::System, Section::Run, Section::Network, Section::Disk, Section::CrashStates];
 
     /// The values that its settings have by default.
-    fn defaults(self, entry: &Entry<'_>) -> Table {
+    pub(crate) fn defaults(self, entry: &Entry<'_>) -> Table {
         let defaults = match self {
             Section::System => entry.system.instantiate(Table::new()).ok().map(|instance| instance.params()),
             Section::Run => Table::try_from(RunTable::default()).ok(),
@@ -175,7 +175,7 @@ pub(super) fn workloads_to_write(workloads: &[WorkloadEntry], suggested: &[Sugge
 }
 
 /// The parameters in a table `[system]`.
-pub(super) fn params(system: &Table) -> Table {
+pub(crate) fn params(system: &Table) -> Table {
     let mut params = system.clone();
     params.remove("name");
     params
@@ -184,8 +184,10 @@ pub(super) fn params(system: &Table) -> Table {
 /// Prepares a frozen fault for shrinking. An event is counted from the beginning of the main phase, instead of from a
 /// time, because its number survives more changes to the run.
 fn thaw(fault: &mut FaultEntry, observations: &Observations) {
-    if let Some(when) =
-        fault.at.zip(fault.when.as_ref()).and_then(|(at, when)| observations.equivalent_trigger(at, when))
+    // The time of a cluster test's fault counts from its call.
+    if fault.call.is_none()
+        && let Some(when) =
+            fault.at.zip(fault.when.as_ref()).and_then(|(at, when)| observations.equivalent_trigger(at, when))
     {
         fault.at = None;
         fault.when = Some(when);

@@ -24,7 +24,7 @@ mod planted;
 pub(crate) mod search;
 pub(crate) mod size;
 pub(crate) mod triggers;
-mod values;
+pub(crate) mod values;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -120,7 +120,11 @@ pub(crate) fn smallest(
 }
 
 /// Whether a worker that makes a run twice gets this report's execution both times.
-fn repeats_in_one_process(task: &Task<'_>, report: &Report, batch: &Batch) -> Result<bool> {
+///
+/// # Errors
+///
+/// If no worker can be started.
+pub(super) fn repeats_in_one_process(task: &Task<'_>, report: &Report, batch: &Batch) -> Result<bool> {
     let run = Run { scenario: 0, seed: report.seed };
     batch.with_runner(std::slice::from_ref(task), |runner| {
         let mut is_same = || worker::report(runner, run).is_ok_and(|again| again.world == report.world);

@@ -42,6 +42,7 @@ struct Search<'a> {
     judge: Judge<'a>,
     /// The size of the original run.
     original: Size,
+    original_report: &'a Report,
     /// The last case that was within that size, or else the first case.
     fallback: (Case, Report),
     /// The maximum number of candidates to spend in a row on cases above that size.
@@ -65,13 +66,22 @@ const SEEDS_PER_RESTART: u64 = 128;
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
+pub(crate) fn smallest<'a>(original: &'a Original, start: &Original, mut judge: Judge<'a>) -> Result<Shrunk> {
     let limit = judge.left;
     let size = Size::of(&original.case, &original.report, judge.entry);
     judge.progress.now(original.case.size());
     let (case, report) = first_case(start, &mut judge)?;
     let fallback = (case.clone(), report.clone());
-    let mut search = Search { case, report, judge, original: size, fallback, patience: limit / 4, withheld: 0 };
+    let mut search = Search {
+        case,
+        report,
+        judge,
+        original: size,
+        original_report: &original.report,
+        fallback,
+        patience: limit / 4,
+        withheld: 0,
+    };
 
     let exploration_cutoff = if search.report.violations().next().is_some_and(|it| it.kind.is_broken_bound()) {
         search.reduce(&passes::for_bound())?;
@@ -226,7 +236,7 @@ impl Search<'_> {
         for pass in passes {
             let mut from = 0;
             while self.judge.cutoff().is_none() {
-                let context = Context { entry: self.judge.entry, report: &self.report };
+                let context = Context { entry: self.judge.entry, report: &self.report, original: self.original_report };
                 let proposed = pass(&self.case, &context);
                 let rest = proposed.get(from..).unwrap_or_default();
                 let Some(accepted) = self.judge.first(&self.case, rest)? else { break };

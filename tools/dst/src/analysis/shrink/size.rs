@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::case::Case;
 use super::passes::{nodes, work};
+use crate::catalog::programs;
 use crate::catalog::registry::Entry;
 
 /// How large a case and its run are.
@@ -21,13 +22,18 @@ pub(crate) struct Size {
 impl Size {
     /// Measures a case, whose run has this report.
     pub(crate) fn of(case: &Case, report: &Report, entry: &Entry<'_>) -> Size {
-        // The faults of a cluster test are not in its scenario. Its knobs and failpoints count too, so that one can be
-        // turned off even if the run then does more work.
+        // A cluster test also injects faults by itself. Its knobs and failpoints count too, so that one can be turned
+        // off even if the run then does more work.
         let of_test = report.faults.len() + report.programs.knobs.len() + report.programs.failpoints.len();
         Size {
-            faults: if case.file.faults.is_empty() { of_test } else { case.file.faults.len() } as u64,
+            faults: if entry.description.name == programs::TEST || case.file.faults.is_empty() {
+                of_test
+            } else {
+                case.file.faults.len()
+            } as u64,
             preemptions: report.programs.preemptions.len() as u64,
-            nodes: nodes::of(&case.file.system, entry).map_or(0, |nodes| nodes.len() as u64),
+            nodes: nodes::of(&case.file.system, entry).map_or(0, |nodes| nodes.len() as u64)
+                + report.programs.added_nodes,
             clients: nodes::clients(&case.file.system, entry) as u64,
             operations: work::operations(report),
             virtual_ns: report.virtual_ns,

@@ -126,9 +126,9 @@ pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut
     Ok(has_changed)
 }
 
-/// The time of a fault that waits for nothing else.
+/// The time in the main phase of a fault that waits for nothing else.
 fn time_of(fault: &FaultEntry) -> Option<u64> {
-    if fault.when.is_some() { None } else { fault.at.map(Time::nanos) }
+    if fault.when.is_some() || fault.call.is_some() { None } else { fault.at.map(Time::nanos) }
 }
 
 /// Returns the variants of the fault at `index` that follow one of the last events before its time `at`.

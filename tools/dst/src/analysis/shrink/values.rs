@@ -2,6 +2,8 @@
 //!
 //! The names of nodes and the numbers can stand anywhere in these, so the edits descend into all arrays and tables.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
@@ -40,10 +42,19 @@ pub(super) fn without_each<T: Clone>(items: &[T]) -> impl DoubleEndedIterator<It
 
 /// Replaces the name of a node everywhere in `value`.
 pub(super) fn rename(value: &mut Value, name: &str, by: &str) {
+    rename_all(value, &BTreeMap::from([(name, by)]));
+}
+
+/// Replaces the names of several nodes at once.
+pub(super) fn rename_all(value: &mut Value, names: &BTreeMap<&str, &str>) {
     match value {
-        Value::String(text) if text == name => by.clone_into(text),
-        Value::Array(parts) => parts.iter_mut().for_each(|part| rename(part, name, by)),
-        Value::Table(table) => table.iter_mut().for_each(|(_, part)| rename(part, name, by)),
+        Value::String(text) => {
+            if let Some(new) = names.get(text.as_str()) {
+                *text = (*new).to_owned();
+            }
+        }
+        Value::Array(parts) => parts.iter_mut().for_each(|part| rename_all(part, names)),
+        Value::Table(table) => table.iter_mut().for_each(|(_, part)| rename_all(part, names)),
         _ => {}
     }
 }
@@ -59,7 +70,7 @@ pub(super) fn unwrap_singletons(value: &mut Value) {
 }
 
 /// Removes default values, also from nested tables such as `raft`.
-pub(super) fn drop_defaults(table: &mut Table, defaults: &Table) {
+pub(crate) fn drop_defaults(table: &mut Table, defaults: &Table) {
     table.retain(|key, value| match (value, defaults.get(key)) {
         (value, Some(default)) if value == default => false,
         (Value::Table(inner), Some(Value::Table(default))) if inner.keys().all(|key| default.contains_key(key)) => {
@@ -68,6 +79,49 @@ pub(super) fn drop_defaults(table: &mut Table, defaults: &Table) {
         }
         _ => true,
     });
+}
+
+/// The value at a dotted key, such as `raft.tick`.
+pub(crate) fn value_at<'t>(table: &'t Table, path: &str) -> Option<&'t Value> {
+    match path.split_once('.') {
+        Some((outer, inner)) => value_at(table.get(outer)?.as_table()?, inner),
+        None => table.get(path),
+    }
+}
+
+/// Sets the value at a dotted key.
+pub(crate) fn set_at(table: &mut Table, path: &str, value: Value) {
+    let Some((outer, inner)) = path.split_once('.') else {
+        table.insert(path.to_owned(), value);
+        return;
+    };
+    if let Value::Table(table) = table.entry(outer).or_insert_with(|| Table::new().into()) {
+        set_at(table, inner, value);
+    }
+}
+
+/// Removes the value at a dotted key, and the tables that are empty without it.
+pub(crate) fn remove_at(table: &mut Table, path: &str) {
+    let (outer, inner) = path.split_once('.').map_or((path, None), |(outer, inner)| (outer, Some(inner)));
+    if let (Some(Value::Table(nested)), Some(inner)) = (table.get_mut(outer), inner) {
+        remove_at(nested, inner);
+        if !nested.is_empty() {
+            return;
+        }
+    }
+    table.remove(outer);
+}
+
+/// The dotted keys of all values in a table that are no tables.
+pub(crate) fn leaves(table: &Table) -> Vec<String> {
+    let mut all = Vec::new();
+    for (key, value) in table {
+        match value {
+            Value::Table(inner) => all.extend(leaves(inner).iter().map(|leaf| format!("{key}.{leaf}"))),
+            _ => all.push(key.clone()),
+        }
+    }
+    all
 }
 
 /// Applies an edit of TOML values to a typed part of a scenario. `None` if the edit gives up, or its result is invalid.

@@ -41,6 +41,11 @@ pub(crate) fn check_format(file: &Path) -> Result<()> {
     value_span(&source, "format").map_or(Ok(()), |span| format::check(&source[span], Replay::FORMAT, file))
 }
 
+/// Whether a text has the key `seeds` in its table `[replay]`, as a regression scenario does.
+pub(crate) fn has_seeds(source: &str) -> bool {
+    value_span(source, "seeds").is_some()
+}
+
 /// The text of a saved run that needs no other file. For programs it ends with the hashes of the files that were read,
 /// by which a host without the saved inputs can name a difference.
 pub(crate) fn text(run: &SavedRun) -> String {

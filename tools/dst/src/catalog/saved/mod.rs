@@ -52,6 +52,9 @@ pub(crate) struct SavedRun {
     pub executable: Option<Executable>,
     #[serde(default)]
     pub variant: Variant,
+    /// Whether the run has passed. One that was kept after a fix has the record of its bug, but not the code.
+    #[serde(default)]
+    pub has_passed: bool,
 }
 
 /// The flags of `replay` with which a run departs from its scenario and its seed.
@@ -64,7 +67,8 @@ pub(crate) struct Variant {
 impl SavedRun {
     /// A run that has just been made.
     pub(crate) fn new(scenario: &Scenario, system: &dyn DynSystem, replay: Replay, report: &Report) -> SavedRun {
-        let is_native_failure = !report.has_programs() && replay.failure.is_some();
+        let has_passed = report.violations().next().is_none();
+        let is_native_failure = !report.has_programs() && replay.failure.is_some() && !has_passed;
         SavedRun {
             scenario: scenario.source().to_owned(),
             sources: files_of(scenario.draft().source()).iter().map(hash_of_text).collect(),
@@ -75,6 +79,7 @@ impl SavedRun {
             inputs: Inputs::of_run(system, report),
             executable: Executable::this().filter(|_| is_native_failure),
             variant: Variant::default(),
+            has_passed,
         }
     }
 

@@ -39,9 +39,9 @@ use crate::base::observer::Observer;
 use crate::catalog::inputs::{self, FILES, pinned};
 use crate::catalog::spin_loops;
 
-/// The version of an entry in `runs`. Version 2 has added `format` and `version` to its `replay`, and version 3
-/// has added `also_in` there, and `executable`.
-const FORMAT: u32 = 3;
+/// The version of an entry in `runs`. Each holds a saved run of the same [format](Replay::FORMAT), version 3 has added
+/// `executable`, and version 4 `has_passed`.
+const FORMAT: u32 = 4;
 
 const RUNS: &str = "runs";
 const SUFFIX: &str = ".json.gz";

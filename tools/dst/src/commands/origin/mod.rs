@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use seedbed::Report;
 use seedbed::fs::FileSystem;
-use seedbed::host::Fallback;
+use seedbed::host::{Executables, Fallback};
 use seedbed::scenario::{Draft, Replay, ScenarioFile, Source};
 use toolchains::test::variables::RUST_LOG;
 
@@ -173,6 +173,49 @@ impl<'a> Origin<'a> {
         provide_inputs(self.stored.as_ref(), self.bundle.as_deref(), console)
     }
 
+    /// Calls `work` with a batch that runs the code in which the bug was found. Returns `None` if that is not available.
+    /// `planted` are the bugs that are on today.
+    ///
+    /// The saved inputs replace the executables of this whole process meanwhile, and today's are restored afterwards.
+    ///
+    /// # Errors
+    ///
+    /// If the bundle is damaged.
+    pub(crate) fn with_old_code<T>(
+        &self,
+        planted: &[String],
+        batch: &Batch,
+        console: &Console,
+        work: impl FnOnce(&Batch) -> T,
+    ) -> Result<Option<T>> {
+        if self.stored.as_ref().is_some_and(|run| run.has_passed) {
+            return Ok(None);
+        }
+        let executables = Executables::provided();
+        // The old code is available if its programs or its executable were saved, if it is a native system of this very
+        // build, or if it differs only by a planted bug.
+        let is_same_native =
+            self.stored.as_ref().is_some_and(|run| run.inputs.is_none() && run.build == saved::this_build());
+        let was_planted = self.record.iter().flat_map(|bug| &bug.planted).any(|name| !planted.contains(name));
+        let has_saved_inputs = self.provide_saved_inputs(console)?;
+        let of_old_build = self.old_executable().map(|executable| batch.with_executable(executable));
+        if !has_saved_inputs && of_old_build.is_none() && !is_same_native && !was_planted {
+            return Ok(None);
+        }
+        let result = work(of_old_build.as_ref().unwrap_or(batch));
+        executables.provide();
+        Ok(Some(result))
+    }
+
+    /// The saved `dst` with which a native run has failed, if it is another build that can make runs for this one.
+    fn old_executable(&self) -> Option<PathBuf> {
+        let executable = self.stored.as_ref()?.executable.as_ref()?;
+        if executable.is_running() || !executable.can_be_worker() {
+            return None;
+        }
+        store::copy_of(executable)
+    }
+
     /// The text of the scenario in which the failure was found, as it was then.
     pub(crate) fn original_text(&self) -> Option<String> {
         if let Some(run) = &self.stored {
@@ -298,9 +341,13 @@ impl<'a> Origin<'a> {
         let RunSubject { loaded, planted } = &self.subject;
         let of_replay = saved::replay_table(report, planted);
         let mut replay = match &self.record {
-            Some(record) if record.failure.is_some() => {
-                Replay { planted: of_replay.planted, digest: of_replay.digest, ..record.clone() }
-            }
+            Some(record) if record.failure.is_some() => Replay {
+                seed: report.seed,
+                seeds: None,
+                planted: of_replay.planted,
+                digest: of_replay.digest,
+                ..record.clone()
+            },
             _ => of_replay,
         };
         // A frozen run is recognized by its world digest, which it has under the key `frozen`.

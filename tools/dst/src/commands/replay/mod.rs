@@ -10,6 +10,7 @@
 mod breakpoint;
 mod debugger;
 mod inspect;
+mod keep;
 mod names;
 mod streams;
 mod trace;
@@ -21,7 +22,6 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
-use owo_colors::OwoColorize;
 use seedbed::boundary::isolation;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::suggest_closest;
@@ -31,11 +31,9 @@ use serde_json::json;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::output::{self, Destination};
-use crate::base::text;
 use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::Variant;
-use crate::catalog::saved::file::in_project;
 use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, NoPlanted, RunArgs, duration, named, stream};
 use crate::commands::origin::Origin;
@@ -45,6 +43,7 @@ use crate::exec::worker::capture::Capture;
 use crate::exec::worker::in_process::InProcess;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, Side, Workers, death};
+use crate::report::kept::Kept;
 use crate::report::run;
 
 /// `dst replay`
@@ -92,12 +91,16 @@ pub(crate) struct ReplayArgs {
     /// Simulate this file system instead of the scenario's `[disk] model`
     #[arg(long, value_name = "NAME", value_parser = named(&FileSystem::ALL, FileSystem::name))]
     pub file_system: Option<FileSystem>,
-    /// Save the run to FILE, which every command accepts; `dst sweep FILE` makes it a regression test
+    /// Write a regression test for the run's bug to FILE, or else save the run there; every command accepts the file
     #[arg(long, value_name = "FILE")]
     pub keep: Option<PathBuf>,
     /// With --keep, freeze the run: spell out the drawn values and the injected faults
     #[arg(long, requires = "keep")]
     pub freeze: bool,
+    /// With --keep, search for the regression test in at most this many runs; 0 saves just this run [default: up to
+    /// 12000, or 2500 with programs]
+    #[arg(long, value_name = "N", requires = "keep", conflicts_with = "freeze")]
+    pub max_runs: Option<u64>,
     #[command(flatten)]
     pub limits: LimitFlags,
     /// Allow --keep to overwrite an existing file
@@ -182,7 +185,7 @@ Examples:
   cargo dst replay SCENARIO SEED --keep bug.toml --freeze
   cargo dst replay bug.toml
 
-  # add the run to the regression corpus
+  # write a scenario in which most seeds have the bug of this run, for the regression corpus
   cargo dst replay SCENARIO SEED --keep seeds/lost-write.toml
 
   # print a backtrace at the second election in the example system kv, which needs a clone of Seedbed
@@ -257,17 +260,21 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     if !args.json {
         print_end(args, &report, &plan.draws, console)?;
     }
-    if let Some(file) = &file {
-        keep(args, origin, file, &report, console)?;
-    }
+    let keep = |file| keep::run(args, origin, file, &report, console, workers);
+    let kept = file.as_ref().map(keep).transpose()?.flatten();
 
+    // A bug is usually kept after its fix, which has changed the run.
+    let is_fixed = kept.as_ref().is_some_and(Kept::is_regression) && report.outcome == Outcome::Pass;
     let variant = Variant { file_system: args.file_system, reseed: args.reseed() };
-    let difference = origin.compare_variant(variant, &report, console);
+    let difference = if is_fixed { None } else { origin.compare_variant(variant, &report, console) };
     if args.json {
         let mut line = run::object(&report, &subject.planted);
         let frozen_file = if args.freeze { args.keep.as_ref() } else { None };
         line["frozen"] = json!(frozen_file.map(|file| file.display().to_string()));
         line["drift"] = json!(difference);
+        if let Some(kept) = &kept {
+            line["kept"] = kept.json();
+        }
         console.json(&line)?;
     }
 
@@ -330,41 +337,4 @@ fn print_end(args: &ReplayArgs, report: &Report, draws: &[(String, String)], con
         text += &format!("\n{}", run::draws(draws));
     }
     console.print(&text)
-}
-
-/// Writes the file of `--keep`.
-fn keep(args: &ReplayArgs, origin: &Origin<'_>, file: &Destination, report: &Report, console: &Console) -> Result<()> {
-    let mut run = origin.saved_run(report);
-    if run.replay.digest.is_none() {
-        console.say("the run was stopped before its end, so it has no digest and is not kept\n");
-        return Ok(());
-    }
-    if args.freeze {
-        let Some(frozen) = run.frozen(report) else {
-            console.say("the run terminates its process, so there is nothing to freeze; omit --freeze\n");
-            return Ok(());
-        };
-        run = frozen;
-    } else {
-        let comment = text::toml_comment(&format!("Kept from {}.", in_project(&report.scenario)));
-        run.scenario = format!("{comment}\n{}", run.scenario.trim_start());
-    }
-    origin.write(file, run, console)?;
-
-    let path = text::quoted(&file.path().display().to_string());
-    if !args.json {
-        let next = if args.freeze { "frozen: cargo dst replay" } else { "kept: cargo dst sweep" };
-        console.print(&format!("{next} {path}\n"))?;
-    }
-    if !args.freeze && report.outcome != Outcome::Pass {
-        let remedy = if origin.subject.planted.is_empty() {
-            "fix the cause, or declare the failure with `fails` in [expect]"
-        } else {
-            "the entry keeps its planted bugs, so remove `planted` from its [replay] table"
-        };
-        let warning = "warning:".yellow().bold().to_string();
-        let problem = format!("the kept run does not pass, so with the same code a sweep of {path} will not either");
-        console.say(&format!("{warning} {problem}; {remedy}\n"));
-    }
-    Ok(())
 }

@@ -3,8 +3,8 @@
 //! One passing replay proves little, because an edit of the code makes a seed produce a different run. So the command
 //! has four steps:
 //!
-//! 1. It runs the saved seed on today's code, and then `samples`: of a shrunk file, and of each other scenario in which
-//!    the sweep saw the bug. If the bug occurs, step 3 only measures what is left of it.
+//! 1. It runs the saved seed on today's code, and then `samples`: of a regression scenario, of a shrunk file, and of
+//!    each other scenario in which the sweep saw the bug. If the bug occurs, step 3 only measures what is left of it.
 //! 2. It determines the *rate* of the bug: the share of seeds that failed with the `old_code`.
 //! 3. It runs so many seeds on today's code that a bug with that rate would very probably have occurred, and goes on
 //!    for at least [`MIN_SEARCH`], since a partial fix makes a bug rarer.
@@ -85,10 +85,10 @@ pub(crate) struct RetestArgs {
 
 const EXAMPLES: &str = "\
 After almost any edit, the same seed gives a different run, which may pass although the bug is still there. So this \
-command tries the failing seed on the current code, then a sample of the shrunk file, if any, and of each other \
-scenario in which the sweep saw the bug, and then the original scenario. The rarer the bug was, the more seeds of that \
-must pass, and the search takes at least ten seconds of CPU time. If few failures are known, it first measures the \
-failure rate with the saved programs or the saved executable.
+command tries the failing seed on the current code, then a sample of the shrunk file or kept scenario, if any, and of \
+each other scenario in which the sweep saw the bug, and then the original scenario. The rarer the bug was, the more \
+seeds of that must pass, and the search takes at least ten seconds of CPU time. If few failures are known, it first \
+measures the failure rate with the saved programs or the saved executable.
 
 Examples:
   # take the replay command that the sweep printed, and replace `replay` with `retest`

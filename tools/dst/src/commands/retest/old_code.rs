@@ -1,6 +1,5 @@
 //! What `dst retest` learns from the code and the scenario that had the bug.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -11,10 +10,10 @@ use seedbed::scenario::Replay;
 use super::{ENOUGH_FAILURES, Retest};
 use crate::analysis::rate::{MIN_SEEDS, Rate};
 use crate::base::observer::Observer;
+use crate::catalog::programs;
 use crate::catalog::saved::SavedRun;
 use crate::catalog::saved::store::{self, Key};
 use crate::catalog::scenarios::Loaded;
-use crate::catalog::{programs, saved};
 use crate::exec::subject::RunSubject;
 use crate::report::retest::Unreached;
 use crate::sweep::retest::changes::Changes;
@@ -168,8 +167,7 @@ impl Retest<'_> {
         Ok(Some(Unreached { names, runs: today.runs }))
     }
 
-    /// Searches the code that had the bug, if that is available. The saved inputs replace the executables of this whole
-    /// process meanwhile, and today's are restored afterwards.
+    /// Searches the code that had the bug, if that is available.
     fn run_old_code(
         &self,
         today: &RunSubject<'_>,
@@ -179,54 +177,30 @@ impl Retest<'_> {
         mut wants_more: impl FnMut(&Evidence<'_>, &Report) -> bool,
     ) -> Result<()> {
         let text = self.origin.original_text().unwrap_or_else(|| today.loaded.scenario.source().to_owned());
-        let executables = Executables::provided();
-
-        // The old code is available if its programs or its executable were saved, if it is a native system of this very
-        // build, or if it differs only by a planted bug.
-        let is_same_native =
-            self.origin.stored.as_ref().is_some_and(|run| run.inputs.is_none() && run.build == saved::this_build());
-        let was_planted = bug.planted.iter().any(|name| !today.planted.contains(name));
-        let has_saved_inputs = self.origin.provide_saved_inputs(self.console)?;
-        let of_old_build = self.old_executable().map(|executable| self.batch.with_executable(executable));
-        if !has_saved_inputs && of_old_build.is_none() && !is_same_native && !was_planted {
-            return Ok(());
-        }
-        let batch = of_old_build.as_ref().unwrap_or(self.batch);
-
-        self.console.say(&format!("{purpose}\n"));
-        let mut progress = self.console.search(0);
-        let searched = self.load(&text).and_then(scenario::unpinned).and_then(|loaded| {
-            let subject = &RunSubject { loaded, planted: bug.planted.clone() };
+        let searched = self.origin.with_old_code(&today.planted, self.batch, self.console, |batch| {
+            self.console.say(&format!("{purpose}\n"));
+            let mut progress = self.console.search(0);
+            let subject = &RunSubject { loaded: scenario::unpinned(self.load(&text)?)?, planted: bug.planted.clone() };
             let mut seeds = Seeds::for_bug(subject, bug, batch)?;
             if points == Points::Saved {
                 seeds.keep_point_of(bug.seed);
             }
             let first_seed = FIRST_MEASUREMENT_SEED;
             let search = Search { subject, bug, goal: Goal::Measurement, seeds: &seeds, first_seed, batch };
-            search.run(|evidence, report| {
+            let searched = search.run(|evidence, report| {
                 progress.now(format!("{} with the old bug", evidence.rate().failed));
                 progress.made(1);
                 wants_more(evidence, report)
-            })?;
-            Ok(())
-        });
-        executables.provide();
+            });
+            searched.map(drop)
+        })?;
 
         // Another seed may read a file that the saved run has not, and that has changed since. Or the edit may
         // have removed a parameter that the old scenario sets.
-        if let Err(error) = searched {
+        if let Some(Err(error)) = searched {
             self.console.say(&format!("note: the measurement ended early: {error:#}\n"));
         }
         Ok(())
-    }
-
-    /// The saved `dst` with which a native run has failed, if it is another build that can make runs for this one.
-    fn old_executable(&self) -> Option<PathBuf> {
-        let executable = self.origin.stored.as_ref()?.executable.as_ref()?;
-        if executable.is_running() || !executable.can_be_worker() {
-            return None;
-        }
-        store::copy_of(executable)
     }
 
     /// How today's scenario differs from the one in which the bug was found, as far as that is known. `files` are those

@@ -41,7 +41,12 @@ impl<'a> Retest<'a> {
         let mut samples = Samples { failure: of_saved_seed, ..Samples::default() };
         match &samples.failure {
             Some(_) => self.console.say("the saved seed still fails\n"),
-            None => self.sample_shrunk_file(named, bug, &mut samples)?,
+            None => {
+                self.sample_regressions(named, original, bug, &mut samples)?;
+                if samples.failure.is_none() {
+                    self.sample_shrunk_file(named, bug, &mut samples)?;
+                }
+            }
         }
         for other in &bug.also_in {
             if samples.failure.is_some() || self.batch.stop.is_interrupted() {
@@ -53,10 +58,38 @@ impl<'a> Retest<'a> {
         Ok(samples)
     }
 
-    /// Takes a sample of the named file, if it is a shrunk one that has failed with other seeds too.
+    /// Takes a sample of each other regression scenario that the project keeps for this failure of the original.
+    fn sample_regressions(
+        &self,
+        named: &RunSubject<'a>,
+        original: &RunSubject<'a>,
+        bug: &Replay,
+        samples: &mut Samples<'a>,
+    ) -> Result<()> {
+        let from = in_project(original.loaded.scenario.path());
+        let named_file = Path::new(named.loaded.scenario.path()).canonicalize().ok();
+        for (file, _) in scenarios::regressions()? {
+            // A scenario that is invalid by now is for a sweep of the corpus to report.
+            let replay = scenarios::read(&file).and_then(|scenario| scenario.plan(0)).ok().and_then(|plan| plan.replay);
+            let Some(kept) = replay.filter(|kept| kept.from.as_ref() == Some(&from) && kept.failure == bug.failure)
+            else {
+                continue;
+            };
+            if samples.failure.is_none()
+                && file.canonicalize().ok() != named_file
+                && let Ok(loaded) = scenarios::load_one(&file, self.registry)
+            {
+                self.sample_shrunk_file(&RunSubject { loaded, planted: original.planted.clone() }, &kept, samples)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a sample of a shrunk file or a regression scenario, if it has failed with other seeds too.
     fn sample_shrunk_file(&self, file: &RunSubject<'a>, bug: &Replay, samples: &mut Samples<'a>) -> Result<()> {
         // The copy in a bundle lacks any fix of the settings, and the rate of a pinned file is that of one schedule.
-        if bug.shrunk_rate.is_none() || self.args.scenario.is_dir() || scenario::is_pinned(&file.loaded) {
+        let is_bundle = self.args.scenario.is_dir() && !bug.is_regression();
+        if bug.shrunk_rate.is_none() || is_bundle || scenario::is_pinned(&file.loaded) {
             self.console.say("the saved seed does not show the bug, which may be luck\n");
             return Ok(());
         }
@@ -67,12 +100,13 @@ impl<'a> Retest<'a> {
         // Shrinking has removed settings that other seeds may need to pass, so other failures are ignored.
         let search = self.search_of(file, bug, Goal::OnlyBug, seeds);
         let evidence = sample::search(search, sample::size(bug.shrunk_rate), &self.budget)?;
+        let name = if bug.is_regression() { file.loaded.scenario.path() } else { "the shrunk file" };
         if let Some(failing) = evidence.failing {
-            self.console.say(&format!("the shrunk file still fails, with seed {}\n", failing.report.seed));
+            self.console.say(&format!("{name} still fails, with seed {}\n", failing.report.seed));
             samples.failure = Some(EarlyFailure::Derived(Box::new(file.clone()), failing));
         } else {
             let passed = count(evidence.passed, "seed");
-            self.console.say(&format!("the shrunk file passes {passed}, but only the original can show a fix\n"));
+            self.console.say(&format!("{name} passes {passed}, but only the original can show a fix\n"));
             samples.passed_in_shrunk = Some(evidence.passed);
         }
         Ok(())

@@ -27,7 +27,7 @@ pub(super) struct ClusterTest {
     kind: String,
     crate_name: String,
     features: String,
-    name: String,
+    pub name: String,
     shows_output: bool,
 }
 

@@ -6,6 +6,7 @@ mod cargo;
 mod choice;
 mod cluster;
 mod go;
+mod kept;
 mod plan;
 mod progress;
 
@@ -271,7 +272,10 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     if plan.only_lists {
         return execution.list().map(|()| Exit::Passed);
     }
-    run_and_report(args, &execution)
+    match (run_and_report(args, &execution)?, &args.cluster_test) {
+        (Exit::Passed, Some(test)) => execution.run_kept(&test.name),
+        (exit, _) => Ok(exit),
+    }
 }
 
 fn run_and_report(args: &TestArgs, execution: &Execution<'_>) -> Result<Exit> {

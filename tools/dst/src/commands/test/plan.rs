@@ -84,7 +84,7 @@ pub(super) struct Executed {
 }
 
 impl Execution<'_> {
-    fn suites(&self) -> Result<Vec<Suite>> {
+    pub(super) fn suites(&self) -> Result<Vec<Suite>> {
         self.plan.framework.suites(self.settings, Simulator { registry: self.registry, batch: self.batch })
     }
 

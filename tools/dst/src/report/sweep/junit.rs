@@ -219,12 +219,13 @@ fn run_error(RunError { seed, what, replay, .. }: &RunError) -> String {
 }
 
 fn describe_bug(failure: &Failure, row: &ScenarioRow, summary: &Summary) -> String {
-    let Failure { scenario, seed, .. } = failure;
     let here = failure.scenarios.get(&row.path).copied().unwrap_or_default();
     let elsewhere = match failure.count - here {
         0 => String::new(),
         more => format!(" and {more} of other scenarios"),
     };
+    let failure = failure.in_scenario(&row.path);
+    let Failure { scenario, seed, .. } = failure;
     let place = format!("in {}{elsewhere}; the shortest is {scenario} seed {seed}{}", count(here, "run"), at(failure));
     let place = place + &summary.trend_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug)));
     let explanation = text::indented(&text::clipped(text::EXCERPT_BYTES, &failure.explanation)) + &failure.note_lines();

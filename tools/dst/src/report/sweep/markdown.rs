@@ -240,6 +240,13 @@ fn describe_bug(failure: &Failure, summary: &Summary) -> String {
         text += &format!("\nThe bundle of that run is {}.\n", code(bundle));
     }
     text.extend(attachments(failure).iter().map(|file| format!("- [{}](<{file}>)\n", code(file))));
+    if !failure.elsewhere.is_empty() {
+        let commands = Vec::from_iter(failure.elsewhere.iter().map(Failure::how_to_repeat));
+        text += &format!(
+            "\nIn the other scenarios, it may have other causes:\n\n{}",
+            block("console", &commands.join("\n"))
+        );
+    }
     text
 }
 

@@ -78,12 +78,16 @@ pub(super) fn tally(trends: &Trends) -> String {
 pub(crate) fn since(bug: &Bug) -> String {
     let state = state(bug.state);
     let first = commit(&bug.first_commit);
-    match &bug.back_commit {
+    let since = match &bug.back_commit {
         Some(back) if bug.state != State::Back => {
             format!("{state}, back since {}, first seen at {first}", commit(back))
         }
         Some(back) => format!("{state} since {}, first seen at {first}", commit(back)),
         None => format!("{state} since {first}"),
+    };
+    match bug.new_scenarios.len() {
+        0 => since,
+        new => format!("{since}, and new in {}", count(new as u64, "scenario")),
     }
 }
 

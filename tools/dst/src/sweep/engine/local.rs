@@ -256,7 +256,7 @@ impl Local<'_> {
             // A corpus entry is a replay, so it is isolated from the start.
             let rows = &collector.tally.totals.rows;
             let scenarios = &self.definition.scenarios;
-            runners.isolate_only(|scenario| rows[scenario].is_isolated || scenarios[scenario].frozen_seed.is_some());
+            runners.isolate_only(|scenario| rows[scenario].is_isolated || scenarios[scenario].is_single_run());
 
             collector.taken = 0;
             self.run_pool(runners, plan, collector);

@@ -91,6 +91,30 @@ pub(crate) fn search<'a>(
     Ok(())
 }
 
+/// Runs the seeds of a regression scenario, as a sweep of the corpus does.
+///
+/// # Errors
+///
+/// If a run cannot be made.
+pub(crate) fn run_regression(subject: &RunSubject<'_>, batch: &Batch) -> Result<FurtherSeeds> {
+    let replay = subject.loaded.regression().expect("the caller has a regression scenario");
+    let runs = replay.seeds.map_or(1, u64::from);
+    // The faults of the record are those of the original scenario.
+    let bug = &Replay { faults: Vec::new(), ..replay.clone() };
+    let seeds = &Seeds::Ordinary { period: 1, stride: 1 };
+    let search = Search { subject, bug, goal: Goal::AnyFailure, seeds, first_seed: bug.seed, batch };
+    let searched = search.run(|evidence, _| evidence.failing.is_none() && evidence.runs < runs)?;
+
+    if let Some(failing) = &searched.evidence.failing {
+        return Ok(failed(failing, failing.save(subject, bug, None, &*batch.observer)));
+    }
+    Ok(match searched.why_inconclusive() {
+        _ if batch.stop.is_interrupted() => FurtherSeeds::NotRun,
+        Some(reason) => FurtherSeeds::Inconclusive { reason },
+        None => FurtherSeeds::Passed,
+    })
+}
+
 /// Gives a shrunk entry a few seeds. Shrinking has removed settings that other seeds may need to pass, so any other
 /// failure than the bug is ignored.
 fn search_shrunk(

@@ -18,7 +18,7 @@
 
 pub(crate) mod budget;
 pub(crate) mod changes;
-pub(super) mod corpus;
+pub(crate) mod corpus;
 pub(crate) mod evidence;
 pub(crate) mod forbidden;
 pub(crate) mod functions;

@@ -24,13 +24,16 @@ pub(crate) fn original<'a>(bug: &Replay, registry: &'a Registry<'_>) -> Result<O
     Ok(Some(loaded))
 }
 
-/// Whether a scenario fixes what its seeds would otherwise draw: everything, or its preemptions.
+/// Whether a scenario fixes what its seeds would otherwise draw: everything, its preemptions, or the firings of a
+/// swarm.
 pub(crate) fn is_pinned(loaded: &Loaded<'_>) -> bool {
     if loaded.frozen().is_some() {
         return true;
     }
     let Ok(file) = ScenarioFile::read("", loaded.scenario.source()) else { return false };
-    file.preemptions.is_some() || file.run.contains_key(firings::KEY)
+    // A cluster test in format 1 to 3 names the firings of its swarm, as in `1/swarm-crash/2`.
+    let is_drawn_fault = |firing: &toml::Value| firing.as_str().is_some_and(|name| name.starts_with(char::is_numeric));
+    file.preemptions.is_some() || firings::listed(&file).iter().any(is_drawn_fault)
 }
 
 /// Returns a [pinned](is_pinned) scenario with drawn preemptions and schedules, and any other as it is.

@@ -49,6 +49,9 @@ pub(crate) struct Bug {
     pub rate: f64,
     /// The scenarios that showed it in that outbreak.
     pub scenarios: Vec<String>,
+    /// Those of them that show it for the first time at the last commit, although an earlier commit had it. It may have
+    /// a new cause there.
+    pub new_scenarios: Vec<String>,
     /// As in the last [`Sighting`].
     pub replay: Option<String>,
     pub explanation: String,
@@ -150,6 +153,9 @@ fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: 
         marks[swept.at] = marks[swept.at].max(swept.mark());
     }
 
+    let is_still_seen = absence.is_none() && first < last;
+    let is_new = |track: &&Track<'_>| is_still_seen && track.within(0..last).all(|swept| swept.mark() != Mark::Seen);
+
     Bug {
         system: system.to_owned(),
         signature: signature.to_owned(),
@@ -161,6 +167,7 @@ fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: 
         seeds,
         rate: failed_seeds as f64 / seeds as f64,
         scenarios: outbreak.tracks.iter().map(|track| track.path.to_owned()).collect(),
+        new_scenarios: all.iter().filter(is_new).map(|track| track.path.to_owned()).collect(),
         replay: sighting.replay.clone(),
         explanation: sighting.explanation.clone(),
         absence,

@@ -84,6 +84,20 @@ fn a_bug_is_back_only_after_it_was_fixed() {
 }
 
 #[test]
+fn a_known_bug_in_a_further_scenario_is_noticed_once() {
+    let in_both = |commit| {
+        with(sweep(commit, 0..100, 10), |it| {
+            let copy = scenario(it).clone();
+            system(it).scenarios.insert("b".to_owned(), copy);
+            system(it).bugs.get_mut("stale").unwrap().scenarios.insert("b".to_owned(), 10);
+        })
+    };
+    assert_eq!(bug(&[sweep(1, 0..100, 10), in_both(2)]).new_scenarios, ["b"]);
+    assert_eq!(bug(&[sweep(1, 0..100, 10), in_both(2), in_both(3)]).new_scenarios, [""; 0]);
+    assert_eq!(bug(&[in_both(1)]).new_scenarios, [""; 0]);
+}
+
+#[test]
 fn repeated_seeds_count_once() {
     let absence = after(&Vec::from_iter((2..40).map(|commit| sweep(commit, 0..100, 0))));
     assert_eq!((absence.commits, absence.seeds, absence.missing_seeds), (38, 100, 1800));

@@ -96,7 +96,7 @@ impl Summary {
                     format!("{} replay {} --current-build", text::dst(), text::quoted(&drift.scenario)),
                 ),
                 // The digests of programs differ between builds and hosts, so even --strict tolerates their drift.
-                FurtherSeeds::Passed if self.strict && !drift.has_programs => {
+                FurtherSeeds::Passed if self.strict && !drift.has_programs && !drift.has_other_bugs => {
                     (SweepVerdict::Drifted, drift.refresh_line())
                 }
                 FurtherSeeds::Passed => continue,

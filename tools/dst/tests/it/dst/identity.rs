@@ -259,7 +259,7 @@ fn special_characters_do_not_corrupt_a_written_file() {
     directory.dst(&format!("replay {run} --freeze --keep @/frozen.toml"), Exit::BugFound);
     assert_eq!(directory.dst("replay @/frozen.toml --json", Exit::BugFound).last()["signature"], bug["signature"]);
     directory.dst(&format!("explain {run} --diff nearest"), Exit::Passed);
-    directory.dst(&format!("replay {run} --keep @/kept.toml"), Exit::BugFound);
+    directory.dst(&format!("replay {run} --max-runs 0 --keep @/kept.toml"), Exit::BugFound);
     directory.dst("sweep @/kept.toml", Exit::BugFound);
 }
 

@@ -23,7 +23,7 @@ impl Kept {
     fn failing(scenario: &str) -> Kept {
         let flags = "--planted forgetful.stale";
         let summary = dst(&format!("sweep {scenario} {flags} --seeds 20 --fail-fast --json")).last();
-        Kept::new(&format!("{scenario} {} {flags}", summary["failures"][0]["seed"]), Exit::BugFound)
+        Kept::new(&format!("{scenario} {} {flags} --max-runs 0", summary["failures"][0]["seed"]), Exit::BugFound)
     }
 
     fn text(&self) -> String {
@@ -56,7 +56,7 @@ fn a_sweep_makes_only_the_kept_run() {
     let kept = Kept::new(&run, Exit::Passed);
     let digest = dst(&format!("replay {run} --json")).last()["digest"].take();
     let version = env!("CARGO_PKG_VERSION");
-    let table = format!("[replay]\nformat = 3\nseed = {}\ndigest = {digest}\nversion = \"{version}\"\n", u64::MAX);
+    let table = format!("[replay]\nformat = 4\nseed = {}\ndigest = {digest}\nversion = \"{version}\"\n", u64::MAX);
     assert!(kept.text().ends_with(&table), "{}", kept.text());
     assert_eq!(kept.0.dst("replay @/run.toml --json").expect(Exit::Passed).last()["digest"], digest);
     for flags in ["", "--seeds 5", "--strict"] {
@@ -133,15 +133,16 @@ fn a_declared_failure_must_occur() {
 fn a_shrunk_scenario_can_be_kept() {
     let kept = Kept::failing("tests/scenarios/calm.toml");
     kept.0.dst("shrink @/run.toml --max-runs 2 -o @/small.toml").expect(Exit::Passed);
-    kept.0.dst("replay @/small.toml --keep @/run.toml --force").expect(Exit::BugFound);
+    kept.0.dst("replay @/small.toml --max-runs 0 --keep @/run.toml --force").expect(Exit::BugFound);
     assert_eq!(kept.text().matches("[replay]").count(), 1);
     assert_eq!(kept.0.dst("sweep @/run.toml --json").expect(Exit::BugFound).last()["runs"], 1);
 }
 
 #[test]
 fn keeping_a_run_that_fails_gives_a_warning() {
-    let warns =
-        |run: &str| Results::new().dst(&format!("replay {run} --keep @/run.toml")).err.contains("does not pass");
+    let warns = |run: &str| {
+        Results::new().dst(&format!("replay {run} --max-runs 0 --keep @/run.toml")).err.contains("does not pass")
+    };
     assert!(warns("tests/others/failing.toml 0") && !warns("tests/scenarios/calm.toml 0"));
 }
 

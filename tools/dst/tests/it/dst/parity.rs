@@ -129,7 +129,7 @@ mod cluster_test {
         let test = format!("test --seeds {SEEDS}");
         let report = dst(&test).text();
         let saved = report.split_once("dst retest ").expect(&report).1.lines().next().unwrap();
-        dst(&format!("replay {saved} --keep kept.toml --force"));
+        dst(&format!("replay {saved} --max-runs 0 --keep kept.toml --force"));
         let sweep = format!("sweep {} --seeds {SEEDS}", saved.split(' ').next().unwrap());
 
         let mut wrong = Vec::new();

@@ -174,14 +174,16 @@ fn a_name_that_matches_nothing_is_an_error_unless_the_system_declares_it() {
 fn no_planted_replays_a_saved_run_without_its_bugs() {
     let directory = tempfile::tempdir().unwrap();
     let without_bug = dst("replay tests/scenarios/calm.toml 7 --json").last();
-    for (name, flags) in [("kept", ""), ("frozen", "--freeze")] {
+    for (name, flags) in [("kept", "--max-runs 0"), ("frozen", "--freeze")] {
         let file = directory.path().join(format!("{name}.toml")).display().to_string();
         dst(&format!("replay tests/scenarios/calm.toml 7 --planted forgetful.panics --keep {file} {flags}"))
             .expect(Exit::BugFound);
         dst(&format!("replay {file}")).expect(Exit::BugFound);
 
         let fixed = directory.path().join(format!("{name}-fixed.toml")).display().to_string();
-        for line in [format!("replay {file} --no-planted --keep {fixed} --json"), format!("replay {fixed} --json")] {
+        for line in
+            [format!("replay {file} --no-planted --max-runs 0 --keep {fixed} --json"), format!("replay {fixed} --json")]
+        {
             let run = dst(&line).expect(Exit::Passed).last();
             for field in ["world_digest", "planted", "drift"] {
                 assert_eq!(run[field], without_bug[field], "{line}: {field}");

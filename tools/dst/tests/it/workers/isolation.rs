@@ -116,7 +116,7 @@ fn the_other_commands_work_with_such_a_failure() {
         // The search has started again with isolation, or it would report nondeterminism.
         project.dst(&format!("retest {run}")).expect(Exit::BugFound);
 
-        project.dst(&format!("replay {run} --keep kept.toml")).expect(Exit::BugFound);
+        project.dst(&format!("replay {run} --max-runs 0 --keep kept.toml")).expect(Exit::BugFound);
         let corpus = project.dst("sweep kept.toml small.toml --jobs 1 --json").expect(Exit::BugFound);
         corpus.expect_json(json!({ "runs": 2, "failed": 2, "drifted": [] }));
     }

@@ -28,7 +28,7 @@ fn a_kept_run_that_dies_fails_and_the_others_are_checked() {
 fn a_run_that_dies_can_be_kept_but_not_frozen() {
     let project = scenarios(&[("s", "seeds = { abort = [2] }")]);
     project.dst("replay s.toml 2 --freeze --keep kept.toml").expect(Exit::BugFound).says("nothing to freeze");
-    project.dst("replay s.toml 2 --keep kept.toml").expect(Exit::BugFound);
+    project.dst("replay s.toml 2 --max-runs 0 --keep kept.toml").expect(Exit::BugFound);
     assert_eq!(project.dst("replay kept.toml").expect(Exit::BugFound).err, "about to misbehave with seed 2\n");
 }
 

@@ -214,6 +214,12 @@ impl Running {
 
     /// Waits for a line on stderr, and notes which workers there are then.
     fn wait_for(&mut self, text: &str) {
+        self.wait_for_line(text);
+        self.workers = children(self.pid().as_raw());
+        assert!(!self.workers.is_empty());
+    }
+
+    fn wait_for_line(&mut self, text: &str) {
         loop {
             let line = self.err.recv().unwrap_or_else(|_| panic!("expected `{text}` in {:?}", self.received));
             let found = line.contains(text);
@@ -222,8 +228,6 @@ impl Running {
                 break;
             }
         }
-        self.workers = children(self.pid().as_raw());
-        assert!(!self.workers.is_empty());
     }
 
     /// Waits until a worker has made several further runs, each of which has a thread of its own.

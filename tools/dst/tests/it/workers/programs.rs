@@ -193,7 +193,7 @@ fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
 #[ignore = "slow: .ci/run slow"]
 fn a_kept_run_of_a_program_must_keep_its_verdict_but_not_its_digest() {
     let project = ticking();
-    project.dst("replay stopped.toml 1 --keep kept.toml").expect(Exit::BugFound);
+    project.dst("replay stopped.toml 1 --max-runs 0 --keep kept.toml").expect(Exit::BugFound);
 
     // Spoil the digest, and declare the failure.
     let kept = project.read("kept.toml").replace("digest = \"", "digest = \"0");
@@ -377,7 +377,7 @@ fn a_replay_that_diverges_names_the_first_input_that_differs() {
         write(name, "old\n");
     }
     project.dst("replay s.toml 1 --freeze --keep frozen.toml").expect(Exit::BugFound);
-    project.dst("replay s.toml 1 --keep kept.toml").expect(Exit::BugFound);
+    project.dst("replay s.toml 1 --max-runs 0 --keep kept.toml").expect(Exit::BugFound);
 
     // The client reads `b` before `a`.
     write("a", "longer\n");
@@ -391,7 +391,7 @@ fn a_replay_that_diverges_names_the_first_input_that_differs() {
     // A file that disappears or appears is a difference too.
     fs::remove_file(project.path("program/z")).unwrap();
     project
-        .dst("replay kept.toml --current-build --keep again.toml")
+        .dst("replay kept.toml --current-build --max-runs 0 --keep again.toml")
         .expect(Exit::BugFound)
         .says("program/z` is missing");
     write("z", "back\n");

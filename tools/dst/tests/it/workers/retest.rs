@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use e2e::{Ended, Exit, run};
+use nix::sys::signal::Signal;
 use serde_json::json;
 
 use super::saved::{Checkout, FLAKY};
 use super::spin_loops::SYSTEM;
-use super::{program, scenarios};
+use super::{program, scenarios, start};
 
 /// A project with a scenario for each range of delays. A run fails if its delay reaches the timeout of 100 ms.
 fn with_delays(ranges: &[(&str, [u64; 2])]) -> Checkout {
@@ -49,6 +50,40 @@ fn shrink_to(project: &Checkout, delays: [u64; 2]) {
     let mut file: toml::Table = project.read("small.toml").parse().unwrap();
     file["system"]["delays"] = toml::Value::try_from(delays).unwrap();
     project.write("small.toml", file.to_string());
+}
+
+#[test]
+fn a_fixed_bug_is_kept_with_the_saved_executable() {
+    let project = with_delays(&[("s", [0, 150])]);
+    let run = project.failure_of("sweep s.toml --seeds 200 --fail-fast");
+    let keep = format!("replay {run} --keep seeds/late.toml --max-runs 40 --force --json");
+    let passes = |passes: bool| json!({ "kept": { "kind": "regression", "passes": passes } });
+    with_timeout(&project, 200, &keep).expect(Exit::Passed).expect_json(passes(true));
+    with_timeout(&project, 200, "sweep seeds").expect(Exit::Passed);
+    project.dst("sweep seeds").expect(Exit::BugFound);
+
+    saved_executables(&project).into_iter().for_each(|copy| fs::remove_file(copy).unwrap());
+    with_timeout(&project, 200, &keep).expect_json(json!({ "kept": { "kind": "run" } }));
+}
+
+#[test]
+fn a_bug_that_stays_rare_is_kept_as_one_run() {
+    let project = with_delays(&[("s", [0, 100])]);
+    let run = project.failure_of("sweep s.toml --seeds 2000 --fail-fast");
+    let kept = project.dst(&format!("replay {run} --keep kept.toml --max-runs 40 --json")).expect(Exit::BugFound);
+    assert!(kept.expect_json(json!({ "kept": { "kind": "run" } })).last()["kept"]["reason"].is_string());
+    project.dst("sweep kept.toml --json").expect(Exit::BugFound).expect_json(json!({ "runs": 1 }));
+}
+
+#[test]
+fn an_interrupted_search_keeps_its_best_scenario() {
+    let project = with_delays(&[("s", [60, 160])]);
+    let run = project.failure_of("sweep s.toml --seeds 200 --fail-fast");
+    let mut running = start(&project, &format!("replay {run} --keep kept.toml --max-runs 100000000 --json"));
+    running.wait_for_line("searching for a scenario");
+    running.signal(Signal::SIGINT);
+    running.end().expect(Exit::BugFound).expect_json(json!({ "kept": { "kind": "regression" } }));
+    project.dst("sweep kept.toml").expect(Exit::BugFound);
 }
 
 #[test]

@@ -337,7 +337,7 @@ fn a_bundle_is_enough_to_test_a_fix_on_another_machine() {
 #[ignore = "slow: .ci/run slow"]
 fn a_corpus_entry_whose_run_has_changed_gets_further_seeds() {
     let project = Checkout::new();
-    project.dst(&format!("replay {} --keep kept.toml", project.find_bug())).expect(Exit::BugFound);
+    project.dst(&format!("replay {} --max-runs 0 --keep kept.toml", project.find_bug())).expect(Exit::BugFound);
     project.fix();
     project.dst("sweep kept.toml").expect(Exit::Passed).prints("further seeds, which puts its bug below");
 
@@ -350,7 +350,7 @@ fn a_corpus_entry_whose_run_has_changed_gets_further_seeds() {
 fn a_search_finds_a_bug_that_has_moved_to_other_seeds() {
     let project = Checkout::new();
     let run = project.failure_of("test --seeds 20 -- sh flaky");
-    project.dst(&format!("replay {run} --keep kept.toml")).expect(Exit::BugFound);
+    project.dst(&format!("replay {run} --max-runs 0 --keep kept.toml")).expect(Exit::BugFound);
 
     // Now exactly the other half of the seeds fails.
     project.edit("flaky", "-lt", "-ge");
@@ -364,7 +364,7 @@ fn a_search_finds_a_bug_that_has_moved_to_other_seeds() {
 fn a_corpus_entry_of_a_test_tests_the_checkout_that_it_is_in() {
     let first = Checkout::new();
     first
-        .dst(&format!("replay {} --keep kept.toml", first.failure_of("test --seeds 20 -- sh flaky")))
+        .dst(&format!("replay {} --max-runs 0 --keep kept.toml", first.failure_of("test --seeds 20 -- sh flaky")))
         .expect(Exit::BugFound);
     let entry = first.read("kept.toml");
     assert!(!entry.contains(first.directory().to_str().unwrap()), "{entry}");
@@ -391,7 +391,7 @@ fn a_native_run_is_named_compared_and_retested() {
     project.dst(&format!("replay {fixed}")).expect(Exit::Inconclusive).says(OTHER_RUN).says("the planted bugs were");
     project.dst(&format!("retest {fixed} --jobs 1")).expect(Exit::Passed);
 
-    project.dst(&format!("replay {run} --keep kept.toml")).expect(Exit::BugFound);
+    project.dst(&format!("replay {run} --max-runs 0 --keep kept.toml")).expect(Exit::BugFound);
     project.dst("retest kept.toml").expect(Exit::BugFound);
     project.dst("retest kept.toml --no-planted --jobs 1").expect(Exit::Passed);
 }

@@ -58,7 +58,7 @@ fn write_everything(project: &Project, scenario: &str, seed: &str) {
         (format!("sweep {scenario} --seeds 1 --jobs 1 --json {reports}"), Exit::BugFound),
         ("merge out/results --junit out/merge.xml --markdown out/merge.md".to_owned(), Exit::BugFound),
         ("merge out/results --trends out/trends.html".to_owned(), Exit::Passed),
-        (format!("replay {run} --keep out/kept.toml --verbose"), Exit::BugFound),
+        (format!("replay {run} --keep out/kept.toml --max-runs 20 --verbose"), Exit::BugFound),
         (format!("replay {run} --freeze --keep out/frozen.toml --json"), Exit::BugFound),
         (format!("shrink {run} --output out/shrunk.toml"), Exit::Passed),
         (format!("explain {run} --output out/page.html"), Exit::Passed),

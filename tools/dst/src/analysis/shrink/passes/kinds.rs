@@ -18,7 +18,7 @@ use crate::analysis::shrink::case::Case;
 const SEEDS_PER_FAULT: u64 = 4;
 
 /// What a fault does, such as `crash` or `message`. The faults without arguments share the kind `None`.
-pub(super) fn kind_of(fault: &FaultEntry) -> Option<&String> {
+pub(crate) fn kind_of(fault: &FaultEntry) -> Option<&String> {
     fault.what.as_table()?.keys().next()
 }
 
@@ -33,7 +33,7 @@ pub(super) fn passes(case: &Case, max_seeds: u64) -> Vec<Pass> {
 }
 
 /// The distinct items, the most frequent first.
-pub(super) fn by_frequency<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
+fn by_frequency<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut counts = BTreeMap::new();
     for item in items {
         *counts.entry(item).or_insert(0_usize) += 1;

@@ -10,14 +10,14 @@
 //! | `nodes` | nodes and clients |
 //! | `work` | workloads, operations and time |
 //! | `settings` | parameters that differ from their defaults |
-//! | `firings` | the drawn faults of a cluster test |
+//! | `firings` | the knobs and failpoints of a cluster test |
 //! | `preemptions` | preemptions of the threads of programs |
 //! | `times` | digits of times and numbers, and the length of faults |
 
-mod afresh;
+pub(crate) mod afresh;
 pub(crate) mod faults;
 pub(crate) mod firings;
-mod kinds;
+pub(crate) mod kinds;
 pub(crate) mod nodes;
 mod planted;
 pub(crate) mod preemptions;
@@ -32,7 +32,7 @@ use super::case::Case;
 use crate::catalog::registry::Entry;
 
 /// A case with at most this many faults is left to the passes that remove them one by one.
-pub(super) const FEW_FAULTS: usize = 5;
+pub(crate) const FEW_FAULTS: usize = 5;
 
 /// The first attempt to remove a kind of fault gets the budget divided by this number, which is 24 seeds by default.
 /// The attempt must be short, because it is wasted on each kind that the failure needs.
@@ -47,6 +47,8 @@ pub(crate) struct Context<'a> {
     pub entry: &'a Entry<'a>,
     /// The report of the case's run.
     pub report: &'a Report,
+    /// The report of the original run.
+    pub original: &'a Report,
 }
 
 /// A way to make a case simpler. It proposes simpler cases, in the order to try. After accepting candidate n, the
@@ -63,7 +65,6 @@ fn halvings(largest: usize) -> impl Iterator<Item = usize> {
 pub(crate) fn opening(case: &Case, budget: u64) -> Vec<Pass> {
     let mut all: Vec<Pass> = vec![Box::new(planted::switch_off), faults::remove_all()];
     all.extend(kinds::passes(case, budget.div_ceil(FIRST_ATTEMPT_DIVISOR)));
-    all.push(Box::new(|case, _| firings::remove_rules(case)));
     all.push(Box::new(work::truncation));
     all.extend(faults::coarse_passes());
     all.extend(kinds::passes(case, budget.div_ceil(SECOND_ATTEMPT_DIVISOR)));

@@ -27,7 +27,7 @@ fn reset_sections(case: &Case, context: &Context<'_>) -> Vec<Candidate> {
     let node_count = |system: &Table| nodes::of(system, context.entry).map_or(usize::MAX, |nodes| nodes.len());
     let nodes_before = node_count(&case.file.system);
 
-    // Without its list of firings, a cluster test would get all its faults back.
+    // Without its list of firings, a cluster test would get its drawn faults back.
     let mut kept_keys = vec![firings::KEY];
     if context.entry.description.name == programs::TEST {
         // The defaults are too small for a test that no longer fails, and so runs to its end.

@@ -157,7 +157,7 @@ fn truncations(case: &Case) -> Vec<Candidate> {
 }
 
 /// The length of the main phase.
-pub(super) fn main_ns(case: &Case) -> u64 {
+pub(crate) fn main_ns(case: &Case) -> u64 {
     let given = case.file.run.get("main").and_then(|main| main.as_str()?.parse::<Time>().ok());
     given.unwrap_or(RunTable::default().main).nanos()
 }
@@ -169,7 +169,7 @@ fn shorter_lengths(case: &Case) -> impl Iterator<Item = u64> {
 }
 
 /// Sets the length of the main phase.
-pub(super) fn set_main(file: &mut ScenarioFile, ns: u64) {
+pub(crate) fn set_main(file: &mut ScenarioFile, ns: u64) {
     file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
 }
 

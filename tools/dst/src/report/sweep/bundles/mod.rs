@@ -1,8 +1,9 @@
 //! `--bundles DIR`: a directory for each distinct failure, with everything about the run that shows it best.
 //!
 //! A worker repeats that run with a recorder. Each directory is written under a temporary name, and then replaces the
-//! older directory of the same failure. Its name depends only on the system and the identity. The bundles of other
-//! failures stay: a sweep that does not find a bug again has not shown that the bug is gone.
+//! older directory of the same failure. Its name depends only on the system and the identity and, for a further run of
+//! the same failure, on the scenario. The bundles of other failures stay: a sweep that does not find a bug again has
+//! not shown that the bug is gone.
 //!
 //! A bundle is written up to three times, so that a sweep that is killed still leaves something to replay:
 //!
@@ -44,6 +45,9 @@ use directory::{Version, beside, bundles_in, replace, version_of};
 
 /// The most letters of a signature that go into a directory's name.
 const LONGEST_SLUG: usize = 60;
+
+/// One failure gets a bundle for each of this many scenarios, since it may have another cause in each.
+const MAX_PER_FAILURE: usize = 5;
 
 /// The note in the README of a run that has not reached its end.
 const PARTIAL: &str = "The run terminates its process or exceeds a limit: its trace and its history are partial.";
@@ -95,6 +99,11 @@ impl Bundles {
             let Some(subject) = subject_of(failure, subjects) else { continue };
             let problem = self.write_one(failure, subject, batch, may_shrink)?;
             summary.errors.extend(problem);
+            for other in failure.elsewhere.iter_mut().take(MAX_PER_FAILURE - 1) {
+                if let Some(subject) = subject_of(other, subjects).filter(|_| !batch.stop.is_interrupted()) {
+                    summary.errors.extend(self.write_one(other, subject, batch, may_shrink)?);
+                }
+            }
             if batch.stop.is_interrupted() {
                 break;
             }
@@ -270,7 +279,10 @@ fn directory_name(failure: &Failure) -> String {
     let Failure { system, signature, identity, .. } = failure;
     let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
-    let name = failure.lasting_name();
+    let mut name = failure.lasting_name();
+    if failure.is_elsewhere {
+        name += &failure.scenario;
+    }
     let hash = XxHash3_64::oneshot(format!("{system}\0{name}\0{identity}").as_bytes()) >> 32;
     let slug = if slug.is_empty() { "failure" } else { slug.trim_end_matches('-') };
     format!("{slug}-{hash:08x}")
@@ -419,6 +431,8 @@ mod tests {
             file_systems: None,
             scenarios: BTreeMap::new(),
             examples: Vec::new(),
+            elsewhere: Vec::new(),
+            is_elsewhere: false,
             bundle: None,
             minimal: None,
         }

@@ -94,8 +94,10 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         all.map(|unmet| format!("{}: {}", unmet.scenario, unmet.shortfall.explanation)).collect()
     };
     let changed = summary.drifted.iter().filter(|drift| drift.further_seeds == FurtherSeeds::Passed);
-    let changed =
-        changed.map(|drift| format!("{}: {}; --refresh records the new run", drift.scenario, drift.explanation()));
+    let changed = changed.map(|drift| {
+        let help = if drift.has_other_bugs { "" } else { "; --refresh records the new run" };
+        format!("{}: {}{help}", drift.scenario, drift.explanation())
+    });
     let slow_setups = rows().filter(|row| row.setup_seconds > (row.run_seconds / 2.0).max(SLOW_SETUPS_SECONDS));
     let slow_setups = slow_setups.map(|row| {
         let percent = (100.0 * row.setup_seconds / row.run_seconds).min(100.0);

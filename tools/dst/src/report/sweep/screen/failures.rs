@@ -20,6 +20,8 @@ use crate::sweep::verdict::findings::Finding;
 const FULL_BUGS: usize = 2;
 /// Without `--verbose`, this many bugs are shown at all.
 const MAX_BUGS: usize = 6;
+/// Without `--verbose`, a bug has a run of this many further scenarios.
+const MAX_ELSEWHERE: usize = 4;
 /// Without `--verbose`, this many fixed bugs are named, and this many that lack evidence.
 pub(super) const MAX_ABSENT: usize = 2;
 /// Without `--verbose`, this many unmet expectations, scenarios that tested nothing and drifted runs are shown.
@@ -48,7 +50,7 @@ const INDENT: usize = 4;
 pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
     let limit = |usual| if is_verbose { usize::MAX } else { usual };
     vec![
-        bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS)),
+        bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS), limit(MAX_ELSEWHERE)),
         absent_bugs(summary, limit(MAX_ABSENT)),
         findings(summary, width, limit(MAX_UNMET)),
         describe_searches("planted bugs", &summary.planted),
@@ -58,13 +60,16 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
 }
 
 /// The first `full` bugs in full, and the others up to `max_shown` with their replay lines alone.
-fn bugs(summary: &Summary, width: usize, full: usize, max_shown: usize) -> String {
+fn bugs(summary: &Summary, width: usize, full: usize, max_shown: usize, max_elsewhere: usize) -> String {
     let failures = &summary.failures;
     if failures.is_empty() {
         return String::new();
     }
     let mut text = format!("{}\n", counted(failures, 0).red().bold());
-    text.extend(failures.iter().take(full).map(|failure| describe_bug(failure, summary, width)));
+    for failure in failures.iter().take(full) {
+        text += &describe_bug(failure, summary, width);
+        text += &in_other_scenarios(failure, max_elsewhere);
+    }
     if failures.len() > full {
         text += "\n";
         for failure in failures.iter().take(max_shown).skip(full) {
@@ -108,6 +113,19 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
         text += &format!("    bundle: {bundle}\n");
     }
     text
+}
+
+/// One run of each other scenario with the same failure. A good check catches many causes, so a fix needs them all.
+fn in_other_scenarios(failure: &Failure, max_shown: usize) -> String {
+    if failure.elsewhere.is_empty() {
+        return String::new();
+    }
+    let mut text = "    in the other scenarios, it may have other causes:\n".to_owned();
+    for other in failure.elsewhere.iter().take(max_shown) {
+        text += &format!("    {}\n", other.how_to_repeat().cyan());
+        text.extend(other.bundle.iter().map(|bundle| format!("      bundle: {bundle}\n")));
+    }
+    text + &text::indented(&omission_note(failure.elsewhere.len(), max_shown))
 }
 
 /// Shortens the explanation of a failure, as a rule to one row. The reason for an unmet expectation and the message of
@@ -225,6 +243,10 @@ fn describe_searches(title: &str, searches: &[Search]) -> String {
                 let rivals = hit.rivals.join(" or ");
                 let label = "UNCLEAR".yellow().bold().to_string();
                 format!("  {name}  {label}: {signature} may also come from {rivals}; --canary tries each alone\n")
+            }
+            (None, Some(hit)) if hit.has_other_cause => {
+                let failure = format!("{} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
+                format!("  {name}  {}: {failure} came without reaching its code\n", "NOT FOUND".red().bold())
             }
             // A run has failed, but not in a check that this bug should break.
             (None, Some(hit)) => {
